@@ -22,6 +22,7 @@ mod delta;
 mod journal;
 mod length;
 mod mutation;
+mod rule;
 mod table;
 mod transaction;
 
@@ -39,6 +40,7 @@ use crate::schema::DatabaseSchema;
 pub(crate) use condition::{check as check_condition, matches};
 pub(crate) use delta::{Delta, History, RowDelta};
 pub(crate) use journal::{Converted, Snapshot};
+pub(crate) use rule::Rule;
 pub(crate) use table::{Defaults, Layout, StoredRow, Table};
 pub(crate) use transaction::{Attempt, Context, Output, Refusal};
 

@@ -5,6 +5,7 @@
 //!
 //! Must not: do IO.
 
+mod difference;
 mod json;
 
 use std::collections::BTreeMap;

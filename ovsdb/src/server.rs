@@ -34,10 +34,11 @@ use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, debug, info, info_span, warn};
 use weft_stream::{Listener, LogLimit, Passive, Stream, Tls};
 
-use crate::database::Database;
+use crate::database::{Database, Rule};
 use crate::error::Error;
 use crate::framing::{Framer, Limits};
 use crate::jsonrpc::{self, Message};
+use crate::row::Row;
 use crate::server::core::{Core, SessionId};
 use crate::server::saving::Writer;
 use crate::server::session::Session;
@@ -105,6 +106,19 @@ impl Server {
         let writer = Writer::start(stored.log, &server.core, backlog).map_err(Error::Writer)?;
         server.writer = Some(Arc::new(writer));
         Ok(server)
+    }
+
+    /// Adds a constraint for the table of this name, in every database. If `check` returns an error for a new or changed row, the
+    /// transaction fails with that text. `check` must not use the server.
+    pub fn constrain(
+        &self,
+        table: &str,
+        check: impl Fn(&Row) -> Result<(), String> + Send + Sync + 'static,
+    ) {
+        self.lock().rules.push(Rule {
+            table: table.into(),
+            check: Box::new(check),
+        });
     }
 
     /// Ends monitors in this process, writes all pending changes and closes the file. The database in the file is read-only

@@ -56,6 +56,36 @@ async fn ovsdb_client_lists_shows_and_changes_databases() {
 }
 
 #[tokio::test]
+async fn ovsdb_client_converts_only_to_the_schema_of_the_server() {
+    let served = Served::new(family()).await;
+    transact(&served.remote(), INSERT).await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let convert = async |remote: String, schema: &weft_ovsdb::DatabaseSchema| {
+        std::fs::write(&file, schema.to_json().to_string()).unwrap();
+        run(
+            "ovsdb-client",
+            &["convert", &remote, file.path().to_str().unwrap()],
+        )
+        .await
+    };
+    let mut schema = family();
+    schema.cksum = Some("1 2".to_owned());
+    convert(served.remote(), &schema).await.unwrap();
+    let error = convert(served.read_only(), &schema).await.unwrap_err();
+    assert!(error.contains("not allowed"), "{error}");
+    schema
+        .tables
+        .get_mut("Parent")
+        .unwrap()
+        .columns
+        .remove("age");
+    let error = convert(served.remote(), &schema).await.unwrap_err();
+    assert!(error.contains("removes column Parent.age"), "{error}");
+    let dump = client(&["dump", &served.remote(), "Family", "Parent", "age"]).await;
+    assert!(dump.ends_with("36\n"), "{dump}");
+}
+
+#[tokio::test]
 async fn ovsdb_client_backs_a_database_up() {
     let served = Served::new(family()).await;
     transact(&served.remote(), INSERT).await;

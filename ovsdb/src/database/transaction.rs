@@ -9,7 +9,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use crate::database::{
-    Database, Defaults, Delta, RowKey, StoredRow, Table, condition, length, mutation, next_id,
+    Database, Defaults, Delta, RowKey, Rule, StoredRow, Table, condition, length, mutation, next_id,
 };
 use crate::operation::{Condition, Mutation, Operation, OperationResult, Until};
 use crate::row::Row;
@@ -82,6 +82,8 @@ pub(crate) struct Context<'a> {
     pub(crate) read_only: bool,
     /// True if the transaction can be retried, so that a `wait` need not fail at once.
     pub(crate) can_wait: bool,
+    /// Constraints beyond the schema.
+    pub(crate) rules: &'a [Rule],
 }
 
 impl Default for Context<'_> {
@@ -94,6 +96,7 @@ impl Default for Context<'_> {
             holds_lock: None,
             read_only: false,
             can_wait: false,
+            rules: &[],
         }
     }
 }
@@ -174,6 +177,8 @@ impl Database {
                 }
             }
         }
+        let mut rules = context.rules.iter();
+        let bad = bad.or_else(|| rules.find_map(|rule| transaction.check_rule(rule).err()));
         if let Some(refusal) = bad {
             return Attempt::Failed { outputs, refusal };
         }

@@ -18,7 +18,7 @@ use serde_json::Value;
 use tokio::sync::{Notify, oneshot, watch};
 use uuid::Uuid;
 
-use crate::database::{Attempt, Context, Database, Delta, Output, Refusal};
+use crate::database::{Attempt, Context, Database, Delta, Output, Refusal, Rule};
 use crate::framing::Limits;
 use crate::mailbox::Mailbox;
 use crate::monitor::Event;
@@ -47,6 +47,7 @@ pub(crate) struct Core {
     last_session: u64,
     /// Transactions that are not on disk yet, if a database is kept in a file.
     pub(super) saving: Option<Saving>,
+    pub(super) rules: Vec<Rule>,
 }
 
 /// Pending messages of a session.
@@ -143,6 +144,7 @@ impl Core {
             local_monitors: Vec::new(),
             last_session: 0,
             saving: None,
+            rules: Vec::new(),
         }
     }
 
@@ -433,6 +435,7 @@ impl Core {
             holds_lock: Some(&holds),
             read_only,
             can_wait,
+            rules: &self.rules,
         };
         database.attempt(&request.operations, request.bad.clone(), &context)
     }

@@ -15,6 +15,7 @@ use crate::database::Refusal;
 use crate::jsonrpc::{self, Message};
 use crate::notation;
 use crate::operation::json::transaction_from_json;
+use crate::schema::DatabaseSchema;
 use crate::server::Access;
 use crate::server::answer::Results;
 use crate::server::core::{Core, Notice, Reply, Request, SessionId};
@@ -192,6 +193,7 @@ impl Session {
             "get_schema" => self
                 .database(core, method, params)
                 .map(|db| core.database(db).schema().to_json()),
+            "convert" => self.convert(core, params),
             "monitor" => return self.monitor(core, Notation::Update, method, params, &id),
             "monitor_cond" => return self.monitor(core, Notation::Update2, method, params, &id),
             "monitor_cond_since" => {
@@ -246,6 +248,35 @@ impl Session {
             let results = Results::new(outcome, operations.len());
             write_results(&mut self.out, &id, results);
         }
+    }
+
+    /// Accepts a conversion to the schema that the database has (ovsdb-server(7), Schema Conversion). Another schema would
+    /// break the clients in this process, and the next start would convert the file back or refuse it.
+    fn convert(&self, core: &Core, params: &[Value]) -> Result<Value, Refused> {
+        let served = core
+            .database(self.database(core, "convert", params)?)
+            .schema();
+        let [_, wanted] = params else {
+            return Err(syntax("convert takes a database name and a schema"));
+        };
+        let refuse = |error, details| Err(refused(Refusal::new(error, details)));
+        if self.access == Access::ReadOnly {
+            return refuse("not allowed", "this connection may only read".to_owned());
+        }
+        let wanted =
+            DatabaseSchema::from_json(wanted).map_err(|error| syntax(&error.to_string()))?;
+        let (name, version) = (&served.name, &served.version);
+        let change = match served.changes_in(&wanted).into_iter().next() {
+            _ if wanted.name != *name => format!("is that of {}", wanted.name),
+            Some(change) => change,
+            None if wanted.version != *version => format!("has version {}", wanted.version),
+            None => return Ok(json!({})),
+        };
+        let details = format!(
+            "the new schema {change}, but {name} {version} is built into this server. Older clients need no conversion. \
+             For another schema, upgrade the server, or serve the database with ovsdb-server"
+        );
+        refuse("not supported", details)
     }
 
     fn refuse(&mut self, core: &mut Core, id: &Value, error: &Value) {
