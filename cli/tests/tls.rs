@@ -175,3 +175,37 @@ fn a_refused_client_reports_the_reason_in_one_line() {
         );
     }
 }
+
+#[test]
+fn set_connection_and_set_ssl_succeed_only_if_they_repeat_the_options() {
+    let world = World::new();
+    let tcp = world.remote("ptcp", "tcp");
+    let nbctl = |arguments: &[&str]| nbctl(&tcp, &[], None, arguments);
+    let (own, other) = (world.controller(), world.node());
+    succeeded(&nbctl(&["set-connection", "pssl:0:127.0.0.1"]));
+    succeeded(&nbctl(&["set-ssl", &own[1], &own[3], &own[5]]));
+    for (arguments, remedy) in [
+        (
+            &["set-connection", "ptcp:0:127.0.0.2"][..],
+            "--listen=ptcp:0:127.0.0.2",
+        ),
+        (&["set", "Connection", ".", "target=x"], "write punix:PATH"),
+        (
+            &["set-ssl", &other[1], &other[3], &other[5]],
+            "--private-key",
+        ),
+        (
+            &["set", "SSL", ".", "ssl_protocols=TLSv1.3"],
+            "leave ssl_protocols empty",
+        ),
+    ] {
+        let output = nbctl(arguments);
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            !output.status.success() && error.contains(remedy),
+            "{output:?}"
+        );
+    }
+    assert_eq!(succeeded(&nbctl(&["get-connection"])), "pssl:0:127.0.0.1\n");
+    succeeded(&nbctl(&["del-connection", "--", "del-ssl"]));
+}

@@ -7,7 +7,9 @@
 use std::path::{Path, PathBuf};
 
 use tokio_util::sync::CancellationToken;
-use weft_ovsdb::{Access, Connection, Database, ListenOptions, Listening, Passive, Server, Stored};
+use weft_ovsdb::{
+    Access, Connection, Database, Datum, ListenOptions, Listening, Passive, Server, Stored,
+};
 use weft_schema::nb;
 use weft_stream::Tls;
 
@@ -42,6 +44,7 @@ impl Northbound {
             listeners: Vec::with_capacity(config.listen.len()),
             cancel: CancellationToken::new(),
         };
+        refuse_other_settings(&database.server, &config.listen, config.tls.as_ref());
         for passive in config.listen {
             if let Passive::Unix(path) = &passive
                 && let Some(folder) = path.parent()
@@ -73,6 +76,38 @@ impl Northbound {
         }
         self.server.close().await;
     }
+}
+
+/// Makes `set-connection` and `set-ssl` fail, unless they repeat the configuration. If the server followed these rows, any
+/// client could open it to the network or replace its CA.
+fn refuse_other_settings(server: &Server, listen: &[Passive], tls: Option<&Tls>) {
+    let listen = listen.to_vec();
+    server.constrain("Connection", move |row| {
+        let target = row.get("target").and_then(Datum::as_str).unwrap_or_default();
+        match target.parse() {
+            Ok(passive) if listen.contains(&passive) => Ok(()),
+            Ok(passive) => Err(format!(
+                "weft takes no listener from the database: start weft nb with --listen={passive}, or weft run with --nb-listen={passive}"
+            )),
+            Err(error) => Err(format!("{error}, in --listen of weft nb or --nb-listen of weft run")),
+        }
+    });
+    let files = tls.map(|tls| tls.files().clone());
+    server.constrain("SSL", move |row| {
+        let path = |column| row.get(column).and_then(Datum::as_str).map(Path::new);
+        let is_same = files.as_ref().is_some_and(|files| {
+            path("private_key") == Some(&files.private_key)
+                && path("certificate") == Some(&files.certificate)
+                && path("ca_cert") == Some(&files.ca_certificate)
+        });
+        if !is_same {
+            return Err("weft takes no certificates from the database: start it with --private-key, --certificate and --ca-cert".to_owned());
+        }
+        match row.iter().find(|(column, _)| column.starts_with("ssl_")) {
+            Some((column, _)) => Err(format!("weft always offers TLS 1.2 and 1.3 with fixed ciphers: leave {column} empty")),
+            None => Ok(()),
+        }
+    });
 }
 
 async fn open(file: Option<PathBuf>) -> Result<Server, Error> {
