@@ -92,7 +92,7 @@ pub use qos::Qos;
 pub use sample::Sample;
 pub use sample_collector::SampleCollector;
 pub use sampling_app::SamplingApp;
-pub use show::{Shown, show};
+pub use show::{Shown, client_order, show};
 pub use ssl::Ssl;
 pub use static_mac_binding::StaticMacBinding;
 

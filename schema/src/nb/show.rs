@@ -8,7 +8,7 @@
 //!
 //! Must not: read the database. The caller supplies the rows.
 
-mod client_order;
+pub mod client_order;
 
 use std::{
     collections::BTreeMap,

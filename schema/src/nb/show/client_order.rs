@@ -18,10 +18,10 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// Returns the rows in the order of the client library.
-pub(super) fn sort<T>(rows: BTreeMap<Uuid, T>) -> Vec<T> {
+pub fn sort<T>(rows: BTreeMap<Uuid, T>) -> Vec<T> {
     let mut message = ChainedTable::default();
     for (uuid, row) in rows {
-        message.insert(text_hash(&uuid), (uuid, row));
+        message.insert(text_hash(&uuid.to_string()), (uuid, row));
     }
     let mut table = ChainedTable::default();
     for (uuid, row) in message.into_values() {
@@ -29,6 +29,15 @@ pub(super) fn sort<T>(rows: BTreeMap<Uuid, T>) -> Vec<T> {
         table.insert(first, row);
     }
     table.into_values().collect()
+}
+
+/// Returns pairs in the order of a map of the client library (lib/smap.c) into which they were inserted in this order.
+pub fn pairs<T>(pairs: impl IntoIterator<Item = (String, T)>) -> Vec<(String, T)> {
+    let mut map = ChainedTable::default();
+    for pair in pairs {
+        map.insert(text_hash(&pair.0), pair);
+    }
+    map.into_values().collect()
 }
 
 /// A hash table with chained buckets. The newest row is the first of its chain.
@@ -80,9 +89,8 @@ impl<T> ChainedTable<T> {
     }
 }
 
-/// Returns the hash of a UUID's text: the 32-bit variant of MurmurHash3 with basis 0.
-fn text_hash(uuid: &Uuid) -> u32 {
-    let text = uuid.to_string();
+/// Returns the hash of a text: the 32-bit variant of MurmurHash3 with basis 0.
+fn text_hash(text: &str) -> u32 {
     let mut hash = 0_u32;
     for word in text.as_bytes().chunks(4) {
         let mut bytes = [0; 4];
