@@ -73,14 +73,8 @@ pub(crate) enum Command {
     Northd(Northd),
     /// Run only the controller: read a northbound database, and install flows on the nodes' switches
     Controller(Controller),
-    /// Print the logical switches and routers with their ports, like ovn-nbctl show
-    Show(Show),
-    /// List the logical switches, like ovn-nbctl ls-list
-    LsList(Database),
-    /// List the logical routers, like ovn-nbctl lr-list
-    LrList(Database),
-    /// List the ports of a logical switch, like ovn-nbctl lsp-list
-    LspList(LspList),
+    #[command(flatten)]
+    Nbctl(crate::nbctl::Invocation),
     /// List the logical flows that are compiled from a northbound database, like ovn-sbctl lflow-list
     LflowList(LflowList),
     /// Trace a packet through the logical network, stage by stage, like ovn-trace
@@ -92,6 +86,10 @@ pub(crate) enum Command {
     Pki(Pki),
     /// Start a small cluster on this machine: nodes with a real Open vSwitch, and pods; test which pods reach each other
     Demo(Demo),
+    /// Print a script that completes commands, options and names in bash, zsh or fish
+    Completion(crate::completion::Script),
+    #[command(name = "__complete", hide = true)]
+    Complete(crate::completion::Request),
 }
 
 /// Options of `weft run`.
@@ -404,28 +402,6 @@ pub(crate) struct Database {
 
     #[command(flatten)]
     pub(crate) certificates: Certificates,
-}
-
-/// Options of `weft show`.
-#[derive(Args, Debug)]
-pub(crate) struct Show {
-    #[command(flatten)]
-    pub(crate) database: Database,
-
-    /// Only this switch or router, by name or UUID
-    #[arg(value_name = "SWITCH|ROUTER")]
-    pub(crate) only: Option<String>,
-}
-
-/// Options of `weft lsp-list`.
-#[derive(Args, Debug)]
-pub(crate) struct LspList {
-    #[command(flatten)]
-    pub(crate) database: Database,
-
-    /// The switch, by name or UUID
-    #[arg(value_name = "SWITCH")]
-    pub(crate) switch: String,
 }
 
 /// Options of `weft lflow-list`.

@@ -44,17 +44,15 @@ pub(crate) fn split(given: &[OsString]) -> (Vec<OsString>, Vec<OsString>) {
 pub(crate) fn run(arguments: &Arguments, options: &[OsString], words: &[OsString]) -> Result<()> {
     let is_inspection = matches!(
         arguments.command,
-        Subcommand::Show(_)
-            | Subcommand::LsList(_)
-            | Subcommand::LrList(_)
-            | Subcommand::LspList(_)
+        Subcommand::Nbctl(_)
+            | Subcommand::Complete(_)
             | Subcommand::LflowList(_)
             | Subcommand::Trace(_)
             | Subcommand::Status(_)
     );
     ensure!(
         is_inspection,
-        "kubectl weft has the commands show, status, ls-list, lr-list, lsp-list, lflow-list and trace; use weft for all others"
+        "kubectl weft has the commands status, trace, lflow-list and those from ovn-nbctl; use weft for all others"
     );
     let kubectl = || {
         let mut kubectl = Command::new("kubectl");

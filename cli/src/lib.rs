@@ -12,6 +12,7 @@
 
 mod arguments;
 mod certificates;
+mod completion;
 #[cfg(feature = "demo")]
 mod demo;
 #[cfg(not(feature = "demo"))]
@@ -20,6 +21,7 @@ mod demo;
 mod kubectl;
 mod logging;
 mod nb;
+mod nbctl;
 mod network;
 mod pki;
 mod run;
@@ -54,6 +56,7 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
         return code;
     }
     let mut given: Vec<OsString> = arguments.into_iter().collect();
+    completion::redirect_kubectl(&mut given);
     let mut kubectl_options = None;
     if kubectl::is_caller(given.first()) {
         let (options, words) = kubectl::split(&given);
@@ -61,7 +64,7 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
         given.extend(words);
         kubectl_options = Some(options);
     }
-    let arguments = match Arguments::try_parse_from(&given) {
+    let arguments = match Arguments::try_parse_from(nbctl::command_first(given.clone())) {
         Ok(arguments) => arguments,
         Err(error) => return refuse(&error, &given),
     };
@@ -116,10 +119,9 @@ fn on_runtime(command: Command) -> Result<()> {
             Command::Nb(arguments) => nb::run(arguments).await,
             Command::Northd(arguments) => run::northd(arguments).await,
             Command::Controller(arguments) => run::controller(arguments).await,
-            Command::Show(arguments) => show::run(arguments).await,
-            Command::LsList(arguments) => show::switches(arguments).await,
-            Command::LrList(arguments) => show::routers(arguments).await,
-            Command::LspList(arguments) => show::ports(arguments).await,
+            Command::Nbctl(invocation) => nbctl::run(invocation).await,
+            Command::Completion(arguments) => completion::script(&arguments),
+            Command::Complete(request) => completion::complete(request),
             Command::LflowList(arguments) => network::list_logical_flows(arguments).await,
             Command::Trace(arguments) => trace::run(arguments).await,
             Command::Status(arguments) => status::run(arguments).await,
