@@ -6,7 +6,7 @@ SETUP := xtask/setup.sh
 SOURCES := $(shell find Cargo.toml Cargo.lock */Cargo.toml */src examples/quickstart -type f -not -path 'bench/*' -not -path 'e2e/*' -not -path 'xtask/*')
 
 .DEFAULT_GOAL := help
-.PHONY: help demo build plugin test cases e2e e2e-faults e2e-upgrade e2e-kernel conformance images manifests bench fuzz fmt lint docs nightly clean
+.PHONY: help demo build plugin test cases e2e e2e-faults e2e-upgrade e2e-kernel conformance images manifests release bench fuzz fmt lint docs nightly clean
 
 help: ## list the verbs
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -46,10 +46,13 @@ conformance: ## the same cluster, with the suites of the Kubernetes project for 
 	@$(SETUP) build kind -- cargo xtask e2e --conformance $(CASES)
 
 images: ## the container images, with the tag local
-	@$(SETUP) build kind -- cargo xtask images
+	@$(SETUP) build images -- cargo xtask images
 
-manifests: ## manifests/weft.yaml, all of manifests/base in one file
+manifests: ## manifests/weft.yaml, all of manifests/base in one file, and the Helm chart
 	@$(SETUP) build -- cargo xtask manifests
+
+release: ## the files of a release for this architecture, into target/release-files
+	@$(SETUP) build -- cargo xtask release
 
 e2e-kernel: ## the cases that depend on the datapath, with the kernel's in small virtual machines (CASES=word selects among all)
 	@$(SETUP) build fabric test vm -- cargo xtask e2e-kernel $(CASES)
@@ -72,7 +75,7 @@ lint: ## formatting, tidy, clippy, documentation and dependencies; warnings are 
 docs: ## write the generated documents, and the API documentation into target/doc
 	@$(SETUP) build -- cargo xtask docs
 
-nightly: ## checks that are too slow for every change: each crate alone, advisories, fuzzing, all cases on the kernel datapath, e2e-faults, conformance
+nightly: ## checks that are too slow for every change: each crate alone, advisories, fuzzing, all cases on the kernel datapath, e2e-faults, conformance, a release, the newest Open vSwitch
 	@$(SETUP) build fabric fuzz lint test vm kind -- cargo xtask nightly
 
 clean: ## remove everything that was built

@@ -5,7 +5,7 @@
 #
 # build: Rust and a linker.                lint: rustfmt and clippy.
 # fabric: Open vSwitch, iproute2, ping.    test: the programs that tests compare weft with.
-# kind: the tools that build images.
+# images: the tools that build images.     kind: the same, and the tools for a cluster.
 # vm: qemu, and tools to unpack a kernel.  fuzz: a C++ compiler.
 # ovn: the daemons that measurements compare weft with.
 #
@@ -93,12 +93,27 @@ install_components() {
     rustup component add rustfmt clippy >&2
 }
 
+# Debian has no package of Helm.
+install_helm() {
+    folder=$PWD/target/tools/helm
+    PATH="$PATH:$folder/bin"
+    command -v helm >/dev/null 2>&1 && return
+    say "installing helm into $folder"
+    if command -v micromamba >/dev/null 2>&1; then
+        micromamba create -q -y -p "$folder" -c conda-forge kubernetes-helm >&2 && return
+    fi
+    if command -v go >/dev/null 2>&1; then
+        GOBIN=$folder/bin go install helm.sh/helm/v4/cmd/helm@v4.3.3 >&2 && return
+    fi
+    die "helm is missing: install it, see https://helm.sh"
+}
+
 jobs=
 while [ $# -gt 0 ]; do
     case $1 in
     --) shift; break ;;
-    build | lint | fabric | test | kind | vm | fuzz | ovn) jobs="$jobs $1 " ;;
-    *) die "unknown job '$1'; use build, lint, fabric, test, kind, vm, fuzz or ovn, then -- and a command" ;;
+    build | lint | fabric | test | images | kind | vm | fuzz | ovn) jobs="$jobs $1 " ;;
+    *) die "unknown job '$1'; use build, lint, fabric, test, images, kind, vm, fuzz or ovn, then -- and a command" ;;
     esac
     shift
 done
@@ -116,6 +131,8 @@ esac
 case $jobs in *" test "*)
     want ovn-nbctl ovn-common
     want tcpdump tcpdump
+    want zsh zsh
+    want fish fish
     want nft nftables
     want /usr/lib/cni/tuning containernetworking-plugins
     ;;
@@ -133,9 +150,15 @@ case $jobs in *" kind "*)
     for program in docker kind kubectl; do
         command -v $program >/dev/null 2>&1 || die "$program is missing: install docker, kind and kubectl, see https://kind.sigs.k8s.io"
     done
+    install_helm
+    ;;
+esac
+case $jobs in *" images "* | *" kind "*)
+    command -v docker >/dev/null 2>&1 || die "docker is missing: install it, see https://docs.docker.com/engine/install"
     # The image has no C library, so busybox must be static.
     [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1 || packages="$packages busybox-static"
     want mmdebstrap mmdebstrap
+    [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || packages="$packages debian-archive-keyring"
     want strip binutils
     ;;
 esac

@@ -92,21 +92,6 @@ pub fn build(root: &Path, target: &Path, profile: Profile) -> Result<()> {
     docker("weft-probe", &[])
 }
 
-/// Writes all manifests to one file, for `kubectl apply -f`.
-pub fn manifests(root: &Path) -> Result<()> {
-    let mut kustomize = Command::new("kubectl");
-    kustomize.arg("kustomize").arg(root.join("manifests/base"));
-    let made = kustomize.output().context("kubectl kustomize")?;
-    ensure!(
-        made.status.success(),
-        "kubectl kustomize: {}",
-        String::from_utf8_lossy(&made.stderr)
-    );
-    let made = String::from_utf8(made.stdout)?;
-    let text = format!("# Generated from manifests/base by make manifests.\n{made}");
-    Ok(fs::write(root.join("manifests/weft.yaml"), text)?)
-}
-
 /// Returns the name of the base image for Open vSwitch: Debian's, or a local one that already has the packages.
 fn base(folder: &Path) -> Result<String> {
     const OWN: &str = "weft-debian:local";

@@ -16,7 +16,10 @@ mod cargo;
 mod e2e;
 mod fuzz;
 mod images;
+mod manifests;
+mod newest;
 mod plugin;
+mod release;
 mod tasks;
 mod tidy;
 mod vm;
@@ -55,8 +58,18 @@ enum Task {
         #[arg(long)]
         dev: bool,
     },
-    /// Write manifests/weft.yaml, all of manifests/base in one file
+    /// Write manifests/weft.yaml, all of manifests/base in one file, and the Helm chart
     Manifests,
+    /// Write the files of a release: archives, Debian package, manifests, chart, krew manifest, checksums
+    Release(release::Settings),
+    /// Run the packet tests on Debian's newest Open vSwitch, and compare the schema with that of its newest OVN
+    Newest {
+        /// The suite of Debian
+        #[arg(long, default_value = newest::SUITE)]
+        suite: String,
+        /// Names of cases, or parts of names
+        cases: Vec<OsString>,
+    },
     /// Create a cluster with kind and weft, and run the cluster tests
     E2e {
         /// Run the fault cases, in which components stop or hang, instead of the usual ones
@@ -112,7 +125,9 @@ fn main() -> ExitCode {
             };
             images::build(&root, &images::target(&root), profile)
         }
-        Task::Manifests => images::manifests(&root),
+        Task::Manifests => manifests::write(&root),
+        Task::Release(settings) => release::build(&root, &settings),
+        Task::Newest { suite, cases } => newest::check(&root, &suite, &cases),
         Task::E2e {
             faults,
             upgrade_from,

@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 
-use crate::{cargo, e2e, fuzz, plugin, tidy, vm};
+use crate::{cargo, e2e, fuzz, images, newest, release, tidy, vm};
 
 /// Checks formatting, tidy rules, clippy, documentation and dependencies; the cheapest first.
 pub fn lint(root: &Path) -> Result<()> {
@@ -79,8 +79,8 @@ fn api_documentation(root: &Path) -> Result<()> {
 }
 
 /// Runs the slow checks: each crate alone, because features of one crate can hide a missing feature of another;
-/// advisories; the size of the nodes' program; fuzzing; a thousand random changes; all cases on the kernel datapath;
-/// faults in a cluster.
+/// advisories; a release; `cargo install`; fuzzing; a thousand random changes; all cases on the kernel datapath;
+/// faults in a cluster; the newest Open vSwitch and schema.
 pub fn nightly(root: &Path) -> Result<()> {
     for package in tidy::workspace_packages(root)? {
         cargo(
@@ -97,14 +97,37 @@ pub fn nightly(root: &Path) -> Result<()> {
     {
         println!("warning: advisories: {error:#}");
     }
-    plugin::build(root)?;
+    release::build(root, &release::Settings::default())?;
+    demo_after_cargo_install(root)?;
     fuzz::run(root)?;
     let mut churn = cargo::command();
     churn.args("test --locked --workspace --test cases -- random_changes".split(' '));
     run(churn.env("WEFT_CHANGES", "1000").current_dir(root))?;
     vm::packet_tests(root, &vm::Settings::of_minutes(90), vm::Cases::All, &[])?;
     e2e::run(root, &e2e::Suite::Faults, &[])?;
-    e2e::run(root, &e2e::Suite::Conformance, &[])
+    e2e::run(root, &e2e::Suite::Conformance, &[])?;
+    // Last, because a change in Debian can make it fail.
+    newest::check(root, newest::SUITE, &[])
+}
+
+/// Installs the last commit with cargo, and runs the demo outside the checkout.
+fn demo_after_cargo_install(root: &Path) -> Result<()> {
+    let folder = images::target(root).join("installed");
+    let mut install = cargo::command();
+    install.args([
+        "install",
+        "--locked",
+        "--force",
+        "--profile=demo",
+        "weft-cli",
+    ]);
+    install.arg(format!("--git=file://{}", root.display()));
+    run(install.arg("--root").arg(&folder))?;
+    let mut demo = Command::new(root.join("xtask/as-root.sh"));
+    run(demo
+        .arg(folder.join("bin/weft"))
+        .arg("demo")
+        .current_dir("/"))
 }
 
 pub fn cargo(root: &Path, arguments: &[&str]) -> Result<()> {
@@ -127,6 +150,16 @@ pub fn run(command: &mut Command) -> Result<()> {
     }
     println!("-- {:.1} s", begin.elapsed().as_secs_f64());
     Ok(())
+}
+
+/// Runs a command and returns its standard output.
+pub fn output(command: &mut Command) -> Result<String> {
+    let output = command.stderr(Stdio::inherit()).output();
+    let output = output.with_context(|| format!("could not start {command:?}"))?;
+    if !output.status.success() {
+        bail!("{command:?} ended with {}", output.status);
+    }
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 pub fn succeeds(command: &mut Command) -> bool {

@@ -16,7 +16,7 @@ use std::{collections::BTreeSet, fmt, path::Path, process::Command};
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
-use crate::cargo;
+use crate::{cargo, manifests};
 
 /// A violation of a rule.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,12 +52,15 @@ pub fn run(root: &Path) -> Result<()> {
     findings.extend(purity::check(root, &files)?);
     findings.extend(layers::check(root, &files)?);
     findings.extend(prose::check(root, &files)?);
-    for (path, text) in generated_documents() {
-        if std::fs::read_to_string(root.join(path)).ok().as_deref() != Some(text.as_str()) {
-            findings.push(Finding::new(
-                path,
-                "differs from what the code generates: run make docs",
-            ));
+    for (verb, generated) in [
+        ("docs", generated_documents()),
+        ("manifests", manifests::chart(root)?.into()),
+    ] {
+        for (path, text) in generated {
+            if std::fs::read_to_string(root.join(path)).ok() != Some(text) {
+                let message = format!("differs from what the code generates: run make {verb}");
+                findings.push(Finding::new(path, message));
+            }
         }
     }
     findings.sort();

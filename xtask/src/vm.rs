@@ -206,7 +206,7 @@ const CASES: &str = "WEFT_CASES";
 const MACHINES_MAX: usize = 8;
 
 /// Builds the packet tests; returns the path of the program.
-fn build_cases(root: &Path) -> Result<PathBuf> {
+pub fn build_cases(root: &Path) -> Result<PathBuf> {
     let output = cargo::command()
         .args([
             "test",

@@ -1,0 +1,1156 @@
+# Generated from manifests/base by make manifests.
+---
+apiVersion: v1
+kind: Namespace
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+    pod-security.kubernetes.io/enforce: restricted
+  name: weft-authorities
+---
+apiVersion: v1
+kind: Namespace
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+    pod-security.kubernetes.io/enforce: privileged
+  name: weft-system
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft
+  namespace: weft-system
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-setup
+  namespace: weft-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft
+  namespace: kube-system
+rules:
+- apiGroups:
+  - ""
+  resourceNames:
+  - kubeadm-config
+  resources:
+  - configmaps
+  verbs:
+  - get
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-dns
+  namespace: kube-system
+rules:
+- apiGroups:
+  - ""
+  resources:
+  - pods/eviction
+  verbs:
+  - create
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft
+  namespace: weft-authorities
+rules:
+- apiGroups:
+  - ""
+  resourceNames:
+  - weft-authorities
+  resources:
+  - secrets
+  verbs:
+  - get
+  - update
+- apiGroups:
+  - ""
+  resources:
+  - secrets
+  verbs:
+  - create
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft
+  namespace: weft-system
+rules:
+- apiGroups:
+  - ""
+  resourceNames:
+  - weft-authorities
+  resources:
+  - secrets
+  verbs:
+  - get
+  - update
+  - delete
+- apiGroups:
+  - ""
+  resourceNames:
+  - weft
+  resources:
+  - configmaps
+  verbs:
+  - get
+  - list
+  - watch
+  - patch
+- apiGroups:
+  - ""
+  resourceNames:
+  - weft-controllers
+  resources:
+  - configmaps
+  verbs:
+  - patch
+- apiGroups:
+  - ""
+  resources:
+  - configmaps
+  verbs:
+  - create
+- apiGroups:
+  - batch
+  resources:
+  - jobs
+  verbs:
+  - list
+  - watch
+  - create
+  - delete
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  verbs:
+  - get
+  - list
+  - create
+  - update
+  - delete
+- apiGroups:
+  - batch
+  resources:
+  - cronjobs
+  verbs:
+  - get
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft
+rules:
+- apiGroups:
+  - ""
+  resources:
+  - namespaces
+  - nodes
+  - pods
+  - services
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - discovery.k8s.io
+  resources:
+  - endpointslices
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - networkpolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - policy.networking.k8s.io
+  resources:
+  - clusternetworkpolicies
+  - adminnetworkpolicies
+  - baselineadminnetworkpolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - cilium.io
+  resources:
+  - ciliumnetworkpolicies
+  - ciliumclusterwidenetworkpolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - crd.projectcalico.org
+  - projectcalico.org
+  resources:
+  - networkpolicies
+  - globalnetworkpolicies
+  - stagednetworkpolicies
+  - stagedglobalnetworkpolicies
+  - stagedkubernetesnetworkpolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - k8s.ovn.org
+  resources:
+  - egressfirewalls
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - k8s.cni.cncf.io
+  resources:
+  - network-attachment-definitions
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
+  verbs:
+  - create
+  - patch
+- apiGroups:
+  - ""
+  resources:
+  - nodes/status
+  - pods/status
+  - services/status
+  verbs:
+  - patch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - servicecidrs
+  verbs:
+  - list
+- apiGroups:
+  - certificates.k8s.io
+  resources:
+  - certificatesigningrequests
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - certificates.k8s.io
+  resources:
+  - certificatesigningrequests/approval
+  - certificatesigningrequests/status
+  verbs:
+  - patch
+- apiGroups:
+  - certificates.k8s.io
+  resourceNames:
+  - weft.dev/node
+  resources:
+  - signers
+  verbs:
+  - approve
+  - sign
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-setup
+rules:
+- apiGroups:
+  - certificates.k8s.io
+  resources:
+  - certificatesigningrequests
+  verbs:
+  - create
+  - get
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft
+  namespace: kube-system
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: weft
+subjects:
+- kind: ServiceAccount
+  name: weft
+  namespace: weft-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-dns
+  namespace: kube-system
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: weft-dns
+subjects:
+- kind: ServiceAccount
+  name: weft
+  namespace: weft-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft
+  namespace: weft-authorities
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: weft
+subjects:
+- kind: ServiceAccount
+  name: weft
+  namespace: weft-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft
+  namespace: weft-system
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: weft
+subjects:
+- kind: ServiceAccount
+  name: weft
+  namespace: weft-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: weft
+subjects:
+- kind: ServiceAccount
+  name: weft
+  namespace: weft-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-setup
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: weft-setup
+subjects:
+- kind: ServiceAccount
+  name: weft-setup
+  namespace: weft-system
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft
+  namespace: weft-system
+{{- with .Values.config }}
+data:
+  {{- range $key, $value := . }}
+  {{ $key | quote }}: {{ include "weft.setting" $value | quote }}
+  {{- end }}
+{{- end }}
+---
+apiVersion: v1
+data:
+  underlay.sh: |
+    # Runs ovs-vswitchd with the userspace datapath, and moves the node's addresses to one of its bridges. In userspace, tunnel packets can leave the node only
+    # through such a bridge. When ovs-vswitchd ends, the addresses move back to the node's interface.
+    #
+    # The addresses are saved in a file. If this script is killed, the interface has none, and the next run reads them from there.
+    state=/run/openvswitch/underlay
+    if [ ! -e $state ]; then
+        device=$(ip -o address show to "$HOST_IP" | awk '{ print $2; exit }')
+        [ -n "$device" ]
+        {
+            echo "device=$device"
+            echo "address=$(ip -4 -o address show dev $device scope global | awk '{ print $4; exit }')"
+            echo "gateway=$(ip -4 route show default dev $device | awk '$2 == "via" { print $3; exit }')"
+            echo "address6=$(ip -6 -o address show dev $device scope global | awk '{ print $4; exit }')"
+            echo "gateway6=$(ip -6 route show default dev $device | awk '$2 == "via" { print $3; exit }')"
+            echo "mac=$(cat /sys/class/net/$device/address)"
+        } >$state.next
+        mv $state.next $state
+    fi
+    . $state
+
+    move() { # move FROM TO: moves the node's addresses and default routes
+        ip link set "$2" up
+        ip address flush dev "$1" scope global 2>/dev/null || true
+        [ -z "$address" ] || ip address replace "$address" dev "$2"
+        [ -z "$gateway" ] || ip route replace default via "$gateway" dev "$2" onlink
+        # Container engines turn IPv6 off for new interfaces of nodes in an IPv4 cluster. The bridge then gets only IPv4.
+        [ "$(cat /proc/sys/net/ipv6/conf/$2/disable_ipv6)" = 0 ] || return 0
+        [ -z "$address6" ] || ip -6 address replace "$address6" dev "$2" nodad
+        [ -z "$gateway6" ] || ip -6 route replace default via "$gateway6" dev "$2" onlink
+    }
+
+    ovs-vsctl --no-wait set open_vswitch . external_ids:ovn-bridge-datapath-type=netdev
+    # --no-wait, because ovs-vswitchd does not run yet.
+    ovs-vsctl --no-wait --may-exist add-br br-phy \
+        -- set bridge br-phy datapath_type=netdev fail_mode=standalone other_config:hwaddr="$mac" \
+        -- --may-exist add-port br-phy "$device"
+    ovs-vswitchd unix:/run/openvswitch/db.sock --unixctl=/run/openvswitch/ovs-vswitchd.ctl --verbose=bridge:console:warn --disable-system &
+    daemon=$!
+    trap 'kill $daemon' TERM INT
+
+    restore() { # gives the node its network back, however this script ends
+        status=$?
+        kill $daemon 2>/dev/null || true
+        wait $daemon || true
+        move br-phy "$device"
+        # Open vSwitch leaves these devices behind.
+        for left in br-phy ovs-netdev; do ip link delete $left 2>/dev/null || true; done
+        exit $status
+    }
+    trap restore EXIT
+
+    until ip link show br-phy >/dev/null 2>&1; do
+        kill -0 $daemon
+        sleep 0.1
+    done
+    # With checksum offload, a veth passes frames on without valid checksums, and the userspace datapath does not add them.
+    for end in "$device" br-phy; do ethtool -K $end tx off >/dev/null || true; done
+    move "$device" br-phy
+    wait $daemon
+kind: ConfigMap
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-underlay-dkgfcd66g5
+  namespace: weft-system
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft
+  namespace: weft-system
+spec:
+  minReadySeconds: 10
+  replicas: {{ toJson .Values.controller.replicas }}
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: controller
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: controller
+        weft.dev/authorities-namespace: weft-authorities
+    spec:
+      affinity: {{ toJson .Values.controller.affinity }}
+      containers:
+      - args:
+        - run
+        - --kubernetes
+        - --host-ip=$(HOST_IP)
+        - --status-socket=/run/weft/status.sock
+        command:
+        - /weft
+        env:
+        - name: HOST_IP
+          valueFrom:
+            fieldRef:
+              fieldPath: status.hostIP
+        - name: POD_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: POD_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: WEFT_API_SERVER
+          valueFrom:
+            configMapKeyRef:
+              key: apiServer
+              name: weft
+              optional: true
+        image: {{ .Values.images.weft | quote }}
+        livenessProbe:
+          exec:
+            command:
+            - /weft
+            - status
+            - --json
+          failureThreshold: 6
+          periodSeconds: 20
+          timeoutSeconds: 10
+        name: weft
+        readinessProbe:
+          exec:
+            command:
+            - /weft
+            - status
+            - --ready
+          timeoutSeconds: 5
+        resources: {{ toJson .Values.controller.resources }}
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          exec:
+            command:
+            - /weft
+            - status
+            - --json
+          failureThreshold: 1000000
+          periodSeconds: 5
+          timeoutSeconds: 5
+        volumeMounts:
+        - mountPath: /run/weft
+          name: run
+      dnsPolicy: Default
+      hostNetwork: true
+      priorityClassName: system-cluster-critical
+      securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: weft
+      tolerations: {{ toJson .Values.controller.tolerations }}
+      volumes:
+      - emptyDir:
+          medium: Memory
+          sizeLimit: 16Mi
+        name: run
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-setup
+  namespace: weft-system
+spec:
+  jobTemplate:
+    spec:
+      backoffLimit: 1000000
+      template:
+        metadata:
+          labels:
+            app.kubernetes.io/component: setup
+        spec:
+          automountServiceAccountToken: false
+          containers:
+          - args:
+            - |
+              cd /etc/openvswitch && mkdir -p -m 700 weft
+              name=$(sha256sum /certificates/cert.pem | cut -c 1-16)
+              umask 077
+              for file in /certificates/key.pem /certificates/cert.pem /controllers/controllers-ca.pem; do
+                cp $file weft/$name-$(basename $file)
+              done
+              # Some distributions run Open vSwitch as its own user.
+              [ ! -e conf.db ] || chown -R --reference=conf.db weft
+              case $HOST_IP in *:*) listen="[$HOST_IP]" ;; *) listen=$HOST_IP ;; esac
+              # The DaemonSet openvswitch has recorded the datapath that it chose, and it stays. The host's own Open vSwitch has recorded none.
+              current=$(ovs-vsctl --retry --timeout=300 --if-exists get open_vswitch . external_ids:ovn-bridge-datapath-type)
+              datapath=${DATAPATH#auto}
+              [ -z "$current" ] || datapath=
+              ovs-vsctl --retry --timeout=300 \
+                set-ssl $PWD/weft/$name-key.pem $PWD/weft/$name-cert.pem $PWD/weft/$name-controllers-ca.pem \
+                -- set-manager "pssl:6640:$listen" \
+                -- set open_vswitch . external_ids:system-id=$NODE external_ids:ovn-encap-type=geneve \
+                  "external_ids:ovn-encap-ip=\"$HOST_IP\"" ${datapath:+external_ids:ovn-bridge-datapath-type=$datapath}
+              find weft -type f ! -name "$name-*" -delete
+              exec weft-cni setup --node=$NODE --encap-ip=$HOST_IP ${datapath:+--datapath-type=$datapath} ${MTU:+--mtu=$MTU} \
+                ${NODE_PORTS:+--node-ports=$NODE_PORTS} --plugin \
+                --timeout=300 --cluster-cidr=$CLUSTER_CIDRS --service-cidr=$SERVICE_CIDRS --join-cidr=$JOIN_CIDRS
+            command:
+            - /bin/sh
+            - -ec
+            env:
+            - name: HOST_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.hostIP
+            - name: NODE
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+            - name: CLUSTER_CIDRS
+              value: ""
+            - name: SERVICE_CIDRS
+              value: ""
+            - name: JOIN_CIDRS
+              value: ""
+            - name: DATAPATH
+              value: ""
+            - name: MTU
+              value: ""
+            - name: NODE_PORTS
+              value: ""
+            image: {{ .Values.images.setup | quote }}
+            name: setup
+            securityContext:
+              privileged: true
+              readOnlyRootFilesystem: true
+            terminationMessagePolicy: FallbackToLogsOnError
+            volumeMounts:
+            - mountPath: /run/openvswitch
+              name: run
+            - mountPath: /etc/openvswitch
+              name: database
+            - mountPath: /certificates
+              name: certificates
+              readOnly: true
+            - mountPath: /controllers
+              name: controllers
+              readOnly: true
+            - mountPath: /run/weft
+              name: settings
+            - mountPath: /opt/cni/bin
+              name: programs
+            - mountPath: /etc/cni/net.d
+              name: networks
+          dnsPolicy: Default
+          hostNetwork: true
+          initContainers:
+          - args:
+            - pki
+            - request
+            - /certificates
+            - $(NODE)
+            env:
+            - name: NODE
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+            - name: API_SERVERS
+              value: ""
+            image: {{ .Values.images.weft | quote }}
+            name: certificate
+            securityContext:
+              allowPrivilegeEscalation: false
+              capabilities:
+                drop:
+                - ALL
+              readOnlyRootFilesystem: true
+              runAsNonRoot: true
+              runAsUser: 65532
+            terminationMessagePolicy: FallbackToLogsOnError
+            volumeMounts:
+            - mountPath: /certificates
+              name: certificates
+            - mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+              name: token
+              readOnly: true
+          priorityClassName: system-node-critical
+          restartPolicy: OnFailure
+          securityContext:
+            seccompProfile:
+              type: RuntimeDefault
+          serviceAccountName: weft-setup
+          terminationGracePeriodSeconds: 1
+          tolerations:
+          - operator: Exists
+          volumes:
+          - hostPath:
+              path: /run/openvswitch
+              type: DirectoryOrCreate
+            name: run
+          - hostPath:
+              path: /etc/openvswitch
+              type: DirectoryOrCreate
+            name: database
+          - hostPath:
+              path: /run/weft
+              type: DirectoryOrCreate
+            name: settings
+          - hostPath:
+              path: /opt/cni/bin
+              type: DirectoryOrCreate
+            name: programs
+          - hostPath:
+              path: /etc/cni/net.d
+              type: DirectoryOrCreate
+            name: networks
+          - emptyDir:
+              medium: Memory
+              sizeLimit: 1Mi
+            name: certificates
+          - configMap:
+              name: weft-controllers
+            name: controllers
+          - name: token
+            projected:
+              sources:
+              - serviceAccountToken:
+                  expirationSeconds: 600
+                  path: token
+              - configMap:
+                  items:
+                  - key: ca.crt
+                    path: ca.crt
+                  name: kube-root-ca.crt
+              - downwardAPI:
+                  items:
+                  - fieldRef:
+                      fieldPath: metadata.namespace
+                    path: namespace
+  schedule: 0 0 1 1 *
+  suspend: true
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft
+  namespace: weft-system
+spec:
+  minAvailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: controller
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft
+  namespace: weft-system
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: request.userInfo.username == 'system:serviceaccount:weft-system:weft'
+    name: controller
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - UPDATE
+      resources:
+      - nodes/status
+      - pods/status
+      - services/status
+    - apiGroups:
+      - certificates.k8s.io
+      apiVersions:
+      - v1
+      operations:
+      - UPDATE
+      resources:
+      - certificatesigningrequests/approval
+      - certificatesigningrequests/status
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - configmaps
+      - secrets
+  validations:
+  - expression: '[''labels'', ''finalizers'', ''ownerReferences''].all(field, variables.after.metadata[?field]
+      == variables.before.metadata[?field])'
+    message: weft may not change labels, finalizers or owners
+    reason: Forbidden
+  - expression: |-
+      variables.annotations.all(either, either.all(key, key.startsWith('weft.dev/')
+
+        || variables.annotations[0][?key] == variables.annotations[1][?key]))
+    message: weft may change only annotations that begin with weft.dev/
+    reason: Forbidden
+  - expression: request.resource.resource != 'pods' || variables.status[0] == variables.status[1]
+    message: weft may not change the status of a Pod
+    reason: Forbidden
+  - expression: |-
+      request.resource.resource != 'nodes' || variables.status.all(either, either.all(field, field == 'conditions' || variables.status[0][?field] == variables.status[1][?field]))
+
+        && variables.status[0].?conditions.orValue([]).filter(it, it.type != 'NetworkUnavailable')
+          == variables.status[1].?conditions.orValue([]).filter(it, it.type != 'NetworkUnavailable')
+    message: weft may change only the condition NetworkUnavailable of a Node
+    reason: Forbidden
+  - expression: 'request.operation != ''CREATE'' || variables.after.metadata.name
+      == (request.resource.resource == ''secrets'' ? ''weft-authorities'' : ''weft-controllers'')'
+    message: weft may create only the ConfigMap weft-controllers and the Secret weft-authorities
+    reason: Forbidden
+  variables:
+  - expression: dyn(object)
+    name: after
+  - expression: 'request.operation == ''CREATE'' ? dyn(object) : dyn(oldObject)'
+    name: before
+  - expression: '[variables.after, variables.before].map(it, it.metadata.?annotations.orValue({}))'
+    name: annotations
+  - expression: '[variables.after, variables.before].map(it, it.?status.orValue({}))'
+    name: status
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-setup
+  namespace: weft-system
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: request.userInfo.username == 'system:serviceaccount:weft-system:weft'
+    name: controller
+  matchConstraints:
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: weft-system
+    resourceRules:
+    - apiGroups:
+      - batch
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - jobs
+  paramKind:
+    apiVersion: batch/v1
+    kind: CronJob
+  validations:
+  - expression: |-
+      [variables.job, variables.template].all(either, either.spec.all(field, field in ['nodeName', 'initContainers', 'containers']
+
+        || variables.job.spec[?field] == variables.template.spec[?field]))
+    message: the pod differs from the template, CronJob weft-setup
+    reason: Forbidden
+  - expression: |-
+      [variables.job, variables.template].all(either, either.metadata.?labels.orValue({}).all(label, label in variables.generated
+
+        || variables.job.metadata.labels[?label] == variables.template.metadata.?labels[?label]))
+      && variables.job.metadata.?annotations == variables.template.metadata.?annotations && !object.spec.?manualSelector.orValue(false)
+    message: the pod's labels or annotations differ from the template, CronJob weft-setup
+    reason: Forbidden
+  - expression: |-
+      ['initContainers', 'containers'].all(list,
+
+        variables.job.spec[?list].orValue([]).map(it, it.name) == variables.template.spec[?list].orValue([]).map(it, it.name))
+    message: the containers are not those of the template, CronJob weft-setup
+    reason: Forbidden
+  - expression: |-
+      variables.containers.all(list, list.all(pair, pair.size() == 2
+
+        && pair.all(either, either.all(field, field == 'env' || pair[0][?field] == pair[1][?field]))))
+    message: a container differs from the template, CronJob weft-setup
+    reason: Forbidden
+  - expression: |-
+      variables.containers.all(list, list.all(pair, pair.size() == 2
+
+        && pair[0].?env.orValue([]).map(it, it.name) == pair[1].?env.orValue([]).map(it, it.name)
+        && pair[0].?env.orValue([]).all(variable, variable in pair[1].env
+          || {'name': variable.name} in pair[1].env && variable.all(field, field in ['name', 'value'])
+            && variable.value.matches('^[0-9A-Za-z.,:/_\\[\\]-]*$'))))
+    message: an environment variable differs from the template, CronJob weft-setup
+    reason: Forbidden
+  variables:
+  - expression: dyn(object.spec.template)
+    name: job
+  - expression: dyn(params.spec.jobTemplate.spec.template)
+    name: template
+  - expression: |-
+      ['initContainers', 'containers'].map(list, variables.job.spec[?list].orValue([]).map(container,
+
+        [container] + variables.template.spec[?list].orValue([]).filter(it, it.name == container.name)))
+    name: containers
+  - expression: '[''controller-uid'', ''job-name'', ''batch.kubernetes.io/controller-uid'',
+      ''batch.kubernetes.io/job-name'']'
+    name: generated
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft
+  namespace: weft-system
+spec:
+  policyName: weft
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-setup
+  namespace: weft-system
+spec:
+  paramRef:
+    name: weft-setup
+    namespace: weft-system
+    parameterNotFoundAction: Allow
+  policyName: weft-setup
+  validationActions:
+  - Deny
+---
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: health
+  namespace: weft-system
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: health
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: health
+    spec:
+      automountServiceAccountToken: false
+      containers:
+      - args:
+        - |
+          cd /health && echo ok | tee healthz >index.html
+          exec busybox httpd -f -p 10256
+        command:
+        - /bin/sh
+        - -ec
+        image: {{ .Values.images.openvswitch | quote }}
+        name: health
+        resources:
+          requests:
+            cpu: 1m
+            memory: 2Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+          runAsUser: 65532
+        volumeMounts:
+        - mountPath: /health
+          name: health
+      dnsPolicy: Default
+      hostNetwork: true
+      priorityClassName: system-node-critical
+      securityContext:
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 0
+      tolerations:
+      - operator: Exists
+      volumes:
+      - emptyDir:
+          medium: Memory
+          sizeLimit: 1Mi
+        name: health
+{{ if .Values.openvswitch.install -}}
+---
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: openvswitch
+  namespace: weft-system
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: openvswitch
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: openvswitch
+    spec:
+      automountServiceAccountToken: false
+      containers:
+      - args:
+        - |
+          db=/etc/openvswitch/conf.db schema=/usr/share/openvswitch/vswitch.ovsschema
+          # The marker file lets weft's uninstall delete a database that was created here, and no other.
+          [ -e $db ] || { ovsdb-tool create $db $schema; : >/etc/openvswitch/.made-for-weft; }
+          [ "$(ovsdb-tool needs-conversion $db $schema)" = no ] || ovsdb-tool convert $db $schema
+          exec ovsdb-server $db --unixctl=/run/openvswitch/ovsdb-server.ctl \
+            --remote=punix:/run/openvswitch/db.sock --remote=db:Open_vSwitch,Open_vSwitch,manager_options \
+            --private-key=db:Open_vSwitch,SSL,private_key --certificate=db:Open_vSwitch,SSL,certificate \
+            --ca-cert=db:Open_vSwitch,SSL,ca_cert
+        command:
+        - /bin/sh
+        - -ec
+        image: {{ .Values.images.openvswitch | quote }}
+        name: ovsdb-server
+        resources:
+          requests:
+            cpu: 10m
+            memory: 16Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            add:
+            - DAC_OVERRIDE
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+          seLinuxOptions:
+            type: spc_t
+        volumeMounts:
+        - mountPath: /run/openvswitch
+          name: run
+        - mountPath: /etc/openvswitch
+          name: database
+        - mountPath: /var/lib/openvswitch
+          name: state
+        - mountPath: /tmp
+          name: temporary
+      - args:
+        - |
+          # The kernel loads its module when a program asks for datapaths. That needs no privilege.
+          [ "$DATAPATH" = netdev ] || ovs-dpctl dump-dps || true
+          [ "$DATAPATH" = system ] || [ -e /sys/module/openvswitch ] || DATAPATH=netdev
+          ovs-vsctl --retry --no-wait init
+          [ "$DATAPATH" != netdev ] || exec /bin/sh -e /underlay/underlay.sh
+          ovs-vsctl --no-wait set open_vswitch . external_ids:ovn-bridge-datapath-type=system -- --if-exists del-br br-phy
+          # At its default level the bridge module logs a line for every table whenever a port is added or removed.
+          exec ovs-vswitchd unix:/run/openvswitch/db.sock --unixctl=/run/openvswitch/ovs-vswitchd.ctl --verbose=bridge:console:warn
+        command:
+        - /bin/sh
+        - -ec
+        env:
+        - name: HOST_IP
+          valueFrom:
+            fieldRef:
+              fieldPath: status.hostIP
+        - name: DATAPATH
+          valueFrom:
+            configMapKeyRef:
+              key: datapath
+              name: weft
+              optional: true
+        image: {{ .Values.images.openvswitch | quote }}
+        name: ovs-vswitchd
+        resources:
+          requests:
+            cpu: 100m
+            memory: 64Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            add:
+            - DAC_OVERRIDE
+            - NET_ADMIN
+            - NET_RAW
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+          seLinuxOptions:
+            type: spc_t
+        volumeMounts:
+        - mountPath: /run/openvswitch
+          name: run
+        - mountPath: /etc/openvswitch
+          name: database
+        - mountPath: /dev/net
+          name: devices
+        - mountPath: /underlay
+          name: underlay
+      dnsPolicy: Default
+      hostNetwork: true
+      priorityClassName: system-node-critical
+      securityContext:
+        seccompProfile:
+          type: RuntimeDefault
+      tolerations:
+      - operator: Exists
+      volumes:
+      - hostPath:
+          path: /run/openvswitch
+          type: DirectoryOrCreate
+        name: run
+      - hostPath:
+          path: /etc/openvswitch
+          type: DirectoryOrCreate
+        name: database
+      - hostPath:
+          path: /var/lib/openvswitch
+          type: DirectoryOrCreate
+        name: state
+      - emptyDir:
+          medium: Memory
+          sizeLimit: 1Mi
+        name: temporary
+      - hostPath:
+          path: /dev/net
+          type: DirectoryOrCreate
+        name: devices
+      - configMap:
+          name: weft-underlay-dkgfcd66g5
+        name: underlay
+  updateStrategy:
+    type: OnDelete
+{{ end -}}

@@ -1,0 +1,48 @@
+# Generated from manifests/base by make manifests.
+
+# Keys of the ConfigMap weft (docs/configuration.md), such as mtu: 1400 or loadBalancerPools: [192.0.2.0/24].
+config: {}
+
+openvswitch:
+  # false: the nodes run their own Open vSwitch.
+  install: true
+
+images:
+  openvswitch: ghcr.io/weft-net/openvswitch:v0.1.0
+  setup: ghcr.io/weft-net/setup:v0.1.0
+  weft: ghcr.io/weft-net/weft:v0.1.0
+
+controller:
+  replicas: 2
+  resources:
+    limits:
+      memory: 4Gi
+    requests:
+      cpu: 50m
+      memory: 64Mi
+  tolerations:
+  - key: node-role.kubernetes.io/control-plane
+    operator: Exists
+  - key: node.kubernetes.io/not-ready
+  - key: node.kubernetes.io/network-unavailable
+  - key: node.kubernetes.io/unschedulable
+  - key: node.cloudprovider.kubernetes.io/uninitialized
+    operator: Exists
+  - effect: NoExecute
+    key: node.kubernetes.io/unreachable
+    tolerationSeconds: 60
+  affinity:
+    nodeAffinity:
+      requiredDuringSchedulingIgnoredDuringExecution:
+        nodeSelectorTerms:
+        - matchExpressions:
+          - key: node-role.kubernetes.io/control-plane
+            operator: Exists
+    podAntiAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+      - podAffinityTerm:
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: controller
+          topologyKey: kubernetes.io/hostname
+        weight: 100

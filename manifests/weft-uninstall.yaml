@@ -1,0 +1,106 @@
+# Generated from manifests/uninstall by make manifests.
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-uninstall
+  namespace: weft-system
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: uninstall
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: uninstall
+    spec:
+      automountServiceAccountToken: false
+      containers:
+      - command:
+        - sleep
+        - infinity
+        image: ghcr.io/weft-net/setup:v0.1.0
+        name: done
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+          runAsUser: 65532
+      dnsPolicy: Default
+      hostNetwork: true
+      initContainers:
+      - args:
+        - |
+          weft-cni uninstall
+          ovs-vsctl --timeout=60 --if-exists del-br br-int -- del-manager -- del-ssl
+          rm -rf /etc/openvswitch/weft /var/log/weft-cni.log /var/log/weft-cni.log.1
+          ids='system-id ovn-encap-ip ovn-encap-type ovn-bridge-datapath-type weft-underlay-mtu weft-term weft-format'
+          ovs-vsctl --timeout=60 --no-wait remove open_vswitch . external_ids $ids
+          # Setup replaced the system ID of a node's own Open vSwitch. This restores it.
+          own=/etc/openvswitch/system-id.conf
+          [ ! -s $own ] || ovs-vsctl --timeout=60 --no-wait set open_vswitch . external_ids:system-id="$(cat $own)"
+          [ -e /etc/openvswitch/.made-for-weft ] || exit 0
+          database=$(readlink -f /etc/openvswitch/conf.db)
+          rm -f /etc/openvswitch/.made-for-weft "$database" "$(dirname "$database")/.$(basename "$database").~lock~"
+        command:
+        - /bin/sh
+        - -ec
+        image: ghcr.io/weft-net/setup:v0.1.0
+        name: uninstall
+        securityContext:
+          privileged: true
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - mountPath: /run/openvswitch
+          name: run
+        - mountPath: /etc/openvswitch
+          name: database
+        - mountPath: /var/lib/openvswitch
+          name: state
+        - mountPath: /run/weft
+          name: settings
+        - mountPath: /opt/cni/bin
+          name: programs
+        - mountPath: /etc/cni/net.d
+          name: networks
+        - mountPath: /var/log
+          name: logs
+      securityContext:
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 0
+      tolerations:
+      - operator: Exists
+      volumes:
+      - hostPath:
+          path: /run/openvswitch
+          type: DirectoryOrCreate
+        name: run
+      - hostPath:
+          path: /etc/openvswitch
+          type: DirectoryOrCreate
+        name: database
+      - hostPath:
+          path: /var/lib/openvswitch
+          type: DirectoryOrCreate
+        name: state
+      - hostPath:
+          path: /run/weft
+          type: DirectoryOrCreate
+        name: settings
+      - hostPath:
+          path: /opt/cni/bin
+          type: DirectoryOrCreate
+        name: programs
+      - hostPath:
+          path: /etc/cni/net.d
+          type: DirectoryOrCreate
+        name: networks
+      - hostPath:
+          path: /var/log
+          type: DirectoryOrCreate
+        name: logs

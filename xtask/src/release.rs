@@ -1,0 +1,194 @@
+//! `cargo xtask release`: the files of a release.
+//!
+//! ```text
+//! on each architecture:  static programs ─▶ archives, Debian package
+//! once, for all of them: manifests, chart, krew manifest, SHA256SUMS
+//! ```
+//!
+//! Must not: publish anything. `.github/workflows/release.yml` does.
+
+mod debian;
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anyhow::{Context, Result, bail, ensure};
+
+use crate::{
+    cargo, images, manifests, plugin,
+    tasks::{output, run},
+};
+
+/// Options of the task.
+#[derive(clap::Args, Default)]
+pub struct Settings {
+    /// Package the programs weft and weft-cni of this folder, instead of building optimised ones
+    #[arg(long, value_name = "DIR")]
+    programs: Option<PathBuf>,
+    /// Folder for the files [default: target/release-files, which is emptied first]
+    #[arg(long, value_name = "DIR")]
+    into: Option<PathBuf>,
+    /// Package no program: complete a folder that has the archives of all architectures
+    #[arg(long, requires = "into", conflicts_with = "programs")]
+    combine: bool,
+    /// Fail unless the crates and the images of the manifests have this version
+    #[arg(long, env = "RELEASE_TAG")]
+    tag: Option<String>,
+}
+
+/// Writes the files.
+pub fn build(root: &Path, settings: &Settings) -> Result<()> {
+    if let Some(tag) = &settings.tag {
+        check_tag(root, tag)?;
+    }
+    let default = images::target(root).join("release-files");
+    if settings.into.is_none() && default.exists() {
+        fs::remove_dir_all(&default)?;
+    }
+    let folder = settings.into.clone().unwrap_or(default);
+    fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
+    if !settings.combine {
+        package(root, settings.programs.as_deref(), &folder)?;
+    }
+    combine(root, &folder)
+}
+
+fn check_tag(root: &Path, tag: &str) -> Result<()> {
+    ensure!(
+        tag == format!("v{VERSION}"),
+        "the tag is {tag}, but Cargo.toml has version {VERSION}: see Releases in docs/tooling.md"
+    );
+    for file in MANIFESTS {
+        let text = fs::read_to_string(root.join("manifests").join(file))?;
+        let fields = text.lines().map(|line| line.trim_start_matches([' ', '-']));
+        for image in fields.filter_map(|field| field.strip_prefix("image: ")) {
+            ensure!(
+                image.ends_with(&format!(":{tag}")),
+                "manifests/{file} names {image}: set newTag to {tag} and run make manifests"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Writes the files of this machine's architecture.
+fn package(root: &Path, programs: Option<&Path>, folder: &Path) -> Result<()> {
+    let architecture = match std::env::consts::ARCH {
+        "x86_64" => "amd64",
+        "aarch64" => "arm64",
+        other => bail!("releases are for amd64 and arm64, not for {other}"),
+    };
+    let names = ["weft", "weft-cni"];
+    let built = match programs {
+        Some(programs) => names.map(|name| programs.join(name)),
+        None => [build_weft(root)?, plugin::build(root)?],
+    };
+    let stage = tempfile::tempdir_in(folder)?;
+    let stage = stage.path();
+    fs::copy(root.join("LICENSE"), stage.join("LICENSE"))?;
+    for (name, built) in names.into_iter().zip(built) {
+        run(Command::new("strip")
+            .arg("-o")
+            .arg(stage.join(name))
+            .arg(built))?;
+        run(tar(&folder.join(archive(name, architecture)), stage).args([name, "LICENSE"]))?;
+    }
+    debian::package(root, stage, architecture, folder)
+}
+
+/// Builds a static `weft`. Unlike the one in the image, it has the demo.
+fn build_weft(root: &Path) -> Result<PathBuf> {
+    let words =
+        "rustc --release --locked --package weft-cli --bin weft -- -C target-feature=+crt-static";
+    run(cargo::command().args(words.split(' ')).current_dir(root))?;
+    Ok(images::target(root).join("release/weft"))
+}
+
+/// Writes the files that all architectures share.
+fn combine(root: &Path, folder: &Path) -> Result<()> {
+    for (path, text) in manifests::chart(root)? {
+        ensure!(
+            fs::read_to_string(root.join(path))? == text,
+            "{path} is stale: run make manifests"
+        );
+    }
+    let manifests = root.join("manifests");
+    for file in MANIFESTS {
+        fs::copy(manifests.join(file), folder.join(file)).context(file)?;
+    }
+    let chart = folder.join(format!("weft-{VERSION}.tgz"));
+    run(tar(&chart, &manifests).args(["--transform=s/^chart/weft/", "chart"]))?;
+    fs::write(folder.join("krew.yaml"), krew_manifest(folder)?)?;
+    let names = fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name()));
+    let mut names = names.collect::<Result<Vec<_>>>()?;
+    names.retain(|name| name != CHECKSUMS);
+    names.sort();
+    let sums = output(Command::new("sha256sum").args(names).current_dir(folder))?;
+    print!("{}:\n{sums}", folder.display());
+    Ok(fs::write(folder.join(CHECKSUMS), sums)?)
+}
+
+/// The manifest from which krew installs `weft` under the name `kubectl-weft`.
+fn krew_manifest(folder: &Path) -> Result<String> {
+    let mut platforms = String::new();
+    for architecture in ["amd64", "arm64"] {
+        let file = archive("weft", architecture);
+        if !folder.join(&file).exists() {
+            continue;
+        }
+        let sum = output(Command::new("sha256sum").arg(&file).current_dir(folder))?;
+        let sum = sum.split(' ').next().unwrap_or_default();
+        platforms += &format!(
+            "
+    - selector:
+        matchLabels: {{os: linux, arch: {architecture}}}
+      uri: {REPOSITORY}/releases/download/v{VERSION}/{file}
+      sha256: \"{sum}\"
+      bin: weft"
+        );
+    }
+    ensure!(
+        !platforms.is_empty(),
+        "{} has no {}",
+        folder.display(),
+        archive("weft", "*")
+    );
+    Ok(format!(
+        "apiVersion: krew.googlecontainertools.github.com/v1alpha2
+kind: Plugin
+metadata:
+  name: weft
+spec:
+  version: v{VERSION}
+  homepage: {REPOSITORY}
+  shortDescription: Inspect the weft network of a cluster
+  description: Prints the state of nodes and logical networks, and traces packets.
+  platforms:{platforms}
+"
+    ))
+}
+
+fn archive(program: &str, architecture: &str) -> String {
+    format!("{program}-v{VERSION}-linux-{architecture}.tar.gz")
+}
+
+/// A command that packs files of `folder`. The archive depends on their content only.
+fn tar(archive: &Path, folder: &Path) -> Command {
+    let mut tar = Command::new("tar");
+    tar.args([
+        "--sort=name",
+        "--mtime=2000-01-01 00:00Z",
+        "--mode=u+w,go=rX",
+    ]);
+    tar.args(["--owner=0", "--group=0", "--numeric-owner"]);
+    tar.arg("-czf").arg(archive).arg("-C").arg(folder);
+    tar
+}
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
+const MANIFESTS: [&str; 2] = ["weft.yaml", "weft-uninstall.yaml"];
+const CHECKSUMS: &str = "SHA256SUMS";
