@@ -1,5 +1,6 @@
 //! The cases, in the order in which a user meets these features.
 
+mod chart;
 mod conformance;
 mod faults;
 mod hosts;
@@ -44,6 +45,7 @@ pub fn of_suite(name: Option<&str>) -> Result<&'static [Case]> {
 
 const USUAL: &[Case] = cases![
     install::the_file_of_all_manifests_matches_the_folder,
+    chart::the_chart_has_the_objects_of_the_manifests,
     install::every_node_becomes_ready,
     install::a_node_gets_only_its_own_certificate,
     privileges::the_controller_can_create_only_the_set_up_job,
@@ -68,7 +70,7 @@ const USUAL: &[Case] = cases![
     faults::a_leader_crash_while_pods_start_affects_no_pod,
     // These must be last and in this order, because the first one removes the network.
     install::removal_leaves_nothing_on_the_nodes,
-    install::a_reinstallation_attaches_running_pods_again,
+    install::a_reinstallation_with_helm_attaches_running_pods_again,
 ];
 
 const FAULTS: &[Case] = cases![

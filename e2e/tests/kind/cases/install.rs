@@ -4,7 +4,7 @@ use anyhow::{Result, bail, ensure};
 use weft_operator::request_certificate;
 use weft_stream::PeerName;
 
-use super::shop;
+use super::{chart, shop};
 use crate::cluster::{Cluster, eventually};
 
 pub fn every_node_becomes_ready(cluster: &Cluster) -> Result<()> {
@@ -62,12 +62,13 @@ pub fn a_node_gets_only_its_own_certificate(cluster: &Cluster) -> Result<()> {
 }
 
 pub fn the_file_of_all_manifests_matches_the_folder(cluster: &Cluster) -> Result<()> {
-    let made = cluster.kubectl(&format!("kustomize {}", cluster.manifests("base")))?;
-    let file = std::fs::read_to_string(cluster.manifests("weft.yaml"))?;
-    ensure!(
-        file.ends_with(&made),
-        "manifests/weft.yaml differs from manifests/base; run make manifests"
-    );
+    for (folder, file) in [("base", "weft.yaml"), ("uninstall", "weft-uninstall.yaml")] {
+        let made = cluster.kubectl(&format!("kustomize {}", cluster.manifests(folder)))?;
+        ensure!(
+            std::fs::read_to_string(cluster.manifests(file))?.ends_with(&made),
+            "manifests/{file} differs from manifests/{folder}; run make manifests"
+        );
+    }
     Ok(())
 }
 
@@ -88,10 +89,10 @@ pub fn removal_leaves_nothing_on_the_nodes(cluster: &Cluster) -> Result<()> {
 }
 
 /// The pods of earlier cases have outlived the removal. They need no restart, and neither does the cluster's DNS.
-pub fn a_reinstallation_attaches_running_pods_again(cluster: &Cluster) -> Result<()> {
+pub fn a_reinstallation_with_helm_attaches_running_pods_again(cluster: &Cluster) -> Result<()> {
     let dns = "get pods -n kube-system -l k8s-app=kube-dns -o jsonpath={.items[*].metadata.uid}";
     let before = cluster.kubectl(dns)?;
-    cluster.kubectl(&format!("apply -k {}", cluster.overlay("kind")))?;
+    chart::install(cluster)?;
     cluster.wait("wait --for=condition=Ready nodes --all")?;
     eventually(|| shop::names_resolve_and_services_answer(cluster))?;
     let now = cluster.kubectl(dns)?;
