@@ -8,9 +8,11 @@ permissions:
 jobs:
   nightly:
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 330
     steps:
       - uses: actions/checkout@v4
+        # cargo install --git cannot fetch from a shallow clone.
+        with: {fetch-depth: 0}
       # The tests of `make conformance`, of the Kubernetes version that kind installs.
       - run: |
           version=$(kubectl version --client -o json | jq -r .clientVersion.gitVersion)

@@ -1,0 +1,75 @@
+# A tag publishes images, the chart and the files of `make release` (docs/tooling.md).
+name: Release
+on:
+  push:
+    tags: ['v*']
+permissions:
+  contents: read
+env:
+  RELEASE_TAG: ${{ github.ref_name }}
+  # As in manifests/base/kustomization.yaml.
+  REGISTRY: ghcr.io/weft-net
+  IMAGES: weft weft-openvswitch weft-setup
+jobs:
+  check:
+    uses: ./.github/workflows/ci.yml
+  build:
+    strategy:
+      matrix:
+        include:
+          - {arch: amd64, runner: ubuntu-24.04}
+          - {arch: arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - run: make release images
+      - name: Try the package and the images
+        run: |
+          sudo apt-get install -y ./target/release-files/*.deb
+          xtask/setup.sh fabric
+          (cd / && sudo weft demo)
+          docker run --rm weft:local --version
+          docker run --rm weft-setup:local weft-cni --help
+      - run: |
+          mkdir -p out/files
+          cp target/release-files/*.deb target/release-files/*.tar.gz out/files
+          docker save -o out/images-${{ matrix.arch }}.tar weft:local weft-openvswitch:local weft-setup:local
+      - uses: actions/upload-artifact@v4
+        with: {name: '${{ matrix.arch }}', path: out, retention-days: 3}
+  # Nothing is published until everything is built and checked.
+  publish:
+    needs: [check, build]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+      packages: write
+    steps:
+      - uses: actions/checkout@v4
+        with: {persist-credentials: false}
+      - uses: actions/download-artifact@v4
+        with: {path: out, merge-multiple: true}
+      - run: xtask/setup.sh build -- cargo xtask release --combine --into out/files
+      - name: Publish
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          for arch in amd64 arm64; do
+            docker load -i out/images-$arch.tar
+            for image in $IMAGES; do
+              name=$REGISTRY/${image#weft-}:$RELEASE_TAG
+              grep -qF "image: $name" out/files/weft.yaml
+              docker tag "$image:local" "$name-$arch"
+              docker push "$name-$arch"
+            done
+          done
+          for image in $IMAGES; do
+            name=$REGISTRY/${image#weft-}:$RELEASE_TAG
+            docker buildx imagetools create --tag "$name" "$name-amd64" "$name-arm64"
+          done
+          helm push out/files/weft-*.tgz "oci://$REGISTRY/charts"
+          case $RELEASE_TAG in *-*) early=true ;; *) early=false ;; esac
+          gh release create "$RELEASE_TAG" --verify-tag --generate-notes --prerelease=$early out/files/*
