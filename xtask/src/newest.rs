@@ -15,7 +15,11 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use weft_ovsdb::DatabaseSchema;
 
-use crate::{images, tasks::run, vm};
+use crate::{
+    images,
+    tasks::{output, run},
+    vm,
+};
 
 /// The suite of Debian with the newest packages.
 pub const SUITE: &str = "sid";
@@ -23,6 +27,11 @@ pub const SUITE: &str = "sid";
 /// Runs both checks. `cases` are names of cases or parts of names; empty means all.
 pub fn check(root: &Path, suite: &str, cases: &[OsString]) -> Result<()> {
     let program = vm::build_cases(root)?;
+    let listed = output(Command::new(&program).arg("--list").args(cases))?;
+    ensure!(
+        listed.contains(": test"),
+        "no case has a name with {cases:?}"
+    );
     let system = System::install(root, suite)?;
     run(system.command().args(["ovs-vswitchd", "--version"]))?;
     let packets = run(system.command().arg(program).args(cases));
@@ -68,6 +77,8 @@ impl<'a> System<'a> {
         system.remove()?;
         let mut install = system.as_root();
         install.args(["mmdebstrap", "--variant=apt", "--include", PACKAGES, suite]);
+        // The system is temporary, so dpkg need not wait for the disk.
+        install.arg("--dpkgopt=force-unsafe-io");
         run(install.arg(&system.folder).arg(MIRROR))?;
         Ok(system)
     }
