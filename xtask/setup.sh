@@ -135,6 +135,7 @@ case $jobs in *" test "*)
     want fish fish
     want nft nftables
     want /usr/lib/cni/tuning containernetworking-plugins
+    want busybox busybox-static
     ;;
 esac
 case $jobs in *" ovn "*)

@@ -17,7 +17,7 @@ use ipnet::IpNet;
 use tracing_subscriber::{filter::Targets, layer::SubscriberExt, util::SubscriberInitExt};
 
 use crate::{
-    Error, HostSetup, HostUninstall, PluginFiles, Setup, install_plugin, plugin,
+    Error, HostSetup, HostUninstall, PluginFiles, Setup, health, install_plugin, plugin,
     reattach::{attach_again, record_ports},
     set_up_host, setup, uninstall_host, uninstall_plugin,
 };
@@ -61,6 +61,18 @@ struct Arguments {
 enum Command {
     Setup(SetupArguments),
     Uninstall(UninstallArguments),
+    Health(HealthArguments),
+}
+
+/// Answer one health check of an external load balancer; its TCP connection is standard input, as with inetd
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  weft-cni health              started for each connection to port 10256
+  weft-cni health --check")]
+struct HealthArguments {
+    /// Send a check through this node's switch instead, and fail unless it is answered
+    #[arg(long)]
+    check: bool,
 }
 
 /// Set this node up: configure its name and tunnel address in Open vSwitch, and connect the host to pods and Services
@@ -223,8 +235,9 @@ fn start(arguments: Arguments) -> Result<(), String> {
         .enable_all()
         .build()
         .map_err(|error| format!("runtime: {error}"))?;
-    let done = runtime.block_on(async {
-        match arguments.command {
+    runtime.block_on(async {
+        let done = match arguments.command {
+            Command::Health(arguments) => return run_health(arguments).await,
             Command::Setup(arguments) => run_setup(arguments).await,
             Command::Uninstall(UninstallArguments {
                 plugin_files,
@@ -244,9 +257,20 @@ fn start(arguments: Arguments) -> Result<(), String> {
                 };
                 uninstall_host(&uninstall).await.and(removed)
             }
-        }
-    });
-    done.map_err(|error| error.with_causes())
+        };
+        done.map_err(|error| error.with_causes())
+    })
+}
+
+async fn run_health(arguments: HealthArguments) -> Result<(), String> {
+    match arguments.check {
+        true => health::is_eligible().await.map(drop).map_err(|error| {
+            format!("no answer through the switch: {error}; wait until this node is set up")
+        }),
+        false => health::answer().await.map_err(|error| {
+            format!("standard input: {error}; start this command from a listener such as inetd")
+        }),
+    }
 }
 
 async fn run_setup(arguments: SetupArguments) -> Result<(), Error> {

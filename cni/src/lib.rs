@@ -32,6 +32,7 @@ mod command;
 mod detach;
 mod error;
 pub mod genetlink;
+mod health;
 pub mod host;
 mod host_interface;
 mod install;

@@ -1,5 +1,5 @@
-# Answers the health checks of external load balancers on kube-proxy's port, 10256. It is a plain file server. For Services with externalTrafficPolicy
-# Local, only nodes with endpoints route the checks to it (docs/services.md).
+# Answers the health checks of external load balancers on kube-proxy's port, 10256. busybox listens, and starts weft-cni for each connection. The
+# answers come from the node's flows, so the pod has no credentials (docs/services.md).
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -10,6 +10,7 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/component: health}
+      annotations: {weft.dev/health-checks: "true"}
     spec:
       automountServiceAccountToken: false
       priorityClassName: system-node-critical
@@ -20,12 +21,19 @@ spec:
       securityContext: {seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: health
-          image: weft-openvswitch
+          image: weft-setup
           command: [/bin/sh, -ec]
           args:
             - |
-              cd /health && echo ok | tee healthz >index.html
-              exec busybox httpd -f -p 10256
+              # The number of options -l is the length of the queue of connections.
+              queue=$(printf %128s | tr ' ' l)
+              exec busybox nc "-$queue" -p 10256 -e /usr/local/bin/weft-cni health
+          # The node's set-up may come later, so there is no limit.
+          startupProbe:
+            exec: {command: [/usr/local/bin/weft-cni, health, --check]}
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 1000000
           resources:
             requests: {cpu: 1m, memory: 2Mi}
           securityContext:
@@ -34,8 +42,3 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          volumeMounts:
-            - {name: health, mountPath: /health}
-      volumes:
-        - name: health
-          emptyDir: {medium: Memory, sizeLimit: 1Mi}

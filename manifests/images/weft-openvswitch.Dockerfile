@@ -1,5 +1,5 @@
 # Unmodified Open vSwitch from the distribution's package. If the base image has it already, nothing is installed. Node setup
-# needs nftables. busybox (static, from the distribution) answers the health checks of load balancers.
+# needs nftables. busybox (static, from the distribution) listens for the health checks of load balancers.
 ARG BASE=debian:stable-slim
 FROM ${BASE}
 RUN command -v ovs-vswitchd >/dev/null || { \

@@ -324,6 +324,7 @@ impl Index {
             return;
         }
         let id = pod.id();
+        self.hosts.observe_pod(&id, Some(&pod));
         self.labels.set_pod(&id, &pod.labels);
         let namespace = NetworkId::Namespace(Arc::clone(&id.namespace));
         let is_early = self.settings.has_hosts()
@@ -340,6 +341,7 @@ impl Index {
     }
 
     fn delete_pod(&mut self, id: &PodId) {
+        self.hosts.observe_pod(id, None);
         self.labels.remove_pod(id);
         self.services.forget_pod(id, &self.labels);
         self.policies.forget_pod(id);

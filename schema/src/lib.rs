@@ -14,6 +14,7 @@
 //! - [`vswitch`]: the tables and columns of a node's `Open_vSwitch` that weft uses.
 //! - [`keys`]: keys of `external_ids` and `options` that several crates use.
 //! - [`health_check`]: health checks of load balancers, and their results.
+//! - [`node_health`]: addresses that carry a node's answer to external load balancers.
 //! - [`host_ports`]: ports that nodes never send to Services.
 //! - [`service`]: options of a Service's load balancer that OVN does not have, and fixed addresses.
 //! - [`RowId`]: row UUIDs derived from names.
@@ -35,6 +36,7 @@ pub mod health_check;
 pub mod host_ports;
 pub mod keys;
 pub mod nb;
+pub mod node_health;
 mod row_id;
 pub mod service;
 pub mod table;

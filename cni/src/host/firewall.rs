@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! prerouting   from a port of Open vSwitch (weft*, not weft0)      drop: a copy, since the userspace datapath has the packet
+//!              from weft0 to a count address                       redirect to this node: a health check of a load balancer
 //!              to a socket of a program on the node                accept
 //!              to a local address, node-port range except the      DNAT to 169.254.77.2, port kept
 //!              ports of the node's own programs
@@ -40,7 +41,7 @@ use std::{io, net::IpAddr, ops::RangeInclusive, process::Stdio, time::Duration};
 
 use ipnet::IpNet;
 use tokio::{io::AsyncWriteExt, process::Command, time::timeout};
-use weft_schema::{host_ports::Ports, service};
+use weft_schema::{host_ports::Ports, node_health, service};
 
 use super::INTERFACE;
 use crate::Error;
@@ -66,8 +67,13 @@ pub(super) async fn apply(rules: &Rules<'_>) -> Result<(), Error> {
         format!("table inet {TABLE}\ndelete table inet {TABLE}\n{text}")
     };
     let what = "creation of the packet filter table";
-    if nft(what, &table(Sockets::Found)).await.is_err() {
-        nft(what, &table(Sockets::Listed)).await?;
+    let create = async |more: String| match nft(what, &(table(Sockets::Found) + &more)).await {
+        Ok(()) => Ok(()),
+        Err(_) => nft(what, &(table(Sockets::Listed) + &more)).await,
+    };
+    if let Err(error) = create(health_checks()).await {
+        create(String::new()).await?;
+        tracing::warn!(%error, "health checks of load balancers need the kernel module nft_redir");
     }
     for family in FAMILIES {
         let there = rules_of_weft0(family).await?;
@@ -83,6 +89,23 @@ pub(super) async fn apply(rules: &Rules<'_>) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+/// Returns the commands that deliver connections to count addresses to this node.
+fn health_checks() -> String {
+    let [first, last] = [0, u8::MAX].map(node_health::addresses);
+    let port = service::HEALTH_PORT;
+    let rule = |((family, first), last)| {
+        format!(
+            "insert rule inet {TABLE} node_ports iifname \"{INTERFACE}\" {family} daddr {first}-{last} tcp dport {port} redirect\n"
+        )
+    };
+    FAMILIES
+        .into_iter()
+        .zip(first)
+        .zip(last)
+        .map(rule)
+        .collect()
 }
 
 /// Removes the table, if it exists.

@@ -25,6 +25,7 @@ mod localnet;
 mod many;
 mod model;
 mod nat;
+mod node_health;
 mod overlay;
 mod packet;
 mod policies;
@@ -157,6 +158,7 @@ cases! {
     tenants::a_tenants_pod_reaches_only_its_own_network_and_the_cluster_dns,
     host::a_host_forwards_no_tunnel_packets_of_pods,
     exposed::services_are_reached_from_hosts_and_outside_and_see_the_right_client_address,
+    node_health::load_balancers_learn_each_nodes_endpoints_and_state_also_without_a_controller,
     exposed::a_closed_pod_answers_its_host_and_nothing_that_the_host_forwards,
     exposed::an_administrators_policy_closes_a_pods_own_host_and_the_host_still_reaches_the_pod,
     exposed::programs_of_a_node_keep_their_ports_in_the_range_of_node_ports,

@@ -7,6 +7,7 @@
 //! | `weft.dev/addresses` | Pod | `ADDRESS[,ADDRESS]`: addresses that the pod asks for |
 //! | `weft.dev/mac` | Pod | MAC address that the pod asks for |
 //! | `k8s.v1.cni.cncf.io/networks` | Pod | `NAME[@INTERFACE][,…]`, or a list in JSON: secondary networks, each a NetworkAttachmentDefinition |
+//! | `weft.dev/health-checks` | Pod | `true`: it answers the health checks of its node |
 //! | `weft.dev/load-balancer-ip` | Service | `ADDRESS[,ADDRESS]`: its load balancer addresses |
 //!
 //! With an API server, weft writes these itself, and reads them after a restart ([`Note`](super::Note)):
@@ -33,6 +34,9 @@ pub const ROUTER: &str = "weft.dev/router";
 pub const ADDRESSES: &str = "weft.dev/addresses";
 /// Annotation of a pod: its MAC address.
 pub const MAC: &str = "weft.dev/mac";
+
+/// Annotation of a pod on the host's network: `true` if it runs `weft-cni health` on port 10256.
+pub(crate) const HEALTH_CHECKS: &str = "weft.dev/health-checks";
 
 /// Annotation of a pod: its secondary networks. Other CNI plugins read it too.
 pub const NETWORKS: &str = "k8s.v1.cni.cncf.io/networks";

@@ -11,6 +11,7 @@
 //!
 //! Must not: choose a node for a pod.
 
+mod health;
 mod node;
 mod rows;
 
@@ -24,11 +25,13 @@ use k8s_openapi::api::core::v1 as core;
 use super::annotations::HOST_ADDRESS;
 use super::choice::{address_at, choose};
 use super::config::Records;
+use super::id::PodId;
 use super::record::Note;
 use super::settings::{Settings, display_list};
 use super::span::Span;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
+pub(crate) use self::health::health_vip;
 pub(crate) use self::node::{Node, POD_CIDRS};
 pub(crate) use self::rows::{record_of, router_port_id};
 
@@ -37,6 +40,7 @@ pub(crate) use self::rows::{record_of, router_port_id};
 pub(crate) struct Hosts {
     settings: Arc<Settings>,
     nodes: BTreeMap<Arc<str>, Node>,
+    responders: BTreeMap<PodId, health::Responder>,
     /// Numbers of the hosts in the join networks.
     numbers: BTreeMap<Arc<str>, u64>,
     /// Addresses that hosts had before a restart, or that their Nodes have stored.
@@ -54,6 +58,7 @@ impl Hosts {
         Self {
             settings,
             nodes: BTreeMap::new(),
+            responders: BTreeMap::new(),
             numbers: BTreeMap::new(),
             stored: BTreeMap::new(),
             changed: BTreeSet::new(),

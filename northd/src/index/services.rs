@@ -191,7 +191,7 @@ impl Services {
         }
     }
 
-    /// Looks again at Services with endpoints on any of these nodes.
+    /// Looks again at Services with endpoints on any of these nodes, and at those that all nodes answer health checks for.
     pub(crate) fn suspect_nodes(&mut self, nodes: &BTreeSet<Arc<str>>, labels: &Labels) {
         let backends = self.backends.iter();
         let on_nodes = backends.filter(|(_, backend)| nodes.contains(&backend.node));
@@ -199,6 +199,14 @@ impl Services {
         self.suspect_selectors(selectors.collect::<BTreeSet<_>>());
         let services: Vec<ServiceId> = self.slices.on_nodes(nodes).collect();
         self.suspect(services);
+        let is_checked = |entry: &Entry| {
+            entry
+                .spec
+                .as_ref()
+                .is_some_and(|it| it.health_port.is_some())
+        };
+        let checked = self.entries.iter().filter(|(_, entry)| is_checked(entry));
+        self.suspects.extend(checked.map(|(id, _)| id.clone()));
     }
 
     /// Looks again at Services that may be on another router now, and at all others on the same routers.

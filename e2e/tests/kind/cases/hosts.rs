@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use anyhow::{Result, ensure};
 
 use super::shop::{self, HOST_PORT, LOCAL_NODE_PORT, NODE_PORT, Shop, answers_of};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, eventually};
 
 pub fn hosts_reach_pods_and_services(cluster: &Cluster) -> Result<()> {
     let shop = shop::open(cluster)?;
@@ -92,14 +92,24 @@ fn health_check_ports_answer(cluster: &Cluster, shop: &Shop) -> Result<()> {
     let port = cluster.kubectl(port)?;
     let mut script = String::new();
     for to in &shop.places {
-        writeln!(
-            script,
-            "exec 3<>/dev/tcp/{}/{port} && printf 'GET /healthz HTTP/1.0\\r\\n\\r\\n' >&3 && timeout 20 head -n 1 <&3",
-            to.address
-        )?;
+        for port in [port.trim(), "10256"] {
+            writeln!(
+                script,
+                "exec 3<>/dev/tcp/{}/{port} && printf 'GET /healthz HTTP/1.0\\r\\n\\r\\n' >&3 && timeout 20 cat <&3",
+                to.address
+            )?;
+        }
     }
-    let output = cluster.outside(&script)?;
-    let healthy = output.matches(" 200 ").count();
-    ensure!(healthy == shop.places.len(), "{output}");
-    Ok(())
+    eventually(|| {
+        let output = cluster.outside(&script)?;
+        for (text, on_each) in [
+            (" 200 ", 2),
+            ("\"localEndpoints\": 1,", 1),
+            ("\"nodeEligible\": true", 1),
+        ] {
+            let count = output.matches(text).count();
+            ensure!(count == shop.places.len() * on_each, "{text}: {output}");
+        }
+        Ok(())
+    })
 }

@@ -13,7 +13,11 @@ pub fn every_node_becomes_ready(cluster: &Cluster) -> Result<()> {
     for node in cluster.nodes()? {
         eventually(|| {
             let running = cluster.on_node(&node, "ps -eo args")?;
-            let plugin = running.lines().find(|line| line.contains("weft-cni"));
+            // The listener for health checks only has the program among its arguments.
+            let mut others = running
+                .lines()
+                .filter(|line| !line.starts_with("busybox nc "));
+            let plugin = others.find(|line| line.contains("weft-cni"));
             ensure!(plugin.is_none(), "{node} keeps running {plugin:?}");
             Ok(())
         })?;

@@ -24,6 +24,8 @@ pub(crate) struct Node {
     /// Topology zone.
     pub(crate) zone: Option<Arc<str>>,
     pub(crate) labels: LabelSet,
+    /// True if it is being deleted, or the cluster autoscaler is about to delete it.
+    pub(super) is_leaving: bool,
 }
 
 impl Node {
@@ -40,6 +42,9 @@ impl Node {
             .filter(|address| address.type_ == "InternalIP");
         let labels = node.metadata.labels.as_ref();
         let zone = labels.and_then(|labels| labels.get(ZONE_LABEL));
+        let mut taints = spec
+            .into_iter()
+            .flat_map(|spec| spec.taints.iter().flatten());
         Self {
             uid: node.metadata.uid.clone().unwrap_or_default(),
             pod_cidrs: pod_cidrs.unwrap_or_default(),
@@ -48,6 +53,8 @@ impl Node {
                 .collect(),
             zone: zone.map(|zone| zone.as_str().into()),
             labels: labels.cloned().unwrap_or_default(),
+            is_leaving: node.metadata.deletion_timestamp.is_some()
+                || taints.any(|it| it.key == DELETION_TAINT),
         }
     }
 
@@ -98,3 +105,4 @@ fn span(network: IpNet, settings: &Settings) -> Option<Span> {
 pub(crate) const POD_CIDRS: &str = "spec.podCIDRs";
 /// Label with a node's topology zone.
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
+const DELETION_TAINT: &str = "ToBeDeletedByClusterAutoscaler";

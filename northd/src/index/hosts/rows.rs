@@ -14,7 +14,7 @@ use weft_schema::nb::{
 use weft_schema::service::NODE_PORTS;
 use weft_schema::{RowId, keys};
 
-use super::{Hosts, ROUTER};
+use super::{Hosts, ROUTER, health};
 use crate::index::addressing::mac;
 use crate::index::choice::address_at;
 use crate::index::row::NbRow;
@@ -51,6 +51,7 @@ impl Hosts {
         }
         let unserved = self.has_switch().then(unserved_node_ports);
         rows.push((unserved_id(), unserved.map(NbRow::from)));
+        rows.push((health::row_id(), self.health_row().map(NbRow::from)));
         rows.push((switch_id(), self.switch(groups)));
         rows
     }
@@ -63,11 +64,14 @@ impl Hosts {
         let mut ports: Vec<Uuid> = self.numbers.keys().map(|node| port_id(node)).collect();
         ports.push(switch_side_id(JOIN));
         ports.sort_unstable();
+        let mut load_balancer = vec![unserved_id()];
+        load_balancer.extend(self.health_row().map(|row| row.uuid));
+        load_balancer.sort_unstable();
         let row = LogicalSwitch {
             uuid: switch_id(),
             name: JOIN.to_owned(),
             ports,
-            load_balancer: vec![unserved_id()],
+            load_balancer,
             load_balancer_group: groups,
             external_ids: owned([]),
             ..LogicalSwitch::default()

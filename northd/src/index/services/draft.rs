@@ -6,7 +6,7 @@
 //! | `@local` | pods and hosts | cluster addresses, `internalTrafficPolicy: Local` | the node's own |
 //! | `@pods` | pods | external addresses, `externalTrafficPolicy: Local` | all |
 //! | `@hosts` | hosts | node ports; external addresses, `externalTrafficPolicy: Local` | by `externalTrafficPolicy` |
-//! | `@health` | hosts | `healthCheckNodePort` | the node's own answer, if it has endpoints |
+//! | `@health` | hosts | `healthCheckNodePort` | the address that stands for the node's number of ready endpoints |
 //!
 //! Must not: decide which Service has an address; claims do.
 

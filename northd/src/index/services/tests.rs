@@ -360,6 +360,25 @@ fn health_checks_report_which_nodes_have_endpoints() {
     assert!(answering.clone().all(|it| it.ends_with(":10256")));
     assert!(!placement.nodes.contains_key("n4"), "n4 has no endpoint");
     assert_eq!(group(&index, "cluster_hosts").len(), 3);
+
+    // Only a ready pod on the host's network switches its node to count addresses.
+    for (is_on_host, ready, endpoint) in [
+        (false, "True", "192.0.2.1"),
+        (true, "False", "192.0.2.1"),
+        (true, "True", "169.254.78.1"),
+    ] {
+        let responder = json!({"spec": {"hostNetwork": is_on_host},
+            "metadata": {"labels": {}, "annotations": {"weft.dev/health-checks": "true"}},
+            "status": {"conditions": [{"type": "Ready", "status": ready}]}});
+        index.apply(pod("health", "n1", responder));
+        index.translate();
+        let options = &balancers(&index)["shop/web:tcp@health"].options;
+        assert_eq!(options["weft-node:n1"], endpoint);
+    }
+    index.delete(&ObjectRef::pod("shop", "health"));
+    index.translate();
+    assert_eq!(balancers(&index), rows);
+    assert!(index.rows().values().all(|it| it.name() != "_node-health"));
 }
 
 #[test]

@@ -9,10 +9,11 @@ use std::sync::Arc;
 
 use weft_schema::nb::LoadBalancer;
 use weft_schema::service::{self, Placement};
-use weft_schema::{RowId, keys};
+use weft_schema::{RowId, keys, node_health};
 
 use super::vip::{Clients, View, Vip, node_port_address};
 use super::{Draft, health_claim};
+use crate::index::hosts::health_vip;
 use crate::index::protocol::Protocol;
 use crate::index::rows::owned;
 use crate::index::services::endpoint::{self, Endpoints};
@@ -76,7 +77,7 @@ impl Draft<'_> {
         }
     }
 
-    /// Reports to load balancers outside the cluster which nodes have ready endpoints. An endpoint that is terminating does not count, because they should send it no
+    /// Reports to load balancers outside the cluster how many ready endpoints each node has. An endpoint that is terminating does not count, because they should send it no
     /// new clients.
     fn health(&self, endpoints: &[Endpoints]) -> Option<GroupedRow> {
         let number = self.spec.health_port.filter(|_| self.has_hosts())?;
@@ -84,25 +85,38 @@ impl Draft<'_> {
             return None;
         }
         let ready = endpoints.iter().flatten().filter(|(_, it)| it.is_ready);
-        let nodes: BTreeSet<&Arc<str>> = ready.filter_map(|(_, it)| it.node.as_ref()).collect();
+        let mut on_nodes: BTreeMap<&Arc<str>, BTreeSet<IpAddr>> = BTreeMap::new();
+        for ((address, _), endpoint) in ready {
+            if let Some(node) = &endpoint.node {
+                on_nodes.entry(node).or_default().insert(*address);
+            }
+        }
         let mut placement = Placement {
             is_local: true,
             ..Placement::default()
         };
-        for node in nodes {
-            let entry = self.cluster.hosts.nodes().get(node);
+        for node in on_nodes.keys() {
+            let entry = self.cluster.hosts.nodes().get(*node);
             let addresses = entry.into_iter().flat_map(|node| &node.addresses);
             let addresses = addresses.copied().collect();
             placement.nodes.insert(node.to_string(), addresses);
         }
+        for node in self.cluster.hosts.counting_nodes() {
+            let addresses = self.spec.families.iter().filter_map(|family| {
+                let is_of_family = |address: &IpAddr| Family::of(*address) == *family;
+                let own = on_nodes.get(node).into_iter().flatten().copied();
+                let count = u8::try_from(own.filter(is_of_family).count()).unwrap_or(u8::MAX);
+                node_health::addresses(count).into_iter().find(is_of_family)
+            });
+            placement
+                .nodes
+                .insert(node.to_string(), addresses.collect());
+        }
         let vip = |family: &Family| {
-            let address = node_port_address(*family);
-            let answering = placement.nodes.values().flatten();
-            let answering = answering.filter(|address| Family::of(**address) == *family);
-            let list: Vec<String> = answering
-                .map(|address| SocketAddr::new(*address, service::HEALTH_PORT).to_string())
-                .collect();
-            (SocketAddr::new(address, number).to_string(), list.join(","))
+            health_vip(
+                SocketAddr::new(node_port_address(*family), number),
+                &placement,
+            )
         };
         let vips = self.spec.families.iter().map(vip).collect();
         let view = View {
