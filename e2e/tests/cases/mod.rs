@@ -155,6 +155,7 @@ cases! {
     l3::a_larger_underlay_mtu_gives_pods_a_larger_mtu,
     l3::tunnels_over_ipv6_need_twenty_more_bytes on both,
     host::hosts_pods_and_the_outside_reach_each_other_also_after_a_switch_crash,
+    tenants::the_shown_address_of_a_pod_works_only_inside_its_tenant_and_policies_hold,
     tenants::a_tenants_pod_reaches_only_its_own_network_and_the_cluster_dns,
     host::a_host_forwards_no_tunnel_packets_of_pods,
     exposed::services_are_reached_from_hosts_and_outside_and_see_the_right_client_address,

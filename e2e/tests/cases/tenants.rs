@@ -108,6 +108,92 @@ pub async fn a_tenants_pod_reaches_only_its_own_network_and_the_cluster_dns() ->
     .await
 }
 
+pub async fn the_shown_address_of_a_pod_works_only_inside_its_tenant_and_policies_hold()
+-> anyhow::Result<()> {
+    let subnets = ("subnets", "10.9.0.0/24,fd0a::/64");
+    let (red, blue) = ([("router", "red"), subnets], [("router", "blue"), subnets]);
+    let yaml = manifests(
+        &[
+            ("shop", &[]),
+            ("red", &red),
+            ("pink", &red[..1]),
+            ("blue", &blue),
+        ],
+        &[
+            ("red/x", "n1"),
+            ("red/y", "n2"),
+            ("pink/z", "n2"),
+            ("blue/b", "n2"),
+            ("shop/a", "n2"),
+        ],
+    );
+    lab::run_as(Setting::WithHosts, 2, &yaml, async |lab| {
+        let [x, y, z, b, a] = lab
+            .pods(["red/x", "red/y", "pink/z", "blue/b", "shop/a"])
+            .await?;
+        let pods = [&x, &y, &z, &b, &a].into_iter();
+        // As many databases do, they listen only on the addresses that Kubernetes shows.
+        let witnesses =
+            pods.map(|pod| Witness::start_at(pod.netns(), "db", PORT, &pod.addresses()));
+        let _witnesses = witnesses.collect::<Result<Vec<_>, _>>()?;
+        let check = async |open: &[(&Pod, &Pod)], closed: &[(&Pod, &Pod)]| {
+            lab.flows_are_as_computed().await?;
+            for node in lab.fabric.nodes() {
+                node.appctl("revalidator/wait", &[]).await?;
+            }
+            let mut attempts = Vec::new();
+            for family in Family::ALL {
+                for (from, to) in open {
+                    let to = SocketAddr::new(address(to, family)?, PORT);
+                    must_see(from.netns(), to, ("db", tenant0(from, family)?)).await?;
+                }
+                for (from, to) in closed {
+                    attempts.push(ask(
+                        from.netns(),
+                        Over::Tcp,
+                        SocketAddr::new(address(to, family)?, PORT),
+                    ));
+                }
+            }
+            let answers = futures::future::join_all(attempts).await;
+            ensure!(answers.iter().all(Option::is_none), "{answers:?}");
+            Ok(())
+        };
+        check(
+            &[(&x, &y), (&x, &z), (&z, &y)],
+            &[(&b, &y), (&y, &b), (&a, &y), (&y, &a)],
+        )
+        .await?;
+        lab.write("policies", Some(ONLY_RED))?;
+        lab.await_group("red: <all>").await?;
+        check(&[(&x, &y)], &[(&x, &z), (&z, &y)]).await?;
+        lab.write("policies", Some(NOT_TO_RED))?;
+        lab.await_group("pink: <all>").await?;
+        check(&[(&x, &z)], &[(&z, &y)]).await
+    })
+    .await
+}
+
+const ONLY_RED: &str = "
+kind: NetworkPolicy
+metadata: {name: only-red, namespace: red}
+spec:
+  podSelector: {}
+  ingress: [{from: [{podSelector: {}}]}]
+  egress: [{to: [{podSelector: {}}]}]
+";
+const NOT_TO_RED: &str = "
+kind: NetworkPolicy
+metadata: {name: not-to-red, namespace: pink}
+spec:
+  podSelector: {}
+  policyTypes: [Egress]
+  egress:
+  - to:
+    - ipBlock: {cidr: 0.0.0.0/0, except: [10.9.0.0/24]}
+    - ipBlock: {cidr: '::/0', except: ['fd0a::/64']}
+";
+
 /// Returns the YAML of a Service and its pod on n2, both with this name.
 fn service(namespace: &str, name: &str, [ipv4, ipv6]: [&str; 2], node_port: u16) -> String {
     format!(

@@ -20,6 +20,7 @@ mod naming;
 mod of_cluster;
 mod rules;
 mod spec;
+mod tenant;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -195,6 +196,13 @@ impl Policies {
                 let of_cluster = ids.filter(|id| id.kind != PolicyKind::Network);
                 self.suspects.extend(of_cluster.cloned());
             }
+        }
+        if networks.iter().any(|it| matches!(it, NetworkId::Tenant(_))) {
+            let naming = self
+                .entries
+                .iter()
+                .filter(|(_, it)| it.spec.names_networks());
+            self.suspects.extend(naming.map(|(id, _)| id.clone()));
         }
         for network in networks {
             if let NetworkId::Namespace(namespace) | NetworkId::Tenant(namespace) = network {

@@ -6,6 +6,7 @@
 
 pub(super) mod network;
 mod pod;
+mod tenant;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -69,7 +70,22 @@ impl Rows {
             }
             new.insert(group.uuid(), row);
         }
+        let first = touched
+            .ports
+            .iter()
+            .filter(|it| cluster.pods.is_first_of_tenant(it));
+        let of_tenants: Vec<PortId> = first
+            .map(|it| cluster.pods.serving_port(&it.interface.pod))
+            .collect();
+        touched.ports.extend(of_tenants);
         for port in touched.ports {
+            if matches!(port.network, NetworkId::Tenant(_)) {
+                new.extend(tenant::routes(&port, cluster));
+                let spec = cluster.networks.spec(&port.network);
+                touched
+                    .routers
+                    .extend(spec.map(|it| Arc::clone(&it.router)));
+            }
             let uuid = port.interface.port_uuid();
             let row = pod::port(&port, cluster, dns);
             // A switch lists its ports, so it changes only if they come or go.
@@ -100,7 +116,13 @@ impl Rows {
             new.insert(network::switch_id(network), row);
         }
         for router in &touched.routers {
-            new.insert(network::router_id(router), network::router(router, cluster));
+            let mut routes = tenant::possible_routes(router, cluster);
+            routes.retain(|it| {
+                new.get(it)
+                    .map_or_else(|| self.rows.contains_key(it), Option::is_some)
+            });
+            let row = network::router(router, routes, cluster);
+            new.insert(network::router_id(router), row);
         }
         self.replace(new)
     }

@@ -115,6 +115,10 @@ spec:
     }
     let other = &shop.places[0];
     let known = cluster.kubectl("get pod -n red left -o jsonpath={.status.podIP}")?;
+    // Names of headless Services resolve to this address.
+    let direct = request.replace("web.red.svc.cluster.local 80", &format!("{known} 8080"));
+    let answers = answers_of(&cluster.in_pod("red", "right", &direct)?)?;
+    ensure!(answers.iter().any(|it| it.by == "left"), "{answers:?}");
     for (namespace, pod, to) in [
         ("shop", &*other.pod, &known),
         ("red", "left", &other.pod_address),

@@ -69,6 +69,7 @@ pub(super) fn draft(
     let mut acls = Vec::new();
     for (direction, rules) in directions {
         let Some(rules) = rules else { continue };
+        let rules = &*super::tenant::rules_on(rules, router, cluster);
         let mut drafting = Drafting {
             id,
             selectors: &entry.selectors,

@@ -42,7 +42,11 @@ pub(super) fn switch(
 }
 
 /// A router, if it has a network, or is the cluster's and has hosts.
-pub(super) fn router(name: &str, cluster: &Cluster<'_>) -> Option<NbRow> {
+pub(super) fn router(
+    name: &str,
+    mut static_routes: Vec<Uuid>,
+    cluster: &Cluster<'_>,
+) -> Option<NbRow> {
     let mut networks = cluster.networks.on_router(name).peekable();
     let has_hosts = *name == *cluster.settings.router && cluster.hosts.has_switch();
     if !has_hosts && networks.peek().is_none() {
@@ -50,11 +54,11 @@ pub(super) fn router(name: &str, cluster: &Cluster<'_>) -> Option<NbRow> {
     }
     let with_port = networks.filter(|network| cluster.addresses.has_router_port(network));
     let mut ports: Vec<Uuid> = with_port.map(router_port_id).collect();
-    let mut static_routes = Vec::new();
     if has_hosts {
         ports.push(hosts::router_port_id());
-        static_routes = cluster.hosts.routes();
+        static_routes.extend(cluster.hosts.routes());
     }
+    static_routes.sort_unstable();
     ports.sort_unstable();
     let row = LogicalRouter {
         uuid: router_id(name),

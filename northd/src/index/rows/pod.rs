@@ -9,7 +9,7 @@ use ipnet::IpNet;
 use weft_schema::keys;
 use weft_schema::nb::LogicalSwitchPort;
 
-use super::owned;
+use super::{owned, tenant};
 use crate::index::cluster::Cluster;
 use crate::index::id::{InterfaceId, NetworkId, PodId, PortId, TENANT_INTERFACE};
 use crate::index::row::NbRow;
@@ -27,7 +27,13 @@ pub(super) fn port(port: &PortId, cluster: &Cluster<'_>, dns: &[IpAddr]) -> Opti
         let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
         addresses.join(" ")
     };
-    let addresses = format!("{} {}", assignment.mac, list(&assignment.addresses));
+    let mut addresses = assignment.addresses;
+    addresses.extend(
+        tenant::shown_addresses(port, cluster)
+            .iter()
+            .map(|(shown, _)| *shown),
+    );
+    let addresses = format!("{} {}", assignment.mac, list(&addresses));
     let mut external_ids = owned([
         (keys::NAMESPACE, &*port.network.to_string()),
         (keys::POD, &*port.interface.to_string()),

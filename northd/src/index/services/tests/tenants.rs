@@ -165,3 +165,27 @@ fn a_pod_that_is_known_before_its_namespace_waits_for_it() {
     let keys: Vec<&str> = notes.iter().map(|note| &*note.key).collect();
     assert_eq!(keys, ["weft.dev/allocation", "weft.dev/allocation.tenant0"]);
 }
+
+#[test]
+fn a_tenants_router_has_a_route_to_the_shown_address_of_a_pod_while_it_exists() {
+    let mut index = with_hosts();
+    index.apply(namespace(
+        json!({"weft.dev/router": "red", "weft.dev/subnets": "10.9.0.0/24"}),
+    ));
+    index.translate();
+    let before = index.rows().clone();
+    index.apply(pod("web-1", "n1", json!({})));
+    index.translate();
+    let listed = index.rows().values().find_map(|row| match row {
+        NbRow::LogicalRouter(row) if row.name == "red" => Some(&row.static_routes),
+        _ => None,
+    });
+    let routes = listed.unwrap().iter().map(|it| match &index.rows()[it] {
+        NbRow::LogicalRouterStaticRoute(it) => format!("{} {}", it.ip_prefix, it.nexthop),
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(Vec::from_iter(routes), ["10.128.0.1/32 10.9.0.2"]);
+    index.delete(&ObjectRef::pod("shop", "web-1"));
+    index.translate();
+    assert_eq!(*index.rows(), before);
+}
