@@ -15,12 +15,9 @@
 //!
 //! Must not: bring up the pod's end before `ovn-installed`.
 
-use std::{
-    io,
-    net::IpAddr,
-    path::PathBuf,
-    time::{Duration, Instant},
-};
+mod pod;
+
+use std::{io, net::IpAddr, path::PathBuf, time::Duration};
 
 use ipnet::IpNet;
 use uuid::Uuid;
@@ -31,7 +28,7 @@ use weft_schema::{
 
 use crate::{
     Answer, Bandwidth, Error, bandwidth,
-    detach::{Detach, detach, remove_ports},
+    detach::remove_ports,
     error::Awaited,
     host_interface::{NETWORK, WITH, host_interface_name, is_gone, is_of},
     link::{Links, Mac, Reach, Route, open_links, set_ipv6_setting},
@@ -40,6 +37,8 @@ use crate::{
     ovs::{self, LocalOvsdb, State},
     steps::{Steps, Stopwatch},
 };
+
+pub use pod::attach_pod;
 
 /// An attachment to make.
 #[derive(Clone, Debug, Default)]
@@ -106,54 +105,20 @@ pub async fn attach(attach: &Attach) -> Result<Attached, Error> {
     attach_with(attach, Destinations::All).await
 }
 
-/// Attaches a pod's first interface and the secondary ones that the controller assigns: all of them, or none. Returns each with its name, the
-/// first interface first.
-///
-/// # Errors
-/// As [`attach`].
-pub async fn attach_pod(first: &Attach) -> Result<Vec<(String, Attached)>, Error> {
-    let began = Instant::now();
-    let attached = attach(first).await?;
-    let (with, secondary) = (attached.host_interface.clone(), attached.further.clone());
-    // The first interface has the limits. If it has no default route, the first secondary interface has them too.
-    let mut bandwidth = match attached.default_routes.is_empty() {
-        true => first.bandwidth,
-        false => Bandwidth::default(),
-    };
-    let mut all = vec![(first.interface.clone(), attached)];
-    for (interface, iface_id) in secondary {
-        let next = Attach {
-            interface: interface.clone(),
-            iface_id,
-            with: with.clone(),
-            bandwidth: std::mem::take(&mut bandwidth),
-            patience: first.patience.saturating_sub(began.elapsed()),
-            ..first.clone()
-        };
-        match attach(&next).await {
-            Ok(attached) => all.push((interface, attached)),
-            Err(error) => {
-                let undo = Detach {
-                    ovsdb: first.ovsdb.clone(),
-                    interface: first.interface.clone(),
-                    sandbox: first.sandbox.clone(),
-                    patience: first.patience,
-                };
-                if let Err(left) = detach(&undo).await {
-                    tracing::warn!(error = %left.with_causes(), interface = %with, "first interface not removed after a secondary one failed");
-                }
-                return Err(error);
-            }
-        }
-    }
-    Ok(all)
-}
-
 /// Like [`attach`], with routes to these destinations.
 pub(crate) async fn attach_with(
     attach: &Attach,
     destinations: Destinations,
 ) -> Result<Attached, Error> {
+    let (attached, _) = attach_one(attach, destinations).await?;
+    Ok(attached)
+}
+
+/// Like [`attach_with`]. Also returns the answer's value of [`keys::SECONDARY`].
+async fn attach_one(
+    attach: &Attach,
+    destinations: Destinations,
+) -> Result<(Attached, String), Error> {
     let host = host_interface_name(&attach.sandbox, &attach.interface);
     let node = open_links()?;
     let mut created = Created::default();
@@ -170,7 +135,7 @@ async fn try_attach(
     node: &Links,
     host: &str,
     created: &mut Created,
-) -> Result<Attached, Error> {
+) -> Result<(Attached, String), Error> {
     let netns = Netns::open(&attach.netns).map_err(|source| Error::Namespace {
         path: attach.netns.clone(),
         source,
@@ -197,7 +162,7 @@ async fn try_attach(
     let (interface, is_new) = ensure_port(&mut ovsdb, attach, host).await?;
     created.is_port = is_new;
     stopwatch.done("port");
-    let answer = ovsdb
+    let (answer, secondary) = ovsdb
         .wait(
             Awaited::Answer,
             |state| look_for_answer(state, interface, host),
@@ -218,7 +183,7 @@ async fn try_attach(
         mtu,
         further,
     } = answer;
-    Ok(Attached {
+    let attached = Attached {
         host_interface: host.to_owned(),
         host_mac,
         mac,
@@ -228,7 +193,8 @@ async fn try_attach(
         mtu,
         further,
         steps: stopwatch.stop(),
-    })
+    };
+    Ok((attached, secondary))
 }
 
 /// Creates the veth pair, unless it exists. Returns whether this call created it.
@@ -393,7 +359,11 @@ fn new_port(host: &str, interface: Uuid) -> Port {
     }
 }
 
-fn look_for_answer(state: &State, uuid: Uuid, host: &str) -> Result<Option<Answer>, Error> {
+fn look_for_answer(
+    state: &State,
+    uuid: Uuid,
+    host: &str,
+) -> Result<Option<(Answer, String)>, Error> {
     let refused = |message: &str| Error::Refused {
         interface: host.to_owned(),
         message: message.to_owned(),
@@ -405,7 +375,11 @@ fn look_for_answer(state: &State, uuid: Uuid, host: &str) -> Result<Option<Answe
     };
     match &row.error {
         Some(message) => Err(refused(message)),
-        None => Answer::read(host, &row.external_ids),
+        None => {
+            let secondary = row.external_ids.get(keys::SECONDARY).cloned();
+            let answer = Answer::read(host, &row.external_ids)?;
+            Ok(answer.map(|answer| (answer, secondary.unwrap_or_default())))
+        }
     }
 }
 
@@ -455,7 +429,7 @@ async fn configure(
         match destinations {
             Destinations::All => set_default_routes(&links, &name, &answer).await,
             Destinations::Networks(networks) => {
-                let routes = routes(&answer, &networks);
+                let routes = routes(&answer.addresses, &answer.gateways, &networks);
                 links.set_routes(&name, &routes).await.map(|()| Vec::new())
             }
         }
@@ -496,13 +470,13 @@ async fn set_default_routes(
 }
 
 /// Returns the routes to networks. Skips a network if the interface has no address or gateway of its family.
-fn routes(answer: &Answer, networks: &[IpNet]) -> Vec<Route> {
+fn routes(addresses: &[IpNet], gateways: &[IpAddr], networks: &[IpNet]) -> Vec<Route> {
     let of = |to: &IpNet| {
         let is_of_family = |address: &IpAddr| address.is_ipv4() == to.addr().is_ipv4();
-        let addresses = answer.addresses.iter().map(IpNet::addr);
+        let addresses = addresses.iter().map(IpNet::addr);
         Some(Route {
             to: *to,
-            via: answer.gateways.iter().copied().find(is_of_family)?,
+            via: gateways.iter().copied().find(is_of_family)?,
             source: addresses.into_iter().find(is_of_family)?,
         })
     };

@@ -102,10 +102,11 @@ spec:
       reason: Forbidden
       expression: >-
         ['labels', 'finalizers', 'ownerReferences'].all(field, variables.after.metadata[?field] == variables.before.metadata[?field])
-    - message: weft may change only annotations that begin with weft.dev/
+    - message: weft may change only annotations that begin with weft.dev/, and the network-status of a Pod
       reason: Forbidden
       expression: >-
         variables.annotations.all(either, either.all(key, key.startsWith('weft.dev/')
+          || request.resource.resource == 'pods' && key == 'k8s.v1.cni.cncf.io/network-status'
           || variables.annotations[0][?key] == variables.annotations[1][?key]))
     - message: weft may not change the status of a Pod
       reason: Forbidden

@@ -78,6 +78,7 @@ use self::services::Services;
 use self::settings::Settings;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
+pub(crate) use annotations::NETWORK_STATUS;
 pub use annotations::{
     ADDRESSES, ALLOCATION, HOST_ADDRESS, LOAD_BALANCER_IP, MAC, PREFIX, ROUTER, SUBNETS,
 };

@@ -39,7 +39,7 @@ pub const ADDRESSES: &str = "weft-addresses";
 /// Gateways, separated by spaces, IPv4 first: `10.128.0.8 fd00::a80:8`.
 pub const GATEWAYS: &str = "weft-gateways";
 /// Secondary interfaces of a pod with their ports, separated by spaces: `net1=shop_web-0_net1`. Only the port of the first
-/// interface has this key. The node creates all interfaces together.
+/// interface has this key. The node creates all interfaces together. [`crate::secondary`] describes further words.
 pub const SECONDARY: &str = "weft-further";
 /// The former name of [`SECONDARY`].
 #[deprecated(note = "renamed to `SECONDARY`")]

@@ -14,6 +14,7 @@
 //! - [`vswitch`]: the tables and columns of a node's `Open_vSwitch` that weft uses.
 //! - [`keys`]: keys of `external_ids` and `options` that several crates use.
 //! - [`health_check`]: health checks of load balancers, and their results.
+//! - [`secondary`]: settings of a pod's secondary interfaces.
 //! - [`node_health`]: addresses that carry a node's answer to external load balancers.
 //! - [`host_ports`]: ports that nodes never send to Services.
 //! - [`service`]: options of a Service's load balancer that OVN does not have, and fixed addresses.
@@ -38,6 +39,7 @@ pub mod keys;
 pub mod nb;
 pub mod node_health;
 mod row_id;
+pub mod secondary;
 pub mod service;
 pub mod table;
 pub mod tier;

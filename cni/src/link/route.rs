@@ -93,7 +93,14 @@ impl Links {
             let deleted = self.handle.route().del(message).execute().await;
             deleted.map_err(|error| link_error("removal of a stale route", name, error))?;
         }
-        for route in missing {
+        let missing: Vec<Route> = missing.into_iter().cloned().collect();
+        self.add_routes(name, &missing).await
+    }
+
+    /// Adds static routes through an interface that is up, and replaces others to the same networks.
+    pub(crate) async fn add_routes(&self, name: &str, routes: &[Route]) -> Result<(), Error> {
+        let index = self.index(name).await?;
+        for route in routes {
             let added = self.handle.route().add(write(route, index)).replace();
             let action = format!("route to {} through {}", route.to, route.via);
             added

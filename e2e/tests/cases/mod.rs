@@ -35,6 +35,7 @@ mod programs;
 mod random_policies;
 mod refusal;
 mod runtime;
+mod selections;
 mod services;
 mod spoofing;
 mod standalone;
@@ -89,6 +90,7 @@ cases! {
     cni::pods_added_by_a_runtime_have_their_networks_and_leave_nothing_behind,
     cni::a_pod_that_outlives_the_removal_is_attached_by_the_next_set_up on both,
     cni::a_pod_has_an_interface_on_every_requested_network,
+    selections::a_secondary_interface_gets_its_default_route_and_limits_and_the_cluster_stays_in_reach,
     cni::pods_start_and_stop_concurrently_and_a_new_sandbox_takes_over_its_pods_port,
     cni::without_a_controller_the_plugin_asks_for_a_retry_and_reports_the_node_ready,
     cni::stock_plugins_accept_the_result_of_weft_cni,

@@ -17,6 +17,7 @@
 //! | `weft.dev/allocation` | Pod | `{"address":"10.128.1.9/29","mac":"…","uid":"…"}`: the assignment of the pod with this UID, the address with the length of its block |
 //! | | | with `"network":"red 10.0.0.0/24"`, its router and its subnets, if the network is not the cluster's |
 //! | `weft.dev/allocation.net1` | Pod | the same for a secondary interface |
+//! | `k8s.v1.cni.cncf.io/network-status` | Pod | its interfaces with their addresses, for other programs |
 //! | `weft.dev/host-address` | Node | the address of the node's host in the join network |
 //!
 //! Must not: look at other objects.
@@ -41,6 +42,8 @@ pub(crate) const HEALTH_CHECKS: &str = "weft.dev/health-checks";
 /// Annotation of a pod: its secondary networks. Other CNI plugins read it too.
 pub const NETWORKS: &str = "k8s.v1.cni.cncf.io/networks";
 
+/// Annotation that weft writes on a pod with secondary networks: its interfaces.
+pub(crate) const NETWORK_STATUS: &str = "k8s.v1.cni.cncf.io/network-status";
 /// Annotation that weft writes on a pod: its address.
 pub const ALLOCATION: &str = "weft.dev/allocation";
 /// Annotation that weft writes on a Node: the address of its host in the join network.

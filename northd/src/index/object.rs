@@ -14,7 +14,7 @@ use k8s_openapi::api::networking::v1 as networking;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 
-use super::annotations::{NETWORKS, PREFIX};
+use super::annotations::{NETWORK_STATUS, NETWORKS, PREFIX};
 use super::foreign::ForeignPolicy;
 use super::id::PodId;
 use super::protocol::{Protocol, port_number};
@@ -212,7 +212,8 @@ impl From<core::Pod> for Pod {
         let ready = conditions.find(|condition| condition.type_ == "Ready");
         let mut annotations = metadata.annotations.unwrap_or_default();
         let mirrored = annotations.remove(MIRRORED).map(Arc::from);
-        annotations.retain(|key, _| key.starts_with(PREFIX) || key == NETWORKS);
+        annotations
+            .retain(|key, _| key.starts_with(PREFIX) || key == NETWORKS || key == NETWORK_STATUS);
         let addresses = status.pod_ips.into_iter().flatten();
         Self {
             namespace,

@@ -13,7 +13,9 @@
 //! Must not: assign addresses, or know which networks exist.
 
 mod interface;
+mod options;
 mod secondary;
+mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,6 +38,7 @@ pub(crate) struct Pods {
     interfaces: BTreeMap<NetworkId, BTreeMap<InterfaceId, Interface>>,
     /// The network of each secondary interface, by the interface's name.
     secondary: BTreeMap<PodId, BTreeMap<Arc<str>, NetworkId>>,
+    selections: BTreeMap<PodId, status::Selections>,
     /// Namespaces that are tenants.
     tenants: BTreeSet<Arc<str>>,
     /// Pods that arrived before their namespace. Until it arrives, northd does not know whether they are a tenant's.
@@ -63,6 +66,7 @@ impl Pods {
             settings,
             interfaces: BTreeMap::new(),
             secondary: BTreeMap::new(),
+            selections: BTreeMap::new(),
             tenants: BTreeSet::new(),
             postponed: BTreeMap::new(),
             changes: PodChanges::default(),
@@ -84,6 +88,9 @@ impl Pods {
             }
         });
         problems.set(Subject::Secondary(id.clone()), selected.refused);
+        if !is_refused {
+            self.set_selections(pod, selected.options);
+        }
         let mut secondary = selected.interfaces;
         let tenant = spec.as_ref().filter(|_| self.is_tenant(&id.namespace));
         secondary.extend(tenant.map(|spec| on_tenants_network(&id, spec)));
@@ -109,6 +116,7 @@ impl Pods {
     /// Removes a pod. Returns its ports.
     pub(crate) fn remove(&mut self, pod: &PodId, problems: &mut Problems) -> Vec<PortId> {
         self.postponed.remove(pod);
+        self.selections.remove(pod);
         let mut removed = self.set_secondary(pod, BTreeMap::new());
         problems.set(Subject::Secondary(pod.clone()), Vec::new());
         removed.extend(self.remove_port(PortId::first(pod)));
@@ -226,6 +234,12 @@ impl Pods {
         let users = pods.filter(|(_, networks)| networks.values().any(|it| it == network));
         let users = users.map(|(pod, _)| pod.clone());
         self.changes.secondary.extend(users);
+        let interfaces = self.interfaces.get(network).into_iter().flatten();
+        let ports = interfaces.map(|(interface, _)| PortId {
+            network: network.clone(),
+            interface: interface.clone(),
+        });
+        self.changes.requests.extend(ports);
     }
 
     /// Notes that a pod has stored an assignment.

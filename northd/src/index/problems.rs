@@ -16,6 +16,8 @@ pub(crate) enum Subject {
     Node(Arc<str>),
     /// The list of a pod's secondary interfaces.
     Secondary(PodId),
+    /// The further keys in that list.
+    Options(PodId),
     Port(PortId),
     Service(ServiceId),
     Policy(PolicyId),

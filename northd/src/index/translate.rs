@@ -77,6 +77,7 @@ impl Index {
             &cluster,
             &mut self.problems,
         );
+        notes.extend(cluster.report_selections(&touched.ports, &mut self.problems));
         touched.ports.extend(self.ports_with_other_peers());
         let changes = self.update_rows(touched);
         let problems = self.problems.take_changes();

@@ -221,6 +221,7 @@ where
         .split_once('.')
         .and_then(|(_, rest)| rest.split_once('.'))
     {
+        _ if note.key == index::NETWORK_STATUS => STATUS_MANAGER.to_owned(),
         Some((_, interface)) => format!("{MANAGER}-{interface}"),
         None => MANAGER.to_owned(),
     };
@@ -264,6 +265,8 @@ async fn publish(services: &Api<Service>, note: &Note) -> Result<(), kube::Error
 const METADATA_ONLY: &str = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1";
 /// Name of the field manager in `managedFields`.
 const MANAGER: &str = "weft";
+/// Field manager of the annotation `network-status`.
+pub(super) const STATUS_MANAGER: &str = "weft/network-status";
 static FAILURES: LogLimit = LogLimit::new(10, Duration::from_secs(10));
 static REFUSALS: LogLimit = LogLimit::new(10, Duration::from_secs(10));
 /// Number of failures after which a problem is reported.

@@ -160,6 +160,11 @@ pub fn pods_get_an_interface_on_every_requested_network(cluster: &Cluster) -> Re
         address.starts_with("10.9.0."),
         "right has {address} on net1"
     );
+    eventually(|| {
+        let status = cluster.kubectl("get pod -n shop right -o jsonpath={.metadata.annotations.k8s\\.v1\\.cni\\.cncf\\.io/network-status}")?;
+        ensure!(status.contains(address.trim()), "network-status: {status}");
+        Ok(())
+    })?;
     let ping = format!("ping -c 3 {}", address.trim());
     cluster.in_pod("shop", "left", &ping)?;
     cluster.kubectl("delete pod -n shop left right").map(drop)

@@ -63,6 +63,11 @@ pub fn the_controller_can_change_only_its_own_parts_of_objects(cluster: &Cluster
                 false,
                 false,
             ),
+            (
+                json!({"metadata": {"annotations": {"k8s.v1.cni.cncf.io/network-status": "[]"}}}),
+                true,
+                false,
+            ),
             (json!({"status": condition("Ready")}), false, false),
             (
                 json!({"status": condition("NetworkUnavailable")}),

@@ -3,11 +3,13 @@
 //! The annotation is that of the Network Plumbing Working Group's specification (v1.3), as Multus reads it.
 //! Must not: know which networks exist.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::Deserialize;
+use serde_json::{Map, Value};
 
+use super::options::Options;
 use crate::diagnostic::Diagnostic;
 use crate::index::annotations::{self, NETWORKS};
 use crate::index::id::{InterfaceId, NetworkId, PodId, TENANT_INTERFACE};
@@ -16,6 +18,8 @@ use crate::index::id::{InterfaceId, NetworkId, PodId, TENANT_INTERFACE};
 #[derive(Debug, Default)]
 pub(super) struct Selected {
     pub(super) interfaces: Vec<Secondary>,
+    /// The further keys of each entry, by the name of its interface.
+    pub(super) options: BTreeMap<Arc<str>, Options>,
     /// A problem for each entry whose network cannot exist.
     pub(super) refused: Vec<Diagnostic>,
 }
@@ -39,6 +43,8 @@ struct Selection {
     #[serde(default)]
     ips: Vec<String>,
     mac: Option<String>,
+    #[serde(flatten)]
+    options: Map<String, Value>,
 }
 
 /// Reads `NAME`, `NAMESPACE/NAME` and `NAME@INTERFACE`, separated by commas, or a list in JSON.
@@ -85,6 +91,15 @@ pub(super) fn read(text: &str, pod: &PodId) -> Result<Selected, String> {
             selected.refused.push(problem);
             continue;
         };
+        let mut options = Options::read(selection.options);
+        if selected
+            .options
+            .values()
+            .any(|it| it.settings.default_route.is_some())
+        {
+            options.refuse_default_route("an earlier entry has it");
+        }
+        selected.options.insert(interface.as_str().into(), options);
         // The prefix length is that of the network.
         let addresses = selection.ips.iter();
         let addresses = addresses.map(|ip| ip.split('/').next().unwrap_or_default());
@@ -122,6 +137,7 @@ fn selection(word: &str) -> Selection {
         interface,
         ips: Vec::new(),
         mac: None,
+        options: Map::new(),
     }
 }
 

@@ -68,9 +68,10 @@ fn secondary_ports(pod: &PodId, cluster: &Cluster<'_>) -> Option<String> {
     let mut names: Vec<_> = interfaces.map(|(name, _)| name).collect();
     // If the first interface has no default route, the first of these gets it.
     names.sort_by_key(|name| ***name != *TENANT_INTERFACE);
-    let ports = names.into_iter().map(|name| {
+    let ports = names.into_iter().flat_map(|name| {
         let port = InterfaceId::secondary(pod.clone(), name).port_name();
-        format!("{name}={port}")
+        let settings = cluster.pods.settings_of(pod, name).words(name);
+        std::iter::once(format!("{name}={port}")).chain(settings)
     });
     let ports: Vec<String> = ports.collect();
     (!ports.is_empty()).then(|| ports.join(" "))

@@ -3,7 +3,7 @@
 use weft_schema::keys;
 
 use super::*;
-use crate::index::annotations::NETWORKS;
+use crate::index::annotations::{NETWORK_STATUS, NETWORKS};
 
 fn network(name: &str, config: &str) -> Object {
     Object::Network(Box::new(NetworkDefinition {
@@ -156,4 +156,73 @@ fn weft_ignores_networks_of_other_plugins() {
     index.apply(pod("shop", "web", "n1", &[(NETWORKS, "[{")]));
     index.translate();
     assert_eq!((messages(&index).len(), ports(&index).len()), (1, 2));
+}
+
+#[test]
+fn a_key_without_effect_is_reported_unless_the_network_is_another_plugins() {
+    for (keys, expected) in [
+        (r#""portMappings": [{"hostPort": 80}]"#, "use a hostPort"),
+        (r#""cni-args": {"a": 1}"#, "\"cni-args\" is ignored"),
+        (r#""bandwidth": {"ingressRate": -1}"#, "numbers of bits"),
+        (
+            r#""default-route": ["10.9.0.1", "10.9.0.2"]"#,
+            "at most one",
+        ),
+        (r#""default-route": ["192.0.2.1"]"#, "not in a subnet"),
+        (
+            r#""default-route": []}, {"name": "blue", "default-route": []"#,
+            "an earlier entry",
+        ),
+    ] {
+        for (config, count) in [(BLUE, 1), (r#"{"type":"macvlan"}"#, 0)] {
+            let mut index = index(&["10.128.0.0/14"], &["n1"]);
+            let list = format!(r#"[{{"name": "blue", {keys}}}]"#);
+            index.apply(pod("office", "web", "n1", &[(NETWORKS, &list)]));
+            index.translate();
+            index.apply(network("blue", config));
+            index.translate();
+            let found = messages(&index);
+            assert_eq!(found.len(), count, "{keys}: {found:?}");
+            assert!(found.iter().all(|it| it.contains(expected)), "{found:?}");
+            index.delete(&ObjectRef::pod("office", "web"));
+            index.translate();
+            assert_eq!(messages(&index), [""; 0]);
+        }
+    }
+}
+
+#[test]
+fn the_status_is_written_unless_it_has_the_pods_addresses_already() {
+    let config = Config {
+        cluster_cidrs: vec!["10.128.0.0/14".parse().unwrap()],
+        records: Records::Annotations,
+        ..Config::default()
+    };
+    let mut index = Index::new(config).unwrap();
+    index.set_nodes(["n1"]);
+    index.apply(network("blue", BLUE));
+    let web = |status| {
+        pod(
+            "office",
+            "web",
+            "n1",
+            &[(NETWORKS, "blue"), (NETWORK_STATUS, status)],
+        )
+    };
+    index.apply(web(r#"[{"name": "copied", "ips": ["10.9.0.77"]}]"#));
+    for note in index.translate().notes {
+        index.noted(&note);
+    }
+    let notes = index.translate().notes;
+    assert_eq!((notes.len(), &*notes[0].key), (1, NETWORK_STATUS));
+    let expected = serde_json::json!([
+        {"name": "weft", "interface": "eth0", "ips": ["10.128.0.1"], "mac": "0a:58:0a:80:00:01", "default": true},
+        {"name": "office/blue", "interface": "net1", "ips": ["10.9.0.2"], "mac": "0a:58:0a:09:00:02", "default": false},
+    ]);
+    assert_eq!(serde_json::from_str(&notes[0].value).ok(), Some(expected));
+    let of_multus = r#"[{"ips": ["10.128.0.1"], "dns": {}}, {"ips": ["10.9.0.2"]}]"#;
+    for status in [&*notes[0].value, of_multus] {
+        index.apply(web(status));
+        assert_eq!(index.translate().notes, []);
+    }
 }
