@@ -104,3 +104,65 @@ spec:
           path: /var/log
           type: DirectoryOrCreate
         name: logs
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  labels:
+    app.kubernetes.io/name: weft
+  name: weft-clean-up
+  namespace: weft-system
+spec:
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: clean-up
+    spec:
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions:
+              - key: node-role.kubernetes.io/control-plane
+                operator: Exists
+      containers:
+      - command:
+        - /weft
+        - clean-up
+        - --host-ip=$(HOST_IP)
+        env:
+        - name: HOST_IP
+          valueFrom:
+            fieldRef:
+              fieldPath: status.hostIP
+        - name: POD_NAMESPACE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.namespace
+        - name: WEFT_API_SERVER
+          valueFrom:
+            configMapKeyRef:
+              key: apiServer
+              name: weft
+              optional: true
+        image: ghcr.io/weft-net/weft:v0.1.0
+        name: clean-up
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+      dnsPolicy: Default
+      hostNetwork: true
+      restartPolicy: Never
+      securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: weft
+      tolerations:
+      - operator: Exists

@@ -843,8 +843,10 @@ spec:
   - expression: |-
       variables.annotations.all(either, either.all(key, key.startsWith('weft.dev/')
 
+        || request.resource.resource == 'pods' && key == 'k8s.v1.cni.cncf.io/network-status'
         || variables.annotations[0][?key] == variables.annotations[1][?key]))
-    message: weft may change only annotations that begin with weft.dev/
+    message: weft may change only annotations that begin with weft.dev/, and the network-status
+      of a Pod
     reason: Forbidden
   - expression: request.resource.resource != 'pods' || variables.status[0] == variables.status[1]
     message: weft may not change the status of a Pod
@@ -989,6 +991,8 @@ spec:
       app.kubernetes.io/component: health
   template:
     metadata:
+      annotations:
+        weft.dev/health-checks: "true"
       labels:
         app.kubernetes.io/component: health
     spec:
@@ -996,12 +1000,13 @@ spec:
       containers:
       - args:
         - |
-          cd /health && echo ok | tee healthz >index.html
-          exec busybox httpd -f -p 10256
+          # The number of options -l is the length of the queue of connections.
+          queue=$(printf %128s | tr ' ' l)
+          exec busybox nc "-$queue" -p 10256 -e /usr/local/bin/weft-cni health
         command:
         - /bin/sh
         - -ec
-        image: ghcr.io/weft-net/openvswitch:v0.1.0
+        image: ghcr.io/weft-net/setup:v0.1.0
         name: health
         resources:
           requests:
@@ -1015,9 +1020,15 @@ spec:
           readOnlyRootFilesystem: true
           runAsNonRoot: true
           runAsUser: 65532
-        volumeMounts:
-        - mountPath: /health
-          name: health
+        startupProbe:
+          exec:
+            command:
+            - /usr/local/bin/weft-cni
+            - health
+            - --check
+          failureThreshold: 1000000
+          periodSeconds: 2
+          timeoutSeconds: 10
       dnsPolicy: Default
       hostNetwork: true
       priorityClassName: system-node-critical
@@ -1027,11 +1038,6 @@ spec:
       terminationGracePeriodSeconds: 0
       tolerations:
       - operator: Exists
-      volumes:
-      - emptyDir:
-          medium: Memory
-          sizeLimit: 1Mi
-        name: health
 ---
 apiVersion: apps/v1
 kind: DaemonSet

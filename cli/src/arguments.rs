@@ -81,6 +81,8 @@ pub(crate) enum Command {
     Trace(Trace),
     /// Print the state of each node, as known to the controller on this machine: connections, flows, and refused flows
     Status(Status),
+    /// After the controllers are deleted, remove their addresses, conditions and annotations from Services, Nodes and Pods
+    CleanUp(crate::clean_up::CleanUp),
     /// Create CAs and certificates for mutual TLS, without Kubernetes
     #[command(subcommand)]
     Pki(Pki),
@@ -296,15 +298,18 @@ impl Source {
     /// Returns the URL of the API server: `--api-server`, or else port 6443 of `--host-ip`. Without either it returns `None`, for the API server that
     /// KUBECONFIG or the pod's environment names.
     pub(crate) fn api_server(&self) -> Option<String> {
-        let own = self.host_ip.map(|ip| SocketAddr::new(ip, API_SERVER_PORT));
-        let own = own.map(|address| format!("https://{address}"));
-        match &self.api_server {
-            Some(url) if is_api_server(url) || own.is_none() && !url.is_empty() => {
-                Some(url.clone())
-            }
-            // If `--api-server` is invalid, an Event on the ConfigMap reports it. Writing the Event needs an API server, so that of the node is used.
-            _ => own,
-        }
+        api_server_url(self.api_server.as_ref(), self.host_ip)
+    }
+}
+
+/// Chooses between the values of `--api-server` and `--host-ip`.
+pub(crate) fn api_server_url(given: Option<&String>, host_ip: Option<IpAddr>) -> Option<String> {
+    let own = host_ip.map(|ip| SocketAddr::new(ip, API_SERVER_PORT));
+    let own = own.map(|address| format!("https://{address}"));
+    match given {
+        Some(url) if is_api_server(url) || own.is_none() && !url.is_empty() => Some(url.clone()),
+        // If `--api-server` is invalid, an Event on the ConfigMap reports it. Writing the Event needs an API server, so that of the node is used.
+        _ => own,
     }
 }
 

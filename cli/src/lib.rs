@@ -12,6 +12,7 @@
 
 mod arguments;
 mod certificates;
+mod clean_up;
 mod completion;
 #[cfg(feature = "demo")]
 mod demo;
@@ -81,6 +82,7 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
                 // kube_client is silent: the caller logs a failed request and its next retry.
                 "info,kube_client=off"
             }
+            Command::CleanUp(_) => "info,kube_client=off",
             // weft_ovsdb logs errors only: while the demo starts, its servers are not listening yet.
             Command::Demo(_) => "warn,weft_ovsdb=error",
             // The command prints its error itself.
@@ -125,6 +127,7 @@ fn on_runtime(command: Command) -> Result<()> {
             Command::LflowList(arguments) => network::list_logical_flows(arguments).await,
             Command::Trace(arguments) => trace::run(arguments).await,
             Command::Status(arguments) => status::run(arguments).await,
+            Command::CleanUp(arguments) => clean_up::run(arguments).await,
             Command::Pki(command) => pki::run(command).await,
             Command::Demo(_) => unreachable!("the demo starts its own runtime"),
         }

@@ -29,6 +29,7 @@ use crate::{
 /// Writes onto each pod's interface which port it has.
 ///
 /// It leaves out pods with a bandwidth limit, because the alias has no place for it, and they must not run without.
+/// It also leaves out pods with secondary interfaces: after the removal, only the address in a pod's status is known.
 pub(crate) async fn record_ports(ovsdb: &Path, patience: Duration) -> Result<(), Error> {
     let mut ovsdb = LocalOvsdb::new(ovsdb, patience);
     let pods = ovsdb
@@ -144,7 +145,17 @@ fn pods(state: &State) -> Vec<(String, String)> {
         let alias = Recorded::write(interface, &bridge.datapath_type)?;
         Some((interface.name.clone(), alias))
     };
-    state.interfaces.values().filter_map(of_pod).collect()
+    let is_alone = |it: &&Interface| {
+        [keys::SECONDARY, WITH]
+            .iter()
+            .all(|key| !it.external_ids.contains_key(*key))
+    };
+    state
+        .interfaces
+        .values()
+        .filter(is_alone)
+        .filter_map(of_pod)
+        .collect()
 }
 
 /// Selects the interfaces and ports with a bandwidth limit.

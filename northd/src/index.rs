@@ -94,7 +94,7 @@ pub use protocol::Protocol;
 pub use record::{Note, Record};
 pub use row::{NbRow, RowDelta};
 pub use services::{INGRESS, LOAD_BALANCER_CLASS};
-pub(crate) use services::{read_addresses, status_with};
+pub(crate) use services::{has_recorded_addresses, read_addresses, status_with};
 
 /// What [`Index::translate`] found.
 #[derive(Clone, Debug, Default, PartialEq)]

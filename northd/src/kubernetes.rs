@@ -23,6 +23,7 @@ mod listing;
 mod notes;
 mod optional;
 mod recording;
+mod removal;
 mod revision;
 mod run;
 mod watch;
@@ -31,4 +32,5 @@ pub use kube::Client;
 
 pub use client::{ClientError, Way, connect};
 pub use recording::{Player, PlayerError};
+pub use removal::{RemovalError, clean_up};
 pub use run::{Config, Error, run_kubernetes};

@@ -321,6 +321,7 @@ impl Pods {
             addresses: addresses.map(Arc::from),
             mac: secondary.mac.map(Arc::from),
             stored_for_tenant: None,
+            shown: None,
             ..first.clone()
         };
         let request = spec.request(&port.interface);

@@ -47,7 +47,7 @@ use super::settings::Settings;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
 pub use self::ingress::{INGRESS, LOAD_BALANCER_CLASS};
-pub(crate) use self::ingress::{read as read_addresses, status_with};
+pub(crate) use self::ingress::{has_recorded_addresses, read as read_addresses, status_with};
 pub(crate) use self::rows::{GroupId, ServiceRows};
 
 /// Services, and what their endpoints come from.

@@ -83,6 +83,17 @@ pub fn removal_leaves_nothing_on_the_nodes(cluster: &Cluster) -> Result<()> {
     let uninstall = cluster.overlay("kind/uninstall");
     cluster.kubectl(&format!("apply -k {uninstall}"))?;
     cluster.wait("rollout status -n weft-system daemonset/weft-uninstall")?;
+    cluster.wait("wait -n weft-system --for=condition=Complete job/weft-clean-up")?;
+    let objects = cluster.kubectl("get services,nodes,pods --all-namespaces -o json")?;
+    for entry in [
+        "weft.dev/allocation",
+        "weft.dev/host-address",
+        "weft.dev/LoadBalancer",
+        "\"NetworkUnavailable\"",
+        "\"ingress\"",
+    ] {
+        ensure!(!objects.contains(entry), "an object still has {entry}");
+    }
     let weft = cluster.overlay("kind");
     cluster.kubectl(&format!("delete --ignore-not-found -k {weft}"))?;
     for node in cluster.nodes()? {

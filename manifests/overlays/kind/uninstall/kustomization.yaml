@@ -3,4 +3,5 @@ kind: Kustomization
 resources:
   - ../../../uninstall
 images:
+  - {name: ghcr.io/weft-net/weft, newName: weft, newTag: local}
   - {name: ghcr.io/weft-net/setup, newName: weft-setup, newTag: local}

@@ -40,18 +40,21 @@ impl Addresses {
         if std::mem::take(&mut self.has_released) {
             suspects.append(&mut self.waiting);
         }
-        let mut order: [Vec<PortId>; 4] = Default::default();
+        let mut order: [Vec<PortId>; 5] = Default::default();
         for port in suspects {
             let interface = pods.interface(&port);
             let request = interface.and_then(|it| it.request.as_ref().ok());
             let asks = request.is_some_and(|it| !it.addresses.is_empty());
-            let [recorded, of_tenants, asking, others] = &mut order;
+            let [recorded, of_tenants, running, asking, others] = &mut order;
             let had = interface.and_then(|it| self.address_before(&port, it));
             let class = match had.is_some() {
                 // The pod may have got this address on another network, before its namespace became a tenant. So pods that had their address
                 // on this network come first.
                 true if pods.is_first_of_tenant(&port) => of_tenants,
                 true => recorded,
+                false if interface.is_some_and(|it| self.address_in_status(it).is_some()) => {
+                    running
+                }
                 false if asks => asking,
                 false => others,
             };
@@ -79,6 +82,7 @@ impl Addresses {
         }
         let asked = || interface.request.clone().map_err(Unassigned::Refused);
         let had = self.address_before(port, interface);
+        let had = had.or_else(|| Some((self.address_in_status(interface)?, None)));
         let mut request = match self.request_before(port, interface) {
             Some(request) => request,
             None => asked()?,
@@ -158,6 +162,16 @@ impl Addresses {
         };
         let is_same_pod = *record.uid == *interface.spec.uid();
         (is_wanted && is_same_pod).then_some((record.address, record.block_length))
+    }
+
+    /// The address of a pod that runs without a stored assignment, as after weft's removal. `None` if the pod asks for addresses itself.
+    fn address_in_status(&self, interface: &Interface) -> Option<IpAddr> {
+        let takes_any = interface
+            .request
+            .as_ref()
+            .is_ok_and(|it| it.addresses.is_empty());
+        let is_leader = self.settings.records == Records::Annotations;
+        interface.spec.shown.filter(|_| takes_any && is_leader)
     }
 
     /// The request with which a port gets its previous address again: any address, and the previous MAC address. `None` if the port had no address, or if its

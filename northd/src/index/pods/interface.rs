@@ -33,6 +33,8 @@ pub(crate) struct InterfaceSpec {
     pub(super) mac: Option<Arc<str>>,
     /// The stored assignment of its interface on its tenant's network, also if its namespace is not a tenant now.
     pub(super) stored_for_tenant: Option<Arc<str>>,
+    /// The first address in the pod's status. `None` for secondary interfaces.
+    pub(crate) shown: Option<IpAddr>,
 }
 
 /// The request of an interface.
@@ -62,6 +64,7 @@ impl InterfaceSpec {
             node,
             addresses: annotation(ADDRESSES),
             mac: annotation(MAC),
+            shown: pod.addresses.first().copied(),
             stored_for_tenant: annotation(&annotations::allocation_of(TENANT_INTERFACE)),
         })
     }

@@ -86,6 +86,11 @@ impl Ingress {
     }
 }
 
+/// Returns whether weft has written addresses into a Service's status.
+pub(crate) fn has_recorded_addresses(service: &core::Service) -> bool {
+    !Ingress::of(service).recorded.is_empty()
+}
+
 /// The status of a Service with these addresses of weft's, and with everything in it that others have written.
 pub(crate) fn status_with(
     service: &core::Service,

@@ -323,3 +323,40 @@ fn another_replica_assigns_nothing_and_derives_the_same_rows_from_annotations() 
     let port = "shop_web-0: 10.128.0.5/32 fd77:6566:7400::a80:5/128";
     assert_eq!(pod_ports(&other), [port]);
 }
+
+#[test]
+fn a_running_pod_without_an_annotation_keeps_the_address_in_its_status_if_it_can() {
+    let config = Config {
+        cluster_cidrs: vec!["10.128.0.0/14".parse().unwrap()],
+        records: Records::Annotations,
+        ..Config::default()
+    };
+    let mut index = Index::new(config).unwrap();
+    index.set_nodes(["n1"]);
+    for (name, address) in [
+        ("a", None),
+        ("b", Some("10.128.7.1")),
+        ("c", Some("10.128.7.21")),
+        ("d", Some("192.0.2.1")),
+    ] {
+        let Object::Pod(mut pod) = pod("shop", name, "n1", &[]) else {
+            unreachable!()
+        };
+        pod.addresses
+            .extend(address.map(|it| it.parse::<IpAddr>().unwrap()));
+        index.apply(Object::Pod(pod));
+    }
+    for note in index.translate().notes {
+        index.noted(&note);
+    }
+    index.translate();
+    assert_eq!(
+        ports(&index),
+        [
+            "shop_a: 10.128.7.3/32",
+            "shop_b: 10.128.7.1/32",
+            "shop_c: 10.128.7.21/32",
+            "shop_d: 10.128.7.2/32"
+        ]
+    );
+}
