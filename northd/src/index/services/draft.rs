@@ -106,8 +106,15 @@ impl<'a> Draft<'a> {
     /// The endpoints of each port that packets on the router can reach.
     fn endpoints(&mut self) -> Vec<Endpoints> {
         for slice in self.services.slices.of(self.id) {
-            for (field, message) in slice.problems.iter().take(FAULTS_SHOWN) {
-                self.problem(field.clone(), message.clone());
+            let unused = slice.unused_ports(&self.spec.ports);
+            for (field, message) in slice
+                .problems
+                .iter()
+                .cloned()
+                .chain(unused)
+                .take(FAULTS_SHOWN)
+            {
+                self.problem(field, message);
             }
         }
         let backends = self.backends();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use k8s_openapi::api::discovery::v1 as discovery;
 
 use super::endpoint::{self, Endpoint, Endpoints};
-use super::spec::{Family, is_of_a_host};
+use super::spec::{Family, Port, is_of_a_host};
 use crate::index::id::ServiceId;
 use crate::index::object::namespace_of;
 use crate::index::protocol::{Protocol, port_number};
@@ -26,7 +26,10 @@ pub(super) struct Slices {
 /// An EndpointSlice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Slice {
+    name: Arc<str>,
     service: Arc<str>,
+    /// True if Kubernetes derives it from the Service's selector and ports.
+    is_derived: bool,
     /// Port name and protocol to number.
     ports: BTreeMap<(String, Protocol), u16>,
     endpoints: Vec<(IpAddr, Endpoint)>,
@@ -109,13 +112,17 @@ impl Slice {
     pub(super) fn of(slice: &discovery::EndpointSlice) -> Option<Self> {
         let labels = slice.metadata.labels.as_ref()?;
         let service: Arc<str> = labels.get(SERVICE_NAME)?.as_str().into();
+        let name = slice.metadata.name.as_deref().unwrap_or_default();
         let mut read = Self {
+            name: name.into(),
+            is_derived: labels
+                .get(MANAGED_BY)
+                .is_some_and(|it| it == "endpointslice-controller.k8s.io"),
             service,
             ports: BTreeMap::new(),
             endpoints: Vec::new(),
             problems: Vec::new(),
         };
-        let name = slice.metadata.name.as_deref().unwrap_or_default();
         let field = |path: String| format!("EndpointSlice {name}: {path}");
         let family = match slice.address_type.as_str() {
             "IPv4" => Family::Ipv4,
@@ -163,6 +170,21 @@ impl Slice {
         Some(read)
     }
 
+    /// Field and message for each port that fits no port of the Service. A derived slice has none, because it only lags behind its Service.
+    pub(super) fn unused_ports(&self, ports: &[Port]) -> impl Iterator<Item = (String, String)> {
+        let own = self.ports.keys().filter(|_| !self.is_derived);
+        let unused = own.filter(|(name, protocol)| {
+            !ports
+                .iter()
+                .any(|it| it.name == *name && it.protocol == *protocol)
+        });
+        unused.map(|(name, protocol)| {
+let protocol = protocol.name().to_uppercase();
+let message = format!("the name \"{name}\" fits no {protocol} port of the Service, so this port is not used; give both ports the same name and protocol");
+(format!("EndpointSlice {}: ports", self.name), message)
+})
+    }
+
     /// Adds the endpoints of a port of the Service, by the port's name.
     pub(super) fn add_to(&self, endpoints: &mut Endpoints, name: &str, protocol: Protocol) {
         let Some(number) = self.ports.get(&(name.to_owned(), protocol)) else {
@@ -206,3 +228,5 @@ fn read_endpoint(endpoint: &discovery::Endpoint) -> Endpoint {
 
 /// The label of an EndpointSlice that names its Service.
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
+/// The label of an EndpointSlice that names its writer.
+const MANAGED_BY: &str = "endpointslice.kubernetes.io/managed-by";

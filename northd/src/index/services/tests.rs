@@ -718,3 +718,27 @@ fn a_tenants_service_is_in_its_own_group_and_has_no_node_ports() {
     assert!(!index.rows().contains_key(&group_id("red")));
     assert_eq!(messages(&index), [""; 0]);
 }
+
+#[test]
+fn a_port_of_a_hand_written_slice_that_fits_no_port_of_the_service_is_reported() {
+    for (name, protocol, writer, count) in [
+        ("", "TCP", "", 0),
+        ("sql", "TCP", "", 1),
+        ("", "UDP", "", 1),
+        ("sql", "TCP", "endpointslice-controller.k8s.io", 0),
+    ] {
+        let mut index = with_hosts();
+        index.apply(simple("db", json!({})));
+        let labels = json!({"kubernetes.io/service-name": "db", "endpointslice.kubernetes.io/managed-by": writer});
+        index.apply(object(
+            json!({"kind": "EndpointSlice", "addressType": "IPv4", "endpoints": [],
+            "metadata": {"namespace": "shop", "name": "db-1", "labels": labels},
+            "ports": [{"name": name, "protocol": protocol, "port": 5432}]}),
+        ));
+        index.translate();
+        let found = messages(&index);
+        let expected = format!("db-1: ports: the name \"{name}\" fits no {protocol} port");
+        assert_eq!(found.len(), count, "{found:?}");
+        assert!(found.iter().all(|it| it.contains(&expected)), "{found:?}");
+    }
+}
