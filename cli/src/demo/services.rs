@@ -7,6 +7,8 @@
 //!
 //! Must not: guess the address of a Service; it comes from the database.
 
+mod slices;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Write,
@@ -36,14 +38,18 @@ use weft_schema::{Table, keys, nb::LoadBalancer};
 use super::{manifests::transport, policies::Policies, report::Service};
 use crate::terminal::{Colour, Tone};
 
+pub(super) use slices::Running;
+
 /// Reads the facts about Service ports from the manifests in a directory, ordered by name. Headless Services have no ports.
 pub(super) fn facts(
     directory: &Path,
     router_of: impl Fn(&str) -> Option<String>,
+    running: &Running<'_>,
 ) -> Result<Vec<ServiceFacts>> {
     let (objects, _reported_by_weft_run) = standalone::load(directory)?;
     let mut services = BTreeMap::new();
     let mut pods = Vec::new();
+    let mut slices: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for object in objects {
         let reference = object.value.reference();
         match object.value {
@@ -51,6 +57,13 @@ pub(super) fn facts(
                 services.insert((reference.namespace, reference.name), service);
             }
             Object::Pod(pod) => pods.push(pod),
+            Object::EndpointSlice(slice) => {
+                let labels = slice.metadata.labels.as_ref();
+                if let Some(service) = labels.and_then(|it| it.get("kubernetes.io/service-name")) {
+                    let service = (reference.namespace, service.clone());
+                    slices.entry(service).or_default().push(*slice);
+                }
+            }
             _ => {}
         }
     }
@@ -61,7 +74,10 @@ pub(super) fn facts(
             .filter(|pod| *pod.namespace == *namespace && is_selected(&service, pod))
             .map(|pod| (format!("{}/{}", pod.namespace, pod.name), &**pod))
             .collect();
-        for (protocol, port, target) in ports(&service) {
+        let slices = slices
+            .remove(&(namespace.clone(), name.clone()))
+            .unwrap_or_default();
+        for (port_name, protocol, port, target) in ports(&service) {
             let listens = |pod: &PodObject| {
                 pod.ports.iter().any(|declared| {
                     let is_target = match &target {
@@ -77,7 +93,7 @@ pub(super) fn facts(
             let endpoints = selected.iter().filter(|(_, pod)| is_endpoint(pod));
             let (listening, silent): (Vec<_>, Vec<_>) =
                 endpoints.partition(|(_, pod)| listens(pod));
-            facts.push(ServiceFacts {
+            let mut of_port = ServiceFacts {
                 name: format!("{namespace}/{name}"),
                 router: router_of(&namespace),
                 transport: protocol.and_then(transport),
@@ -87,14 +103,16 @@ pub(super) fn facts(
                     .map(|(name, _)| name.clone())
                     .collect(),
                 has_silent_endpoints: !silent.is_empty(),
-            });
+            };
+            slices::add(&mut of_port, &port_name, &slices, running);
+            facts.push(of_port);
         }
     }
     Ok(facts)
 }
 
-/// Returns protocol, number and target of each port, if the Service has an address.
-fn ports(service: &ServiceObject) -> Vec<(Option<Protocol>, u16, IntOrString)> {
+/// Returns name, protocol, number and target of each port, if the Service has an address.
+fn ports(service: &ServiceObject) -> Vec<(String, Option<Protocol>, u16, IntOrString)> {
     let spec = service.spec.clone().unwrap_or_default();
     if spec.cluster_ip.as_deref() == Some("None") || spec.type_.as_deref() == Some("ExternalName") {
         return Vec::new();
@@ -106,7 +124,12 @@ fn ports(service: &ServiceObject) -> Vec<(Option<Protocol>, u16, IntOrString)> {
             None | Some(IntOrString::Int(0)) => IntOrString::Int(port.port),
             Some(target) => target,
         };
-        Some((Protocol::read(port.protocol.as_deref()), number, target))
+        Some((
+            port.name.unwrap_or_default(),
+            Protocol::read(port.protocol.as_deref()),
+            number,
+            target,
+        ))
     });
     read.collect()
 }
@@ -122,6 +145,23 @@ fn is_selected(service: &ServiceObject, pod: &PodObject) -> bool {
 
 /// Virtual addresses of Services, by `namespace/name`, protocol and port.
 pub(super) type Addresses = BTreeMap<(String, String, u16), Vec<SocketAddr>>;
+
+/// The key of a port in [`Addresses`].
+fn key(service: &ServiceFacts) -> (String, String, u16) {
+    (
+        service.name.clone(),
+        protocol(service).to_owned(),
+        service.port,
+    )
+}
+
+fn protocol(service: &ServiceFacts) -> &'static str {
+    match service.transport {
+        Some(Transport::Tcp) => "tcp",
+        Some(Transport::Udp) => "udp",
+        None => "sctp",
+    }
+}
 
 /// Reads the addresses of the Services from the northbound database.
 pub(super) async fn addresses(northbound: &Connection) -> Result<Addresses> {
@@ -173,13 +213,8 @@ pub(super) async fn probe(
     stream::iter(rows)
         .map(|(from, service)| {
             let facts = pod_facts.get(from.name()).unwrap_or(&nothing);
-            let proto = match service.transport {
-                Some(Transport::Tcp) => "tcp",
-                Some(Transport::Udp) => "udp",
-                None => "sctp",
-            };
-            let at = (service.name.clone(), proto.to_owned(), service.port);
-            let vips = addresses.get(&at).map_or(&[][..], Vec::as_slice);
+            let proto = protocol(service);
+            let vips = addresses.get(&key(service)).map_or(&[][..], Vec::as_slice);
             async move {
                 let (answers, tries) = match service.transport {
                     Some(transport) if !vips.is_empty() => try_often(from, vips, transport).await,
@@ -297,7 +332,7 @@ mod tests {
     fn the_facts_of_the_example_have_the_expected_endpoints() {
         let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/services");
         let router = |namespace: &str| (namespace == "red").then(|| "red".to_owned());
-        let facts = facts(&directory, router).expect("read");
+        let facts = facts(&directory, router, &Running::default()).expect("read");
         let lines: Vec<String> = facts
             .iter()
             .map(|facts| {

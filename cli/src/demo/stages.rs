@@ -390,14 +390,20 @@ impl Stages {
         };
         let routers = manifests::routers(manifests.directory())?;
         let router_of = |namespace: &str| routers.get(namespace).cloned().flatten();
-        let services = services::facts(manifests.directory(), router_of)?;
+        let known = pods
+            .iter()
+            .filter_map(|pod| Some((pod.name(), (pod.addresses(), facts.get(pod.name())?))));
+        let running = services::Running {
+            pods: known.collect(),
+            services: services::addresses(weft.northbound()).await?,
+        };
+        let services = services::facts(manifests.directory(), router_of, &running)?;
         if services.is_empty() {
             return Ok(());
         }
-        let addresses = services::addresses(weft.northbound()).await?;
         let begin = Instant::now();
         self.report.services =
-            services::probe(pods, facts, &self.policies, &services, &addresses).await;
+            services::probe(pods, facts, &self.policies, &services, &running.services).await;
         let progress = self.progress;
         progress.line("");
         progress.done(
