@@ -42,7 +42,7 @@ e2e-faults: ## the same cluster, while replicas, switches, nodes and the API ser
 e2e-upgrade: ## the same cluster, upgraded from the newest tag to this tree without packet loss (FROM=COMMIT for another start)
 	@$(SETUP) build kind -- cargo xtask e2e --upgrade-from=$(FROM)
 
-conformance: ## the same cluster, with the suites of the Kubernetes project for network policies (docs/tooling.md)
+conformance: ## the same cluster, with the suites of the Kubernetes project for networks and their policies (docs/tooling.md)
 	@$(SETUP) build kind -- cargo xtask e2e --conformance $(CASES)
 
 images: ## the container images, with the tag local

@@ -7,6 +7,7 @@
 //! The cases themselves are in `e2e/tests/`. Must not: be linked into the product.
 
 pub mod audit;
+pub mod ginkgo;
 pub mod stand_in;
 pub mod steady;
 mod switch_state;

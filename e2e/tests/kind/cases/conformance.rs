@@ -1,10 +1,10 @@
-//! Suites of the Kubernetes project about network policies (`make conformance`).
+//! Suites of the Kubernetes project about networks and their policies (`make conformance`).
 //!
 //! Their programs and images are not part of this repository. `e2e.test` has to be in the `PATH`, and Go builds the second
 //! suite from the module proxy. Where nodes cannot pull images, `WEFT_PREPARE` names a program that loads them: it gets the
 //! name of the cluster.
 //!
-//! Must not: change a result. What is skipped has its reason here.
+//! Must not: change a result. What is skipped has its reason here, or in `e2e/tests/kind/sig-network.txt`.
 
 use std::env;
 use std::fs::{self, File};
@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
+use weft_e2e::ginkgo::Expected;
 
 use crate::cluster::{Cluster, folder};
 use crate::program::tell;
@@ -40,18 +41,45 @@ pub fn the_images_of_the_suites_are_there(cluster: &Cluster) -> Result<()> {
     run_suite("prepare", Command::new(prepare).arg(cluster.name()))
 }
 
-pub fn kubernetes_own_tests_of_network_policies_pass(cluster: &Cluster) -> Result<()> {
+fn e2e_test(cluster: &Cluster) -> Command {
     let mut suite = Command::new("e2e.test");
     suite.arg("--kubeconfig").arg(cluster.kubeconfig());
     suite.args(["--provider=skeleton", "--num-nodes=2"]);
     suite.args(["--ginkgo.no-color", "--ginkgo.v", "--ginkgo.timeout=3h"]);
+    suite
+}
+
+pub fn kubernetes_own_tests_of_the_network_have_the_expected_results(
+    cluster: &Cluster,
+) -> Result<()> {
+    let expected = Expected::read(include_str!("../sig-network.txt"))?;
+    let report = folder().join("sig-network.json");
+    // The report of an earlier run must not count.
+    fs::write(&report, "")?;
+    let mut suite = e2e_test(cluster);
+    suite.arg(r"--ginkgo.focus=\[sig-network\]");
+    suite.arg(format!("--ginkgo.skip={}", expected.skipped()));
+    suite.arg(format!("--ginkgo.json-report={}", report.display()));
+    let outcome = run_suite("sig-network", &mut suite);
+    let report = fs::read_to_string(report)?;
+    // An expected failure fails the program too, so its status counts only without a report.
+    if report.is_empty() {
+        outcome.context(DOWNLOAD)?;
+    }
+    let passed = expected
+        .check(&report)
+        .context("the results differ from e2e/tests/kind/sig-network.txt")?;
+    tell(&format!("{passed} tests have passed"));
+    Ok(())
+}
+
+pub fn kubernetes_own_tests_of_network_policies_pass(cluster: &Cluster) -> Result<()> {
+    let mut suite = e2e_test(cluster);
     suite.args([
         "--ginkgo.focus=Netpol",
         &format!("--ginkgo.skip={WITHOUT_SCTP}"),
     ]);
-    run_suite("netpol", &mut suite).context(
-        "e2e.test is in kubernetes-test-linux-amd64.tar.gz of the cluster's version, on dl.k8s.io",
-    )
+    run_suite("netpol", &mut suite).context(DOWNLOAD)
 }
 
 pub fn the_suite_for_policies_of_the_cluster_passes(cluster: &Cluster) -> Result<()> {
@@ -120,6 +148,8 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
+const DOWNLOAD: &str =
+    "e2e.test is in kubernetes-test-linux-amd64.tar.gz of the cluster's version, on dl.k8s.io";
 const MODULE: &str = "sigs.k8s.io/network-policy-api";
 const VERSION: &str = "v0.3.1";
 /// The userspace datapath, which the nodes use, does not know the ports of SCTP connections.
