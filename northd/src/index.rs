@@ -78,10 +78,10 @@ use self::services::Services;
 use self::settings::Settings;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
-pub(crate) use annotations::NETWORK_STATUS;
 pub use annotations::{
     ADDRESSES, ALLOCATION, HOST_ADDRESS, LOAD_BALANCER_IP, MAC, PREFIX, ROUTER, SUBNETS,
 };
+pub(crate) use annotations::{HEALTH_CHECKS, NETWORK_STATUS};
 pub use config::{Config, ConfigError, HostConfig, Records};
 pub(crate) use foreign::FOREIGN_KINDS;
 pub use foreign::{ForeignKind, ForeignPolicy};

@@ -20,8 +20,8 @@ use self::parse::parse;
 use super::files::{self, Files, FilesError};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::{
-    ADDRESSES, LOAD_BALANCER_IP, MAC, Object, PREFIX, Pod, PolicyKind, ROUTER, SUBNETS, is_label,
-    is_subdomain,
+    ADDRESSES, HEALTH_CHECKS, LOAD_BALANCER_IP, MAC, Object, PREFIX, Pod, PolicyKind, ROUTER,
+    SUBNETS, is_label, is_subdomain,
 };
 
 /// A value with the file that it came from.
@@ -169,6 +169,9 @@ impl Collected {
                 let of = |metadata: &'a ObjectMeta| metadata.annotations.as_ref();
                 let (annotations, known): (_, &[&str]) = match object {
                     Object::Namespace(object) => (of(&object.metadata), &[SUBNETS, ROUTER]),
+                    Object::Pod(pod) if pod.is_on_host => {
+                        (Some(&pod.annotations), &[HEALTH_CHECKS])
+                    }
                     Object::Pod(object) => (Some(&object.annotations), &[ADDRESSES, MAC]),
                     Object::Service(object) => (of(&object.metadata), &[LOAD_BALANCER_IP]),
                     Object::Node(object) => (of(&object.metadata), &[]),
