@@ -143,3 +143,11 @@ pub fn pod_port(namespace: &str, pod: &str) -> String {
 pub fn further_pod_port(namespace: &str, pod: &str, interface: &str) -> String {
     format!("{namespace}_{pod}_{interface}")
 }
+
+/// Returns whether an option is set to `true`. As in OVN, upper and lower case are the same.
+#[must_use]
+pub fn is_true(options: &std::collections::BTreeMap<String, String>, key: &str) -> bool {
+    options
+        .get(key)
+        .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+}

@@ -90,7 +90,7 @@ impl Placement {
     #[must_use]
     pub fn of(options: &BTreeMap<String, String>) -> (Self, Vec<String>) {
         let mut placement = Self {
-            is_local: options.get(LOCAL).is_some_and(|value| value == "true"),
+            is_local: crate::keys::is_true(options, LOCAL),
             ..Self::default()
         };
         let mut bad = Vec::new();

@@ -24,6 +24,8 @@ pub(crate) struct Nat {
     pub(crate) of_destinations: bool,
     /// First and last port for translated sources.
     pub(crate) ports: Option<(u16, u16)>,
+    /// First and last port for translated destinations.
+    pub(crate) inside_ports: Option<(u16, u16)>,
     /// True if each packet is translated by itself, without connection tracking.
     pub(crate) is_stateless: bool,
     /// The hosts outside for which the translation holds.

@@ -77,7 +77,7 @@ pub(crate) fn read(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
         return None;
     }
     let is_after_lb = row.options.get("apply-after-lb");
-    let side = match is_after_lb.is_some_and(|value| value == "true") {
+    let side = match is_after_lb.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
         _ if row.direction == "to-lport" => Side::Received,
         true => Side::AfterLb,
         false => Side::BeforeLb,

@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_expr::{Backend, HashField};
-use weft_schema::nb;
 use weft_schema::service::Placement;
+use weft_schema::{keys, nb};
 
 use crate::cell::{self, Contribution, Holder, Reader};
 use crate::compilation::unit::Unit;
@@ -77,7 +77,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, balancer: Uuid) -> Option<Arc<Balan
     for problem in std::mem::take(&mut checks.problems) {
         reader.diagnose(diagnostic(&row, "health_check", problem));
     }
-    let is_set = |option| row.options.get(option).is_some_and(|value| value == "true");
+    let is_set = |option| keys::is_true(&row.options, option);
     let parsed = Balancer {
         name: Arc::from(row.name.as_str()),
         sets,

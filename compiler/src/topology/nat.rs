@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_expr::parse_match;
-use weft_schema::nb;
+use weft_schema::{keys, nb};
 
 use super::listed::listed_twice;
 use crate::cell::{self, Reader};
@@ -107,14 +107,8 @@ fn read(row: &nb::Nat, router: Uuid) -> Result<Nat, (&'static str, String)> {
             Some((matches, u16::try_from(row.priority).unwrap_or(0)))
         }
     };
-    let is_stateless = row.options.get("stateless").is_some_and(|v| v == "true");
-    if is_stateless && !(of_sources && of_destinations) {
-        let message = format!(
-            "stateless works only with dnat_and_snat, not with {}",
-            row.kind
-        );
-        return Err(("options", message));
-    }
+    // As in OVN, other types ignore the option.
+    let is_stateless = of_sources && of_destinations && keys::is_true(&row.options, "stateless");
     let others = match (row.allowed_ext_ips, row.exempted_ext_ips) {
         (None, None) => Others::All,
         (Some(set), None) => Others::Only(set),
@@ -128,17 +122,14 @@ fn read(row: &nb::Nat, router: Uuid) -> Result<Nat, (&'static str, String)> {
         "" => None,
         text => Some(read_ports(text).map_err(|message| ("external_port_range", message))?),
     };
-    if ports.is_some() && (!of_sources || is_stateless) {
-        let message = "only snat and dnat_and_snat without stateless have a port range; remove it";
-        return Err(("external_port_range", message.to_owned()));
-    }
     Ok(Nat {
         router,
         external,
         logical,
         of_sources,
         of_destinations,
-        ports,
+        ports: ports.filter(|_| of_sources),
+        inside_ports: ports.filter(|_| !of_sources),
         is_stateless,
         others,
         condition,

@@ -45,6 +45,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, route: Uuid) -> Option<Arc<Route>> 
     listed_twice(reader, cell::RoutersOfRoute(route), "static_routes", &what);
     match read(reader, &row, router) {
         Ok(read) => {
+            let router = read.router;
             if !is_for_all(&read) {
                 reader.put(cell::PartialRoutes(router), read.prefix);
             }
@@ -124,6 +125,8 @@ fn read(
             ));
         }
     };
+    let output = output_port(reader, row)?;
+    let router = output.map_or(router, |(router, _)| router);
     let table = table(reader, row, router)?;
     let node = row.options.get(keys::NODE);
     let node = node.map(|node| NodeName::from(node.as_str()));
@@ -154,7 +157,10 @@ fn read(
         );
         return Err(("nexthop", message));
     }
-    let port = port_to(reader, row, router, address)?;
+    let port = match output {
+        Some((_, port)) => port,
+        None => port_to(reader, router, address)?,
+    };
     let next_hop = Some(NextHop { address, port });
     Ok(Route {
         router,
@@ -187,22 +193,29 @@ fn table(
     })
 }
 
-/// The router port with the longest network that holds the next hop, or the port that the row names.
-fn port_to(
+/// The router and the port that `output_port` names. As in OVN, the route belongs to this router, even if another one lists it.
+fn output_port(
     reader: &mut Reader<'_>,
     row: &nb::LogicalRouterStaticRoute,
+) -> Result<Option<(Uuid, Uuid)>, (&'static str, String)> {
+    let name = row.output_port.as_deref().unwrap_or_default();
+    if name.is_empty() || row.nexthop == "discard" {
+        return Ok(None);
+    }
+    let port = reader.first(cell::RouterPortsNamed(Arc::from(name)));
+    let router = port.and_then(|port| reader.first(cell::RoutersOf(port)));
+    router.zip(port).map(Some).ok_or_else(|| {
+        let message = format!("no router has a port {name:?}; correct the name, or remove it");
+        ("output_port", message)
+    })
+}
+
+/// The router port with the longest network that holds the next hop.
+fn port_to(
+    reader: &mut Reader<'_>,
     router: Uuid,
     address: IpAddr,
 ) -> Result<Uuid, (&'static str, String)> {
-    if let Some(name) = row.output_port.as_deref().filter(|name| !name.is_empty()) {
-        let port = reader.first(cell::RouterPortsNamed(Arc::from(name)));
-        let is_own = |port: &Uuid| reader.first(cell::RoutersOf(*port)) == Some(router);
-        return port.filter(is_own).ok_or_else(|| {
-            let message =
-                format!("the router has no port {name:?}; correct the name, or remove it");
-            ("output_port", message)
-        });
-    }
     let why = match connected_to(reader, router, address) {
         Some(best) if best.network.addr() == address => "is the router's own address",
         Some(best) => return Ok(best.port),

@@ -38,8 +38,7 @@ pub(crate) fn change_of(change: nb::Change) -> Option<(Key, Option<Value>)> {
         Change::MeterBand(uuid, row) => input(cell::MeterBandRow(uuid), row),
         // Progress counters belong to the controller.
         Change::NbGlobal(_, row) => {
-            let option = row.as_ref().and_then(|row| row.options.get(DEFAULT_DROP));
-            let is_set = option.is_some_and(|value| value == "true");
+            let is_set = row.is_some_and(|row| keys::is_true(&row.options, DEFAULT_DROP));
             input(cell::DefaultDrop, is_set.then_some(true))
         }
     })
@@ -259,10 +258,7 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                 }
                 _ => {}
             }
-            let is_host = row
-                .options
-                .get(keys::HOST)
-                .is_some_and(|value| value == "true");
+            let is_host = keys::is_true(&row.options, keys::HOST);
             let zone = row.external_ids.get(keys::ZONE).filter(|_| is_host);
             if let (Some(zone), Some(node)) = (zone, row.external_ids.get(keys::NODE)) {
                 let key = cell::NodesInZone(Arc::from(zone.as_str()));

@@ -86,7 +86,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedSwi
         addresses: Vec::new(),
         takes_unknown: false,
         security: Vec::new(),
-        is_host: row.options.get(keys::HOST).is_some_and(|it| it == "true"),
+        is_host: keys::is_true(&row.options, keys::HOST),
         probes: probes(reader, &row),
         peers: networks(reader, &row, keys::PEERS),
         askers: networks(reader, &row, keys::ASKERS).unwrap_or_default(),
@@ -165,11 +165,12 @@ fn localnet(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<Loca
         return None;
     };
     let ethertype = match row.options.get(ETHERTYPE).map(String::as_str) {
-        None | Some("802.11q") => 0x8100,
-        Some("802.11ad") => 0x88a8,
+        // Older versions of OVN misspell the names.
+        None | Some("802.1q" | "802.11q") => 0x8100,
+        Some("802.1ad" | "802.11ad") => 0x88a8,
         Some(other) => {
             let message = format!(
-                "options:{ETHERTYPE}={other:?} is unknown, so 802.11q applies; write 802.11q or 802.11ad"
+                "options:{ETHERTYPE}={other:?} is unknown, so 802.1q applies; write 802.1q or 802.1ad"
             );
             reader.diagnose(diagnostic(row, "options", message));
             0x8100

@@ -222,7 +222,7 @@ fn translate(
     if nat.of_destinations {
         let inside = nat.logical.addr();
         let actions = match (nat.is_stateless, inside) {
-            (false, _) => vec![track(NatSide::Destination, Some(inside), None)],
+            (false, _) => vec![track(NatSide::Destination, Some(inside), nat.inside_ports)],
             (true, IpAddr::V4(inside)) => vec![Symbol::Ip4Dst.set(inside), Action::next()],
             (true, IpAddr::V6(inside)) => vec![Symbol::Ip6Dst.set(inside), Action::next()],
         };

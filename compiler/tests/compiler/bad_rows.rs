@@ -342,7 +342,7 @@ fn a_localnet_port_without_a_network_or_with_an_invalid_tag_is_reported() {
             &[("network_name", "physnet1"), ("ethtype", "0x9100")],
             Some(7),
         ),
-        r#"Logical_Switch_Port ln options: options:ethtype="0x9100" is unknown, so 802.11q applies; write 802.11q or 802.11ad"#,
+        r#"Logical_Switch_Port ln options: options:ethtype="0x9100" is unknown, so 802.1q applies; write 802.1q or 802.1ad"#,
     );
 }
 

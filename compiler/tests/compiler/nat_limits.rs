@@ -173,7 +173,7 @@ fn external_port_range_limits_the_source_ports() {
 #[test]
 fn invalid_and_unsupported_values_are_reported_with_their_column() {
     type Change = fn(&mut Nat);
-    let cases: [(&str, Change, &str); 10] = [
+    let cases: [(&str, Change, &str); 9] = [
         (
             "snat",
             |row| row.match_expression = "ip4.dst = 1".to_owned(),
@@ -198,11 +198,6 @@ fn invalid_and_unsupported_values_are_reported_with_their_column() {
             "snat",
             |row| row.external_port_range = "1-65536".to_owned(),
             "external_port_range",
-        ),
-        (
-            "snat",
-            |row| drop(row.options.insert("stateless".into(), "true".into())),
-            "options",
         ),
         (
             "snat",

@@ -124,7 +124,10 @@ fn keys(
     for (key, value) in pairs {
         let is_it = |setting: &&Setting| setting.column == map.column && setting.key == Some(key);
         match settings.iter().find(is_it) {
-            Some(setting) if setting.support == Support::Refused && value != setting.default => {
+            Some(setting)
+                if setting.support == Support::Refused
+                    && !value.eq_ignore_ascii_case(setting.default) =>
+            {
                 found.push(Unserved {
                     setting,
                     unknown: None,

@@ -183,7 +183,7 @@ tables! {
         "ip_prefix"                                    Served  "";
         "policy"                                       Served  "";
         "nexthop"                                      Served  "";
-        "output_port"                                  Served  "";
+        "output_port"                                  Served  "the route belongs to the router of this port";
         "bfd"                                          Refused "weft sends no BFD, so the route stays while its next hop is down";
         "options"                                      Keys    "";
         "selection_fields"                             Refused "addresses, protocol and ports choose among several next hops";
@@ -246,7 +246,7 @@ tables! {
         "options"                                   Keys    "";
         "options"["router-port"]                    Served  "";
         "options"["network_name"]                   Served  "";
-        "options"["ethtype"]                        Served  "";
+        "options"["ethtype"]                        Served  "`802.1q` or `802.1ad`";
         "options"["requested-chassis"]              Served  "one node, by its name";
         "options"["iface-id-ver"]                   Served  "";
         "options"["activation-strategy"]            Refused "a port is on one node at a time";
@@ -305,7 +305,7 @@ tables! {
         "priority"                        Served  "";
         "match"                           Served  "";
         "options"                         Keys    "";
-        "options"["stateless"]            Served  "";
+        "options"["stateless"]            Served  "for `dnat_and_snat`; other types ignore it";
         "options"["add_route" = "false"]  Refused "other routers need a route to the address";
         "external_ids"                    Idle    "free for clients";
     }
