@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::Ipv4Net;
 use uuid::Uuid;
-use weft_schema::nb::LogicalSwitch;
+use weft_schema::{keys, nb::LogicalSwitch};
 
 use super::{Request, usable};
 
@@ -17,6 +17,7 @@ pub(super) struct Pool {
     name: String,
     subnet: Option<Ipv4Net>,
     prefix: Option<Ipv6Addr>,
+    /// True if ports get a MAC address even without `subnet` and `prefix`.
     mac_only: bool,
     /// `exclude_ips`: first and last.
     excluded: Vec<(Ipv4Addr, Ipv4Addr)>,
@@ -54,7 +55,7 @@ impl Pool {
                 ),
             }
         }
-        pool.mac_only = config("mac_only") == Some("true");
+        pool.mac_only = keys::is_true(&switch.other_config, "mac_only");
         for word in config("exclude_ips").unwrap_or_default().split_whitespace() {
             let (first, last) = word.split_once("..").unwrap_or((word, word));
             match (first.parse(), last.parse()) {
@@ -72,7 +73,7 @@ impl Pool {
     /// Marks every address and MAC address in a text as used.
     pub(super) fn take_all(&mut self, text: &str) {
         for word in text.split_whitespace() {
-            match word.parse() {
+            match word.split('/').next().unwrap_or(word).parse() {
                 Ok(address) => drop(self.addresses.insert(address)),
                 Err(_) => drop(self.macs.insert(word.to_ascii_lowercase())),
             }
@@ -133,7 +134,7 @@ impl Pool {
         }
         let ipv4 = match (request.ipv4, self.subnet) {
             (Some(address), _) => Some(address),
-            (None, Some(subnet)) if !self.mac_only => {
+            (None, Some(subnet)) => {
                 let mut free = usable(subnet).filter(|address| self.may_give(*address));
                 let free = free.find(|address| !self.addresses.contains(&IpAddr::V4(*address)));
                 Some(free.ok_or_else(|| {
@@ -167,7 +168,7 @@ impl Pool {
     }
 
     fn gives_ipv4(&self) -> bool {
-        self.subnet.is_some() && !self.mac_only
+        self.subnet.is_some()
     }
 
     /// Returns whether an address may be allocated at all.
@@ -187,7 +188,7 @@ impl Pool {
 
     /// The IPv6 address that follows from a MAC address (RFC 4291, appendix A).
     fn derived(&self, mac: &str) -> Option<Ipv6Addr> {
-        let prefix = self.prefix.filter(|_| !self.mac_only)?;
+        let prefix = self.prefix?;
         let bytes: Vec<u8> = mac
             .split(':')
             .filter_map(|byte| u8::from_str_radix(byte, 16).ok())

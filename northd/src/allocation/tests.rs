@@ -154,10 +154,7 @@ fn a_full_subnet_and_bad_settings_are_reported() {
         complaints[1].ends_with(r#"addresses: switch "lan" has no address of 10.0.0.0/30 left"#),
         "{complaints:?}"
     );
-    let mut allocation = rows(
-        &[("mac_only", "true"), ("subnet", "10.0.0.0/24")],
-        &[("a", &["dynamic"])],
-    );
+    let mut allocation = rows(&[("mac_only", "True")], &[("a", &["dynamic"])]);
     let (addresses, _) = outcome(&mut allocation);
     assert!(
         addresses["a"].starts_with("0e:") && addresses["a"].len() == 17,
@@ -220,5 +217,20 @@ fn a_tag_that_a_user_wrote_stays_unique_and_a_localnet_port_gets_the_one_it_requ
     assert_eq!(
         tags,
         BTreeMap::from([("a", Some(1)), ("b", Some(2)), ("ln", Some(1))])
+    );
+}
+
+#[test]
+fn a_subnet_wins_over_mac_only_and_addresses_with_a_length_count_as_used() {
+    let mut allocation = rows(
+        &[("mac_only", "true"), ("subnet", "10.0.0.0/24")],
+        &[
+            ("a", &["dynamic"]),
+            ("b", &["0a:00:00:00:00:02 10.0.0.2/24"]),
+        ],
+    );
+    assert_eq!(
+        outcome(&mut allocation).0["a"],
+        "0a:58:0a:00:00:03 10.0.0.3"
     );
 }

@@ -205,7 +205,7 @@ tables! {
         "other_config"["subnet"]                        Served  "";
         "other_config"["exclude_ips"]                   Served  "";
         "other_config"["ipv6_prefix"]                   Served  "";
-        "other_config"["mac_only"]                      Served  "";
+        "other_config"["mac_only"]                      Served  "without `subnet` and `ipv6_prefix`";
         "other_config"["mcast_snoop" = "false"]         Refused "multicast goes to every port of the switch";
         "other_config"["mcast_querier"]                 Idle    "for mcast_snoop";
         "other_config"["mcast_flood_unregistered"]      Idle    "for mcast_snoop";
