@@ -72,14 +72,23 @@ fn switch_port_security(draft: &mut Draft) {
     switch(draft, stage, 0, Expr::True, next());
 
     let stage = Stage::LsOutCheckPortSec;
-    let group4 = Symbol::Ip4Dst.one_of([
+    // In a frame to a port's own MAC, the port's entries decide.
+    let to_group = Symbol::EthMcast.is(1) & (to_group4() | to_group6());
+    switch(draft, stage, 100, to_group, vec![Action::Output]);
+    switch(draft, stage, 0, Expr::True, vec![Action::Output]);
+}
+
+/// IPv4 multicast and broadcast.
+pub(super) fn to_group4() -> Expr {
+    Symbol::Ip4Dst.one_of([
         Constant::prefix(Ipv4Addr::new(224, 0, 0, 0), 4),
         Constant::from(Ipv4Addr::BROADCAST),
-    ]);
-    let group6 = Symbol::Ip6Dst.in_prefix(Ipv6Addr::new(0xff00, 0, 0, 0, 0, 0, 0, 0), 8);
-    switch(draft, stage, 100, group4, vec![Action::Output]);
-    switch(draft, stage, 100, group6, vec![Action::Output]);
-    switch(draft, stage, 0, Expr::True, vec![Action::Output]);
+    ])
+}
+
+/// IPv6 multicast.
+pub(super) fn to_group6() -> Expr {
+    Symbol::Ip6Dst.in_prefix(Ipv6Addr::new(0xff00, 0, 0, 0, 0, 0, 0, 0), 8)
 }
 
 /// A DHCP request without an address.

@@ -8,6 +8,7 @@ use ipnet::IpNet;
 use weft_expr::{Action, Constant, Expr, Mac, Predicate, Symbol, inport, outport};
 
 use super::balancer::{ACK, RST};
+use super::defaults::{to_group4, to_group6};
 use super::draft::{Draft, NewFlow};
 use crate::logical_flow::{Datapath, Scope};
 use crate::model::SwitchPort;
@@ -172,6 +173,9 @@ impl Flows<'_> {
         for entry in &self.port.security {
             let to = match is_mac_open {
                 true => to.clone() & Symbol::EthDst.is(entry.mac),
+                false if macs.iter().any(|mac| *mac != entry.mac) => {
+                    to.clone() & (Symbol::EthDst.is(entry.mac) | Symbol::EthMcast.is(1))
+                }
                 false => to.clone(),
             };
             let priority = if is_mac_open { 130 } else { 110 };
@@ -190,7 +194,7 @@ impl Flows<'_> {
                 self.add(
                     stage,
                     priority,
-                    to.clone() & Symbol::Ip4Dst.one_of(ipv4),
+                    to.clone() & (Symbol::Ip4Dst.one_of(ipv4) | to_group4()),
                     output(),
                 );
             }
@@ -199,7 +203,7 @@ impl Flows<'_> {
                 self.add(
                     stage,
                     priority,
-                    to.clone() & Symbol::Ip6Dst.one_of(ipv6),
+                    to.clone() & (Symbol::Ip6Dst.one_of(ipv6) | to_group6()),
                     output(),
                 );
             }

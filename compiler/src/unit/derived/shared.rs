@@ -18,7 +18,7 @@ use weft_expr::{Action, Constant, Expr, Mac, Pipeline, Predicate, Symbol, reply}
 use super::{ADDRESS, Asker, IS_IPV4, IS_IPV6, IS_LINK_LOCAL, KEY, WAS_SOUGHT, mac, question};
 use crate::model::DERIVED_MAC_HIGH;
 use crate::pipeline::Stage;
-use crate::unit::defaults::switch as add;
+use crate::unit::defaults::{switch as add, to_group4, to_group6};
 use crate::unit::draft::Draft;
 
 pub(in crate::unit) fn compile(draft: &mut Draft) {
@@ -351,6 +351,10 @@ fn receiver(draft: &mut Draft) {
             ask_own(actions, Asker::Receiver, kind),
         );
     };
+    // A packet to a group may have the port's own MAC, if the port has an address of that family.
+    let number = [KEY.copy_from(Symbol::EthDst.bits(0, 31))];
+    ask(90, to_group4(), &number, IS_IPV4);
+    ask(90, to_group6(), &number, IS_LINK_LOCAL);
     let link_local = key_of_link_local(Symbol::Ip6Dst);
     ask(
         85,
