@@ -94,6 +94,8 @@ macro_rules! table {
     input MeterBandRow(band: Uuid) -> Arc<nb::MeterBand>;
     /// True if packets that no access control rule applies to are dropped, on switches with such rules.
     input DefaultDrop -> bool;
+    /// True if ARP and ND are answered only for ports that are on a node.
+    input AnswersBoundOnly -> bool;
     /// Settings without effect of a row of any table. Rows without such settings have none.
     input UnservedSettings(row: Uuid) -> Arc<model::UnservedSettings>;
 

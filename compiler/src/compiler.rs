@@ -5,6 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use weft_schema::nb;
+
 use crate::cell::{self, Context, Emission, Engine, Holding, Replaced, Value};
 use crate::compilation::apply;
 use crate::compilation::unit::Unit;
@@ -47,6 +49,12 @@ impl Compiler {
     pub fn apply(&mut self, input: Input) {
         match input {
             Input::Nb(change) => {
+                if let nb::Change::NbGlobal(_, row) = &change {
+                    let is_set = row
+                        .as_deref()
+                        .is_some_and(topology::row::answers_bound_only);
+                    self.set(cell::AnswersBoundOnly, is_set.then_some(true), Vec::new());
+                }
                 let (key, unserved) = topology::unserved_of(&change);
                 if unserved.is_some() || self.engine.value(&key).is_some() {
                     self.engine.set_input(key, unserved, topology::difference);

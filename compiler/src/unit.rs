@@ -26,6 +26,7 @@ mod placement;
 mod policy;
 pub(crate) mod port;
 mod port_security;
+mod responder;
 mod route;
 mod router_port;
 

@@ -345,3 +345,9 @@ pub(crate) fn router_is_on(reader: &mut Reader<'_>, router: Uuid) -> bool {
     let row = reader.read(cell::RouterRow(router));
     row.is_some_and(|row| row.enabled != Some(false))
 }
+
+/// Returns true if `options:ignore_lsp_down` is switched off. It is on by default.
+pub(crate) fn answers_bound_only(row: &nb::NbGlobal) -> bool {
+    let value = row.options.get("ignore_lsp_down");
+    value.is_some_and(|value| value.eq_ignore_ascii_case("false"))
+}

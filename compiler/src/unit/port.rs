@@ -14,17 +14,17 @@
 //! A port with a MAC and addresses that follow from one number has a few entries in place of most of these ([`derived`]). The entry for its MAC also
 //! serves its IPv4 address, and is on all nodes that need the MAC.
 //!
-//! Must not: add flows for a port that is on no node.
+//! Must not: add flows for a port that is on no node, except the answers to ARP and ND.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use openflow_rs::{Action as OfAction, Field, Flow, Match, Subfield};
 use uuid::Uuid;
-use weft_expr::{Action, Mac, Pipeline, Symbol, inport, outport, reply};
+use weft_expr::{Action, Mac, Pipeline, Symbol, outport};
 
 use super::draft::{Draft, NewFlow, Target, datapath_key, port_flow, port_key};
-use super::{derived, host, localnet, packet_length, policy, port_security};
+use super::{derived, host, localnet, packet_length, policy, port_security, responder};
 use crate::cell::{self, ConnectedNetwork, Reader};
 use crate::host_probe;
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
@@ -33,10 +33,11 @@ use crate::pipeline::{DatapathKey, DatapathKind, PortKey, Stage, UNKNOWN, regist
 use crate::topology::derived_port;
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
-    let read = reader.read(cell::SwitchPort(port)).cloned();
-    let place = reader.read(cell::Place(port)).cloned();
-    let (Some(switch_port), Some(place)) = (read, place) else {
+    let Some(switch_port) = reader.read(cell::SwitchPort(port)).cloned() else {
         return;
+    };
+    let Some(place) = reader.read(cell::Place(port)).cloned() else {
+        return responder::unbound(reader, draft, port, &switch_port);
     };
     let routed = reader.read(cell::PlainRouter(switch_port.switch)).cloned();
     draft.own("Logical_Switch_Port", port, &switch_port.name);
@@ -201,7 +202,9 @@ impl PortUnit<'_, '_, '_> {
             is_in_none |= network.is_none();
             let askers = self.asking(network.as_slice(), network.is_none());
             match (&self.derived, ip) {
-                (None, _) => self.answer(mac, *ip, &askers),
+                (None, _) => {
+                    responder::answer(self.draft, self.port, (mac, *ip), &askers, Some(&self.here));
+                }
                 (Some(_), IpAddr::V4(_)) => {}
                 (Some(_), IpAddr::V6(ip)) => self.find_by_ipv6(*ip, &askers),
             }
@@ -284,49 +287,6 @@ impl PortUnit<'_, '_, '_> {
         Scope::On {
             nodes,
             except: None,
-        }
-    }
-
-    /// Answers ARP and ND, except to the port itself: its own probes for duplicates must reach other ports with its address.
-    fn answer(&mut self, mac: Mac, ip: IpAddr, askers: &Scope) {
-        let stage = Stage::LsInArpRsp;
-        let own = || inport(self.port.name.clone());
-        let mut add = |priority, matches, actions, scope: &Scope| {
-            self.draft.add(NewFlow {
-                datapath: self.datapath,
-                stage,
-                priority,
-                matches,
-                actions,
-                scope,
-            });
-        };
-        match ip {
-            IpAddr::V4(ip) => {
-                add(
-                    100,
-                    own() & reply::arp_request(ip),
-                    vec![Action::next()],
-                    &self.here,
-                );
-                add(
-                    50,
-                    reply::arp_request(ip),
-                    reply::arp_answer(mac, ip),
-                    askers,
-                );
-            }
-            IpAddr::V6(ip) => {
-                let (reserved, number) = (reply::ND_HOST, stage.number());
-                let turn = reply::nd_turn(mac, reserved, stage.pipeline(), number);
-                add(
-                    100,
-                    own() & reply::nd_solicitation(ip),
-                    vec![Action::next()],
-                    &self.here,
-                );
-                add(50, reply::nd_solicitation(ip), turn, askers);
-            }
         }
     }
 

@@ -234,7 +234,7 @@ tables! {
         "tag"                                       Served  "";
         "up"                                        Served  "";
         "enabled"                                   Served  "";
-        "addresses"                                 Served  "";
+        "addresses"                                 Served  "with `unknown`, ARP requests for the port's addresses are flooded";
         "dynamic_addresses"                         Served  "";
         "port_security"                             Served  "";
         "dhcpv4_options"                            Refused "weft answers no DHCP; configure the address on the host, or run a DHCP server";
@@ -327,7 +327,7 @@ tables! {
         "options"["controller_event" = "false"]    Refused "no event reports a load balancer without endpoints";
         "options"["debug_drop_collector_set"]      Refused "dropped packets are not sampled; use weft trace";
         "options"["debug_drop_domain_id"]          Idle    "for debug_drop_collector_set";
-        "options"["ignore_lsp_down"]               Idle    "ARP is answered for ports that are on a node";
+        "options"["ignore_lsp_down"]               Served  "ARP for a pod of northd is answered only once the pod is on its node";
         "options"["vxlan_mode"]                    Idle    "tunnels are always Geneve";
         "options"["use_ct_inv_match"]              Idle    "for hardware offload";
         "options"["use_common_zone"]               Idle    "for hardware offload";

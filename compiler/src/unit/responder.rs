@@ -1,0 +1,61 @@
+//! Answers of a switch to ARP requests and neighbour solicitations, for the addresses of its ports.
+//!
+//! Must not: answer for a port with `unknown`. A host behind it may have the address with another MAC, so the request is flooded.
+
+use std::net::IpAddr;
+
+use uuid::Uuid;
+use weft_expr::{Action, Mac, inport, reply};
+use weft_schema::keys;
+
+use super::draft::Draft;
+use crate::cell::{self, Reader};
+use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::model::SwitchPort;
+use crate::pipeline::Stage;
+
+/// Answers for an address on the nodes of `askers`. `here`: the port's node, if it has one.
+pub(super) fn answer(
+    draft: &mut Draft,
+    port: &SwitchPort,
+    (mac, ip): (Mac, IpAddr),
+    askers: &Scope,
+    here: Option<&Scope>,
+) {
+    if port.takes_unknown {
+        return;
+    }
+    let stage = Stage::LsInArpRsp;
+    let (request, answer) = match ip {
+        IpAddr::V4(ip) => (reply::arp_request(ip), reply::arp_answer(mac, ip)),
+        IpAddr::V6(ip) => (
+            reply::nd_solicitation(ip),
+            reply::nd_turn(mac, reply::ND_HOST, stage.pipeline(), stage.number()),
+        ),
+    };
+    let datapath = Datapath::One(DatapathRef::switch(port.switch));
+    if let Some(here) = here {
+        // The port's own probes for duplicates must reach other ports with its address.
+        let own = inport(port.name.clone()) & request.clone();
+        draft.flows(datapath, here)(stage, 100, own, vec![Action::next()]);
+    }
+    draft.flows(datapath, askers)(stage, 50, request, answer);
+}
+
+/// Answers for a port that is on no node. Pods of northd are left out: they are about to start, and each would cost its node another bundle.
+pub(super) fn unbound(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, port: &SwitchPort) {
+    let row = reader.read(cell::SwitchPortRow(uuid));
+    let is_pod = row.is_some_and(|row| row.external_ids.contains_key(keys::OWNER));
+    if is_pod || port.localnet.is_some() || reader.is(cell::AnswersBoundOnly) {
+        return;
+    }
+    draft.own("Logical_Switch_Port", uuid, &port.name);
+    for (mac, ip) in port.ips() {
+        let nodes = match reader.read(cell::SubnetOf(port.switch, ip)) {
+            Some(subnet) => NodeSet::Subnets(port.switch, vec![subnet.network]),
+            None => NodeSet::Switch(port.switch),
+        };
+        let except = None;
+        answer(draft, port, (mac, ip), &Scope::On { nodes, except }, None);
+    }
+}
