@@ -31,6 +31,8 @@ pub(crate) struct ParsedRouterPort {
     pub(crate) mac: Mac,
     /// Its own addresses, each with the prefix length of its network.
     pub(crate) networks: Vec<IpNet>,
+    /// More addresses in the same networks.
+    pub(crate) secondary: Vec<IpNet>,
     pub(crate) link: Link,
     /// True if only some nodes may host it.
     pub(crate) is_gateway: bool,

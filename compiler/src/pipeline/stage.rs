@@ -105,7 +105,7 @@ stages! {
     LsInPortLkup      Switch Ingress 30 "ls_in_port_lkup"       "entered from other stages: finds the port that has the address in the registers";
     LsInPortThen      Switch Ingress 31 "ls_in_port_then"       "after ls_in_port_lkup: sends the packet to that port, or answers the sender that asked for its MAC";
     LrInAdmission     Router Ingress 0  "lr_in_admission"       "drops frames with a VLAN tag or a multicast MAC; checks the length of packets into a port with gateway_mtu";
-    LrInIpInput       Router Ingress 3  "lr_in_ip_input"        "drops packets with addresses that cannot be routed; answers pings to the router";
+    LrInIpInput       Router Ingress 3  "lr_in_ip_input"        "drops packets with addresses that cannot be routed; finds packets to the router itself";
     LrInUnsnat        Router Ingress 4  "lr_in_unsnat"          "answers to connections with a translated source: restores the original address as destination";
     LrInDefrag        Router Ingress 5  "lr_in_defrag"          "sends packets to a virtual address through connection tracking";
     LrInDnat          Router Ingress 7  "lr_in_dnat"            "translates destinations; selects an endpoint for each new connection to a virtual address";
@@ -115,6 +115,7 @@ stages! {
     LrInChkPktLen     Router Ingress 14 "lr_in_chk_pkt_len"     "checks the length of packets out of a port with gateway_mtu";
     LrInLargerPkts    Router Ingress 15 "lr_in_larger_pkts"     "reports packets that are too long to their sender";
     LrInArpResolve    Router Ingress 16 "lr_in_arp_resolve"     "finds the MAC of the next hop";
+    LrInLocal         Router Ingress 20 "lr_in_local"           "entered from other stages, by packets to the router itself: answers pings, and refuses TCP and UDP";
     LsOutUnsnat       Switch Egress  0  "ls_out_unsnat"         "answers to a host's own address: restores the address of the client as destination";
     LsOutPreLb        Switch Egress  1  "ls_out_pre_lb"         "sends possible answers of endpoints through connection tracking, which restores the virtual address as source";
     LsOutPoliced      Switch Egress  2  "ls_out_policed"        "finds the ports that have ACLs; packets to all others skip the next stages";
@@ -148,6 +149,7 @@ impl Stage {
                 | Stage::LsInOwnThen
                 | Stage::LsInPortLkup
                 | Stage::LsInPortThen
+                | Stage::LrInLocal
         )
     }
 

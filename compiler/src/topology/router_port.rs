@@ -31,16 +31,13 @@ pub(crate) fn diagnostic(
     }
 }
 
-/// The valid networks of a row, and messages about the others.
-pub(super) fn networks(row: &nb::LogicalRouterPort) -> (Vec<IpNet>, Vec<String>) {
-    let (mut good, mut bad) = (Vec::<IpNet>::new(), Vec::new());
+/// The first address of a row in each network, its other addresses, and messages about invalid ones.
+pub(super) fn networks(row: &nb::LogicalRouterPort) -> (Vec<IpNet>, Vec<IpNet>, Vec<String>) {
+    let (mut good, mut secondary, mut bad) = (Vec::<IpNet>::new(), Vec::new(), Vec::new());
     for text in &row.networks {
         match address::parse_interface(text) {
-            // A second address in the same network has no effect.
             Some(network) if good.iter().any(|known| known.trunc() == network.trunc()) => {
-                bad.push(format!(
-                    "{text} is ignored: the port already has an address in this network"
-                ));
+                secondary.push(network);
             }
             Some(network) => good.push(network),
             None => bad.push(format!(
@@ -48,7 +45,7 @@ pub(super) fn networks(row: &nb::LogicalRouterPort) -> (Vec<IpNet>, Vec<String>)
             )),
         }
     }
-    (good, bad)
+    (good, secondary, bad)
 }
 
 /// Returns true if only some nodes may host a port.
@@ -79,7 +76,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedRou
             return None;
         }
     };
-    let (networks, bad) = networks(&row);
+    let (networks, secondary, bad) = networks(&row);
     for message in bad {
         reader.diagnose(diagnostic(&row, "networks", message));
     }
@@ -97,11 +94,20 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedRou
         reader.put(cell::PortsOfTable(router, Arc::clone(table)), port);
     }
     emit(reader, port, router, mac, &networks, &link);
+    if let Link::Switch { switch, .. } = link {
+        for own in &secondary {
+            reader.put(
+                cell::AddressClaims(switch, own.addr()),
+                Claim::RouterPort(port),
+            );
+        }
+    }
     Some(Arc::new(ParsedRouterPort {
         name,
         router,
         mac,
         networks,
+        secondary,
         link,
         is_gateway,
         mtu,
@@ -276,6 +282,14 @@ pub(crate) fn connected(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<Vec<I
         match reader.first(claims).filter(|first| *first != port) {
             None => kept.push(*network),
             Some(other) => overlap(reader, port, *network, other),
+        }
+    }
+    if let Link::Switch { switch, .. } = read.link {
+        for own in read.secondary.iter().map(IpNet::addr) {
+            let claims = cell::AddressClaims(switch, own);
+            if reader.first(claims.clone()) != Some(Claim::RouterPort(port)) {
+                taken(reader, port, "networks", claims, &own.to_string());
+            }
         }
     }
     for network in &kept {

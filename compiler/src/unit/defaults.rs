@@ -7,7 +7,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use openflow_rs::{Action as OfAction, Field, Match, Subfield};
-use weft_expr::{Action, Constant, Expr, Pipeline, Predicate, Symbol, outport, reply};
+use weft_expr::{Action, Constant, Expr, Pipeline, Predicate, Replacement, Symbol, outport, reply};
 
 use super::draft::{Draft, physical_flow, tunnel};
 use super::packet_length;
@@ -19,6 +19,7 @@ pub(super) fn compile(draft: &mut Draft) {
     switch_balancing(draft);
     switch_forwarding(draft);
     router_ingress(draft);
+    router_local(draft);
     router_egress(draft);
     physical(draft);
 }
@@ -214,6 +215,25 @@ fn router_ingress(draft: &mut Draft) {
         Predicate::Ip,
         vec![Action::DecrementTtl, Action::next()],
     );
+}
+
+/// Answers packets to an address of the router, which listens on no port.
+fn router_local(draft: &mut Draft) {
+    let stage = Stage::LrInLocal;
+    let route = || Action::next_stage(Pipeline::Ingress, Stage::LrInIpRouting.number());
+    let ping4 = Symbol::Icmp4Type.is(8) & Symbol::Icmp4Code.is(0);
+    let ping6 = Symbol::Icmp6Type.is(128) & Symbol::Icmp6Code.is(0);
+    for (ping, mut answer) in [
+        (ping4, reply::ping4_answer()),
+        (ping6, reply::ping6_answer()),
+    ] {
+        answer.push(route());
+        router(draft, stage, 90, ping, answer);
+    }
+    let back = vec![Symbol::FlagsLoopback.set(1), route()];
+    let refuse = vec![Action::replace(Replacement::Reject, back)];
+    let transport = Expr::any([Predicate::Tcp, Predicate::Udp]);
+    router(draft, stage, 80, transport, refuse);
 }
 
 /// Answers packets with an expired TTL with "exceeded in transit" (RFC 792, RFC 4443 §3.3).

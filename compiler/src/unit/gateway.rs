@@ -1,6 +1,6 @@
 //! An address of a router port, and the network connected there.
 //!
-//! The router answers pings to its address in the network. In a plain domain, if the subnet is on one node alone, only that node answers, and other
+//! The router answers packets to its address in the network. In a plain domain, if the subnet is on one node alone, only that node answers, and other
 //! nodes reach the address by location, like that of a port. Otherwise every node with the router answers by itself.
 //!
 //! Must not: answer for other addresses of the network.
@@ -17,7 +17,7 @@ use super::draft::{Draft, NewFlow};
 use super::location::destined_to;
 use super::neighbour;
 use super::route::{route_priority, towards_destination};
-use crate::cell::{self, Reader};
+use crate::cell::{self, Claim, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::{DERIVED_MAC_HIGH, Link, RouterPort, SubnetPlacement};
 use crate::node::NodeName;
@@ -56,7 +56,8 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, ne
         Some(SubnetPlacement::OneNode(home)) if !overlap.is_routed_away => Some(home),
         _ => None,
     };
-    ping(draft, router, own.addr(), home, &domain);
+    local(reader, draft, router_port.router, own.addr(), home);
+    secondary(reader, draft, (port, &router_port), network);
     let priority = route_priority(network, 2);
     // If the whole network is on one node, its location prefix replaces this flow. Otherwise the location prefixes leave out free addresses, and this
     // flow keeps packets to those from matching a shorter route.
@@ -173,39 +174,65 @@ fn on(nodes: NodeSet) -> Scope {
     }
 }
 
-/// Answers pings to the router. `home`: the only node that answers, if there is one.
-fn ping(draft: &mut Draft, router: Datapath, own: IpAddr, home: Option<NodeName>, domain: &Scope) {
-    let (matches, mut actions) = match own {
-        IpAddr::V4(own) => (reply::ping4(own), reply::ping4_answer()),
-        IpAddr::V6(own) => (reply::ping6(own), reply::ping6_answer()),
+/// Adds the flows for the port's other addresses in the network. No location prefix covers them, so every node answers by itself.
+fn secondary(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (port, router_port): (Uuid, &RouterPort),
+    network: IpNet,
+) {
+    let Some(parsed) = reader.read(cell::ParsedRouterPort(port)).cloned() else {
+        return;
     };
-    match home {
-        None => {
-            actions.push(Action::next());
-            draft.add(NewFlow {
-                datapath: router,
-                stage: Stage::LrInIpInput,
-                priority: 90,
-                matches,
-                actions,
-                scope: domain,
-            });
+    let router = router_port.router;
+    let domain = on(NodeSet::Domain(router));
+    for own in parsed.secondary.iter().filter(|own| own.trunc() == network) {
+        let own = own.addr();
+        if let Link::Switch { switch, .. } = router_port.link {
+            if reader.first(cell::AddressClaims(switch, own)) != Some(Claim::RouterPort(port)) {
+                continue;
+            }
+            answer(reader, draft, router_port, switch, network, own);
+            let datapath = Datapath::One(DatapathRef::router(router));
+            own_sources(draft, datapath, router_port, own.into(), switch);
         }
-        Some(home) => {
-            let routing = Stage::LrInIpRouting;
-            actions.push(Action::next_stage(Pipeline::Ingress, routing.number()));
-            let matches = outport("") & matches;
-            // This precedes the check of the TTL, which may be 1 in a packet to the router itself.
-            draft.add(NewFlow {
-                datapath: router,
-                stage: Stage::LrOutLocate,
-                priority: 100,
-                matches,
-                actions,
-                scope: &Scope::At(home),
-            });
+        local(reader, draft, router, own, None);
+        for other in neighbours(reader, router_port, port) {
+            resolve(draft, &other, router_port.mac, own, &domain);
         }
     }
+}
+
+/// Finds packets to an address of the router. `home`: the only node that answers, if there is one.
+fn local(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    router: Uuid,
+    own: IpAddr,
+    home: Option<NodeName>,
+) {
+    let translates = home.is_none()
+        && residence(reader, router).is_some()
+        && reader.read(cell::ZoneNumber(router)).is_some();
+    let matches = match (translates, own) {
+        (false, _) => destined_to(own.into()),
+        // Other packets may belong to a translation or to a load balancer.
+        (true, IpAddr::V4(own)) => reply::ping4(own),
+        (true, IpAddr::V6(own)) => reply::ping6(own),
+    };
+    let (scope, stage, priority, matches) = match home {
+        None => (on(NodeSet::Domain(router)), Stage::LrInIpInput, 90, matches),
+        // This precedes the check of the TTL, which may be 1 in a packet to the router itself.
+        Some(home) => (
+            Scope::At(home),
+            Stage::LrOutLocate,
+            100,
+            outport("") & matches,
+        ),
+    };
+    let answer = Action::next_stage(Pipeline::Ingress, Stage::LrInLocal.number());
+    let router = Datapath::One(DatapathRef::router(router));
+    draft.flows(router, &scope)(stage, priority, matches, vec![answer]);
 }
 
 /// Delivers routed packets that have reached the node of their destination's port. The switch finds the port. Ports that are not derived have flows

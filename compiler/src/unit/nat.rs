@@ -314,7 +314,10 @@ pub(super) fn answer_on(
     let Link::Switch { switch, .. } = router_port.link else {
         return;
     };
-    if !reader.is_empty(cell::AddressClaims(switch, external)) {
+    if let Some(claim) = reader.first(cell::AddressClaims(switch, external)) {
+        if claim.port() == port {
+            return;
+        }
         let message = format!(
             "{external} belongs to a port on the switch of {:?}, which answers ARP and ND for it; change one of the two",
             router_port.name
