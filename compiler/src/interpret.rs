@@ -272,8 +272,11 @@ impl Run<'_> {
                 }
             }
             Action::CtCommit { is_blocked, .. } => {
-                let zone = zone(here, packet);
-                self.outcome.connections.keep(zone, packet, *is_blocked);
+                let zone = match at.datapath.kind {
+                    DatapathKind::Switch => zone(here, packet).clone(),
+                    DatapathKind::Router => router_zone(at, NatSide::Source),
+                };
+                self.outcome.connections.keep(&zone, packet, *is_blocked);
             }
             Action::CtNat { side, address, .. } => {
                 self.translate(at, here, (*side, *address), packet, trace);

@@ -195,6 +195,7 @@ pub enum Action {
     /// zone is the same as for `ct_lb_mark;`.
     CtNext,
     /// `ct_commit { ct_mark.blocked = 0; ct_label.label = reg3; };`: keeps the connection in the same zone, with this mark and label.
+    /// A router keeps it in the zone of `ct_snat`.
     CtCommit {
         /// True if the connection has been denied.
         is_blocked: bool,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use openflow_rs::{
     Action as OfAction, Controller, Field as OfField, HASH_SYMMETRIC_L3L4_UDP, MULTIPATH_HRW,
-    Multipath, PortNo, Subfield,
+    Multipath, PortNo, Subfield, Zone,
 };
 use weft_expr::{Action, Field, NatSide, Part, Pipeline, Replacement};
 
@@ -142,7 +142,14 @@ fn lower_one(
             lowered.push(super::conntrack::look_up(table));
         }
         Action::CtCommit { is_blocked, label } => {
-            lowered.push(super::conntrack::keep(*is_blocked, *label));
+            let zone = match flow.datapath {
+                Datapath::One(router) if router.kind == DatapathKind::Router => {
+                    let zone = names.zone(router, NatSide::Source);
+                    Zone::Number(zone.ok_or(LowerError::NoZone)?)
+                }
+                _ => super::conntrack::port_zone(),
+            };
+            lowered.push(super::conntrack::keep(zone, *is_blocked, *label));
         }
         Action::Log {
             name,

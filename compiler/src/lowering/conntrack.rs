@@ -34,7 +34,7 @@ pub(crate) fn look_up(table: TableId) -> OfAction {
 }
 
 /// Keeps the packet's connection, and sets whether it has been denied. `label`: where its label is copied from.
-pub(super) fn keep(is_blocked: bool, label: Option<Part>) -> OfAction {
+pub(super) fn keep(zone: Zone, is_blocked: bool, label: Option<Part>) -> OfAction {
     let bits = super::field::subfield(Symbol::CtBlocked.whole());
     let mark = OfAction::SetField {
         field: bits.field,
@@ -47,7 +47,7 @@ pub(super) fn keep(is_blocked: bool, label: Option<Part>) -> OfAction {
     });
     OfAction::Ct(Ct {
         commit: true,
-        zone: port_zone(),
+        zone,
         actions: std::iter::once(mark).chain(copied).collect(),
         ..Ct::default()
     })

@@ -3,6 +3,7 @@
 //! ```text
 //!   from outside   lr_in_unsnat   to the outside address     ct_snat            an answer: to the inside host
 //!                  lr_in_dnat     to the outside address     ct_dnat(inside)    a request: to the inside host
+//!                  lr_out_snat    to the inside prefix       ct_commit          its answers are not translated
 //!   from inside    lr_out_undnat  from the inside address    ct_dnat            an answer: from the outside address
 //!                  lr_out_snat    from the inside prefix     ct_snat(outside)
 //! ```
@@ -234,9 +235,12 @@ fn translate(
             answer_back(&mut add, 100, &sent_from(nat.logical));
         }
     }
+    if nat.of_sources && !nat.is_stateless {
+        keep_incoming(&mut add, nat.logical, gateway);
+    }
     if nat.of_sources {
         // The longest prefix wins.
-        let priority = u16::from(nat.logical.prefix_len()).saturating_mul(2) + 1;
+        let priority = u16::from(nat.logical.prefix_len()).saturating_mul(2) + 2;
         let leaves = match gateway {
             None => sent_from(nat.logical),
             Some(gateway) => {
@@ -261,6 +265,24 @@ fn translate(
         );
         add(Stage::LrOutSnat, priority + 1, stays, vec![Action::next()]);
     }
+}
+
+/// Keeps connections that begin outside and go to an inside address itself, so that their answers keep their source. Every translation takes precedence.
+fn keep_incoming(
+    mut add: impl FnMut(Stage, u16, Expr, Vec<Action>),
+    inside: IpNet,
+    gateway: Option<&Arc<str>>,
+) {
+    let is_direct = Symbol::CtState.is(Constant::masked(0, DNAT));
+    let mut matches = destined_to(inside) & begins() & is_direct;
+    if let Some(gateway) = gateway {
+        matches = inport(gateway.clone()) & matches;
+    }
+    let keep = Action::CtCommit {
+        is_blocked: false,
+        label: None,
+    };
+    add(Stage::LrOutSnat, 1, matches, vec![keep, Action::next()]);
 }
 
 /// Restores the outside address of answers from an inside address.
@@ -336,6 +358,8 @@ const LAST_CONDITIONAL: u16 = 65_000;
 
 /// The bit of `ct_state` for an answer. Untracked packets do not have it.
 const REPLY: u128 = 1 << 3;
+/// The bit of `ct_state` for a translated destination.
+const DNAT: u128 = 1 << 7;
 
 /// Message about a router that needs connection tracking, but is on every node.
 pub(super) const EVERYWHERE: &str = "the router is on every node, but only a router on a single node can translate; name that node in its options:chassis, or in gateway_chassis of one of its ports";
