@@ -22,7 +22,7 @@ mod define;
 mod member;
 mod reader;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -138,6 +138,8 @@ macro_rules! table {
     relation RoutersOfNat(nat: Uuid) -> Uuid;
     /// Switch ports of type `router` that name a router port.
     relation SwitchSides(router_port: Arc<str>) -> Uuid;
+    /// Configured MACs that name a router port.
+    relation MacBindingsOf(router_port: Arc<str>) -> Uuid;
     /// All known nodes.
     relation Nodes -> NodeName;
     /// Nodes on which a localnet port, by name, is connected to its physical network.
@@ -256,6 +258,10 @@ macro_rules! table {
     relation RoutesThrough(port: Uuid) -> Uuid;
     /// Prefixes of a router's static routes that do not apply to every packet: they go by source or by route table, or count on one node alone.
     relation PartialRoutes(router: Uuid) -> IpNet;
+    /// Ports and routes which show that a switch has hosts with addresses that no port lists.
+    relation UnlistedHosts(switch: Uuid) -> Uuid;
+    /// Routes of a router with a next hop that no port lists.
+    relation UnlistedHops(router: Uuid) -> Uuid;
 
     // Where ports are, and the sets of nodes that follow from it.
 
@@ -321,6 +327,8 @@ macro_rules! table {
     computed SubnetPlacement(port: Uuid, subnet: IpNet) -> model::SubnetPlacement = place::subnet_placement;
     /// Nodes on which a localnet port is in use, each with the port of its bridge that connects the network.
     computed Plugs(port: Uuid) -> Arc<BTreeMap<NodeName, Ofport>> = localnet::plugs;
+    /// Nodes with a router that asks the ports of a switch for unlisted addresses. `None` if the switch has no such hosts.
+    computed AskingNodes(switch: Uuid) -> Arc<BTreeSet<NodeName>> = neighbour::asking_nodes;
     /// Adds the nodes of a switch with load balancers to those of its set.
     computed BalancedNodes(switch: Uuid) -> () = balancer::nodes;
     /// Nodes with a port of a switch that has a set of load balancers.

@@ -16,6 +16,7 @@ mod listed;
 pub(crate) mod localnet;
 mod named_sets;
 pub(crate) mod nat;
+pub(crate) mod neighbour;
 pub(crate) mod place;
 pub(crate) mod residence;
 pub(crate) mod route;

@@ -55,7 +55,7 @@ pub(crate) enum Holder {
 /// Why a switch can be in no plain domain.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Obstacle {
-    /// A port takes unknown MACs.
+    /// A port may have hosts with addresses that it does not list.
     UnknownAddresses,
     /// A port connects a physical network.
     PhysicalNetwork,

@@ -44,6 +44,8 @@ impl PortKey {
     pub const ELSEWHERE: PortKey = PortKey(FIRST_MULTICAST_KEY + 1);
     /// Key of the group [`UNKNOWN`](super::UNKNOWN).
     pub const UNKNOWN: PortKey = PortKey(FIRST_MULTICAST_KEY + 2);
+    /// Key for copies of ARP and ND messages, from which the nodes of routers learn.
+    pub(crate) const LEARNERS: PortKey = PortKey(FIRST_MULTICAST_KEY + 3);
 
     /// Returns the key of a port. `None` if `key` is 0 or belongs to a multicast group.
     #[must_use]
@@ -91,6 +93,11 @@ impl GroupId {
     #[must_use]
     pub const fn remote_unknown(datapath: DatapathKey) -> GroupId {
         GroupId((datapath.get() << 3) | 3)
+    }
+
+    /// The group of other nodes that learn the neighbours on a switch.
+    pub(crate) const fn learners(datapath: DatapathKey) -> GroupId {
+        GroupId((datapath.get() << 3) | 4)
     }
 
     /// Maximum number of groups of load balancers.

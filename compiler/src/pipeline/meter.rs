@@ -25,7 +25,7 @@ pub enum Punt {
     Reject,
     /// The packet is an endpoint's answer to a health check, or a host's answer to a probe.
     Monitor,
-    /// The packet's next hop is a neighbour on a physical network, and the neighbour's MAC is not known yet.
+    /// The packet's next hop is a neighbour that no port lists, and the neighbour's MAC is not known yet.
     Neighbour,
     /// An ACL reports the packet.
     Log,
@@ -78,7 +78,7 @@ pub const ALL: &[MeterSpec] = &[
         id: 4,
         rate: 100,
         burst: 100,
-        meaning: "packets to neighbours on physical networks, as long as their MAC is not known",
+        meaning: "packets to neighbours that no port lists, as long as their MAC is not known",
     },
     MeterSpec {
         punt: Punt::Log,

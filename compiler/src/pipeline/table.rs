@@ -58,7 +58,7 @@ pub const ANSWER: TableId = TableId(68);
 pub const KNOWN: TableId = TableId(69);
 /// Makes connection tracking forget an ended connection.
 pub const FORGET: TableId = TableId(70);
-/// Finds the MACs of neighbours on physical networks. Called from `lr_in_arp_resolve`. The switch itself learns the flows of this table.
+/// Finds the MACs of neighbours that no port lists. Called from `lr_in_arp_resolve`. The switch itself learns the flows of this table.
 pub const NEIGHBOUR: TableId = TableId(71);
 /// Follows the egress pipelines: sends the packet out of the port, or into the peer datapath.
 pub const DELIVER: TableId = TableId(112);
@@ -121,7 +121,7 @@ pub const ALL: &[PhysicalTable] = &[
     PhysicalTable {
         id: NEIGHBOUR,
         name: "neighbour",
-        job: "called from lr_in_arp_resolve: finds the MAC of a neighbour on a physical network; the switch learns these flows itself",
+        job: "called from lr_in_arp_resolve: finds the MAC of a neighbour that no port lists; the switch learns these flows itself",
     },
     PhysicalTable {
         id: DELIVER,

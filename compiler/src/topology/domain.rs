@@ -1,7 +1,7 @@
 //! Joined datapaths, the subnets of a switch, and plain domains.
 //!
 //! A *domain* is a connected component of the graph of switches and routers, with router ports as edges. A *plain* domain has one router, and its
-//! switches have no other router. Each address is in one place, and the place follows from the address. No port limits the length of packets, and no
+//! switches have no other router. Each address is listed by one port, and the place follows from the address. No port limits the length of packets, and no
 //! route that applies to some packets only (by source, route table or node) takes precedence over a connected network.
 //!
 //! Must not: make flows.
@@ -97,9 +97,10 @@ pub(crate) fn plain_shape(reader: &mut Reader<'_>, router: Uuid) -> bool {
             Link::Router { .. } => return false,
             Link::Switch { switch, .. } => switch,
         };
-        // On the plain path no stage checks the length limit of the egress port.
+        // On the plain path no stage checks the length limit of the egress port, or resolves a next hop.
         if port.is_gateway
             || port.mtu.is_some()
+            || !reader.is_empty(cell::MacBindingsOf(Arc::clone(&port.name)))
             || reader.count(cell::RouterPortsOn(switch)) != 1
             || !reader.is_empty(cell::Obstacles(switch))
         {
@@ -126,6 +127,7 @@ fn overlaps(reader: &mut Reader<'_>, router: Uuid) -> bool {
 pub(crate) fn plain(reader: &mut Reader<'_>, router: Uuid) -> bool {
     reader.is(cell::PlainShape(router))
         && reader.is_empty(cell::DuplicateAddresses(router))
+        && reader.is_empty(cell::UnlistedHops(router))
         && !is_overruled(reader, router)
 }
 

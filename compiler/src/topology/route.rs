@@ -56,6 +56,9 @@ pub(crate) fn parse(reader: &mut Reader<'_>, route: Uuid) -> Option<Arc<Route>> 
             if let Some(hop) = &read.next_hop {
                 reader.put(cell::RoutesVia(router, hop.address), route);
                 reader.put(cell::RoutesThrough(hop.port), route);
+                if read.node.is_none() {
+                    super::neighbour::of_route(reader, route, hop);
+                }
             }
             Some(Arc::new(read))
         }

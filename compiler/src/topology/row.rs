@@ -314,9 +314,11 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             Emission::demand(cell::PlacedUnit(Unit::Acl(row.uuid))),
         ],
         Value::MacBindingRow(row) => {
-            vec![Emission::demand(cell::PlacedUnit(Unit::MacBinding(
-                row.uuid,
-            )))]
+            let port = cell::MacBindingsOf(Arc::from(row.logical_port.as_str()));
+            vec![
+                Emission::member(port, row.uuid),
+                Emission::demand(cell::PlacedUnit(Unit::MacBinding(row.uuid))),
+            ]
         }
         Value::RouteRow(row) => vec![
             Emission::demand(cell::Route(row.uuid)),

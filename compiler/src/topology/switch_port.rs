@@ -14,7 +14,7 @@ use weft_expr::Mac;
 use weft_schema::{keys, nb};
 
 use super::listed::listed_twice;
-use super::router_port;
+use super::{neighbour, router_port};
 use crate::cell::{self, Claim, Obstacle, Reader, Relation};
 use crate::diagnostic::Diagnostic;
 use crate::model::address::{self, Address, Security};
@@ -361,12 +361,11 @@ pub(crate) fn judge(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<SwitchPor
         }
         addresses.push((*mac, kept));
     }
-    if parsed.takes_unknown {
-        reader.put(cell::Obstacles(parsed.switch), Obstacle::UnknownAddresses);
-    }
     if parsed.localnet.is_some() {
         reader.put(cell::Obstacles(parsed.switch), Obstacle::PhysicalNetwork);
         reader.put(cell::LocalnetsOf(parsed.switch), port);
+    } else {
+        neighbour::of_port(reader, port, &parsed);
     }
     Some(Arc::new(SwitchPort {
         name: Arc::clone(&parsed.name),

@@ -1,17 +1,18 @@
-//! The multicast groups of a switch, on one node that holds ports of it.
+//! The multicast groups of a switch, on one node that holds ports of it, or a router that asks them for MACs.
 //!
 //! A group sends one copy to each other node, and one to each port here. Packets from a tunnel enter no tunnel, because Open vSwitch sends no packet
 //! out of its ingress port.
 //!
 //! If the node is connected to a physical network of the switch, one copy goes there, for all nodes that share it. Other nodes get theirs by the tunnel.
 //!
-//! Must not: send to nodes that hold no port of the switch.
+//! Must not: flood to nodes that hold no port of the switch.
 
 use openflow_rs::{Action as OfAction, Bucket, Field, Group, GroupType};
 use uuid::Uuid;
 
 use super::draft::{Draft, datapath_key, port_flow, port_key, tunnel_address, tunnel_to};
-use crate::cell::{self, Reader, Relation};
+use super::neighbour;
+use crate::cell::{self, Reader};
 use crate::logical_flow::Scope;
 use crate::node::NodeName;
 use crate::pipeline::{DatapathKey, GroupId, PortKey, register, table};
@@ -20,23 +21,23 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid, 
     let Some(datapath) = datapath_key(reader, switch) else {
         return;
     };
-    let at = Scope::At(node.clone());
     let uplink = Uplink::of(reader, switch, node);
     let mut ports = reader.members(cell::PortsAt(switch, node.clone()));
     ports.extend(uplink.as_ref().map(|uplink| uplink.port));
     let ports = local_buckets(reader, switch, ports);
-    let nodes = remote_buckets(reader, cell::NodesOfSwitch(switch), node, uplink.as_ref());
+    let nodes = reader.members(cell::NodesOfSwitch(switch));
+    let nodes = remote_buckets(reader, nodes, node, uplink.as_ref());
     let is_alone = nodes.is_empty();
-    let mut flood = Multicast {
-        draft,
-        at,
-        datapath,
-        others: None,
-        here: None,
-    };
+    let mut flood = Multicast::new(draft, node, datapath);
     flood.others = flood.add(GroupId::remote(datapath), nodes);
     flood.here = flood.add(GroupId::local(datapath), ports);
     flood.finish(PortKey::FLOOD, uplink.is_some());
+    if let Some(asking) = reader.read(cell::AskingNodes(switch)).cloned() {
+        let nodes = remote_buckets(reader, asking.iter().cloned(), node, None);
+        let mut learners = Multicast::new(draft, node, datapath);
+        let to_others = learners.add(GroupId::learners(datapath), nodes);
+        neighbour::learn_from_ports(reader, draft, (switch, datapath), node, to_others);
+    }
     if !is_alone && reader.read(cell::PlainRouter(switch)).is_some() {
         let actions = vec![OfAction::Group(GroupId::remote(datapath).get())];
         let flow = port_flow(table::OUTPUT, datapath, PortKey::ELSEWHERE, actions);
@@ -58,16 +59,10 @@ fn unknown(
     let mut ports = reader.members(cell::UnknownPortsAt(switch, node.clone()));
     ports.extend(uplink.map(|uplink| uplink.port));
     let ports = local_buckets(reader, switch, ports);
-    let nodes = remote_buckets(reader, cell::NodesOfUnknown(switch), node, uplink);
+    let nodes = reader.members(cell::NodesOfUnknown(switch));
+    let nodes = remote_buckets(reader, nodes, node, uplink);
     let is_bridged = !reader.is_empty(cell::LocalnetsOf(switch));
-    let at = Scope::At(node.clone());
-    let mut unknown = Multicast {
-        draft,
-        at,
-        datapath,
-        others: None,
-        here: None,
-    };
+    let mut unknown = Multicast::new(draft, node, datapath);
     unknown.others = unknown.add(GroupId::remote_unknown(datapath), nodes);
     unknown.here = unknown.add(GroupId::local_unknown(datapath), ports);
     unknown.finish(PortKey::UNKNOWN, is_bridged);
@@ -103,7 +98,17 @@ struct Multicast<'a> {
     here: Option<OfAction>,
 }
 
-impl Multicast<'_> {
+impl<'a> Multicast<'a> {
+    fn new(draft: &'a mut Draft, node: &NodeName, datapath: DatapathKey) -> Multicast<'a> {
+        Multicast {
+            draft,
+            at: Scope::At(node.clone()),
+            datapath,
+            others: None,
+            here: None,
+        }
+    }
+
     /// Adds a group, and returns the action that uses it. `None` if there are no buckets.
     fn add(&mut self, id: GroupId, buckets: Vec<Bucket>) -> Option<OfAction> {
         if buckets.is_empty() {
@@ -162,12 +167,12 @@ fn local_buckets(reader: &mut Reader<'_>, switch: Uuid, ports: Vec<Uuid>) -> Vec
 
 fn remote_buckets(
     reader: &mut Reader<'_>,
-    nodes: impl Relation<Member = NodeName>,
+    nodes: impl IntoIterator<Item = NodeName>,
     here: &NodeName,
     uplink: Option<&Uplink>,
 ) -> Vec<Bucket> {
     let mut buckets = Vec::new();
-    for node in reader.members(nodes) {
+    for node in nodes {
         // These nodes receive the packet by the physical network.
         let is_reached = uplink.is_some_and(|uplink| uplink.receivers.contains(&node));
         if node != *here

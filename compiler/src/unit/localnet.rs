@@ -56,7 +56,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
         let networks = residents.get(node);
         connect(draft, keys, localnet, (node, *ofport), networks.is_some());
         if let Some(networks) = networks {
-            neighbour::learn(draft, keys, node, networks);
+            neighbour::learn_from_network(draft, keys, node, networks);
         }
     }
     tag(draft, keys, localnet, &everywhere);
@@ -211,12 +211,7 @@ fn router_sides(
             continue;
         };
         let networks: &mut BTreeSet<IpNet> = residents.entry(node).or_default();
-        let connected = reader.read(cell::Connected(port)).cloned();
-        let connected = connected.iter().flat_map(|networks| networks.iter());
-        let all = connected
-            .copied()
-            .chain(neighbour::link_scope(&router_port));
-        networks.extend(all.map(|network| network.trunc()));
+        networks.extend(neighbour::networks(reader, port, &router_port));
     }
     (residents, sides)
 }

@@ -1,4 +1,4 @@
-//! A configured MAC of a next hop (`Static_MAC_Binding`): that of a host on a physical network, which is not a port.
+//! A configured MAC of a next hop (`Static_MAC_Binding`): that of a host that no port lists.
 //!
 //! Must not: override a port that has the address.
 
@@ -10,6 +10,7 @@ use weft_schema::nb;
 
 use super::draft::Draft;
 use super::gateway::resolve_at;
+use super::neighbour;
 use crate::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::logical_flow::{NodeSet, Scope};
@@ -48,8 +49,12 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, binding: Uuid)
             nodes: NodeSet::Domain(router_port.router),
             except: None,
         };
-        // The addresses of ports take precedence, and computed MACs do not.
-        resolve_at(draft, 60, &router_port, mac, ip, &scope);
+        // The look-up of learned neighbours is between these priorities.
+        let priority = if row.override_dynamic_mac { 60 } else { 15 };
+        resolve_at(draft, priority, &router_port, mac, ip, &scope);
+        if !row.override_dynamic_mac {
+            neighbour::assume(reader, draft, (port, &router_port), (mac, ip));
+        }
     }
 }
 

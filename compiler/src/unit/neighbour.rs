@@ -1,18 +1,19 @@
-//! Neighbours of a router on a physical network, which are not ports. The controller sends ARP and ND requests for their MACs, and the switch on the
-//! router's node learns them.
+//! Neighbours of a router that no port lists: hosts on a physical network, or behind ports. The controller sends ARP and ND requests for their MACs, and
+//! the switch on each node of the router learns them.
 //!
 //! ```text
 //!   ls_in_pre_lb     ARP, ND from the network ─▶ learn ─▶ on      switch, address → MAC, a flow of table neighbour
+//!   ls_in_l2_lkup    ARP, ND from a port ─▶ a copy to each node of the routers ─▶ output: learn
 //!   lr_in_arp_resolve   next hop without a port: reg4 := switch
 //!           ├─▶ neighbour   learned flows                         eth_dst := MAC, reg4 := 0
 //!           └─▶ resolved    reg4 = 0                              on
-//!                           else                                  the controller turns the packet into a request, which leaves to the network
+//!                           else                                  the controller turns the packet into a request, to the network or to all ports
 //! ```
 //!
 //! The switch learns from all ARP and ND messages of a neighbour, not only from answers. So a changed MAC is learned at once, and few requests are needed.
 //! The packet that triggers a request is lost, and its sender repeats it.
 //!
-//! Must not: override a port that has the address, or a configured MAC (`Static_MAC_Binding`); learn addresses outside the router's networks.
+//! Must not: override a port that has the address; learn addresses outside the router's networks.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr};
@@ -22,11 +23,11 @@ use openflow_rs::{
     Action as OfAction, Controller, Field, Learn, LearnPart, LearnSource, Match, Subfield,
 };
 use uuid::Uuid;
-use weft_expr::Pipeline;
+use weft_expr::{Mac, Pipeline};
 
 use super::draft::{Draft, datapath_key, physical_flow, port_key};
 use crate::cell::{self, Reader};
-use crate::logical_flow::Scope;
+use crate::logical_flow::{NodeSet, Scope};
 use crate::lowering::resubmit;
 use crate::model::address::link_local;
 use crate::model::{Link, RouterPort};
@@ -43,6 +44,67 @@ pub(super) fn link_scope(router_port: &RouterPort) -> Option<IpNet> {
     router_port.has_ipv6.then_some(IpNet::V6(network))
 }
 
+/// The networks in which a router port has neighbours.
+pub(super) fn networks(
+    reader: &mut Reader<'_>,
+    port: Uuid,
+    router_port: &RouterPort,
+) -> Vec<IpNet> {
+    let connected = reader.read(cell::Connected(port));
+    let connected = connected.iter().flat_map(|networks| networks.iter());
+    let all = connected.copied().chain(link_scope(router_port));
+    all.map(|network| network.trunc()).collect()
+}
+
+/// The nodes on which a router port asks for neighbours, and the port or group that gets its requests. `None` if it does not ask.
+fn asking(reader: &mut Reader<'_>, router_port: &RouterPort) -> Option<(Scope, PortKey)> {
+    let Link::Switch { switch, .. } = router_port.link else {
+        return None;
+    };
+    let node = residence(reader, router_port.router);
+    if reader.read(cell::AskingNodes(switch)).is_some() {
+        let domain = Scope::On {
+            nodes: NodeSet::Domain(router_port.router),
+            except: None,
+        };
+        return Some((node.map_or(domain, Scope::At), PortKey::FLOOD));
+    }
+    let node = node?;
+    let localnet = reader.first(cell::Uplink(switch, node.clone()))?;
+    Some((Scope::At(node), port_key(reader, switch, localnet)?))
+}
+
+/// Matches packets out of a router port with a next hop in a network.
+fn towards((router, port): (DatapathKey, PortKey), network: IpNet) -> Match {
+    let (kind, hop) = next_hop(network);
+    let matches = Match::new()
+        .exact(Field::Metadata, router.get())
+        .exact(Field::Reg(register::OUTPORT), port.get())
+        .exact(Field::EthType, kind);
+    within(matches, hop, network)
+}
+
+fn to_egress() -> OfAction {
+    let egress = Stage::first(DatapathKind::Router, Pipeline::Egress);
+    resubmit(egress.map_or(table::DELIVER, Stage::table))
+}
+
+/// Uses a configured MAC in place of a request, as long as no other is learned.
+pub(super) fn assume(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (port, router_port): (Uuid, &RouterPort),
+    (mac, ip): (Mac, IpAddr),
+) {
+    let router = router_port.router;
+    let keys = datapath_key(reader, router).zip(port_key(reader, router, port));
+    if let Some((keys, (scope, _))) = keys.zip(asking(reader, router_port)) {
+        let actions = vec![OfAction::set(Field::EthDst, mac.to_bits()), to_egress()];
+        let flow = physical_flow(table::RESOLVED, 105, towards(keys, ip.into()), actions);
+        draft.physical(&scope, flow);
+    }
+}
+
 /// Adds the look-up of next hops that are in one of a router port's networks and belong to no port. `own`: the router's address there.
 pub(super) fn look_up(
     reader: &mut Reader<'_>,
@@ -57,10 +119,7 @@ pub(super) fn look_up(
     else {
         return;
     };
-    let Some(node) = residence(reader, router_port.router) else {
-        return;
-    };
-    let Some(localnet) = reader.first(cell::Uplink(switch, node.clone())) else {
+    let Some((here, receivers)) = asking(reader, router_port) else {
         return;
     };
     let keys = (
@@ -68,20 +127,11 @@ pub(super) fn look_up(
         port_key(reader, router_port.router, port),
         datapath_key(reader, switch),
         port_key(reader, switch, side),
-        port_key(reader, switch, localnet),
     );
-    let (Some(router), Some(port), Some(switch), Some(side), Some(localnet)) = keys else {
+    let (Some(router), Some(port), Some(switch), Some(side)) = keys else {
         return;
     };
-    let here = Scope::At(node);
-    let (kind, hop) = next_hop(own);
-    let matches = || {
-        let matches = Match::new()
-            .exact(Field::Metadata, router.get())
-            .exact(Field::Reg(register::OUTPORT), port.get())
-            .exact(Field::EthType, kind);
-        within(matches, hop, own)
-    };
+    let matches = || towards((router, port), own);
     let mut add = |table: TableId, priority, matches, actions| {
         let flow = physical_flow(table, priority, matches, actions);
         draft.physical(&here, flow);
@@ -95,18 +145,18 @@ pub(super) fn look_up(
     // Everything that is known without a request takes precedence.
     add(Stage::LrInArpResolve.table(), 20, matches(), actions);
     // Packets to the router itself that it has not answered are dropped.
-    let itself = within(matches(), hop, IpNet::from(own.addr()));
+    let itself = towards((router, port), own.addr().into());
     add(Stage::LrInArpResolve.table(), 21, itself, Vec::new());
-    let egress = Stage::first(DatapathKind::Router, Pipeline::Egress);
-    let on = egress.map_or(table::DELIVER, Stage::table);
     let known = matches().exact(asked, 0u8);
-    add(table::RESOLVED, 110, known, vec![resubmit(on)]);
+    add(table::RESOLVED, 110, known, vec![to_egress()]);
     let mut actions = complete_request(router_port, own.addr());
+    let registers = [Field::XxReg(0), Field::XxReg(1), Field::XReg(4)];
+    actions.extend(registers.map(|register| OfAction::set(register, 0u8)));
     actions.extend([
         OfAction::set(Field::Metadata, switch.get()),
         OfAction::set(Field::Reg(register::FLAGS), 0u8),
         OfAction::set(Field::Reg(register::INPORT), side.get()),
-        OfAction::set(Field::Reg(register::OUTPORT), localnet.get()),
+        OfAction::set(Field::Reg(register::OUTPORT), receivers.get()),
         resubmit(table::OUTPUT),
     ]);
     let request = Request {
@@ -156,7 +206,7 @@ fn complete_request(router_port: &RouterPort, own: IpAddr) -> Vec<OfAction> {
 }
 
 /// Adds the flows that learn neighbours beyond a localnet port in these networks, on a node that has routers on the switch.
-pub(super) fn learn(
+pub(super) fn learn_from_network(
     draft: &mut Draft,
     (switch, localnet): (DatapathKey, PortKey),
     node: &NodeName,
@@ -164,13 +214,71 @@ pub(super) fn learn(
 ) {
     let stage = Stage::LsInPreLb;
     let past = Stage::LsInHairpin.following().unwrap_or(stage);
-    let mut add = |priority, matches: Match, actions| {
+    learn(switch, networks, |priority, matches, learn| {
         let matches = matches
             .exact(Field::Metadata, switch.get())
             .exact(Field::Reg(register::INPORT), localnet.get());
+        let actions = learn.into_iter().chain([resubmit(past.table())]).collect();
         let flow = physical_flow(stage.table(), priority, matches, actions);
         draft.physical(&Scope::At(node.clone()), flow);
+    });
+}
+
+/// Adds the flows of a node for neighbours behind ports. An answer does not show which node has asked, so all nodes of the routers get a copy, by
+/// `to_others`. Port security has checked the message by then.
+pub(super) fn learn_from_ports(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (switch, key): (Uuid, DatapathKey),
+    node: &NodeName,
+    to_others: Option<OfAction>,
+) {
+    let mut add = |table, priority, matches: Match, actions| {
+        let matches = matches.exact(Field::Metadata, key.get());
+        let flow = physical_flow(table, priority, matches, actions);
+        draft.physical(&Scope::At(node.clone()), flow);
     };
+    let outport = Field::Reg(register::OUTPORT);
+    let mut copy = vec![OfAction::set(outport, PortKey::LEARNERS.get())];
+    copy.extend(to_others);
+    copy.push(resubmit(table::OUTPUT));
+    let flood = [
+        OfAction::set(outport, PortKey::FLOOD.get()),
+        resubmit(table::OUTPUT),
+    ];
+    let messages = [Match::new().exact(Field::EthType, ARP), nd(ADVERTISEMENT)];
+    let flags = Field::Reg(register::FLAGS);
+    let messages = messages.map(|message| message.masked(flags, 0u8, register::FROM_OUTSIDE));
+    let lookup = Stage::LsInL2Lkup.table();
+    for message in messages.clone() {
+        let to_all = message.masked(Field::EthDst, GROUP, GROUP);
+        add(lookup, 80, to_all, [&copy[..], &flood].concat());
+    }
+    let mut learned = BTreeSet::new();
+    for port in reader.members(cell::RouterPortsOn(switch)) {
+        let Some(router_port) = reader.read(cell::RouterPort(port)).cloned() else {
+            continue;
+        };
+        for message in messages.clone() {
+            let to_router = message.exact(Field::EthDst, router_port.mac.to_bits());
+            add(lookup, 80, to_router, copy.clone());
+        }
+        if residence(reader, router_port.router).is_none_or(|home| home == *node) {
+            learned.extend(networks(reader, port, &router_port));
+        }
+    }
+    learn(key, &learned, |priority, matches, learn| {
+        let matches = matches.exact(outport, PortKey::LEARNERS.get());
+        add(table::OUTPUT, priority, matches, Vec::from_iter(learn));
+    });
+}
+
+/// Calls `add` with priority, match and `learn` action of each kind of message from these networks. Invalid messages have no action.
+fn learn(
+    switch: DatapathKey,
+    networks: &BTreeSet<IpNet>,
+    mut add: impl FnMut(u16, Match, Option<OfAction>),
+) {
     let mut learn = |matches: Match, network: &IpNet, address: Field, mac: Field| {
         let (kind, hop) = next_hop(*network);
         let learn = Learn {
@@ -199,8 +307,8 @@ pub(super) fn learn(
             ],
             ..Learn::default()
         };
-        let actions = vec![OfAction::Learn(Box::new(learn)), resubmit(past.table())];
-        add(120, within(matches, address, *network), actions);
+        let learn = OfAction::Learn(Box::new(learn));
+        add(120, within(matches, address, *network), Some(learn));
     };
     for network in networks {
         match network {
@@ -224,7 +332,7 @@ pub(super) fn learn(
         nd(ADVERTISEMENT).masked(Field::NdTll, GROUP, GROUP),
         nd(ADVERTISEMENT).exact(Field::NdTll, 0u8),
     ] {
-        add(130, nonsense, vec![resubmit(past.table())]);
+        add(130, nonsense, None);
     }
 }
 

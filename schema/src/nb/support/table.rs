@@ -145,7 +145,7 @@ tables! {
         "options"["snat-ct-zone"]                 Refused "weft assigns the conntrack zones of routers";
         "options"["ct-zone-limit"]                Refused "conntrack zones have no limit";
         "options"["dynamic_neigh_routers"]        Idle    "routers know the addresses of their neighbours from the rows";
-        "options"["always_learn_from_arp_request"] Idle   "a router learns neighbours on physical networks only";
+        "options"["always_learn_from_arp_request"] Idle   "a router that asks for neighbours also learns from their requests";
         "options"["mac_binding_age_threshold"]    Idle    "a neighbour is forgotten after four hours without a packet to it";
         "options"["requested-tnl-key"]            Idle    "keys follow from the rows' UUIDs";
         "external_ids"                            Idle    "free for clients";
@@ -375,6 +375,6 @@ tables! {
         "logical_port"          Served "";
         "ip"                    Served "";
         "mac"                   Served "";
-        "override_dynamic_mac"  Idle   "a binding always takes precedence over a learned address";
+        "override_dynamic_mac"  Served "";
     }
 }
