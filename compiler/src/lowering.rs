@@ -29,6 +29,7 @@ use crate::pipeline::{DatapathKind, register};
 pub(crate) use action::lower as lower_actions;
 pub(crate) use action::resubmit;
 pub(crate) use conntrack::{look_up, port_zone, track, translate};
+pub(crate) use field::subfield;
 
 /// Reason why a logical flow cannot be lowered.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -58,7 +58,7 @@ pub(super) const fn of(field: Field) -> OfField {
 }
 
 /// Returns the same bits in OpenFlow. If they fit into one 32-bit register, the result is a part of that register.
-pub(super) fn subfield(part: Part) -> Subfield {
+pub(crate) fn subfield(part: Part) -> Subfield {
     let (offset, bits) = (part.field_offset(), part.width());
     // The lowest bits of a wide register are in the last of the registers that it overlays.
     let last_register = match part.field() {

@@ -95,6 +95,12 @@ pub mod balancing {
         Symbol::Reg0.bit(0)
     }
 
+    /// The UDP port of the virtual address. Fragments have none of their own.
+    #[must_use]
+    pub fn datagram_port() -> Part {
+        Symbol::Reg0.bits(16, 31)
+    }
+
     /// Hairpin address: replaces the IPv4 source of a packet if its sender is also the selected endpoint.
     pub const HAIRPIN4: Symbol = Symbol::Reg1;
     /// The same for IPv6.
@@ -226,6 +232,8 @@ uses! {
     "reg0[1]"      "switch, ls_in_lb"                             "table affinity has been searched for an ended connection";
     "reg0[2]"      "switch, ls_in_lb"                             "the packet belongs to an ended connection";
     "reg0[3]"      "switch, ls_out_pre_lb to ls_out_track"        "load balancing has sent the packet through connection tracking";
+    "reg0[15]"     "switch, ls_in_lb"                             "the fragment has passed table fragments";
+    "reg0[16..31]" "ls_in_lb and lr_in_dnat"                      "UDP port of the virtual address, for fragments and for session affinity";
     "reg1"         "switch, ls_in_pre_stateful to ls_in_hairpin"  "hairpin address, IPv4";
     "xxreg1"       "switch, ls_in_pre_stateful to ls_in_hairpin"  "hairpin address, IPv6";
     "reg2"         "switch, ls_in_lb"                             "number of the client's endpoint, for session affinity";

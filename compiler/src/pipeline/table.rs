@@ -64,6 +64,8 @@ pub const NEIGHBOUR: TableId = TableId(71);
 pub const DELIVER: TableId = TableId(112);
 /// Follows [`NEIGHBOUR`]: continues if the MAC is known. Otherwise the controller asks the network for it.
 pub const RESOLVED: TableId = TableId(113);
+/// Gives all fragments of a datagram the port of the first one. Called from `ls_in_lb`.
+pub const FRAGMENTS: TableId = TableId(116);
 
 /// Returns true if a switch learns the flows of this table by itself. weft does not know them, so it neither compares nor removes them.
 #[must_use]
@@ -132,5 +134,10 @@ pub const ALL: &[PhysicalTable] = &[
         id: RESOLVED,
         name: "resolved",
         job: "after table neighbour: continues in the egress pipeline if the MAC is known; otherwise the controller asks the network for it",
+    },
+    PhysicalTable {
+        id: FRAGMENTS,
+        name: "fragments",
+        job: "called from ls_in_lb on the userspace datapath: gives all fragments of a datagram the port of the first one",
     },
 ];

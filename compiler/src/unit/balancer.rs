@@ -19,6 +19,7 @@
 mod affinity;
 mod answer;
 mod buckets;
+mod fragments;
 mod router;
 mod slots;
 
@@ -104,6 +105,7 @@ pub(super) fn compile_set(reader: &mut Reader<'_>, draft: &mut Draft, set: Uuid)
     };
     pass(draft, &on(&[set]));
     answer::compile(draft, &on(&[set]));
+    fragments::compile(draft, &on(&[set]));
     for address in reader.members(cell::HairpinsOf(set)) {
         let matches = SET.is(number) & to(address);
         let actions = turn_back(address);
@@ -297,7 +299,7 @@ impl AddressUnit<'_> {
         let insiders = insiders.filter(|from| from.addr().is_ipv4() == vip.address.is_ipv4());
         let from = Expr::any(insiders.map(sent_from));
         for (set, number) in &self.sets {
-            let matches = SET.is(*number) & Symbol::CtNew.is(1) & to_vip(vip) & from.clone();
+            let matches = SET.is(*number) & opens(vip) & from.clone();
             let actions = vec![Action::CtLbTo {
                 backends: endpoints.clone(),
                 fields: self.balancer.fields.clone(),
@@ -425,7 +427,7 @@ impl AddressUnit<'_> {
         scope: &Scope,
     ) {
         let (vip, stage) = (self.address.vip, Stage::LsInLb);
-        let matches = SET.is(number) & Symbol::CtNew.is(1) & to_vip(vip);
+        let matches = SET.is(number) & opens(vip);
         let priority = above + if vip.port.is_some() { 120 } else { 110 };
         let Some((group, backends)) = choice else {
             let is_empty = self.address.endpoints.is_empty();
@@ -446,8 +448,7 @@ impl AddressUnit<'_> {
         let mut actions = Vec::new();
         if let Some(affinity) = self.affinity(number) {
             affinity.choose(self.draft, scope, above, (*group, backends));
-            let timeout = affinity.timeout;
-            actions.push(Action::Affinity { timeout });
+            actions.extend(affinity.look_up());
         }
         actions.push(Action::CtLbTo {
             backends: backends.clone(),
@@ -539,6 +540,17 @@ fn to_vip(vip: Vip) -> Expr {
         Some(port) => to(vip.address) & to_port(port),
         None => to(vip.address),
     }
+}
+
+/// Matches new connections to a virtual address, also those that begin with [`fragments`].
+fn opens(vip: Vip) -> Expr {
+    let to_vip = match vip.port {
+        Some((Protocol::Udp, port @ 1..)) => {
+            to(vip.address) & (Symbol::UdpDst.is(port) | balancing::datagram_port().is(port))
+        }
+        _ => to_vip(vip),
+    };
+    Symbol::CtNew.is(1) & to_vip
 }
 
 fn from_port(protocol: Protocol, port: u16) -> Expr {

@@ -256,20 +256,27 @@ pub async fn fragmented_datagrams_reach_a_service() -> anyhow::Result<()> {
         .await?;
         lab.pods(PODS).await?;
         let long = "x".repeat(4_000);
-        for target in virtual_addresses(514)? {
+        let targets = virtual_addresses(514)?;
+        for (round, target) in targets.into_iter().chain(targets).enumerate() {
+            let has_affinity = round >= targets.len();
+            if round == targets.len() {
+                lab.nbctl("set Load_Balancer log options:affinity_timeout=600").await?;
+                lab.flows_are_as_computed().await?;
+            }
             let own: IpAddr = match target.is_ipv4() {
                 true => std::net::Ipv4Addr::UNSPECIFIED.into(),
                 false => std::net::Ipv6Addr::UNSPECIFIED.into(),
             };
             let mut found = BTreeSet::new();
-            for port in 20_000..20_020 {
+            let ports = if has_affinity { 21_000..21_006 } else { 20_000..20_024 };
+            for port in ports {
                 let socket = x.netns().run(|| std::net::UdpSocket::bind((own, port)))??;
                 socket.set_nonblocking(true)?;
                 let socket = UdpSocket::from_std(socket)?;
                 socket.connect(target).await?;
                 let mut buffer = vec![0; 8_000];
-                if lab.fabric.datapath() == Datapath::Userspace {
-                    // In this datapath, fragments match only an existing connection (docs/datapaths.md).
+                // The first connections begin with fragments, the others with a short datagram.
+                if port % 1_000 >= 4 {
                     socket.send(b"first").await?;
                     timeout(scaled(PATIENCE), socket.recv(&mut buffer)).await??;
                 }
@@ -281,7 +288,8 @@ pub async fn fragmented_datagrams_reach_a_service() -> anyhow::Result<()> {
                 ensure!(payload == long, "{target}: truncated to {} bytes", payload.len());
                 found.insert(name.to_owned());
             }
-            ensure!(found.len() == 2, "{target}: only answered by {found:?}");
+            let expected = if has_affinity { 1 } else { 2 };
+            ensure!(found.len() == expected, "{target}: answered by {found:?}");
         }
         lab.nbctl("lb-del log").await?;
         clean_up(lab).await

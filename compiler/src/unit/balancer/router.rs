@@ -214,7 +214,8 @@ fn balance(
         };
         affinity.learn(draft, scope);
         affinity.choose(draft, scope, 0, (group, endpoints));
-        actions.extend([SET.set(set), Action::Affinity { timeout }]);
+        actions.push(SET.set(set));
+        actions.extend(affinity.look_up());
     }
     actions.push(Action::CtLbTo {
         backends: endpoints.clone(),
