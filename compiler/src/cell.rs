@@ -329,10 +329,12 @@ macro_rules! table {
     computed Plugs(port: Uuid) -> Arc<BTreeMap<NodeName, Ofport>> = localnet::plugs;
     /// Nodes with a router that asks the ports of a switch for unlisted addresses. `None` if the switch has no such hosts.
     computed AskingNodes(switch: Uuid) -> Arc<BTreeSet<NodeName>> = neighbour::asking_nodes;
-    /// Adds the nodes of a switch with load balancers to those of its set.
+    /// Adds the nodes and routers of a switch with load balancers to those of its set.
     computed BalancedNodes(switch: Uuid) -> () = balancer::nodes;
     /// Nodes with a port of a switch that has a set of load balancers.
     relation NodesOfSet(set: Uuid) -> NodeName;
+    /// Routers of the switches that have a set of load balancers.
+    relation RoutersOfSet(set: Uuid) -> Uuid;
     /// Networks of a router port that are reached by switching, not by location.
     relation SwitchedNetworks(port: Uuid) -> IpNet;
     /// Location prefixes of a node in the domain of a router.

@@ -39,13 +39,18 @@ pub(crate) fn set_of(reader: &mut Reader<'_>, switch: Uuid) -> Option<Uuid> {
     set_of_row(reader.read(cell::SwitchRow(switch))?)
 }
 
-/// Adds the nodes of a switch to those of its set.
+/// Adds the nodes and routers of a switch to those of its set.
 pub(crate) fn nodes(reader: &mut Reader<'_>, switch: Uuid) {
     let Some(set) = reader.read(cell::BalancerSetOf(switch)).copied() else {
         return;
     };
     for node in reader.members(cell::NodesOfSwitch(switch)) {
         reader.put(cell::NodesOfSet(set), node);
+    }
+    for port in reader.members(cell::RouterPortsOn(switch)) {
+        if let Some(router) = reader.read(cell::RouterPort(port)).map(|port| port.router) {
+            reader.put(cell::RoutersOfSet(set), router);
+        }
     }
 }
 

@@ -144,6 +144,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, balancer: Uuid
         return;
     };
     draft.own("Load_Balancer", balancer, &read.name);
+    super::responder::virtual_addresses(reader, draft, balancer, &read);
     for address in &read.addresses {
         let sets = held(reader, balancer, address.vip, &read.sets);
         if !sets.is_empty() {

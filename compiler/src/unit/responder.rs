@@ -1,4 +1,4 @@
-//! Answers of a switch to ARP requests and neighbour solicitations, for the addresses of its ports.
+//! Answers of a switch to ARP requests and neighbour solicitations, for the addresses of its ports and load balancers.
 //!
 //! Must not: answer for a port with `unknown`. A host behind it may have the address with another MAC, so the request is flooded.
 
@@ -9,10 +9,12 @@ use weft_expr::{Action, Mac, inport, reply};
 use weft_schema::keys;
 
 use super::draft::Draft;
+use super::gateway;
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
-use crate::model::SwitchPort;
+use crate::model::{Balancer, Link, Responder, SwitchPort};
 use crate::pipeline::Stage;
+use crate::topology::connected_to;
 
 /// Answers for an address on the nodes of `askers`. `here`: the port's node, if it has one.
 pub(super) fn answer(
@@ -58,4 +60,44 @@ pub(super) fn unbound(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, po
         let except = None;
         answer(draft, port, (mac, ip), &Scope::On { nodes, except }, None);
     }
+}
+
+/// Answers for virtual addresses within the subnets of the clients, with the MAC of their router, which then routes the balanced packets. A router that
+/// lists the load balancer answers by itself, and Services have a network of their own.
+pub(super) fn virtual_addresses(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    uuid: Uuid,
+    balancer: &Balancer,
+) {
+    let row = reader.read(cell::BalancerRow(uuid));
+    let is_service = row.is_some_and(|row| row.external_ids.contains_key(keys::OWNER));
+    if is_service || !balancer.routers.is_empty() || matches!(balancer.responder, Responder::None) {
+        return;
+    }
+    for set in &balancer.sets {
+        let routers = reader.members(cell::RoutersOfSet(*set));
+        for ip in balancer.addresses.iter().map(|address| address.vip.address) {
+            for router in &routers {
+                if let Some(on) = connected_to(reader, *router, ip)
+                    && let Some(port) = reader.read(cell::RouterPort(on.port)).cloned()
+                    && let Link::Switch { switch, .. } = port.link
+                    && reader.read(cell::BalancerSetOf(switch)) == Some(set)
+                    && is_free(reader, switch, ip)
+                    && reader
+                        .read(cell::SubnetOf(switch, ip))
+                        .is_some_and(|first| first.port == on.port)
+                {
+                    gateway::answer(reader, draft, &port, switch, on.network.trunc(), ip);
+                }
+            }
+        }
+    }
+}
+
+/// Returns true if no host of a switch can have an address.
+fn is_free(reader: &mut Reader<'_>, switch: Uuid, ip: IpAddr) -> bool {
+    reader.is_empty(cell::AddressClaims(switch, ip))
+        && reader.is_empty(cell::LocalnetsOf(switch))
+        && reader.is_empty(cell::UnlistedHosts(switch))
 }
