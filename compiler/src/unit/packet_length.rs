@@ -111,8 +111,9 @@ pub(super) fn of_sender(
             scope: here,
         });
     };
-    add(110, inport(Arc::clone(port)) & is_seen.is(0), look);
     // Multicast packets get no answer, and ports on this node may still receive them.
+    let answerable = inport(Arc::clone(port)) & Predicate::Ip & Symbol::EthMcast.is(0);
+    add(110, answerable & is_seen.is(0), look);
     let long = inport(Arc::clone(port)) & is_larger().is(1) & Symbol::EthMcast.is(0);
     let errors = reply::sender_too_long(mtu);
     for (family, error) in [Predicate::Ip4, Predicate::Ip6].into_iter().zip(errors) {
