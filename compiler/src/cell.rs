@@ -103,6 +103,8 @@ macro_rules! table {
 
     /// A known node.
     input Node(node: NodeName) -> node::Node;
+    /// The `system-id` of a node.
+    input SystemId(node: NodeName) -> Arc<str>;
     /// The interface of a switch port, by the port's name.
     input Binding(port: Arc<str>) -> node::Binding;
     /// The port of a node's bridge that connects the physical network of a localnet port, by the localnet port's name.
@@ -142,6 +144,8 @@ macro_rules! table {
     relation MacBindingsOf(router_port: Arc<str>) -> Uuid;
     /// All known nodes.
     relation Nodes -> NodeName;
+    /// Nodes with a `system-id`.
+    relation NodesWithId(id: Arc<str>) -> NodeName;
     /// Nodes on which a localnet port, by name, is connected to its physical network.
     relation PluggedNodes(port: Arc<str>) -> NodeName;
     /// Nodes in a topology zone, according to the ports of their hosts.

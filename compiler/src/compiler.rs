@@ -71,6 +71,18 @@ impl Compiler {
                 ];
                 self.set(cell::Node(name), node, emissions);
             }
+            Input::SystemId(node, id) => {
+                let key = cell::SystemId(node.clone()).into();
+                let emissions = |value: Option<&Value>| {
+                    let id = value.and_then(cell::SystemId::held).cloned();
+                    Vec::from_iter(
+                        id.map(|id| Emission::member(cell::NodesWithId(id), node.clone())),
+                    )
+                };
+                let id = id.map(cell::SystemId::hold);
+                self.engine
+                    .set_input(key, id, |old, new| (emissions(new), emissions(old)));
+            }
             Input::Kept(name, is_kept) => {
                 match is_kept {
                     true => self.others.remove(&name),

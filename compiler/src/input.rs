@@ -23,6 +23,8 @@ pub enum Input {
     Binding(Arc<str>, Option<Binding>),
     /// On this node, the localnet port with this name is connected to its physical network by this port of the bridge. `None`: it no longer is.
     Plug(NodeName, Arc<str>, Option<Ofport>),
+    /// The node has this `system-id`, by which routers and gateway ports may name it. `None`: it has none.
+    SystemId(NodeName, Option<Arc<str>>),
 }
 
 /// Settings of the compiler.

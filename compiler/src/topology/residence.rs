@@ -55,6 +55,7 @@ pub(crate) fn read_chassis(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<
 /// Finds the node of a router. Other cells call [`residence`], which returns the result.
 pub(crate) fn read(reader: &mut Reader<'_>, router: Uuid) -> Option<NodeName> {
     let chassis = reader.read(cell::RouterChassis(router)).cloned();
+    let chassis = chassis.map(|name| known(reader, &name).unwrap_or(name));
     let chassis = chassis.or_else(|| gateway(reader, router));
     chassis.map(NodeName::from)
 }
@@ -112,8 +113,15 @@ fn preferred(reader: &mut Reader<'_>, port: &nb::LogicalRouterPort) -> Option<Ar
     }
     candidates.sort();
     let mut names = candidates.iter().map(|(_, name)| name.as_str());
-    let is_known = |name: &&str| reader.read(cell::Node(NodeName::from(*name))).is_some();
-    names.find(is_known).map(Arc::from)
+    names.find_map(|name| known(reader, name))
+}
+
+/// The name of the known node that has this name, or else this `system-id`.
+fn known(reader: &mut Reader<'_>, chassis: &str) -> Option<Arc<str>> {
+    let by_id = reader.first(cell::NodesWithId(Arc::from(chassis)));
+    let mut nodes = [NodeName::from(chassis)].into_iter().chain(by_id);
+    let found = nodes.find(|node| reader.read(cell::Node(node.clone())).is_some());
+    found.map(|node| node.shared())
 }
 
 /// The node of a router: OVN's key.

@@ -29,6 +29,8 @@ pub(super) struct Member {
     pub(super) bridge: Option<String>,
     /// The node as last passed to the compiler.
     pub(super) compiled: Option<Node>,
+    /// Its `system-id`, as last passed to the compiler.
+    system_id: Option<Arc<str>>,
     /// Its patch ports to physical networks, as last passed to the compiler.
     pub(super) plugs: BTreeMap<Arc<str>, Ofport>,
     /// The list of localnet ports that was last sent to it.
@@ -61,6 +63,7 @@ impl Cluster {
         for name in gone {
             tracing::info!(node = %name, "node left");
             self.set_plugs(&name, &BTreeMap::new());
+            self.set_system_id(&name, None);
             let member = self.members.remove(&name);
             if member.is_some_and(|member| !member.spec.charge.is_ours()) {
                 // A later node of the same name may belong to this controller.
@@ -207,6 +210,16 @@ impl Cluster {
             self.inputs.push(Input::Node(name.clone(), None));
         }
         self.set_plugs(name, &BTreeMap::new());
+        self.set_system_id(name, None);
+    }
+
+    fn set_system_id(&mut self, name: &NodeName, id: Option<Arc<str>>) {
+        if let Some(member) = self.members.get_mut(name)
+            && member.system_id != id
+        {
+            member.system_id.clone_from(&id);
+            self.inputs.push(Input::SystemId(name.clone(), id));
+        }
     }
 
     /// Uses what a node reports.
@@ -252,6 +265,7 @@ impl Cluster {
         // The first report may contain no input for the compiler, but a compilation is needed to release the node.
         self.recompile |= is_ours && !member.released && member.compiled.is_some();
         self.set_plugs(name, &facts.plugs);
+        self.set_system_id(name, facts.system_id.clone());
         if returns {
             self.restart_sessions(name, now, effects);
         }
@@ -267,6 +281,7 @@ impl Member {
             is_trusted: false,
             bridge: None,
             compiled: None,
+            system_id: None,
             plugs: BTreeMap::new(),
             localnets: None,
             link: Link::Down,

@@ -436,3 +436,24 @@ fn invalid_rows_are_logged_once_each_at_a_limited_rate() {
     });
     assert_eq!(count(), 250);
 }
+
+#[test]
+fn the_compiler_knows_a_system_id_only_while_its_node_is_trusted() {
+    let mut bench = Bench::new(&["n1", "n2"]);
+    bench.rows(network());
+    bench.reports("n2", Some("192.0.2.2"));
+    for (id, expected) in [("0f3c", Some("0f3c")), ("n2", None)] {
+        let facts = Facts {
+            system_id: Some(id.into()),
+            ..Facts::default()
+        };
+        let effects = bench.handle(Event::Facts("n1".into(), Arc::new(facts)));
+        let is_it =
+            |input: &Input| matches!(input, Input::SystemId(_, id) if id.as_deref() == expected);
+        assert!(
+            inputs(&effects).is_some_and(|inputs| inputs.iter().any(is_it)),
+            "{effects:?}"
+        );
+        bench.compiled();
+    }
+}

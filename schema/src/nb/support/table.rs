@@ -77,13 +77,13 @@ tables! {
     "Forwarding_Group": "`Logical_Switch.forwarding_groups` is refused";
     "Gateway_Chassis" {
         "name"          Served "";
-        "chassis_name"  Served "";
+        "chassis_name"  Served "a node's name or `system-id`";
         "priority"      Served "";
         "options"       Idle   "ovn-nb(5) reserves it";
         "external_ids"  Idle   "free for clients";
     }
     "HA_Chassis" {
-        "chassis_name"  Served "";
+        "chassis_name"  Served "a node's name or `system-id`";
         "priority"      Served "";
         "external_ids"  Idle   "free for clients";
     }
@@ -137,7 +137,7 @@ tables! {
         "load_balancer_group"                     Served  "if the router is on one node";
         "copp"                                    Refused "fixed meters limit the packets that reach the controller";
         "options"                                 Keys    "";
-        "options"["chassis"]                      Served  "";
+        "options"["chassis"]                      Served  "a node's name or `system-id`";
         "options"["lb_force_snat_ip"]             Served  "";
         "options"["dnat_force_snat_ip"]           Refused "what the router has translated keeps its source; lb_force_snat_ip is for what it has balanced";
         "options"["snat_force_snat_ip"]           Refused "what the router has translated keeps its source; lb_force_snat_ip is for what it has balanced";
