@@ -229,7 +229,11 @@ impl Cluster {
     pub fn handle(&mut self, event: Event, now: Now) -> Vec<Effect> {
         let mut effects = Vec::new();
         match event {
-            Event::Northbound(event) => self.northbound_spoke(event),
+            Event::Northbound(event) => {
+                self.northbound_spoke(event);
+                self.northbound
+                    .stamp_nb_cfg(generation::signed(now.epoch_ms));
+            }
             Event::Written(outcome) => self.written(outcome, now.instant),
             Event::Nodes(nodes) => self.set_nodes(nodes, now.instant, &mut effects),
             Event::Facts(node, facts) => {

@@ -95,6 +95,8 @@ pub struct Northbound {
     peers: BTreeMap<String, BTreeSet<Uuid>>,
     localnets: Arc<Localnets>,
     global: Option<Arc<NbGlobal>>,
+    /// The latest `nb_cfg`, and when it was first seen.
+    seen: Option<Stamp>,
     /// Value that `up` should have, by port.
     up: BTreeMap<Uuid, bool>,
     /// Ports with another value of `up` in the database.
@@ -191,6 +193,13 @@ impl Northbound {
         self.global.as_ref().map(|row| row.nb_cfg)
     }
 
+    /// Records the time of a new `nb_cfg`, in milliseconds since the epoch. It is written with `sb_cfg`.
+    pub(crate) fn stamp_nb_cfg(&mut self, at_ms: i64) {
+        if self.seen.map(|seen| seen.cfg) != self.nb_cfg() {
+            self.seen = self.nb_cfg().map(|cfg| Stamp { cfg, at_ms });
+        }
+    }
+
     /// Returns whether the database contains no network.
     #[must_use]
     pub fn is_bare(&self) -> bool {
@@ -256,6 +265,8 @@ impl Northbound {
         if let Some(global) = &self.global {
             let mut wanted = NbGlobal::clone(global);
             if let Some(stamp) = progress.sb_cfg.filter(|stamp| stamp.cfg != global.sb_cfg) {
+                let seen = self.seen.filter(|seen| seen.cfg == stamp.cfg);
+                wanted.nb_cfg_timestamp = seen.unwrap_or(stamp).at_ms;
                 wanted.sb_cfg = stamp.cfg;
                 wanted.sb_cfg_timestamp = stamp.at_ms;
             }

@@ -160,6 +160,6 @@ impl Cluster {
     }
 }
 
-fn signed(epoch_ms: u64) -> i64 {
+pub(super) fn signed(epoch_ms: u64) -> i64 {
     i64::try_from(epoch_ms).unwrap_or(i64::MAX)
 }

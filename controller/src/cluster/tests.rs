@@ -457,3 +457,15 @@ fn the_compiler_knows_a_system_id_only_while_its_node_is_trusted() {
         bench.compiled();
     }
 }
+
+#[test]
+fn nb_cfg_timestamp_is_the_time_before_the_compilation() {
+    let mut bench = Bench::new(&[]);
+    bench.now.epoch_ms = 500;
+    bench.rows(vec![row(NbGlobal::NAME, 3, Row::new().with("nb_cfg", 70))]);
+    bench.now.epoch_ms = 600;
+    let effects = format!("{:?}", bench.handle(Event::Compiled(BTreeMap::new())));
+    for column in [r#""nb_cfg_timestamp": 500"#, r#""sb_cfg_timestamp": 600"#] {
+        assert!(effects.contains(column), "{effects}");
+    }
+}

@@ -312,7 +312,7 @@ tables! {
     "NB_Global" {
         "name"                                     Idle    "for connections between several deployments";
         "nb_cfg"                                   Served  "";
-        "nb_cfg_timestamp"                         Idle    "weft does not write it; sb_cfg_timestamp follows within milliseconds";
+        "nb_cfg_timestamp"                         Served  "";
         "sb_cfg"                                   Served  "";
         "sb_cfg_timestamp"                         Served  "";
         "hv_cfg"                                   Served  "";
