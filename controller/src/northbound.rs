@@ -217,7 +217,11 @@ impl Northbound {
     pub fn addressing(&self, port: &str) -> Option<Addressing> {
         let port = self.ports.get(self.port_names.get(port)?)?;
         let given = |key| port.external_ids.get(key).cloned();
-        let mut addressing = derive(port, || self.router_networks(port.uuid));
+        let switch = self.switch_of.get(&port.uuid);
+        let switch = switch.and_then(|switch| self.switches.get(switch));
+        let mut addressing = derive(port, switch.map(Arc::as_ref), || {
+            self.router_networks(port.uuid)
+        });
         if let Some(addresses) = given(keys::ADDRESSES) {
             addressing.addresses = addresses;
             addressing.gateways = given(keys::GATEWAYS).unwrap_or_default();

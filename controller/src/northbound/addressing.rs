@@ -2,13 +2,13 @@
 //!
 //! This is for ports that users write. northd writes the configuration to `external_ids`.
 //!
-//! Invariants: IPv4 comes before IPv6, otherwise the order is kept. An address in no router's network gets the prefix length /32 or /128.
+//! Invariants: IPv4 comes before IPv6, otherwise the order is kept. An address in no router's network has no gateway.
 //!
 //! Must not: fail. Invalid values are skipped, and the compiler reports them.
 
 use std::net::IpAddr;
 
-use weft_schema::nb::LogicalSwitchPort;
+use weft_schema::nb::{LogicalSwitch, LogicalSwitchPort};
 
 /// MAC, addresses and gateways of a port, as text for `external_ids`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,12 +28,14 @@ pub struct Addressing {
 /// Returns the addressing of `port`. `networks` returns the `ADDRESS/LENGTH` of the router ports on its switch.
 pub(super) fn derive(
     port: &LogicalSwitchPort,
+    switch: Option<&LogicalSwitch>,
     networks: impl FnOnce() -> Vec<String>,
 ) -> Addressing {
     let entries = port
         .addresses
         .iter()
         .map(String::as_str)
+        .filter(|entry| port.dynamic_addresses.is_none() || !entry.ends_with("dynamic"))
         .chain(port.dynamic_addresses.as_deref());
     let mut words = Vec::new();
     for entry in entries {
@@ -48,22 +50,23 @@ pub(super) fn derive(
         return Addressing::default();
     };
     let networks: Vec<(IpAddr, u8)> = networks().iter().filter_map(|text| network(text)).collect();
-    let mut parsed: Vec<IpAddr> = addresses
-        .iter()
-        .filter_map(|word| word.parse().ok())
-        .collect();
-    parsed.sort_by_key(IpAddr::is_ipv6);
+    let parse = |word: &&str| match network(word) {
+        Some((address, length)) => Some((address, Some(length))),
+        None => Some((word.parse().ok()?, None)),
+    };
+    let mut parsed: Vec<(IpAddr, Option<u8>)> = addresses.iter().map_while(parse).collect();
+    parsed.sort_by_key(|(address, _)| address.is_ipv6());
     let mut addressing = Addressing {
         mac: Some((*mac).to_owned()),
         ..Addressing::default()
     };
     let mut gateways: Vec<String> = Vec::new();
     let mut lines: Vec<String> = Vec::new();
-    for address in parsed {
+    for (address, written) in parsed {
         let within = networks
             .iter()
             .filter(|(gateway, length)| in_network(address, *gateway, *length));
-        match within.max_by_key(|(_, length)| *length) {
+        match within.rev().max_by_key(|(_, length)| *length) {
             Some((gateway, length)) => {
                 lines.push(format!("{address}/{length}"));
                 let gateway = gateway.to_string();
@@ -71,15 +74,34 @@ pub(super) fn derive(
                     gateways.push(gateway);
                 }
             }
-            None => lines.push(format!(
-                "{address}/{}",
-                if address.is_ipv4() { 32 } else { 128 }
-            )),
+            None => {
+                let length = written.unwrap_or_else(|| unrouted_length(address, switch, &networks));
+                lines.push(format!("{address}/{length}"));
+            }
         }
     }
     addressing.addresses = lines.join(" ");
     addressing.gateways = gateways.join(" ");
     addressing
+}
+
+/// The prefix length of an address that is in none of the routers' networks. Without a router of its family, the port needs a subnet to reach anything.
+fn unrouted_length(
+    address: IpAddr,
+    switch: Option<&LogicalSwitch>,
+    routers: &[(IpAddr, u8)],
+) -> u8 {
+    let subnet = switch.and_then(|switch| network(switch.other_config.get("subnet")?));
+    let has_router = routers
+        .iter()
+        .any(|(router, _)| router.is_ipv4() == address.is_ipv4());
+    match (subnet, address) {
+        (Some((first, length)), _) if in_network(address, first, length) => length,
+        (_, IpAddr::V4(_)) if has_router => 32,
+        (_, IpAddr::V6(_)) if has_router => 128,
+        (_, IpAddr::V4(_)) => 24,
+        (_, IpAddr::V6(_)) => 64,
+    }
 }
 
 fn is_mac(word: &str) -> bool {
@@ -118,6 +140,27 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_port_on_a_switch_without_a_router_gets_a_subnet() {
+        let switch = LogicalSwitch {
+            other_config: [("subnet".to_owned(), "10.1.0.0/16".to_owned())].into(),
+            ..LogicalSwitch::default()
+        };
+        for (written, expected) in [
+            ("10.1.0.5/20 fd00::5/80", "10.1.0.5/20 fd00::5/80"),
+            ("10.1.0.5 bogus 10.1.0.6", "10.1.0.5/16"),
+            ("10.2.0.5 fd00::5", "10.2.0.5/24 fd00::5/64"),
+            ("dynamic", "10.1.0.9/16"),
+        ] {
+            let port = LogicalSwitchPort {
+                addresses: [format!("0a:00:00:00:00:05 {written}")].into(),
+                dynamic_addresses: Some("0a:00:00:00:00:05 10.1.0.9".to_owned()),
+                ..LogicalSwitchPort::default()
+            };
+            assert_eq!(derive(&port, Some(&switch), Vec::new).addresses, expected);
+        }
+    }
+
+    #[test]
     fn an_address_gets_the_prefix_and_the_gateway_of_the_longest_matching_network() {
         let networks = [
             "10.0.0.1/8",
@@ -152,7 +195,7 @@ mod tests {
                 addresses,
                 gateways,
                 ..
-            } = derive(&port, || networks.map(str::to_owned).into());
+            } = derive(&port, None, || networks.map(str::to_owned).into());
             assert_eq!(
                 format!(
                     "{}|{addresses}|{gateways}",
