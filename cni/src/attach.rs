@@ -218,16 +218,20 @@ async fn ensure_veth(
     Ok(true)
 }
 
+fn set_ipv4_setting(interface: &str, setting: &str, value: &str) -> Result<(), Error> {
+    let path = format!("/proc/sys/net/ipv4/conf/{interface}/{setting}");
+    std::fs::write(&path, value).map_err(|source| Error::Link {
+        action: format!("{path} = {value}"),
+        interface: interface.to_owned(),
+        source,
+    })
+}
+
 /// Keeps the node's network stack from answering or routing the pod's packets: with the userspace datapath it receives a copy of each. Also makes the pod
 /// compute checksums itself.
 fn prepare_for_userspace(netns: &Netns, attach: &Attach, host: &str) -> Result<(), Error> {
     for (setting, value) in [("arp_ignore", "8"), ("rp_filter", "1"), ("forwarding", "0")] {
-        let path = format!("/proc/sys/net/ipv4/conf/{host}/{setting}");
-        std::fs::write(&path, value).map_err(|source| Error::Link {
-            action: format!("{path} = {value}"),
-            interface: host.to_owned(),
-            source,
-        })?;
+        set_ipv4_setting(host, setting, value)?;
     }
     netns
         .run(|| disable_transmit_checksums(&attach.interface))
@@ -418,6 +422,9 @@ async fn configure(
         // The link-local address is derived from the MAC, because port security expects that.
         set_ipv6_setting(&name, "accept_ra", "0")?;
         set_ipv6_setting(&name, "addr_gen_mode", "0")?;
+        // Neighbours may remember another MAC for these addresses, so the kernel announces them when the interface comes up.
+        set_ipv4_setting(&name, "arp_notify", "1")?;
+        set_ipv6_setting(&name, "ndisc_notify", "1")?;
         links.set_addresses(&name, &answer.addresses).await?;
         links.up(&name).await?;
         let destinations = match destinations {

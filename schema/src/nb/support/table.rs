@@ -260,7 +260,7 @@ tables! {
         "options"["ct-zone-limit"]                  Refused "conntrack zones have no limit";
         "options"["pkt_clone_type"]                 Refused "packets to a port are not copied to others";
         "options"["disable_arp_nd_rsp" = "false"]   Refused "the switch answers ARP and neighbour discovery for all known addresses";
-        "options"["disable_garp_rarp"]              Idle    "weft sends no such announcements";
+        "options"["disable_garp_rarp"]              Idle    "the controller sends no such announcements";
         "options"["force_fdb_lookup"]               Idle    "switches learn no MAC addresses";
         "options"["localnet_learn_fdb"]             Idle    "switches learn no MAC addresses";
         "options"["hostname"]                       Idle    "for DHCP";
