@@ -181,7 +181,11 @@ pub async fn a_router_sends_rate_limited_errors_for_expired_and_unroutable_packe
 }
 
 /// Runs a program in a pod. Returns its output, also if it fails.
-async fn output_of(pod: &Pod, program: &'static str, arguments: &str) -> anyhow::Result<String> {
+pub(super) async fn output_of(
+    pod: &Pod,
+    program: &'static str,
+    arguments: &str,
+) -> anyhow::Result<String> {
     let arguments: Vec<String> = arguments.split(' ').map(str::to_owned).collect();
     let run = pod.netns().run_async(async move || {
         let output = tokio::process::Command::new(program)
@@ -312,6 +316,9 @@ pub async fn each_of_two_routers_reports_expired_packets_and_discard_routes_send
             // The second router uses the address of the port through which the error leaves.
             must_get_error(x, there, 2, expired, own("10.60.1.2", "fd60:1::2")?).await?;
             must_get_error(y, back, 1, expired, own("10.63.0.1", "fd63::1")?).await?;
+            for router in [own("10.61.0.1", "fd61::1")?, own("10.63.0.1", "fd63::1")?] {
+                must_get_error(x, router, 64, of(family, (3, 3), (1, 4)), router).await?;
+            }
             let nowhere = own("10.99.0.1", "fd99::1")?;
             let no_route = of(family, (3, 0), (1, 0));
             must_get_error(x, nowhere, 64, no_route, own("10.61.0.1", "fd61::1")?).await?;

@@ -25,6 +25,7 @@ mod localnet;
 mod many;
 mod model;
 mod nat;
+mod neighbours;
 mod node_health;
 mod overlay;
 mod packet;
@@ -185,6 +186,8 @@ cases! {
     localnet::a_physical_network_connects_its_nodes_with_and_without_a_vlan on both,
     nat::pods_leave_through_one_node_and_are_reached_at_a_floating_address on both,
     nat::a_router_resolves_neighbours_in_both_families_and_follows_a_changed_mac,
+    neighbours::a_router_finds_hosts_that_no_port_lists,
+    neighbours::a_pod_that_returns_with_another_mac_announces_it,
     nat::a_router_balances_connections_to_a_virtual_address_from_both_sides,
     nat::answers_keep_their_source_address_despite_other_nat_rules,
     localnet::localnet_ports_follow_mappings_and_rows_and_bad_mappings_are_reported_once,

@@ -414,7 +414,7 @@ pub async fn answers_keep_their_source_address_despite_other_nat_rules() -> anyh
             (
                 "lr-nat-add r snat 10.81.0.7 10.83.0.0/24\n\
                  lb-add lb 10.84.0.80:80 10.83.0.2:80,10.83.0.3:80 tcp\nlr-lb-add r lb\nls-lb-add s1 lb",
-                &[(a, [10, 84, 0, 80]), (b, [10, 84, 0, 80]), (x, [10, 84, 0, 80])],
+                &[(a, [10, 84, 0, 80]), (b, [10, 84, 0, 80]), (x, [10, 84, 0, 80]), (x, [10, 83, 0, 2])],
             ),
         ] {
             lab.nbctl(rows).await?;

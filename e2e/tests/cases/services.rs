@@ -15,7 +15,6 @@ use tokio::{
     time::timeout,
 };
 use weft_fabric::{
-    node::Datapath,
     patience::scaled,
     pod::Pod,
     probe::{Probe, who_answers},
