@@ -1,5 +1,6 @@
 //! The compiler through its public API: rows, nodes and bindings in; flows, groups and diagnostics out.
 
+mod as_in_ovn;
 mod bad_rows;
 mod balancers;
 mod client_acls;

@@ -114,7 +114,8 @@ fn an_interface_is_limited_to_the_length_that_tunnels_carry() {
     assert_eq!(sends(&network, "a", 1400), one("b", 0, a));
     assert_eq!(sends(&network, "a", 1401), one("a", 3, b));
     assert_eq!(sends(&network, "b", 1500), one("a", 0, b));
-    for (node, times) in [(1, 1), (2, 0)] {
+    // One flow for each family. Other frames are not checked.
+    for (node, times) in [(1, 2), (2, 0)] {
         let flows = dump(&network.compile(), &node_name(node));
         let found = flows.matches("check_pkt_larger(1414)").count();
         assert_eq!(found, times, "{flows}");
