@@ -75,6 +75,8 @@ pub(crate) struct ParsedSwitchPort {
     pub(crate) nest: Option<Nest>,
     pub(crate) localnet: Option<Localnet>,
     pub(crate) addresses: Vec<(Mac, Vec<IpAddr>)>,
+    /// True if an element of `addresses` is a MAC and nothing else.
+    pub(crate) has_bare_mac: bool,
     pub(crate) takes_unknown: bool,
     pub(crate) security: Vec<Security>,
     /// True for the port of a node's host.

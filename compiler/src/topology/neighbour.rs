@@ -17,10 +17,10 @@ use crate::node::NodeName;
 
 /// Records a port with `unknown`, with a MAC that has no address, or with port security for more addresses than it lists.
 pub(super) fn of_port(reader: &mut Reader<'_>, uuid: Uuid, port: &ParsedSwitchPort) {
-    let listed = || port.addresses.iter().map(|(_, ips)| ips);
-    let is_listed = |network: &IpNet| listed().flatten().any(|ip| IpNet::from(*ip) == *network);
+    let listed = || port.addresses.iter().flat_map(|(_, ips)| ips);
+    let is_listed = |network: &IpNet| listed().any(|ip| IpNet::from(*ip) == *network);
     let mut allowed = port.security.iter().flat_map(|entry| &entry.networks);
-    if port.takes_unknown || listed().any(Vec::is_empty) || !allowed.all(is_listed) {
+    if port.takes_unknown || port.has_bare_mac || !allowed.all(is_listed) {
         reader.put(cell::Obstacles(port.switch), Obstacle::UnknownAddresses);
         record(reader, port.switch, uuid);
     }

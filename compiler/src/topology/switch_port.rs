@@ -84,6 +84,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedSwi
         nest,
         localnet,
         addresses: Vec::new(),
+        has_bare_mac: false,
         takes_unknown: false,
         security: Vec::new(),
         is_host: keys::is_true(&row.options, keys::HOST),
@@ -231,12 +232,16 @@ fn read_addresses(
     for text in &row.addresses {
         let mut complain = |message| reader.diagnose(diagnostic(row, "addresses", message));
         match address::parse(text, &mut complain) {
-            Ok(Address::Known(mac, ips)) => add(&mut parsed.addresses, mac, ips),
+            Ok(Address::Known(mac, ips)) => {
+                parsed.has_bare_mac |= text.split_whitespace().count() == 1;
+                add(&mut parsed.addresses, mac, ips);
+            }
             Ok(Address::Unknown) => parsed.takes_unknown = true,
             Ok(Address::Dynamic) => {
                 let handed_out = row.dynamic_addresses.as_deref();
                 let handed_out = handed_out.map(|text| address::parse(text, &mut |_| {}));
                 if let Some(Ok(Address::Known(mac, ips))) = handed_out {
+                    parsed.has_bare_mac |= ips.is_empty();
                     add(&mut parsed.addresses, mac, ips);
                 }
             }
