@@ -129,6 +129,12 @@ pub mod balancing {
         Symbol::Reg9.bit(5)
     }
 
+    /// In a router: the destination was translated without connection tracking.
+    #[must_use]
+    pub fn is_stateless() -> Part {
+        Symbol::Reg9.bit(6)
+    }
+
     /// Number of the datapath's set of load balancers. 0 if it has none.
     pub const SET: Symbol = Symbol::Reg3;
 }
@@ -259,4 +265,5 @@ uses! {
     "reg9[3]"      "router"                                       "the packet went to a virtual address and keeps its source (skip_snat)";
     "reg9[4]"      "router"                                       "the packet came from an inside host and went to the outside address of another";
     "reg9[5]"      "router"                                       "connection tracking knows the packet as an answer, so its source is not translated";
+    "reg9[6]"      "router"                                       "the destination was translated without connection tracking";
 }

@@ -35,7 +35,7 @@ use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::address::parse_prefix;
 use crate::model::{Link, Nat, Others};
 use crate::pipeline::Stage;
-use crate::pipeline::register::balancing::{is_answer, turns_back};
+use crate::pipeline::register::balancing::{is_answer, is_stateless, turns_back};
 use crate::topology::{self, NamedSets, is_on_gateway_port, nat_diagnostic, residence};
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
@@ -221,11 +221,11 @@ fn translate(
         inwards(Stage::LrInUnsnat, 90, outside(), back);
     }
     if nat.of_destinations {
-        let inside = nat.logical.addr();
+        let (inside, mark) = (nat.logical.addr(), is_stateless().set(1u8));
         let actions = match (nat.is_stateless, inside) {
             (false, _) => vec![track(NatSide::Destination, Some(inside), nat.inside_ports)],
-            (true, IpAddr::V4(inside)) => vec![Symbol::Ip4Dst.set(inside), Action::next()],
-            (true, IpAddr::V6(inside)) => vec![Symbol::Ip6Dst.set(inside), Action::next()],
+            (true, IpAddr::V4(inside)) => vec![Symbol::Ip4Dst.set(inside), mark, Action::next()],
+            (true, IpAddr::V6(inside)) => vec![Symbol::Ip6Dst.set(inside), mark, Action::next()],
         };
         let matches = limited(outside(), sent_from);
         inwards(Stage::LrInDnat, ranked(100), matches, actions);
@@ -273,7 +273,7 @@ fn keep_incoming(
     inside: IpNet,
     gateway: Option<&Arc<str>>,
 ) {
-    let is_direct = Symbol::CtState.is(Constant::masked(0, DNAT));
+    let is_direct = Symbol::CtState.is(Constant::masked(0, DNAT)) & is_stateless().is(0);
     let mut matches = destined_to(inside) & begins() & is_direct;
     if let Some(gateway) = gateway {
         matches = inport(gateway.clone()) & matches;
