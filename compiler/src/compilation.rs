@@ -16,7 +16,7 @@ use openflow_rs::{
 
 use crate::diagnostic::Diagnostic;
 use crate::node::NodeName;
-use crate::pipeline::meter;
+use crate::pipeline::{meter, table};
 
 pub(crate) mod apply;
 mod node_state;
@@ -32,6 +32,7 @@ pub struct CompiledFlow {
     /// The meter that limits the packets which this flow sends to the controller.
     meter: Option<NonZeroU32>,
     translates: bool,
+    announces: bool,
 }
 
 impl CompiledFlow {
@@ -47,11 +48,13 @@ impl CompiledFlow {
         let meter = meters.next().and_then(NonZeroU32::new);
         let commits = |action: &Action| matches!(action, Action::Ct(ct) if ct.commit);
         let translates = flow.actions.iter().any(commits);
+        let announces = flow.table == table::ANNOUNCE.get();
         let encoded = EncodedFlow::new(flow)?;
         Ok(CompiledFlow {
             encoded,
             meter,
             translates,
+            announces,
         })
     }
 
@@ -77,6 +80,11 @@ impl CompiledFlow {
     #[must_use]
     pub fn translates(&self) -> bool {
         self.translates
+    }
+
+    /// Returns whether the flow is in [`table::ANNOUNCE`], without decoding it.
+    pub(crate) fn announces(&self) -> bool {
+        self.announces
     }
 
     /// Returns whether the flow has only `conjunction` actions: it is a part of conjunctive matches.

@@ -12,6 +12,7 @@
 //! Must not: do IO, read the clock, or use randomness.
 
 pub mod acl_log;
+pub mod announcement;
 mod cell;
 pub mod compilation;
 mod compiler;

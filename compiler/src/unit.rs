@@ -8,6 +8,7 @@
 //!
 //! Must not: depend on the order in which units are compiled.
 
+mod announce;
 mod balancer;
 mod defaults;
 mod derived;

@@ -43,6 +43,7 @@ use crate::mailbox::Delivery;
 use crate::punt::Punts;
 use crate::status::HostStatus;
 
+use announcements::Announcements;
 use bundle::{Bundle, Plan, Start};
 use connections::Connections;
 use ledger::{Change, Counts, Ledger};
@@ -52,6 +53,7 @@ use refusals::Refusals;
 pub use outgoing::Outgoing;
 pub use refusals::{Refusal, RefusedKey};
 
+mod announcements;
 mod bundle;
 mod connections;
 mod disturbance;
@@ -153,6 +155,7 @@ pub struct Session {
     connections: Connections,
     health_checks: HealthChecks,
     host_probes: HostProbes,
+    announcements: Announcements,
     /// Generation of the desired flows.
     wanted: Option<u64>,
     acknowledged: u64,
@@ -223,6 +226,7 @@ impl Session {
             connections: Connections::default(),
             health_checks: HealthChecks::default(),
             host_probes: HostProbes::default(),
+            announcements: Announcements::default(),
             wanted: None,
             acknowledged: 0,
             phase: Phase::Disconnected,
@@ -250,6 +254,7 @@ impl Session {
                 self.phase = Phase::Disconnected;
                 self.health_checks.stop();
                 self.host_probes.stop();
+                self.announcements.stop();
             }
             Event::Delivered(delivery) => self.delivered(delivery),
             Event::Received { xid, message } => {
@@ -273,6 +278,7 @@ impl Session {
         }
         self.health_checks.run(now, &mut effects);
         self.host_probes.run(now, self.probe, &mut effects);
+        effects.extend(self.announcements.run(now));
         effects
     }
 
@@ -301,8 +307,8 @@ impl Session {
                     retry.map_or(again, |retry| retry.min(again))
                 });
                 let probes = [self.health_checks.deadline(), self.host_probes.deadline()];
-                let deadlines = [Some(silence), recheck].into_iter().chain(probes);
-                deadlines.flatten().min()
+                let deadlines = [Some(silence), recheck, self.announcements.deadline()];
+                deadlines.into_iter().chain(probes).flatten().min()
             }
         }
     }
@@ -363,6 +369,7 @@ impl Session {
         for (key, flow) in delivery.flows {
             self.health_checks.flow_changed(&key, flow.as_deref());
             self.host_probes.flow_changed(&key, flow.as_deref());
+            self.announcements.flow_changed(&key, flow.as_deref());
             self.flows.want(&key, flow);
         }
         for (id, group) in delivery.groups {
@@ -641,6 +648,7 @@ impl Session {
             self.settled(generation, now, effects);
             self.health_checks.start(now);
             self.host_probes.start(now);
+            self.announcements.start(now);
             if now >= self.read_again_at() {
                 self.read(now, effects);
                 return;

@@ -66,6 +66,8 @@ pub const DELIVER: TableId = TableId(112);
 pub const RESOLVED: TableId = TableId(113);
 /// Gives all fragments of a datagram the port of the first one. Called from `ls_in_lb`.
 pub const FRAGMENTS: TableId = TableId(116);
+/// Sends the controller's gratuitous ARP requests to a physical network. No other packet enters it.
+pub const ANNOUNCE: TableId = TableId(117);
 
 /// Returns true if a switch learns the flows of this table by itself. weft does not know them, so it neither compares nor removes them.
 #[must_use]
@@ -139,5 +141,10 @@ pub const ALL: &[PhysicalTable] = &[
         id: FRAGMENTS,
         name: "fragments",
         job: "called from ls_in_lb on the userspace datapath: gives all fragments of a datagram the port of the first one",
+    },
+    PhysicalTable {
+        id: ANNOUNCE,
+        name: "announce",
+        job: "entered only by gratuitous ARP requests, which the controller sends for each new flow of this table: sends them to a physical network",
     },
 ];

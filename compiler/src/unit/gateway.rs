@@ -12,11 +12,11 @@ use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::{Action, Constant, Expr, Mac, Pipeline, Symbol, inport, outport, reply};
 
-use super::derived;
 use super::draft::{Draft, NewFlow};
 use super::location::destined_to;
 use super::neighbour;
 use super::route::{route_priority, towards_destination};
+use super::{announce, derived};
 use crate::cell::{self, Claim, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::{DERIVED_MAC_HIGH, Link, RouterPort, SubnetPlacement};
@@ -102,6 +102,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, ne
     if let Some(switch) = switch {
         answer(reader, draft, &router_port, switch, network, own.addr());
         own_sources(draft, router, &router_port, own, switch);
+        announce::of_router(reader, draft, &router_port, (router_port.mac, own.addr()));
         neighbour::look_up(reader, draft, port, &router_port, own);
     }
 }
@@ -193,6 +194,7 @@ fn secondary(
                 continue;
             }
             answer(reader, draft, router_port, switch, network, own);
+            announce::of_router(reader, draft, router_port, (router_port.mac, own));
             let datapath = Datapath::One(DatapathRef::router(router));
             own_sources(draft, datapath, router_port, own.into(), switch);
         }

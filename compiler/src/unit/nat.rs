@@ -26,6 +26,7 @@ use uuid::Uuid;
 use weft_expr::{Action, Constant, Expr, NatSide, Symbol, inport, outport};
 use weft_schema::nb;
 
+use super::announce::{self, Translated};
 use super::draft::Draft;
 use super::gateway;
 use super::location::{destined_to, sent_from};
@@ -96,6 +97,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
         reader.diagnose(nat_diagnostic(&row, "external_ip", message));
     };
     answer(reader, draft, (read.router, read.external), complain);
+    announce::translated(reader, draft, (read.router, read.external), Translated::Nat);
 }
 
 /// A diagnostic about a row that has an effect nevertheless.

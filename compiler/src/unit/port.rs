@@ -24,7 +24,7 @@ use uuid::Uuid;
 use weft_expr::{Action, Mac, Pipeline, Symbol, outport};
 
 use super::draft::{Draft, NewFlow, Target, datapath_key, port_flow, port_key};
-use super::{derived, host, localnet, packet_length, policy, port_security, responder};
+use super::{announce, derived, host, localnet, packet_length, policy, port_security, responder};
 use crate::cell::{self, ConnectedNetwork, Reader};
 use crate::host_probe;
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
@@ -53,6 +53,16 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
         draft,
     };
     unit.physical(port);
+    if unit.is_bridged {
+        let port = (switch_port.switch, port);
+        announce::of_port(
+            unit.reader,
+            unit.draft,
+            port,
+            &place.node,
+            switch_port.ips(),
+        );
+    }
     // Packets to a physical network need not fit a tunnel.
     if let Some(mtu) = place.enforced_mtu.filter(|_| !unit.is_bridged) {
         let port = (unit.datapath, &switch_port.name, &unit.here);

@@ -34,6 +34,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     if let Some(mtu) = router_port.mtu {
         super::packet_length::compile(reader, draft, (port, &router_port), mtu);
     }
+    super::announce::listed(reader, draft, &router_port);
     super::route::select_table(reader, draft, &router_port);
     match &router_port.link {
         Link::None => {}

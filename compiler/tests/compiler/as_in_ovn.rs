@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use uuid::Uuid;
+use weft_compiler::announcement::Announcement;
 use weft_compiler::interpret::{Connections, interpret};
 use weft_compiler::{Compiler, Input, Options};
 use weft_expr::{Mac, Packet, Symbol};
@@ -310,5 +311,48 @@ fn unusual_values_of_options_have_the_same_effect_as_in_ovn() {
         "push_vlan:0x88a8",
     ] {
         assert!(flows.contains(action), "no {action} in {flows}");
+    }
+}
+
+#[test]
+fn a_node_announces_its_ports_and_what_nat_addresses_names_for_its_routers() {
+    let mut network = gateway();
+    network.port(
+        network.switch_named("outer"),
+        "vm",
+        &format!("{C} 192.0.2.7"),
+        2,
+        3,
+    );
+    let balancer = network.balancer("web", "tcp", &[("192.0.2.80:80", "10.8.0.10:80")]);
+    network
+        .routers
+        .values_mut()
+        .for_each(|row| row.load_balancer.push(balancer));
+    for (option, value, expected) in [
+        ("nat-addresses", "bogus", &[1][..]),
+        ("nat-addresses", "0a:00:00:00:00:02 192.0.2.9", &[1, 9]),
+        ("nat-addresses", "router", &[1, 11, 80]),
+        ("exclude-lb-vips-from-garp", "true", &[1, 11]),
+        ("disable_garp_rarp", "true", &[]),
+    ] {
+        port(&mut network, "rtr-outer")
+            .options
+            .insert(option.to_owned(), value.to_owned());
+        let compiler = network.compile();
+        assert_eq!(
+            compiler.diagnostics().count(),
+            usize::from(value == "bogus")
+        );
+        // A frame ends with the last byte of its address.
+        let hosts = [1, 2].map(|node| {
+            let flows = compiler.desired(&node_name(node)).expect("a node").flows();
+            let mut hosts: Vec<u8> = flows
+                .filter_map(|flow| Announcement::of(flow)?.frame().pop())
+                .collect();
+            hosts.sort_unstable();
+            hosts
+        });
+        assert_eq!(hosts, [expected, &[7]], "{option}={value}");
     }
 }

@@ -33,7 +33,8 @@ use super::{
     localnet::{Host, Segment, nothing_is_connected},
     model::{joined, pod, without},
     packet::{
-        contains, echo_request, echo_request_as, ethernet, is_echo_reply, kind_of, udp_between,
+        contains, echo_request, echo_request_as, ethernet, is_echo_reply, kind_of, parse_arp,
+        udp_between,
     },
 };
 
@@ -143,6 +144,11 @@ pub async fn pods_leave_through_one_node_and_are_reached_at_a_floating_address()
             "static-mac-binding-add gw-outer {} {}",
             host.address, host.mac
         );
+        lab.nbctl("set Logical_Switch_Port outer-gw options:nat-addresses=router")
+            .await?;
+        let announces = |frame: &[u8]| parse_arp(frame) == Some((1, OUTSIDE, FLOATING, FLOATING));
+        let announced = host.tap.receive(scaled(PATIENCE), announces).await;
+        announced.context("the floating address is not announced")?;
         resolve_host(a, OWN_A, &host).await?;
         let changes: [&[&str]; 4] = [
             &[],

@@ -24,6 +24,7 @@ use crate::model::{Balancer, BalancerGroups, Responder, Variant, VirtualAddress}
 use crate::pipeline::Stage;
 use crate::pipeline::register::balancing::{SET, is_routed_balanced, keeps_source};
 use crate::topology::{self, residence};
+use crate::unit::announce::{self, Translated};
 use crate::unit::draft::{Draft, NewFlow, Target};
 use crate::unit::nat;
 
@@ -128,6 +129,8 @@ pub(in crate::unit) fn compile_balancer(
         }
         if let Some(here) = &here {
             balance(reader, draft, here, (balancer, &read), address);
+            let vip = (router, address.vip.address);
+            announce::translated(reader, draft, vip, Translated::Balancer);
         }
         // A router on every node may answer for the address, while switches do the balancing.
         respond(

@@ -250,8 +250,8 @@ tables! {
         "options"["requested-chassis"]              Served  "one node, by its name";
         "options"["iface-id-ver"]                   Served  "";
         "options"["activation-strategy"]            Refused "a port is on one node at a time";
-        "options"["nat-addresses"]                  Refused "no gratuitous ARP announces addresses; hosts on a physical network have to ask for them";
-        "options"["exclude-lb-vips-from-garp"]      Idle    "for nat-addresses";
+        "options"["nat-addresses"]                  Served  "`router` announces the addresses that lie in a network of the router port";
+        "options"["exclude-lb-vips-from-garp"]      Served  "";
         "options"["arp_proxy"]                      Refused "the router answers ARP for its own addresses and for those that it translates";
         "options"["enable_router_port_acl" = "false"] Refused "ACLs do not apply to ports of routers";
         "options"["qos_min_rate"]                   Refused "the rate of a port is neither guaranteed nor limited";
@@ -260,7 +260,7 @@ tables! {
         "options"["ct-zone-limit"]                  Refused "conntrack zones have no limit";
         "options"["pkt_clone_type"]                 Refused "packets to a port are not copied to others";
         "options"["disable_arp_nd_rsp" = "false"]   Refused "the switch answers ARP and neighbour discovery for all known addresses";
-        "options"["disable_garp_rarp"]              Idle    "the controller sends no such announcements";
+        "options"["disable_garp_rarp"]              Served  "a pod still announces itself when it starts";
         "options"["force_fdb_lookup"]               Idle    "switches learn no MAC addresses";
         "options"["localnet_learn_fdb"]             Idle    "switches learn no MAC addresses";
         "options"["hostname"]                       Idle    "for DHCP";

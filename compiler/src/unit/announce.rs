@@ -1,0 +1,144 @@
+//! The IPv4 addresses that a node announces on a physical network: those of its ports, and of routers that are on this node alone.
+//!
+//! Must not: announce an address from more than one node.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use openflow_rs::{Action as OfAction, Field};
+use uuid::Uuid;
+use weft_expr::Mac;
+use weft_schema::{keys, nb};
+
+use super::draft::{Draft, datapath_key, physical_flow, port_key};
+use crate::announcement::Announcement;
+use crate::cell::{self, Reader};
+use crate::logical_flow::Scope;
+use crate::lowering::resubmit;
+use crate::model::address::{self, Address};
+use crate::model::{Link, RouterPort};
+use crate::node::NodeName;
+use crate::pipeline::{register, table};
+use crate::topology::{connected_to, residence, switch_port};
+
+/// Announces addresses of a switch port, if its node has a physical network of the switch.
+pub(super) fn of_port(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (switch, port): (Uuid, Uuid),
+    node: &NodeName,
+    addresses: impl IntoIterator<Item = (Mac, IpAddr)>,
+) {
+    let Some(localnet) = reader.first(cell::Uplink(switch, node.clone())) else {
+        return;
+    };
+    let row = reader.read(cell::SwitchPortRow(port));
+    if row.is_some_and(|row| keys::is_true(&row.options, "disable_garp_rarp")) {
+        return;
+    }
+    let keys = (
+        datapath_key(reader, switch),
+        port_key(reader, switch, port),
+        port_key(reader, switch, localnet),
+    );
+    let (Some(switch), Some(port), Some(localnet)) = keys else {
+        return;
+    };
+    for (mac, address) in addresses {
+        let IpAddr::V4(address) = address else {
+            continue;
+        };
+        let announcement = Announcement {
+            switch,
+            mac,
+            address,
+        };
+        let actions = vec![
+            OfAction::set(Field::Reg(register::INPORT), port.get()),
+            OfAction::set(Field::Reg(register::OUTPORT), localnet.get()),
+            resubmit(table::OUTPUT),
+        ];
+        let flow = physical_flow(table::ANNOUNCE, 100, announcement.matches(), actions);
+        draft.physical(&Scope::At(node.clone()), flow);
+    }
+}
+
+/// Announces an address by a router port.
+pub(super) fn of_router(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    router_port: &RouterPort,
+    address: (Mac, IpAddr),
+) {
+    if let Link::Switch { switch, port, .. } = router_port.link
+        && let Some(node) = residence(reader, router_port.router)
+    {
+        of_port(reader, draft, (switch, port), &node, [address]);
+    }
+}
+
+/// Announces the addresses of `nat-addresses="MAC IP…"`.
+pub(super) fn listed(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPort) {
+    let Some(row) = switch_side(reader, router_port) else {
+        return;
+    };
+    let Some(text) = row.options.get(NAT_ADDRESSES) else {
+        return;
+    };
+    let mut is_valid = true;
+    match address::parse(text, &mut |_| is_valid = false) {
+        Ok(Address::Router) => {}
+        Ok(Address::Known(mac, ips)) if is_valid => {
+            for ip in ips {
+                of_router(reader, draft, router_port, (mac, ip));
+            }
+        }
+        _ => {
+            let message =
+                format!(r#"{NAT_ADDRESSES}={text:?} is ignored; write "router" or "MAC IP…""#);
+            reader.diagnose(switch_port::diagnostic(&row, "options", message));
+        }
+    }
+}
+
+/// The use of an address that a router translates.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Translated {
+    Nat,
+    Balancer,
+}
+
+/// Announces such an address on its network, with `nat-addresses=router`.
+pub(super) fn translated(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (router, ip): (Uuid, IpAddr),
+    kind: Translated,
+) {
+    if let Some(on) = connected_to(reader, router, ip)
+        && let Some(port) = reader.read(cell::RouterPort(on.port)).cloned()
+        && let Link::Switch { switch, .. } = port.link
+        && let Some(row) = switch_side(reader, &port)
+        && row
+            .options
+            .get(NAT_ADDRESSES)
+            .is_some_and(|it| it == "router")
+        && (kind == Translated::Nat || !keys::is_true(&row.options, "exclude-lb-vips-from-garp"))
+        && reader.is_empty(cell::AddressClaims(switch, ip))
+    {
+        of_router(reader, draft, &port, (port.mac, ip));
+    }
+}
+
+fn switch_side(
+    reader: &mut Reader<'_>,
+    router_port: &RouterPort,
+) -> Option<Arc<nb::LogicalSwitchPort>> {
+    let Link::Switch { port, .. } = router_port.link else {
+        return None;
+    };
+    reader.read(cell::SwitchPortRow(port)).cloned()
+}
+
+/// More addresses that a router port announces: OVN's key.
+const NAT_ADDRESSES: &str = "nat-addresses";
