@@ -41,7 +41,7 @@ async fn a_node_is_configured_and_its_port_is_bound_answered_and_installed() {
     let external_ids = node.vsctl(&["get", "Interface", "port1", "external_ids"]);
     for answer in [
         r#"weft-mac="0a:58:0a:00:00:05""#,
-        r#"weft-addresses="10.0.0.5/32""#,
+        r#"weft-addresses="10.0.0.5/24""#,
         r#"weft-mtu="1438""#,
     ] {
         assert!(
@@ -505,7 +505,7 @@ async fn the_controller_creates_icmp_errors_for_routers_and_returns_them_through
     let bench = Bench::with_ports(&["n1"]).await;
     let node = &bench.nodes[0];
     let limits = node.meters();
-    assert_eq!(limits.len(), 1, "{limits:?}");
+    assert_eq!(limits.len(), 2, "errors and refusals: {limits:?}");
     assert!(limits[0].contains("rate=100"), "{limits:?}");
     node.capture("port-n1");
     for (to, ttl, message) in [
