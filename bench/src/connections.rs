@@ -1,4 +1,4 @@
-//! Connections per second between pods on two nodes, directly and through a Service.
+//! Connections and datagrams per second between pods on two nodes: directly, through a Service and through a policy.
 //!
 //! This sends real packets, which needs network namespaces. So the program starts itself again in a sandbox, as `weft demo` does.
 //!
@@ -40,7 +40,7 @@ pub async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
     };
     let fabric = Arc::new(Fabric::start(&config, |_| {}).await?);
     report.title(&format!(
-        "TCP connections with one request and one answer, {CLIENTS} at a time, between pods on two nodes ({:?} datapath)",
+        "Answered TCP connections and UDP datagrams, {CLIENTS} at a time, between pods on two nodes ({:?} datapath)",
         fabric.datapath()
     ))?;
     fs::create_dir_all(format!("{DIRECTORY}/manifests"))?;
@@ -55,13 +55,13 @@ pub async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
         .spawn()?;
     let remote = format!("unix:{DIRECTORY}/nb.sock").parse()?;
     let nb = Connection::connect(remote, nb::DATABASE, ConnectOptions::default());
-    let port = ContainerPort {
-        transport: Transport::Tcp,
+    let ports = [Transport::Tcp, Transport::Udp].map(|transport| ContainerPort {
+        transport,
         port: 80,
-    };
-    let kubelet = Kubelet::start(Arc::clone(&fabric), nb, Arc::new(move |_| vec![port]));
+    });
+    let kubelet = Kubelet::start(Arc::clone(&fabric), nb, Arc::new(move |_| ports.to_vec()));
     let pods = kubelet
-        .wait(PATIENCE, |pods| running(pods).len() == 3)
+        .wait(PATIENCE, |pods| running(pods).len() == 4)
         .await?;
     let pod = |name| {
         let found = pods.iter().find(|pod| pod.name() == name);
@@ -73,27 +73,39 @@ pub async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
     let address = server.address(Family::Ipv4).context("an IPv4 address")?;
     let direct = SocketAddr::new(address, 80);
     let service = SERVICE.parse()?;
-    let ways = [(straight, direct), (through, service)];
-    for (client, target) in &ways {
-        await_answer(client, *target).await?;
+    let guarded = pod("bench/guarded")?.address(Family::Ipv4);
+    let guarded = SocketAddr::new(guarded.context("an IPv4 address")?, 80);
+    let ways = [
+        ("direct", &straight, direct),
+        ("through a Service", &through, service),
+        ("through a policy", &straight, guarded),
+    ];
+    for (_, client, target) in ways {
+        await_answer(client, target).await?;
     }
-    // The two paths take turns, so that other load on the machine affects both.
-    let mut rates = [Vec::new(), Vec::new()];
-    for _ in 0..TURNS {
-        for ((client, target), rates) in ways.iter().zip(&mut rates) {
-            rates.push(rate(client, *target).await);
+    for transport in [Transport::Tcp, Transport::Udp] {
+        // The paths take turns, so that other load on the machine affects all.
+        let mut rates = ways.map(|_| Vec::new());
+        for _ in 0..TURNS {
+            for ((_, client, target), rates) in ways.iter().zip(&mut rates) {
+                rates.push(match transport {
+                    Transport::Tcp => connections(client, *target).await,
+                    Transport::Udp => datagrams(client, *target).await?,
+                });
+            }
+        }
+        let rates = rates.map(|mut rates| {
+            rates.sort_by(f64::total_cmp);
+            rates[rates.len() / 2]
+        });
+        for ((name, ..), rate) in ways.iter().zip(rates) {
+            let share = rate / rates[0] * 100.0;
+            report.line(
+                &format!("{transport:?}, {name}"),
+                format_args!("{rate:.0} a second, {share:.0} %"),
+            )?;
         }
     }
-    let middle = |mut rates: Vec<f64>| {
-        rates.sort_by(f64::total_cmp);
-        rates[rates.len() / 2]
-    };
-    let [straight, through] = rates.map(middle);
-    report.line("direct", format_args!("{straight:.0} a second"))?;
-    report.line(
-        "through a Service",
-        format_args!("{through:.0} a second, {:.0} %", through / straight * 100.0),
-    )?;
     kubelet.stop().await;
     process.kill()?;
     process.wait()?;
@@ -111,7 +123,7 @@ async fn await_answer(client: &Pod, target: SocketAddr) -> Result<()> {
 }
 
 /// Measures the answered connections per second.
-async fn rate(client: &Arc<Pod>, target: SocketAddr) -> f64 {
+async fn connections(client: &Arc<Pod>, target: SocketAddr) -> f64 {
     let begin = Instant::now();
     let mut asking = JoinSet::new();
     for _ in 0..CLIENTS {
@@ -126,6 +138,31 @@ async fn rate(client: &Arc<Pod>, target: SocketAddr) -> f64 {
     }
     let answered: u32 = asking.join_all().await.into_iter().sum();
     f64::from(answered) / begin.elapsed().as_secs_f64()
+}
+
+/// Measures the answered datagrams per second of one connection.
+async fn datagrams(client: &Pod, target: SocketAddr) -> Result<f64> {
+    let socket = client
+        .netns()
+        .run(|| std::net::UdpSocket::bind("0.0.0.0:0"))??;
+    socket.set_nonblocking(true)?;
+    let socket = tokio::net::UdpSocket::from_std(socket)?;
+    socket.connect(target).await?;
+    let (begin, mut answered) = (Instant::now(), 0_u32);
+    let exchange = async {
+        for _ in 1..CLIENTS {
+            socket.send(b"request").await?;
+        }
+        while begin.elapsed() < TURN {
+            socket.send(b"request").await?;
+            socket.recv(&mut [0; 64]).await?;
+            answered += 1;
+        }
+        std::io::Result::Ok(())
+    };
+    let exchanged = tokio::time::timeout(PATIENCE, exchange).await;
+    exchanged.with_context(|| format!("{target} does not answer"))??;
+    Ok(f64::from(answered) / begin.elapsed().as_secs_f64())
 }
 
 const CLIENTS: usize = 8;
@@ -157,5 +194,17 @@ spec: {nodeName: n2, containers: []}
 apiVersion: v1
 kind: Service
 metadata: {name: server, namespace: bench}
-spec: {clusterIP: 10.96.0.80, selector: {app: server}, ports: [{port: 80}]}
+spec: {clusterIP: 10.96.0.80, selector: {app: server}, ports: [{name: tcp, port: 80}, {name: udp, port: 80, protocol: UDP}]}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: guarded, namespace: bench, labels: {app: guarded}}
+spec: {nodeName: n2, containers: []}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: guarded, namespace: bench}
+spec:
+  podSelector: {matchLabels: {app: guarded}}
+  ingress: [{from: [{podSelector: {}}], ports: [{port: 80}, {port: 80, protocol: UDP}]}]
 ";

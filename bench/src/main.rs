@@ -95,7 +95,7 @@ enum Measurement {
     Services,
     /// Very many NetworkPolicies: from objects to rows, and to the flows of a node
     Policies,
-    /// Connections per second between two pods, directly and through a Service; needs root
+    /// Connections per second between two pods: directly, through a Service and through a policy; needs root
     Connections,
     /// Connections to a Service on weft and on OVN, from the same rows; needs root
     Ovn,
@@ -159,7 +159,8 @@ async fn measure(arguments: &Arguments) -> Result<()> {
     }
     if wanted(Measurement::Policies) {
         tokio::task::block_in_place(|| {
-            policies::from_scratch(arguments.policies, arguments.rounds, &mut report)
+            policies::from_scratch(arguments.policies, arguments.rounds, &mut report)?;
+            policies::peers(&mut report)
         })?;
     }
     if wanted(Measurement::AddedPod) {
