@@ -124,6 +124,8 @@ macro_rules! table {
     relation AddressSetsNamed(name: Arc<str>) -> Uuid;
     /// Groups of switch ports with a name.
     relation PortGroupsNamed(name: Arc<str>) -> Uuid;
+    /// Contains a group if labels alone decide about its members.
+    relation SelectedByLabel(group: Uuid) -> Uuid;
     /// Limits for reports with a name.
     relation MetersNamed(name: Arc<str>) -> Uuid;
     /// Groups that a switch port is in.
@@ -299,31 +301,8 @@ macro_rules! table {
     relation Underived(switch: Uuid, subnet: IpNet) -> Uuid;
     /// Nodes with a port of a domain, which is named by its component.
     relation NodesOfDomain(component: Uuid) -> NodeName;
-
-    // Access control.
-
-    /// Adds a switch port to what its groups stand for: nodes, switches, and sets of addresses.
-    computed GroupedPort(port: Uuid) -> () = acl::grouped_port;
     /// Ports of hosts on a node.
     relation HostsAt(node: NodeName) -> Uuid;
-    /// Nodes with a port of a group.
-    relation NodesOfGroup(group: Uuid) -> NodeName;
-    /// Switches with a port of a group.
-    relation SwitchesOfGroup(group: Uuid) -> Uuid;
-    /// Addresses in a part of a set.
-    relation AddressesIn(set: model::AddressSet, part: u8) -> IpNet;
-    /// An access control rule. `None` if no switch and no group lists it.
-    computed Acl(acl: Uuid) -> Arc<model::Acl> = acl::read;
-    /// Requires the flows of every port of a switch, because one of its rules names no port.
-    computed PolicedSwitch(switch: Uuid) -> () = acl::policed_switch;
-    /// Rules about these ports.
-    relation AclsAbout(ports: PortSet) -> Uuid;
-    /// Rules on a switch. Only known with [`DefaultDrop`].
-    relation AclsOn(switch: Uuid) -> Uuid;
-    /// Rules that name a set of addresses.
-    relation AclsNaming(set: model::AddressSet) -> Uuid;
-    /// Number of a term of a rule, which is a conjunctive match, by the UUID that identifies it.
-    number TermNumber(term: Uuid) -> u32;
 
     // Locations: which node a routed packet has to go to.
 
@@ -353,6 +332,46 @@ macro_rules! table {
     computed Plain(router: Uuid) -> bool = domain::plain;
     /// The router of a switch in a plain domain.
     computed PlainRouter(switch: Uuid) -> Arc<model::PlainRouter> = domain::plain_router;
+
+    // Identities.
+
+    /// The identity of a switch port.
+    computed Identified(port: Uuid) -> model::Identified = identity::read;
+    /// Switches with a port that has an identity.
+    relation SwitchesWith(identity: model::Identity) -> Uuid;
+    /// Ports with an identity.
+    relation PortsWith(identity: model::Identity) -> Uuid;
+    /// Ports of a group with an identity.
+    relation PortsOfGroupWith(group: Uuid, identity: model::Identity) -> Uuid;
+    /// True if an identity can stand for its ports in a group.
+    computed StandsFor(group: Uuid, identity: model::Identity) -> bool = identity::stands_for;
+
+    // Access control.
+
+    /// Adds a switch port to what its groups stand for: nodes, switches, and sets of addresses.
+    computed GroupedPort(port: Uuid) -> () = acl::grouped_port;
+    /// Nodes with a port of a group.
+    relation NodesOfGroup(group: Uuid) -> NodeName;
+    /// Switches with a port of a group.
+    relation SwitchesOfGroup(group: Uuid) -> Uuid;
+    /// Addresses in a part of a set.
+    relation AddressesIn(set: model::AddressSet, part: u8) -> IpNet;
+    /// Members in a part of a group's set, as receivers with an identity recognize them.
+    relation SendersIn(set: model::AddressSet, part: u8) -> model::Sender;
+    /// Switches with a port of a group that has no identity.
+    relation UnidentifiedOf(group: Uuid) -> Uuid;
+    /// An access control rule. `None` if no switch and no group lists it.
+    computed Acl(acl: Uuid) -> Arc<model::Acl> = acl::read;
+    /// Requires the flows of every port of a switch, because one of its rules names no port.
+    computed PolicedSwitch(switch: Uuid) -> () = acl::policed_switch;
+    /// Rules about these ports.
+    relation AclsAbout(ports: PortSet) -> Uuid;
+    /// Rules on a switch. Only known with [`DefaultDrop`].
+    relation AclsOn(switch: Uuid) -> Uuid;
+    /// Rules that name a set of addresses.
+    relation AclsNaming(set: model::AddressSet) -> Uuid;
+    /// Number of a term of a rule, which is a conjunctive match, by the UUID that identifies it.
+    number TermNumber(term: Uuid) -> u32;
 
     // Flows.
 

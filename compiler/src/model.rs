@@ -10,6 +10,7 @@ mod acl;
 pub(crate) mod address;
 mod balancer;
 mod derived;
+mod identity;
 mod location;
 mod nat;
 mod place;
@@ -23,6 +24,7 @@ pub(crate) use balancer::{
     Balancer, BalancerGroups, Protocol, Responder, Variant, Vip, VirtualAddress, set_of_row,
 };
 pub(crate) use derived::{DERIVED_MAC_HIGH, Derived, derived_mac, encoded_address};
+pub(crate) use identity::{Identified, Identity, Sender};
 pub(crate) use location::{Fact, LocationChange, Locations};
 pub(crate) use nat::{Nat, Others};
 pub(crate) use place::{Place, SubnetPlacement};

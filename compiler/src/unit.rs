@@ -16,6 +16,7 @@ pub(crate) mod draft;
 mod gateway;
 mod groups;
 mod host;
+mod identity;
 mod localnet;
 mod location;
 mod mac_binding;
@@ -48,6 +49,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<Compile
         Unit::Common => {
             derived::compile(&mut draft);
             defaults::compile(&mut draft);
+            identity::compile_common(&mut draft);
             policy::compile_common(reader, &mut draft);
         }
         Unit::Node(node) => node::compile(reader, &mut draft, node),

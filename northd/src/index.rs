@@ -39,6 +39,7 @@ mod config;
 mod foreign;
 mod hosts;
 mod id;
+mod identity;
 mod labels;
 mod names;
 mod network_spec;
@@ -259,6 +260,11 @@ impl Index {
         self.hosts.restore(hosts);
     }
 
+    /// Adds the identities that ports had before a restart, by UUID of the port. They count for pods with a [`Record`].
+    pub fn restore_identities(&mut self, identities: impl IntoIterator<Item = (Uuid, String)>) {
+        self.addresses.restore_identities(identities);
+    }
+
     /// All rows, as of the last [`Index::translate`].
     #[must_use]
     pub fn rows(&self) -> &BTreeMap<Uuid, NbRow> {
@@ -326,6 +332,9 @@ impl Index {
         }
         let id = pod.id();
         self.hosts.observe_pod(&id, Some(&pod));
+        if self.labels.of_pod(&id).is_some_and(|it| *it != pod.labels) {
+            self.addresses.touch(self.pods.serving_port(&id));
+        }
         self.labels.set_pod(&id, &pod.labels);
         let namespace = NetworkId::Namespace(Arc::clone(&id.namespace));
         let is_early = self.settings.has_hosts()

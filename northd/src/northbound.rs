@@ -129,6 +129,12 @@ impl Northbound {
         self.rows.values().filter_map(record).collect()
     }
 
+    /// The identities of pods by UUID of the port, from the rows that northd wrote.
+    pub(crate) fn identities(&self) -> impl Iterator<Item = (Uuid, String)> {
+        let rows = self.rows.values().filter(|row| is_owned(row));
+        rows.filter_map(NbRow::identity)
+    }
+
     /// The addresses of nodes' hosts, from the rows that northd wrote.
     pub(crate) fn hosts(&self) -> Vec<(Arc<str>, IpAddr)> {
         let rows = self.rows.values().filter(|row| is_owned(row));

@@ -6,6 +6,7 @@
 //! | `Interface.external_ids` [`SANDBOX`] | CNI plugin | CNI plugin |
 //! | `Interface.external_ids` [`MAC`], [`ADDRESSES`], [`GATEWAYS`], [`PEERS`], [`SECONDARY`], [`MTU`], [`OVN_INSTALLED`] | controller | CNI plugin |
 //! | `Logical_Switch_Port.external_ids` [`NAMESPACE`], [`POD`], [`UID`] | northd | northd after a restart |
+//! | `Logical_Switch_Port.external_ids` [`IDENTITY`], [`RELABELLED`] | northd | compiler, northd after a restart |
 //! | `Logical_Switch_Port.external_ids` [`ADDRESSES`], [`GATEWAYS`], [`SECONDARY`] | northd | controller |
 //! | `Logical_Switch_Port.options` [`REQUESTED_CHASSIS`], [`IFACE_ID_VER`] | northd | controller |
 //! | `Logical_Switch_Port.options` [`HOST`], [`HOST_PROBES`] | northd | compiler |
@@ -49,6 +50,10 @@ pub const FURTHER: &str = SECONDARY;
 pub const PEERS: &str = "weft-peers";
 /// Networks among [`PEERS`] that may open connections to the port. The port itself can only answer them.
 pub const ASKERS: &str = "weft-askers";
+/// Identity of a pod: 12 hexadecimal digits. Pods of a network that start with the same labels share it. It never changes.
+pub const IDENTITY: &str = "weft-identity";
+/// `true` if a pod's labels differ from those that its [`IDENTITY`] stands for. Absent otherwise.
+pub const RELABELLED: &str = "weft-relabelled";
 /// MTU for the pod's interface, in bytes.
 pub const MTU: &str = "weft-mtu";
 /// `true` once the node has acknowledged the port's flows.
@@ -118,7 +123,7 @@ pub const FORMAT: &str = "weft-format";
 ///
 /// Increase it with a change that the previous version cannot read, and describe the change in `docs/formats.md`. Controllers with
 /// different numbers do not share the nodes, and a controller does not change a node with a higher number.
-pub const FORMAT_NUMBER: u32 = 1;
+pub const FORMAT_NUMBER: u32 = 2;
 /// `network:bridge,…` for `localnet` ports.
 pub const OVN_BRIDGE_MAPPINGS: &str = "ovn-bridge-mappings";
 /// MTU of the network between the nodes, in bytes.

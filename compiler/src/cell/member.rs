@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use uuid::Uuid;
 
-use crate::model::PortSet;
+use crate::model::{PortSet, Sender};
 use crate::node::NodeName;
 
 /// A type that members of relations have.
@@ -99,6 +99,7 @@ members! {
     Holder(Holder),
     Obstacle(Obstacle),
     PortSet(PortSet),
+    Sender(Sender),
 }
 
 impl Member {

@@ -377,6 +377,7 @@ fn forward(
         IpAddr::V4(address) => set(OfField::TunDst, u128::from(address.to_bits())),
         IpAddr::V6(address) => set(OfField::TunIpv6Dst, address.to_bits()),
     });
+    lowered.push(resubmit(table::SENDER));
     lowered.push(OfAction::Output(PortNo::from_u16(TUNNEL_OFPORT)));
     Ok(())
 }

@@ -26,6 +26,8 @@ pub(crate) struct Acl {
     /// The switches and groups that list it.
     pub(crate) owners: Vec<PortSet>,
     pub(crate) tier: u8,
+    /// False if it denies packets, or passes them on to the next tier.
+    pub(crate) allows: bool,
     /// Priority of its flows.
     pub(crate) priority: u16,
     /// The rule as logical flows.

@@ -39,8 +39,12 @@ pub const ENDED: u32 = 1 << 16;
 pub const NATTED: u32 = 1 << 1;
 /// Register of [`access::STEP`].
 pub const STEP: u8 = 8;
-/// Register of [`Symbol::OriginHost`](weft_expr::Symbol::OriginHost).
+/// Register of [`Symbol::OriginHost`](weft_expr::Symbol::OriginHost), and of the higher 16 bits of the sender's identity.
 pub const ORIGIN: u8 = 11;
+/// Register with the lower 32 bits of the sender's identity.
+pub const SENDER: u8 = 12;
+/// Bit of `flags`: the packet comes from a port of this node with an identity, and has passed no router.
+pub const OWN_MAC: u32 = 1 << 30;
 /// Register with the OpenFlow port of the logical port that is being processed. The number is also that port's conntrack zone.
 pub const OFPORT: u8 = 13;
 /// Register of `inport`.
@@ -83,6 +87,8 @@ pub mod access {
 
     /// The label of the ACL that has allowed the packet.
     pub const LABEL: Symbol = Symbol::Reg3;
+    /// The same for an ACL before load balancing, which uses the register of [`LABEL`].
+    pub const EARLY_LABEL: Symbol = Symbol::Reg9;
 }
 
 /// Registers of load balancing.
@@ -177,11 +183,32 @@ pub const ALL: &[RegisterField] = &[
         meaning: "another node sent the packet to a port or group, or the packet came from a physical network; it may reach only ports of this node, no router and no localnet port",
     },
     RegisterField {
+        name: "flags.own_mac",
+        field: "reg10",
+        low: 30,
+        width: 1,
+        meaning: "the packet comes from a port of this node with an identity, and has passed no router; so its source MAC follows from its IP address",
+    },
+    RegisterField {
+        name: "identity, high",
+        field: "reg11",
+        low: 0,
+        width: 16,
+        meaning: "higher bits of the identity of the port that has sent the packet; 0 if it has none",
+    },
+    RegisterField {
         name: "origin.host",
         field: "reg11",
         low: 31,
         width: 1,
         meaning: "the host of this node has sent the packet; no ACL applies. The bit stays with the packet in all datapaths of the node",
+    },
+    RegisterField {
+        name: "identity, low",
+        field: "reg12",
+        low: 0,
+        width: 32,
+        meaning: "lower bits of the same identity",
     },
     RegisterField {
         name: "ofport",
@@ -250,6 +277,7 @@ uses! {
     "reg0[5]"      "switch, ls_in_acl to ls_in_policed"           "an ACL has allowed the packet without connection tracking";
     "reg3"         "switch, ls_in_policed to ls_in_stateful"      "label of the ACL that has allowed the packet; also in ls_out_policed to ls_out_stateful";
     "reg8"         "switch, stages with ACLs"                     "0: the state of the connection is judged; 1 to 4: the ACLs of tier 0 to 3 are; 5: ACLs that need no connection tracking are; 6 to 9: `to-lport` ACLs about the sender are; 15: the packet is denied";
+    "reg9"         "switch, ls_in_pre_acl to ls_in_policed"       "label of the ACL that has allowed the packet before load balancing";
     "reg9[0]"      "switch, ls_in_check_port_sec"                 "the packet's length has been checked";
     "reg9[1]"      "switch, ls_in_check_port_sec"                 "the packet is longer than tunnels carry";
     "reg0"         "router"                                       "next hop, IPv4";

@@ -43,6 +43,8 @@ pub struct PhysicalTable {
 pub const CLASSIFY: TableId = TableId(0);
 /// Entry of packets from a known node's tunnel.
 pub const TUNNEL_IN: TableId = TableId(1);
+/// Writes the identity of the sender into a packet. Called before the packet enters the tunnel.
+pub const SENDER: TableId = TableId(2);
 /// Sends a packet to its egress port or group, on this node or on others.
 pub const OUTPUT: TableId = TableId(64);
 /// Finds the endpoint of a client with session affinity, and connections that have ended. Called from the stages that select endpoints. The switch itself
@@ -86,6 +88,11 @@ pub const ALL: &[PhysicalTable] = &[
         id: TUNNEL_IN,
         name: "tunnel_in",
         job: "packets from other nodes: continues at their port, at the look-up of their MAC, or in the router's egress pipeline, which finds the port",
+    },
+    PhysicalTable {
+        id: SENDER,
+        name: "sender",
+        job: "called before a packet enters the tunnel: replaces its source MAC with the identity of its sender, if it has one; tunnel_in reverses this",
     },
     PhysicalTable {
         id: OUTPUT,

@@ -23,7 +23,7 @@ use weft_schema::nb;
 use crate::cell::{self, Contribution, Reader};
 use crate::compilation::unit::Unit;
 use crate::diagnostic::Diagnostic;
-use crate::model::{Acl, AddressSet, Case, PortSet, Residence, Rest, Term};
+use crate::model::{Acl, AddressSet, Case, Identity, PortSet, Residence, Rest, Term};
 use crate::pipeline::Stage;
 use terms::{NewTerm, terms};
 use verdict::priority;
@@ -47,7 +47,11 @@ pub(crate) fn grouped_port(reader: &mut Reader<'_>, port: Uuid) {
     let node = reader
         .read(cell::Place(port))
         .map(|place| place.node.clone());
+    let has_identity = reader.read(cell::Identified(port)).is_some();
     for group in groups {
+        if !has_identity {
+            reader.put(cell::UnidentifiedOf(group), switch);
+        }
         if let Some(node) = &node {
             reader.put(cell::NodesOfGroup(group), node.clone());
         }
@@ -56,6 +60,10 @@ pub(crate) fn grouped_port(reader: &mut Reader<'_>, port: Uuid) {
             let set = AddressSet::Group { group, is_ipv4 };
             let part = AddressSet::part(address);
             reader.put(cell::AddressesIn(set, part), address);
+            reader.demand(cell::PlacedUnit(Unit::AddressSet(set, part)));
+            let sender = super::identity::sender(reader, group, port, ip);
+            let part = sender.identity.map_or(part, Identity::part);
+            reader.put(cell::SendersIn(set, part), sender);
             reader.demand(cell::PlacedUnit(Unit::AddressSet(set, part)));
         }
     }
@@ -101,6 +109,7 @@ pub(crate) fn read(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
         name: row.name.clone().unwrap_or_default(),
         owners,
         tier,
+        allows: row.action.starts_with("allow"),
         priority: priority(row.priority, denies),
         cases: Vec::new(),
         terms: Vec::new(),

@@ -248,6 +248,9 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                 Emission::demand(cell::Place(row.uuid)),
                 Emission::demand(cell::PlacedUnit(Unit::Port(row.uuid))),
             ];
+            if row.external_ids.contains_key(keys::IDENTITY) {
+                all.push(Emission::demand(cell::Identified(row.uuid)));
+            }
             match row.kind.as_str() {
                 "localnet" => all.extend([
                     Emission::demand(cell::Plugs(row.uuid)),
@@ -303,7 +306,12 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
         }
         Value::PortGroupRow(row) => {
             let key = cell::PortGroupsNamed(Arc::from(row.name.as_str()));
-            vec![Emission::member(key, row.uuid)]
+            let mut all = vec![Emission::member(key, row.uuid)];
+            let has = |key| row.external_ids.contains_key(key);
+            if has(keys::SELECTOR) && !has(keys::PORT) {
+                all.push(Emission::member(cell::SelectedByLabel(row.uuid), row.uuid));
+            }
+            all
         }
         Value::MeterRow(row) => {
             let key = cell::MetersNamed(Arc::from(row.name.as_str()));

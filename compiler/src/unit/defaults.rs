@@ -315,7 +315,8 @@ fn physical(draft: &mut Draft) {
         vec![from_outside(), resubmit(table::OUTPUT)],
     );
     let far = Match::new().masked(Field::Reg(register::OUTPORT), register::FAR, register::FAR);
-    add(table::OUTPUT, 120, far, tunnel());
+    let send = [resubmit(table::SENDER)].into_iter().chain(tunnel());
+    add(table::OUTPUT, 120, far, send.collect());
     let ofport = Subfield::new(Field::Reg(register::OFPORT), 0, 16);
     add(
         table::DELIVER,

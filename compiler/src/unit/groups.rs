@@ -14,6 +14,7 @@ use super::draft::{Draft, datapath_key, port_flow, port_key, tunnel_address, tun
 use super::neighbour;
 use crate::cell::{self, Reader};
 use crate::logical_flow::Scope;
+use crate::lowering::resubmit;
 use crate::node::NodeName;
 use crate::pipeline::{DatapathKey, GroupId, PortKey, register, table};
 
@@ -27,9 +28,15 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid, 
     let ports = local_buckets(reader, switch, ports);
     let nodes = reader.members(cell::NodesOfSwitch(switch));
     let nodes = remote_buckets(reader, nodes, node, uplink.as_ref());
-    let is_alone = nodes.is_empty();
+    let is_plain = !nodes.is_empty() && reader.read(cell::PlainRouter(switch)).is_some();
     let mut flood = Multicast::new(draft, node, datapath);
     flood.others = flood.add(GroupId::remote(datapath), nodes);
+    // Once for all buckets, because Open vSwitch limits the look-ups of a packet.
+    let to_others = flood.others.clone().filter(|_| is_plain);
+    let to_others = to_others.map(|group| vec![resubmit(table::SENDER), group]);
+    if let Some(actions) = &to_others {
+        flood.others = Some(OfAction::Clone(actions.clone()));
+    }
     flood.here = flood.add(GroupId::local(datapath), ports);
     flood.finish(PortKey::FLOOD, uplink.is_some());
     if let Some(asking) = reader.read(cell::AskingNodes(switch)).cloned() {
@@ -38,8 +45,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid, 
         let to_others = learners.add(GroupId::learners(datapath), nodes);
         neighbour::learn_from_ports(reader, draft, (switch, datapath), node, to_others);
     }
-    if !is_alone && reader.read(cell::PlainRouter(switch)).is_some() {
-        let actions = vec![OfAction::Group(GroupId::remote(datapath).get())];
+    if let Some(actions) = to_others {
         let flow = port_flow(table::OUTPUT, datapath, PortKey::ELSEWHERE, actions);
         draft.physical(&Scope::At(node.clone()), flow);
     }

@@ -124,6 +124,7 @@ impl PortUnit<'_, '_, '_> {
     /// Adds the flows between the port's interface and its switch.
     fn physical(&mut self, port: Uuid) {
         let switch = self.port.switch;
+        let sender = crate::topology::identity::sent(self.reader, port, switch);
         let datapath = datapath_key(self.reader, switch);
         let (Some(datapath), Some(port)) = (datapath, port_key(self.reader, switch, port)) else {
             return;
@@ -151,6 +152,7 @@ impl PortUnit<'_, '_, '_> {
             OfAction::set(Field::Reg(register::INPORT), port.get()),
             set_ofport.clone(),
         ]);
+        actions.extend(sender.into_iter().flat_map(super::identity::enter));
         actions.extend(start(Pipeline::Ingress));
         let table = table::CLASSIFY.get();
         let classify = Flow {

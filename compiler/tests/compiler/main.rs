@@ -8,6 +8,7 @@ mod derived;
 mod golden;
 mod health_check;
 mod hosts;
+mod identities;
 mod incremental;
 mod kept;
 mod localnet;

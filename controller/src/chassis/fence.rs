@@ -139,7 +139,7 @@ mod tests {
                     node.transact(write(term))
                         .await
                         .expect("the term is current");
-                    let format = require(keys::FORMAT, "1");
+                    let format = require(keys::FORMAT, &keys::FORMAT_NUMBER.to_string());
                     node.transact(vec![format])
                         .await
                         .expect("the format is written with the term");

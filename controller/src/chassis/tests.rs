@@ -77,7 +77,7 @@ fn a_node_with_a_newer_format_is_reported_and_left_alone() {
         let ids = [address, (keys::TERM, "6"), (keys::FORMAT, format)];
         chassis.handle(external_ids(&ids), now)
     };
-    for (format, is_newer) in [("1", false), ("2", true)] {
+    for (format, is_newer) in [("1", false), ("2", false), ("3", true)] {
         let effects = node(format);
         let writes = effects
             .iter()
@@ -89,7 +89,7 @@ fn a_node_with_a_newer_format_is_reported_and_left_alone() {
         });
         assert_eq!(facts.flatten().is_none(), is_newer, "{effects:#?}");
         let complaints = complaints(effects);
-        let is_reported = complaints.iter().any(|it| it.contains("in format 2"));
+        let is_reported = complaints.iter().any(|it| it.contains("in format 3"));
         assert_eq!(is_reported, is_newer, "{complaints:?}");
     }
 }

@@ -18,6 +18,7 @@ mod faults;
 mod harness;
 mod health_check;
 mod host;
+mod identities;
 mod l2;
 mod l3;
 mod lab;
@@ -30,6 +31,7 @@ mod node_health;
 mod overlay;
 mod packet;
 mod policies;
+mod policy_model;
 mod preference;
 mod probing;
 mod programs;
@@ -177,7 +179,11 @@ cases! {
     policies::a_denial_holds_beside_thousands_of_rules_about_the_same_port,
     policies::a_new_rule_ends_established_connections_and_its_removal_revives_them on both,
     policies::a_network_policy_is_enforced_between_nodes_and_follows_labels,
-    policies::random_policies_have_the_effect_that_a_simple_model_predicts,
+    policies::acls_judge_sctp_and_pass_errors_and_fragments_of_allowed_connections,
+    policy_model::random_policies_have_the_effect_that_a_simple_model_predicts,
+    policy_model::random_policies_have_the_same_effect_without_identities,
+    identities::an_identity_travels_with_every_packet_and_no_pod_can_forge_it on both,
+    identities::known_labels_change_no_other_node_and_no_change_opens_or_closes_a_pod,
     overlay::packets_from_a_tunnel_are_forwarded_to_no_other_node,
     model::dynamic_addresses_are_allocated_and_usable,
     model::a_nested_port_uses_its_vlan_on_its_parents_interface,

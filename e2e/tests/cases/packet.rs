@@ -111,6 +111,31 @@ pub fn udp_between(
     ip(source, destination, ttl, UDP, &datagram)
 }
 
+/// Builds an IP packet that starts an SCTP association (RFC 9260 §3.3.2). A padding parameter holds the token.
+pub fn sctp_init(source: IpAddr, destination: IpAddr, port: u16, token: &[u8]) -> Vec<u8> {
+    let mut padding = token.to_vec();
+    padding.resize(token.len().next_multiple_of(4), 0);
+    let length = |header: usize| u16::try_from(header + padding.len()).unwrap().to_be_bytes();
+    let mut packet = [
+        &4444u16.to_be_bytes()[..],
+        &port.to_be_bytes(),
+        &[0; 8],
+        &[1, 0],
+        &length(24),
+        &[0, 0, 0, 1, 0, 1, 0, 0, 0, 1, 0, 1, 0, 0, 0, 1],
+        &[0x80, 5],
+        &length(4),
+        &padding,
+    ]
+    .concat();
+    let shift = |sum: u32, _| (sum >> 1) ^ ((sum & 1) * 0x82f6_3b78);
+    let crc32c = !packet
+        .iter()
+        .fold(!0, |sum, byte| (0..8).fold(sum ^ u32::from(*byte), shift));
+    packet[8..12].copy_from_slice(&crc32c.to_le_bytes());
+    ip(source, destination, 64, 132, &packet)
+}
+
 /// Splits an IPv4 packet without options into two fragments. `first` is the payload of the first one, a multiple of 8 bytes.
 pub fn fragments(packet: &[u8], first: usize) -> [Vec<u8>; 2] {
     let (header, payload) = packet.split_at(20);

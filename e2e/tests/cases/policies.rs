@@ -1,30 +1,21 @@
 //! Access control with real packets: rows written with `ovn-nbctl`.
 
 use std::{
-    collections::BTreeMap,
     net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, bail, ensure};
-use rand::{SeedableRng, rngs::StdRng};
-use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::{TcpListener, TcpStream},
+    net::{TcpListener, TcpStream, UdpSocket},
     time::timeout,
 };
-use weft_cni::link::Mac;
-use weft_compiler::{NodeName, View, interpret::interpret};
-use weft_e2e::audit;
-use weft_expr::{Packet, Symbol};
 use weft_fabric::{
     patience::scaled,
     pod::Pod,
-    policy::{self, Subject},
     probe::{Family, Probe, probe_all, reach},
-    responder::Transport,
 };
 use weft_ovsdb::{Condition, Function, Operation};
 use weft_schema::{
@@ -34,13 +25,13 @@ use weft_schema::{
 
 use super::{
     by_hand::id,
-    lab::{self, Lab, PATIENCE, manifests},
-    random_policies,
+    lab::{self, Lab, PATIENCE, Watch, manifests},
+    packet::{self, ethernet, kind_of},
     refusal::is_refused,
 };
 
 /// Every pod listens on TCP 80 and UDP 53.
-const PROBES: [Probe; 3] = [Probe::Tcp(80), Probe::Udp(53), Probe::Icmp];
+pub const PROBES: [Probe; 3] = [Probe::Tcp(80), Probe::Udp(53), Probe::Icmp];
 
 /// Fails unless exactly the packets that `may_pass` accepts reach their pod, in both families. It gets the names of both pods, without their namespaces.
 pub async fn only_pass(
@@ -141,7 +132,7 @@ const SCENARIOS: [Scenario; 8] = [
 ];
 
 /// Waits until every node has the computed flows, and no longer uses cached ones that follow from earlier flows.
-async fn settle(lab: &Lab) -> anyhow::Result<()> {
+pub async fn settle(lab: &Lab) -> anyhow::Result<()> {
     lab.flows_are_as_computed().await?;
     for node in lab.fabric.nodes() {
         node.appctl("revalidator/wait", &[]).await?;
@@ -178,6 +169,7 @@ async fn set_acls(lab: &Lab, acls: &[&str]) -> anyhow::Result<()> {
             action: action.to_owned(),
             match_expression: matches.to_owned(),
             options: [("apply-after-lb".to_owned(), is_after.to_string())].into(),
+            label: if action == "allow-related" { 0xbeef } else { 0 },
             log: action == "reject",
             ..Acl::default()
         };
@@ -234,6 +226,73 @@ pub async fn every_kind_of_acl_passes_and_drops_the_packets_that_ovn_describes()
         lab.nbctl("pg-del api").await.map(drop)
     })
     .await
+}
+
+pub async fn acls_judge_sctp_and_pass_errors_and_fragments_of_allowed_connections()
+-> anyhow::Result<()> {
+    lab::run(2, SHOP, async |lab: &mut Lab| {
+        let [a, b, c] = &lab.pods(["shop/a", "shop/b", "shop/c"]).await?;
+        let acls = [
+            "to-lport 1001 0 allow-related outport == @db && (sctp.dst == 9 || udp.dst == 9)",
+            "to-lport 1000 0 drop outport == @db && ip",
+            "from-lport 1001 0 allow-related inport == @db && udp.dst == 10",
+            "from-lport 1000 0 drop inport == @db && ip",
+        ];
+        set_acls(lab, &acls).await?;
+        for family in Family::ALL {
+            let to_a = SocketAddr::new(lab::address(a, family)?, 10);
+            is_refused(b.netns(), Probe::Udp(10), to_a).await?;
+        }
+        let connections = b.node().appctl("dpctl/dump-conntrack", &[]).await?;
+        ensure!(connections.contains("labels=0xbeef"), "{connections}");
+        let (own, gateway) = (a.attached().mac, lab::gateway_mac(a).await?);
+        for family in Family::ALL {
+            let (from, to) = (lab::address(a, family)?, lab::address(b, family)?);
+            is_refused(a.netns(), Probe::Udp(9), SocketAddr::new(to, 9)).await?;
+            let token = lab::token();
+            let arrivals = async |packets: &[Vec<u8>]| {
+                let watch = Watch::pods(&[b])?;
+                for packet in packets {
+                    let frame = ethernet(own, gateway, kind_of(to), packet);
+                    a.tap()?.send(&frame).await?;
+                }
+                watch.count_received(&[(a, c)], &token).await
+            };
+            for (port, expected) in [(10, 0), (9, 1)] {
+                let found = arrivals(&[packet::sctp_init(from, to, port, &token)]).await?;
+                ensure!(found == [expected], "SCTP to {to} {port}: {found:?}");
+            }
+        }
+        long_datagrams_pass(a, b).await?;
+        set_acls(lab, &[]).await
+    })
+    .await
+}
+
+/// Exchanges a short datagram with UDP port 9 of a pod, and then one in fragments.
+async fn long_datagrams_pass(from: &Pod, to: &Pod) -> anyhow::Result<()> {
+    let bind = |pod: &Pod| -> anyhow::Result<UdpSocket> {
+        let socket = pod
+            .netns()
+            .run(|| std::net::UdpSocket::bind("0.0.0.0:9"))??;
+        socket.set_nonblocking(true)?;
+        Ok(UdpSocket::from_std(socket)?)
+    };
+    let (client, server) = (bind(from)?, bind(to)?);
+    client.connect((lab::address(to, Family::Ipv4)?, 9)).await?;
+    server
+        .connect((lab::address(from, Family::Ipv4)?, 9))
+        .await?;
+    let mut buffer = [0; 3_000];
+    for length in [1, buffer.len()] {
+        for (sender, receiver) in [(&client, &server), (&server, &client)] {
+            sender.send(&buffer[..length]).await?;
+            let received = timeout(scaled(PATIENCE), receiver.recv(&mut buffer)).await;
+            let received = received.with_context(|| format!("a datagram of {length} bytes"))??;
+            ensure!(received == length, "{received} of {length} bytes");
+        }
+    }
+    Ok(())
 }
 
 pub async fn a_denial_holds_beside_thousands_of_rules_about_the_same_port() -> anyhow::Result<()> {
@@ -389,158 +448,3 @@ pub async fn a_network_policy_is_enforced_between_nodes_and_follows_labels() -> 
     })
     .await
 }
-
-/// Further probes between two pods that should reach each other.
-const ATTEMPTS: usize = 10;
-/// Namespaces, with their label `team`.
-const TEAMS: [(&str, &str); 2] = [("shop", "x"), ("office", "y")];
-
-/// Random policies: a simple model, `weft trace` and real packets agree about every pair of pods.
-pub async fn random_policies_have_the_effect_that_a_simple_model_predicts() -> anyhow::Result<()> {
-    let mut documents = Vec::new();
-    let mut subjects = BTreeMap::new();
-    for (namespace, team) in TEAMS {
-        let labels = json!({"team": team});
-        let metadata = json!({"name": namespace, "labels": labels});
-        documents.push(json!({"kind": "Namespace", "metadata": metadata}));
-        for (number, app) in ["x", "y", "z"].into_iter().enumerate() {
-            let node = format!("n{}", (number + team.len()) % 2 + 1);
-            let names_http = number != 1;
-            let port = match names_http {
-                true => json!({"name": "http", "containerPort": 80}),
-                false => json!({"containerPort": 80}),
-            };
-            let containers = json!([{"name": "main", "image": "none", "ports": [port]}]);
-            documents.push(json!({
-                "kind": "Pod",
-                "metadata": {"name": app, "namespace": namespace, "labels": {"app": app}},
-                "spec": {"nodeName": node, "containers": containers},
-            }));
-            let subject = Subject {
-                namespace: namespace.to_owned(),
-                namespace_labels: [("team".to_owned(), team.to_owned())].into(),
-                labels: [("app".to_owned(), app.to_owned())].into(),
-                addresses: Vec::new(),
-                named_ports: match names_http {
-                    true => vec![("http".to_owned(), Transport::Tcp, 80)],
-                    false => Vec::new(),
-                },
-            };
-            subjects.insert(format!("{namespace}/{app}"), subject);
-        }
-    }
-    let text = |documents: &[Value]| {
-        let documents = documents.iter().map(ToString::to_string);
-        documents.collect::<Vec<String>>().join("\n---\n")
-    };
-    lab::run(2, &text(&documents), async |lab: &mut Lab| {
-        let names = [
-            "shop/x", "shop/y", "shop/z", "office/x", "office/y", "office/z",
-        ];
-        let pods = lab.pods(names).await?;
-        let mut gateways = BTreeMap::new();
-        for pod in &pods {
-            let subject = subjects.get_mut(pod.name()).context("a pod")?;
-            subject.addresses = pod.addresses();
-            gateways.insert(pod.name().to_owned(), lab::gateway_mac(pod).await?);
-        }
-        let one = pods[0].address(Family::Ipv4).context("an address")?;
-        let networks = [
-            "10.128.0.0/14",
-            "fd77:6566:7400::/64",
-            "10.128.0.0/24",
-            &format!("{one}/32"),
-        ];
-        let networks = networks.map(str::to_owned);
-        for round in 0..ROUNDS {
-            let mut random = StdRng::seed_from_u64(round);
-            let policies = random_policies::random(&mut random, &["shop", "office"], &networks);
-            let what = || format!("round {round}: {}", text(&policies));
-            // Its group shows that weft has read this file.
-            let marker = json!({
-                "kind": "NetworkPolicy",
-                "metadata": {"name": "marker", "namespace": "shop"},
-                "spec": {"podSelector": {"matchLabels": {"round": format!("r{round}")}}},
-            });
-            lab.write(
-                "policies",
-                Some(&text(&[&policies[..], &[marker]].concat())),
-            )?;
-            lab.await_group(&format!("shop: round=r{round}")).await?;
-            settle(lab).await?;
-            let compiler = audit::recompute(&lab.fabric, &lab.nb).await?;
-            let view = compiler.view();
-            let mut wrong = Vec::new();
-            for outcome in probe_all(&pods, &PROBES).await {
-                let (from, to) = (&subjects[&outcome.from], &subjects[&outcome.to]);
-                let is_ipv4 = outcome.family == Family::Ipv4;
-                let expected = policy::passes(&policies, from, to, outcome.probe, is_ipv4);
-                let sender = pods
-                    .iter()
-                    .find(|pod| pod.name() == outcome.from)
-                    .context("a pod")?;
-                let target = pods
-                    .iter()
-                    .find(|pod| pod.name() == outcome.to)
-                    .context("a pod")?;
-                let way = (&**sender, gateways[&outcome.from]);
-                let traced = traced(&view, way, target, (outcome.probe, outcome.family))?;
-                let mut is_reached = outcome.rtt.is_some();
-                // Sometimes a pair has no answer for seconds, although all flows are as computed. The cause is not known.
-                for _ in 0..ATTEMPTS {
-                    if is_reached || !expected {
-                        break;
-                    }
-                    let again = reach(sender, target, outcome.probe, outcome.family).await;
-                    is_reached = again.is_some();
-                }
-                if is_reached != expected || traced != expected {
-                    wrong.push(format!(
-                        "expected {expected}, traced {traced}, found {outcome:?}"
-                    ));
-                }
-            }
-            ensure!(wrong.is_empty(), "{}\n{}", wrong.join("\n"), what());
-        }
-        lab.write("policies", None)
-    })
-    .await
-}
-
-/// Returns whether the interpreter of `weft trace` delivers a probe.
-fn traced(
-    view: &View<'_>,
-    (from, gateway): (&Pod, Mac),
-    to: &Pod,
-    (probe, family): (Probe, Family),
-) -> anyhow::Result<bool> {
-    let (source, target) = (lab::address(from, family)?, lab::address(to, family)?);
-    let mut packet = Packet::new();
-    packet.set(Symbol::EthSrc, from.attached().mac.0);
-    packet.set(Symbol::EthDst, gateway.0);
-    packet.set(Symbol::IpTtl, 64u8);
-    let (kind, of_source, of_target) = match family {
-        Family::Ipv4 => (0x0800u16, Symbol::Ip4Src, Symbol::Ip4Dst),
-        Family::Ipv6 => (0x86dd, Symbol::Ip6Src, Symbol::Ip6Dst),
-    };
-    packet.set(Symbol::EthType, kind);
-    packet.set(of_source, source);
-    packet.set(of_target, target);
-    let (protocol, field, value) = match (probe, family) {
-        (Probe::Icmp, Family::Ipv4) => (1u8, Symbol::Icmp4Type, 8u16),
-        (Probe::Icmp, Family::Ipv6) => (58, Symbol::Icmp6Type, 128),
-        (Probe::Tcp(port), _) => (6, Symbol::TcpDst, port),
-        (Probe::Udp(port), _) => (17, Symbol::UdpDst, port),
-    };
-    packet.set(Symbol::IpProto, protocol);
-    packet.set(field, value);
-    let (switch, _) = view.find_port(from.port()).context("a port")?;
-    let node = NodeName::from(from.node().name());
-    let outcome = interpret(view, &node, switch, from.port(), &packet);
-    Ok(outcome
-        .deliveries
-        .iter()
-        .any(|delivery| *delivery.port == *to.port()))
-}
-
-const ROUNDS: u64 = 12;

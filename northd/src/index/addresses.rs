@@ -28,6 +28,7 @@ use uuid::Uuid;
 use self::domain::Domain;
 use self::space::{Held, Space};
 use super::id::{NetworkId, PortId};
+use super::identity::Identity;
 use super::network_spec::NetworkSpec;
 use super::pods::{Pods, Request};
 use super::record::{Allocation, Note, Record};
@@ -47,6 +48,8 @@ pub(crate) struct Addresses {
     networks: BTreeMap<NetworkId, Space>,
     /// Assignments that pods had before a restart.
     records: BTreeMap<PortId, Record>,
+    /// Identities that ports had before a restart, by UUID of the port.
+    identities: BTreeMap<Uuid, String>,
     /// Ports that may need another address.
     suspects: BTreeSet<PortId>,
     /// Ports that have no address, or not the one that their pod asks for. They are tried again when an address was released.
@@ -68,6 +71,7 @@ pub(crate) struct Assignment {
     /// The addresses with the lengths of their on-link networks.
     pub(crate) prefixed: Vec<String>,
     pub(crate) gateways: Vec<IpAddr>,
+    pub(crate) identity: Option<String>,
 }
 
 /// Why a port does not have the address that it should have.
@@ -88,6 +92,7 @@ impl Addresses {
             domains: BTreeMap::new(),
             networks: BTreeMap::new(),
             records: BTreeMap::new(),
+            identities: BTreeMap::new(),
             suspects: BTreeSet::new(),
             waiting: BTreeSet::new(),
             has_released: false,
@@ -101,6 +106,21 @@ impl Addresses {
         let records = records.into_iter();
         self.records
             .extend(records.map(|it| (PortId::parse(&it.namespace, &it.pod), it)));
+    }
+
+    /// Adds the identities of the same pods.
+    pub(crate) fn restore_identities(
+        &mut self,
+        identities: impl IntoIterator<Item = (Uuid, String)>,
+    ) {
+        self.identities.extend(identities);
+    }
+
+    /// Includes a port in the next [`Addresses::take_touched`], if it has a row.
+    pub(crate) fn touch(&mut self, port: PortId) {
+        if self.has_row(&port) {
+            self.touched.insert(port);
+        }
     }
 
     /// Gives a node the parts of the cluster's address space that its `spec.podCIDRs` names.
@@ -232,6 +252,7 @@ impl Addresses {
             address: *self.addresses_of(port).first()?,
             block_length: held.place.block_length,
             mac: Some(held.mac()),
+            labels: held.identity.as_ref().and_then(Identity::digest),
             network: self.networks.get(&port.network).map(|it| it.spec.clone()),
         })
     }
@@ -257,6 +278,7 @@ impl Addresses {
             addresses: space.addresses(domain, held.place.index),
             prefixed: space.prefixed(domain, held.place),
             gateways: space.gateways(domain, held.place),
+            identity: held.identity.as_ref().map(|it| it.text(&port.network)),
         })
     }
 

@@ -58,7 +58,7 @@ impl Labels {
         let Some(namespace) = self.namespaces.get_mut(&pod.namespace) else {
             return;
         };
-        if namespace.has_labels(&pod.name, labels) {
+        if namespace.labels_of(&pod.name) == Some(labels) {
             return;
         }
         let before = namespace.selectors_of(&pod.name);
@@ -100,6 +100,11 @@ impl Labels {
             self.cover(name);
             self.remove_namespace_if_unused(name);
         }
+    }
+
+    /// The labels of a pod.
+    pub(crate) fn of_pod(&self, pod: &PodId) -> Option<&LabelSet> {
+        self.namespaces.get(&pod.namespace)?.labels_of(&pod.name)
     }
 
     /// Every pod.

@@ -14,6 +14,7 @@ use weft_schema::nb::{LogicalRouterPort, LogicalSwitchPort};
 
 use super::annotations::{self, ALLOCATION};
 use super::id::InterfaceId;
+use super::identity::Digest;
 use super::network_spec::NetworkSpec;
 use crate::diagnostic::ObjectRef;
 
@@ -106,6 +107,8 @@ pub(crate) struct Allocation {
     pub(crate) mac: Option<String>,
     /// Its network; `None` if an earlier version has written this.
     pub(crate) network: Option<NetworkSpec>,
+    /// The labels that its identity stands for; `None` if it has no identity.
+    pub(crate) labels: Option<Digest>,
 }
 
 /// The annotation's value.
@@ -118,6 +121,8 @@ struct Written {
     /// `ROUTER SUBNET,SUBNET`. Absent for a network on the cluster's router without subnets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     network: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    labels: Option<Digest>,
     uid: String,
 }
 
@@ -128,6 +133,7 @@ impl Allocation {
         let has_other_network = stored.network.is_some() && stored.network != self.network;
         self.address == stored.address
             && self.block_length == stored.block_length
+            && self.labels == stored.labels
             && !has_other_mac
             && !has_other_network
     }
@@ -156,6 +162,7 @@ impl Allocation {
                 (None, None) => None,
             },
             mac: written.mac,
+            labels: written.labels,
         })
     }
 
@@ -178,6 +185,7 @@ impl Allocation {
                     let subnets: Vec<String> = it.subnets.iter().map(ToString::to_string).collect();
                     format!("{} {}", it.router, subnets.join(","))
                 }),
+            labels: self.labels,
             uid: uid.to_owned(),
         };
         serde_json::to_string(&written).unwrap_or_default()

@@ -141,6 +141,7 @@ fn a_pod_becomes_a_port_of_its_namespaces_switch_on_the_cluster_router() {
             ("weft-uid", "uid-shop-web-0"),
             ("weft-addresses", "10.128.0.1/32 fd77:6566:7400::a80:1/128"),
             ("weft-gateways", "10.128.0.0 fd77:6566:7400::a80:0"),
+            ("weft-identity", "b0627cc24ad4"),
             ("weft-owner", "northd"),
         ])
     );

@@ -51,7 +51,7 @@ impl Index {
             .router_ports
             .extend(networks.networks.iter().cloned());
 
-        for (port, result) in self.addresses.assign(&self.pods, &self.hosts) {
+        for (port, result) in self.addresses.assign(&self.pods, &self.hosts, &self.labels) {
             let problem = match result {
                 Ok(()) | Err(Unassigned::NotStored) => None,
                 Err(Unassigned::NoNetwork) => self.networks.explain_missing(&port),

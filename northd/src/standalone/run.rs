@@ -155,8 +155,10 @@ impl Task {
         let records = match std::mem::replace(&mut self.is_restored, true) {
             true => Vec::new(),
             false => {
-                self.index.restore_hosts(self.keeper.northbound().hosts());
-                self.keeper.northbound().records()
+                let northbound = self.keeper.northbound();
+                self.index.restore_hosts(northbound.hosts());
+                self.index.restore_identities(northbound.identities());
+                northbound.records()
             }
         };
         self.placement.restore(&records);

@@ -9,7 +9,7 @@ use weft_schema::nb;
 
 use crate::pipeline::Stage;
 use crate::pipeline::register::access::{
-    CONNECTION, DENIED, LABEL, SENT, STEP, UNTRACKED, is_untracked,
+    CONNECTION, DENIED, EARLY_LABEL, LABEL, SENT, STEP, UNTRACKED, is_untracked,
 };
 
 /// The packets that a rule is asked about.
@@ -90,7 +90,11 @@ fn verdict(row: &nb::Acl, side: Side, tier: u8, drops_rest: bool) -> Vec<Action>
         "allow-stateless" if side != Side::Sent => (Verdict::Allow, allow_untracked(stage)),
         _ => {
             let label = u32::try_from(row.label).unwrap_or(0);
-            let label = (label != 0 && stage != Stage::LsInAcl).then(|| LABEL.set(label));
+            let register = match side {
+                Side::BeforeLb => EARLY_LABEL,
+                _ => LABEL,
+            };
+            let label = (label != 0).then(|| register.set(label));
             let on = match side {
                 Side::Sent => begin_tiers(stage),
                 _ => vec![Action::next()],

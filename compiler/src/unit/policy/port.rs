@@ -21,7 +21,9 @@ use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::lowering::condition;
 use crate::model::{Acl, PortSet, Rest, SwitchPort, Term};
 use crate::node::NodeName;
-use crate::pipeline::register::access::{CONNECTION, DENIED, LABEL, SENT, STEP, UNTRACKED};
+use crate::pipeline::register::access::{
+    CONNECTION, DENIED, EARLY_LABEL, LABEL, SENT, STEP, UNTRACKED,
+};
 use crate::pipeline::{Stage, register};
 use crate::topology::acl::next_tier;
 use crate::topology::residence::node_of;
@@ -107,8 +109,15 @@ fn enter(
         let mut parts = parts.iter();
         parts.any(|(_, term)| term.stage == stage && term.step == UNTRACKED)
     };
+    let is_judged_early = parts.iter().any(|(_, term)| term.stage == Stage::LsInAcl);
     let begin = |stage| {
-        let mut actions = vec![LABEL.set(0)];
+        let mut actions = vec![match stage {
+            Stage::LsInAclAfterLb if is_judged_early => Action::Move {
+                destination: LABEL.whole(),
+                source: EARLY_LABEL.whole(),
+            },
+            _ => LABEL.set(0),
+        }];
         match is_stateless(stage) {
             true => {
                 actions.push(STEP.set(UNTRACKED));
@@ -157,10 +166,10 @@ fn enter(
         let track = vec![LABEL.set(0), STEP.set(CONNECTION), Action::next()];
         add(Stage::LsOutPoliced, 125, of_host, track);
     }
-    if parts.iter().any(|(_, term)| term.stage == Stage::LsInAcl) {
+    if is_judged_early {
         let begin = match is_stateless(Stage::LsInAcl) {
-            true => vec![STEP.set(UNTRACKED), Action::next()],
-            false => vec![STEP.set(CONNECTION), Action::CtNext],
+            true => vec![EARLY_LABEL.set(0), STEP.set(UNTRACKED), Action::next()],
+            false => vec![EARLY_LABEL.set(0), STEP.set(CONNECTION), Action::CtNext],
         };
         add(Stage::LsInPreAcl, 100, from() & Predicate::Ip, begin);
         // Connection tracking considers these messages invalid.

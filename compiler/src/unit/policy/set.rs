@@ -1,5 +1,7 @@
 //! A set of addresses in ACLs: a flow for each address, whatever the number of ACLs that name the set.
 //!
+//! Where an [identity](crate::topology::identity) stands for several senders, they share one flow.
+//!
 //! Must not: read an ACL that does not name the set.
 
 use std::collections::BTreeMap;
@@ -13,13 +15,24 @@ use super::{STEP_FIELD, add_parts, scope};
 use crate::cell::{self, Reader};
 use crate::logical_flow::Scope;
 use crate::lowering::condition;
-use crate::model::{AddressSet, Rest};
+use crate::model::{Acl, AddressSet, Identity, Rest};
 use crate::pipeline::Stage;
 use crate::topology::acl::family;
 use crate::unit::draft::Draft;
+use crate::unit::identity::sent_by;
 
-/// Where a set is used: nodes, stage, priority, the field with the address, and what else the same clause asks for.
-type Use = (Scope, Stage, u16, Symbol, Vec<(Field, Masked)>);
+/// Where a set is used.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Use {
+    scope: Scope,
+    stage: Stage,
+    priority: u16,
+    /// The field with the address.
+    symbol: Symbol,
+    /// Other tests of the same clause.
+    fields: Vec<(Field, Masked)>,
+    is_by_identity: bool,
+}
 
 pub(in crate::unit) fn compile(
     reader: &mut Reader<'_>,
@@ -31,17 +44,32 @@ pub(in crate::unit) fn compile(
     if acls.is_empty() {
         return;
     }
-    let uses = uses(reader, set, acls);
-    let addresses = reader.members(cell::AddressesIn(set, part));
-    for ((scope, stage, priority, symbol, fields), parts) in uses {
-        let of_family = addresses
-            .iter()
-            .filter(|it| it.addr().is_ipv4() == (symbol.width() == 32));
-        for address in of_family {
-            let matches = matches(symbol, *address, &fields);
-            add_parts(draft, &scope, (stage, priority), &matches, &parts);
+    for (at, parts) in uses(reader, set, acls) {
+        let members: Vec<(IpNet, Option<Identity>)> = if at.is_by_identity {
+            let senders = reader.each(cell::SendersIn(set, part));
+            senders.map(|it| (it.source, it.identity)).collect()
+        } else {
+            let addresses = reader.each(cell::AddressesIn(set, part));
+            addresses.map(|it| (*it, None)).collect()
+        };
+        for (address, identity) in members {
+            if address.addr().is_ipv4() != (at.symbol.width() == 32) {
+                continue;
+            }
+            let mut matches = matches(at.symbol, address, &at.fields);
+            if let Some(identity) = identity {
+                matches = sent_by(matches, identity);
+            }
+            add_parts(draft, &at.scope, (at.stage, at.priority), &matches, &parts);
         }
     }
+}
+
+/// Returns true if a rule can recognize senders by identity. Rules that deny or pass never do: so a packet that has lost its identity gains nothing.
+fn trusts_identities(reader: &mut Reader<'_>, acl: &Acl) -> bool {
+    let (groups, switches) = &acl.nodes;
+    let receives_them = |group: &Uuid| reader.is_empty(cell::UnidentifiedOf(*group));
+    acl.allows && switches.is_empty() && groups.iter().all(receives_them)
 }
 
 fn uses(reader: &mut Reader<'_>, set: AddressSet, acls: Vec<Uuid>) -> BTreeMap<Use, Vec<OfAction>> {
@@ -64,8 +92,17 @@ fn uses(reader: &mut Reader<'_>, set: AddressSet, acls: Vec<Uuid>) -> BTreeMap<U
                         continue;
                     };
                     if named == set {
-                        let fields = alternative.fields.clone();
-                        let at = (scope(&acl), term.stage, acl.priority, symbol, fields);
+                        let at = Use {
+                            scope: scope(&acl),
+                            stage: term.stage,
+                            priority: acl.priority,
+                            symbol,
+                            fields: alternative.fields.clone(),
+                            is_by_identity: term.stage == Stage::LsOutAcl
+                                && is_source(symbol)
+                                && matches!(set, AddressSet::Group { .. })
+                                && trusts_identities(reader, &acl),
+                        };
                         let part = OfAction::Conjunction { id, clause, n };
                         uses.entry(at).or_default().push(part);
                     }
@@ -91,7 +128,14 @@ fn matches(symbol: Symbol, address: IpNet, fields: &[(Field, Masked)]) -> Match 
         return condition(&all);
     }
     // A set with every address. Sources and destinations must not have the same flow, because it would count for two clauses.
-    let is_source = matches!(symbol, Symbol::Ip4Src | Symbol::Ip6Src);
-    let always = if is_source { 1u32 << 30 } else { 1 << 31 };
+    let always = if is_source(symbol) {
+        1u32 << 30
+    } else {
+        1 << 31
+    };
     condition(&all).masked(STEP_FIELD, 0u32, always)
+}
+
+const fn is_source(symbol: Symbol) -> bool {
+    matches!(symbol, Symbol::Ip4Src | Symbol::Ip6Src)
 }

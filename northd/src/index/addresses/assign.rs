@@ -17,6 +17,8 @@ use crate::index::annotations::{self, ADDRESSES, MAC};
 use crate::index::config::Records;
 use crate::index::hosts::Hosts;
 use crate::index::id::PortId;
+use crate::index::identity::{Digest, Identity};
+use crate::index::labels::Labels;
 use crate::index::pods::{Interface, Pods, Request};
 use crate::index::record::Allocation;
 use crate::index::settings::display_list;
@@ -27,6 +29,7 @@ impl Addresses {
         &mut self,
         pods: &Pods,
         hosts: &Hosts,
+        labels: &Labels,
     ) -> Vec<(PortId, Result<(), Unassigned>)> {
         let mut suspects = std::mem::take(&mut self.suspects);
         if std::mem::take(&mut self.has_released) {
@@ -61,7 +64,7 @@ impl Addresses {
             class.push(port);
         }
         let results = order.into_iter().flatten().map(|port| {
-            let result = self.assign_port(&port, pods, hosts);
+            let result = self.assign_port(&port, pods, hosts, labels);
             match result {
                 Ok(()) => self.waiting.remove(&port),
                 Err(_) => self.waiting.insert(port.clone()),
@@ -70,10 +73,17 @@ impl Addresses {
         });
         let results = results.collect();
         self.records.clear();
+        self.identities.clear();
         results
     }
 
-    fn assign_port(&mut self, port: &PortId, pods: &Pods, hosts: &Hosts) -> Result<(), Unassigned> {
+    fn assign_port(
+        &mut self,
+        port: &PortId,
+        pods: &Pods,
+        hosts: &Hosts,
+        labels: &Labels,
+    ) -> Result<(), Unassigned> {
         let Some(interface) = pods.interface(port) else {
             return Ok(());
         };
@@ -114,10 +124,23 @@ impl Addresses {
                 taken.map_err(Unassigned::Refused)?
             }
         };
+        let uuid = port.interface.port_uuid();
+        let pod = &port.interface.pod;
+        let identity = match (again, &interface.stored) {
+            (Some(_), Some(stored)) => stored.labels.map(Identity::OfLabels),
+            (Some(_), None) => self
+                .identities
+                .remove(&uuid)
+                .map(|it| Identity::OfRow(it.into())),
+            // Packets into a subnet that spans nodes carry no identity.
+            (None, _) if place.block_length.is_none() || *port != pods.serving_port(pod) => None,
+            (None, _) => labels.of_pod(pod).map(Digest::of).map(Identity::OfLabels),
+        };
         let held = Held {
             request,
             place,
-            port: port.interface.port_uuid(),
+            identity,
+            port: uuid,
             is_stored: self.settings.records == Records::Rows,
         };
         space.insert(port.interface.clone(), held);

@@ -14,6 +14,7 @@ use crate::diagnostic::Diagnostic;
 use crate::index::addressing::{Addressing, mac};
 use crate::index::annotations::{self, ADDRESSES, MAC, SUBNETS};
 use crate::index::id::{InterfaceId, NetworkId};
+use crate::index::identity::Identity;
 use crate::index::network_spec::NetworkSpec;
 use crate::index::pods::Request;
 use crate::index::settings::{Settings, display_list};
@@ -34,6 +35,7 @@ pub(super) struct Held {
     /// The request that it was made for.
     pub(super) request: Arc<Request>,
     pub(super) place: Place,
+    pub(super) identity: Option<Identity>,
     /// UUID of the port.
     pub(super) port: Uuid,
     /// True if the assignment is stored. Only then does the port exist, because after a restart another pod could get an address that

@@ -36,8 +36,8 @@ impl Namespace {
         !self.pods.is_empty()
     }
 
-    pub(super) fn has_labels(&self, pod: &str, labels: &LabelSet) -> bool {
-        self.pods.get(pod).is_some_and(|has| **has == *labels)
+    pub(super) fn labels_of(&self, pod: &str) -> Option<&LabelSet> {
+        self.pods.get(pod).map(Arc::as_ref)
     }
 
     /// Selectors that match a pod.

@@ -12,6 +12,7 @@ use weft_schema::nb::LogicalSwitchPort;
 use super::{owned, tenant};
 use crate::index::cluster::Cluster;
 use crate::index::id::{InterfaceId, NetworkId, PodId, PortId, TENANT_INTERFACE};
+use crate::index::identity::Digest;
 use crate::index::row::NbRow;
 
 /// The port of an interface, if it exists.
@@ -41,6 +42,13 @@ pub(super) fn port(port: &PortId, cluster: &Cluster<'_>, dns: &[IpAddr]) -> Opti
         (keys::ADDRESSES, &assignment.prefixed.join(" ")),
         (keys::GATEWAYS, &list(&assignment.gateways)),
     ]);
+    if let Some(identity) = &assignment.identity {
+        let labels = cluster.labels.of_pod(&port.interface.pod);
+        if labels.is_none_or(|it| Digest::of(it).identity(&port.network) != *identity) {
+            external_ids.insert(keys::RELABELLED.to_owned(), "true".to_owned());
+        }
+        external_ids.insert(keys::IDENTITY.to_owned(), identity.clone());
+    }
     if port.interface.name.is_none() {
         let secondary = secondary_ports(&port.interface.pod, cluster);
         external_ids.extend(secondary.map(|ports| (keys::SECONDARY.to_owned(), ports)));

@@ -177,6 +177,7 @@ proptest! {
         // After a restart the database still has the rows.
         let mut restarted = dual();
         restarted.set_nodes(model.nodes.iter().map(String::as_str));
+        restarted.restore_identities(index.rows().values().filter_map(NbRow::identity));
         restarted.reset(model.objects.values().cloned().collect(), records(&index));
         restarted.translate();
         if index.diagnostics().next().is_none() {

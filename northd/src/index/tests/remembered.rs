@@ -42,8 +42,7 @@ fn pod_ports(index: &Index) -> Vec<String> {
     ports
 }
 
-const WEB_0: &str =
-    r#"{"address":"10.128.0.1/29","mac":"0a:58:0a:80:00:01","uid":"uid-shop-web-0"}"#;
+const WEB_0: &str = r#"{"address":"10.128.0.1/29","mac":"0a:58:0a:80:00:01","labels":"2de4b3be-950e-5cd2-a0b5-10b8fce4fdba","uid":"uid-shop-web-0"}"#;
 
 #[test]
 fn a_pod_has_a_port_once_its_address_is_stored() {
@@ -77,7 +76,7 @@ fn after_a_restart_pods_have_their_stored_addresses() {
     index.apply(pod("shop", "new", "n1", &[]));
     index.apply(pod("shop", "web-0", "n1", &[(ALLOCATION, WEB_0)]));
     let translation = index.translate();
-    let new = r#"{"address":"10.128.0.3/29","mac":"0a:58:0a:80:00:03","uid":"uid-shop-new"}"#;
+    let new = r#"{"address":"10.128.0.3/29","mac":"0a:58:0a:80:00:03","labels":"2de4b3be-950e-5cd2-a0b5-10b8fce4fdba","uid":"uid-shop-new"}"#;
     let pods = written(&translation);
     let pods: Vec<&String> = pods.iter().filter(|it| it.starts_with("Pod")).collect();
     assert_eq!(pods, [&format!("Pod shop/new: {new}")]);
@@ -88,6 +87,50 @@ fn after_a_restart_pods_have_their_stored_addresses() {
             "shop_web-0: 10.128.0.1/32 fd77:6566:7400::a80:1/128",
         ]
     );
+}
+
+/// The identity of a port, and whether its pod's labels have changed since.
+fn identity(index: &Index, name: &str) -> (Option<String>, bool) {
+    let ids = index.rows().values().find_map(|row| match row {
+        NbRow::LogicalSwitchPort(port) if port.name == name => Some(&port.external_ids),
+        _ => None,
+    });
+    let ids = ids.expect("a port");
+    (
+        ids.get("weft-identity").cloned(),
+        ids.contains_key("weft-relabelled"),
+    )
+}
+
+#[test]
+fn a_pod_keeps_its_identity_with_other_labels_and_cannot_take_that_of_another_namespace() {
+    let relabelled = || {
+        let Object::Pod(mut pod) = pod("shop", "web-0", "n1", &[(ALLOCATION, WEB_0)]) else {
+            unreachable!("a pod");
+        };
+        pod.labels.insert("app".into(), "new".into());
+        Object::Pod(pod)
+    };
+    let mut index = remembering();
+    index.apply(pod("shop", "web-0", "n1", &[(ALLOCATION, WEB_0)]));
+    let old = r#"{"address":"10.128.0.2/29","uid":"uid-shop-old"}"#;
+    index.apply(pod("shop", "old", "n1", &[(ALLOCATION, old)]));
+    let copied = WEB_0
+        .replace("shop", "office")
+        .replace(".1/", ".9/")
+        .replace(":01", ":09");
+    index.apply(namespace("office", &[]));
+    index.apply(pod("office", "web-0", "n1", &[(ALLOCATION, &copied)]));
+    index.translate();
+    let (first, is_relabelled) = identity(&index, "shop_web-0");
+    assert!(first.is_some() && !is_relabelled);
+    assert_eq!(identity(&index, "shop_old"), (None, false));
+    assert_ne!(identity(&index, "office_web-0").0, first);
+    for mut index in [index, remembering(), remembering_in(Records::Others)] {
+        index.apply(relabelled());
+        index.translate();
+        assert_eq!(identity(&index, "shop_web-0"), (first.clone(), true));
+    }
 }
 
 #[test]

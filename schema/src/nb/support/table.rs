@@ -51,7 +51,7 @@ tables! {
         "log"                              Served  "in the log of weft's controller, with the words of OVN's";
         "severity"                         Served  "";
         "meter"                            Served  "without one, each node reports at most 100 packets a second";
-        "label"                            Served  "in `ct_label`, except for ACLs before load balancing";
+        "label"                            Served  "in `ct_label`";
         "tier"                             Served  "";
         "sample_new"                       Refused "packets are not sampled";
         "sample_est"                       Refused "packets are not sampled";

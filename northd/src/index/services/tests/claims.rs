@@ -542,6 +542,7 @@ proptest! {
             "n2" => node("n2", "a", "192.0.2.2"),
             _ => node("n3", "b", "192.0.2.3"),
         });
+        fresh.restore_identities(index.rows().values().filter_map(NbRow::identity));
         fresh.reset(objects.values().cloned().chain(nodes).collect(), records);
         fresh.translate();
         prop_assert_eq!(vips(&fresh), vips(&index));

@@ -1,0 +1,289 @@
+//! Random policies and labels: a simple model, `weft trace`, `ofproto/trace` and real packets agree about every pair of pods.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use anyhow::{Context, ensure};
+use rand::{SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use serde_json::{Value, json};
+use weft_cni::link::Mac;
+use weft_compiler::{NodeName, View, interpret::interpret, pipeline::TUNNEL_OFPORT};
+use weft_e2e::audit;
+use weft_expr::{Packet, Symbol};
+use weft_fabric::{
+    node::{BR_INT, Datapath},
+    pod::Pod,
+    policy::{self, Subject},
+    probe::{Family, Probe, probe_all, reach},
+    responder::Transport,
+};
+
+use super::{
+    lab::{self, Lab},
+    policies::{PROBES, settle},
+    random_policies,
+};
+
+pub async fn random_policies_have_the_effect_that_a_simple_model_predicts() -> anyhow::Result<()> {
+    run(Senders::ByIdentity, 12).await
+}
+
+pub async fn random_policies_have_the_same_effect_without_identities() -> anyhow::Result<()> {
+    run(Senders::ByAddress, 4).await
+}
+
+/// How nodes recognize the senders of packets.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Senders {
+    ByIdentity,
+    ByAddress,
+}
+
+/// The pods as the model knows them, by `NAMESPACE/NAME`.
+type Subjects = BTreeMap<&'static str, Subject>;
+
+async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
+    let mut subjects: Subjects = PODS.into_iter().map(|name| (name, subject(name))).collect();
+    lab::run(
+        2,
+        &text(&objects(&subjects, senders)),
+        async |lab: &mut Lab| {
+            let pods = lab.pods(PODS).await?;
+            for pod in &pods {
+                subjects.get_mut(pod.name()).context("a pod")?.addresses = pod.addresses();
+            }
+            let one = format!("{}/32", lab::address(&pods[0], Family::Ipv4)?);
+            let networks = [
+                "10.128.0.0/14",
+                "fd77:6566:7400::/64",
+                "10.128.0.0/24",
+                &one,
+            ];
+            let networks = networks.map(str::to_owned);
+            let mut has_used_identities = false;
+            for round in 0..rounds {
+                let mut random = StdRng::seed_from_u64(round);
+                let policies = random_policies::random(&mut random, &["shop", "office"], &networks);
+                let mut subjects = subjects.clone();
+                if round % 2 == 1 {
+                    let pod = PODS.choose(&mut random).context("a pod")?;
+                    let app = ["x", "y", "z"].choose(&mut random).context("a label")?;
+                    let labels = &mut subjects.get_mut(pod).context("a pod")?.labels;
+                    labels.insert("app".to_owned(), (*app).to_owned());
+                }
+                // Its group shows that weft has read this file.
+                let marker = json!({
+                    "kind": "NetworkPolicy",
+                    "metadata": {"name": "marker", "namespace": "shop"},
+                    "spec": {"podSelector": {"matchLabels": {"round": format!("r{round}")}}},
+                });
+                let all = text(&[&objects(&subjects, senders), &policies[..], &[marker]].concat());
+                lab.write("case", Some(&all))?;
+                lab.await_group(&format!("shop: round=r{round}")).await?;
+                settle(lab).await?;
+                forget_cached_flows(lab).await?;
+                for node in lab.fabric.nodes() {
+                    has_used_identities |= super::identities::peer_flows(node).await?.0 > 0;
+                }
+                let compared = compare(lab, &pods, &subjects, &policies).await;
+                compared.with_context(|| format!("round {round}: {all}"))?;
+            }
+            ensure!(has_used_identities == (senders == Senders::ByIdentity));
+            Ok(())
+        },
+    )
+    .await
+}
+
+/// The userspace datapath of Open vSwitch 3.1.0 may update the wrong one of two cached flows that overlap (docs/datapaths.md).
+async fn forget_cached_flows(lab: &Lab) -> anyhow::Result<()> {
+    for node in lab.fabric.nodes() {
+        if node.datapath() != Datapath::Kernel
+            && node.appctl("version", &[]).await?.contains(" 3.1.0")
+        {
+            node.appctl("revalidator/purge", &[]).await?;
+        }
+    }
+    Ok(())
+}
+
+fn subject(name: &str) -> Subject {
+    let (namespace, app) = name.split_once('/').unwrap_or_default();
+    let team = if namespace == "shop" { "x" } else { "y" };
+    let http = (app != "y").then(|| ("http".to_owned(), Transport::Tcp, 80));
+    Subject {
+        namespace: namespace.to_owned(),
+        namespace_labels: [("team".to_owned(), team.to_owned())].into(),
+        labels: [("app".to_owned(), app.to_owned())].into(),
+        addresses: Vec::new(),
+        named_ports: http.into_iter().collect(),
+    }
+}
+
+/// The Namespaces and Pods.
+fn objects(subjects: &Subjects, senders: Senders) -> Vec<Value> {
+    let mut objects = Vec::new();
+    for (number, (name, subject)) in subjects.iter().enumerate() {
+        let (namespace, name) = name.split_once('/').unwrap_or_default();
+        if name == "x" {
+            let metadata = json!({"name": namespace, "labels": subject.namespace_labels});
+            objects.push(json!({"kind": "Namespace", "metadata": metadata}));
+        }
+        let mut metadata = json!({"name": name, "namespace": namespace, "labels": subject.labels});
+        if senders == Senders::ByAddress {
+            // A pod with a MAC of its own has no identity.
+            metadata["annotations"] = json!({"weft.dev/mac": format!("02:00:00:00:01:0{number}")});
+        }
+        let port = match subject.named_ports.is_empty() {
+            true => json!({"containerPort": 80}),
+            false => json!({"name": "http", "containerPort": 80}),
+        };
+        let containers = json!([{"name": "main", "image": "none", "ports": [port]}]);
+        let node = if name == "y" { "n1" } else { "n2" };
+        let spec = json!({"nodeName": node, "containers": containers});
+        objects.push(json!({"kind": "Pod", "metadata": metadata, "spec": spec}));
+    }
+    objects
+}
+
+fn text(objects: &[Value]) -> String {
+    let documents: Vec<String> = objects.iter().map(ToString::to_string).collect();
+    documents.join("\n---\n")
+}
+
+async fn compare(
+    lab: &Lab,
+    pods: &[Arc<Pod>],
+    subjects: &Subjects,
+    policies: &[Value],
+) -> anyhow::Result<()> {
+    let compiler = audit::recompute(&lab.fabric, &lab.nb).await?;
+    let view = compiler.view();
+    let mut ends = BTreeMap::new();
+    for pod in pods {
+        let port = format!("external_ids:iface-id={}", pod.port());
+        let find = ["--bare", "--columns=ofport", "find", "Interface", &port];
+        let end = End {
+            pod,
+            gateway: lab::gateway_mac(pod).await?,
+            ofport: pod.node().vsctl(&find).await?.trim().parse()?,
+        };
+        ends.insert(pod.name(), end);
+    }
+    for outcome in probe_all(pods, &PROBES).await {
+        let (probe, family) = (outcome.probe, outcome.family);
+        let (from, to) = (&subjects[&*outcome.from], &subjects[&*outcome.to]);
+        let expected = policy::passes(policies, from, to, probe, family == Family::Ipv4);
+        let (from, to) = (&ends[&*outcome.from], &ends[&*outcome.to]);
+        let by_weft = traced(&view, (from.pod, from.gateway), to.pod, (probe, family))?;
+        let (by_switch, trace) = traced_by_switches(from, to, (probe, family)).await?;
+        // Many probes run at the same time, and a busy machine may answer one too late.
+        let is_reached = outcome.rtt.is_some()
+            || expected && reach(from.pod, to.pod, probe, family).await.is_some();
+        ensure!(
+            [by_weft, by_switch, is_reached] == [expected; 3],
+            "expected {expected}, weft trace {by_weft}, ofproto/trace {by_switch}, packets {is_reached}: {outcome:?}\n{trace}\n{}\n{}",
+            to.pod.node().appctl("dpctl/dump-conntrack", &[]).await?,
+            to.pod.node().appctl("dpctl/dump-flows", &[]).await?
+        );
+    }
+    Ok(())
+}
+
+/// A pod, and how it is attached.
+struct End<'a> {
+    pod: &'a Pod,
+    gateway: Mac,
+    ofport: u16,
+}
+
+/// Returns whether `ofproto/trace` delivers a probe, with the trace of the last node.
+async fn traced_by_switches(
+    from: &End<'_>,
+    to: &End<'_>,
+    (probe, family): (Probe, Family),
+) -> anyhow::Result<(bool, String)> {
+    let (six, ip, echo) = match family {
+        Family::Ipv4 => ("", "nw", "icmp_type=8"),
+        Family::Ipv6 => ("6", "ipv6", "icmpv6_type=128"),
+    };
+    let protocol = match probe {
+        Probe::Icmp => format!("icmp{six},{echo}"),
+        Probe::Tcp(port) => format!("tcp{six},tcp_dst={port}"),
+        Probe::Udp(port) => format!("udp{six},udp_dst={port}"),
+    };
+    let (source, target) = (
+        lab::address(from.pod, family)?,
+        lab::address(to.pod, family)?,
+    );
+    let packet = format!(
+        "{protocol},{ip}_src={source},{ip}_dst={target},nw_ttl=64,dl_dst={}",
+        from.gateway
+    );
+    let (near, far) = (from.pod.node(), to.pod.node());
+    let flow = format!(
+        "{packet},in_port={},dl_src={}",
+        from.ofport,
+        from.pod.attached().mac
+    );
+    let mut trace = near.appctl("ofproto/trace", &[BR_INT, &flow]).await?;
+    if trace.contains(&format!("output:{TUNNEL_OFPORT}")) {
+        let written = |bits: &str| {
+            let (_, rest) = trace.rsplit_once(&format!("{bits} is now "))?;
+            u64::from_str_radix(rest.lines().next()?.trim_start_matches("0x"), 16).ok()
+        };
+        let key = written("TUN_ID[0..23]").with_context(|| format!("no key in {trace}"))?;
+        let identity = written("ETH_SRC[32..47]").zip(written("ETH_SRC[0..31]"));
+        let sender = identity.map_or(from.pod.attached().mac, |(high, low)| {
+            Mac(weft_expr::Mac::from_bits(high << 32 | low).0)
+        });
+        let (one, other) = (near.encapsulation(), far.encapsulation());
+        let flow = format!(
+            "{packet},in_port={TUNNEL_OFPORT},tun_src={one},tun_dst={other},tun_id={key},dl_src={sender}"
+        );
+        trace = far.appctl("ofproto/trace", &[BR_INT, &flow]).await?;
+    }
+    Ok((
+        trace.contains(&format!("output port is {}\n", to.ofport)),
+        trace,
+    ))
+}
+
+/// Returns whether the interpreter of `weft trace` delivers a probe.
+fn traced(
+    view: &View<'_>,
+    (from, gateway): (&Pod, Mac),
+    to: &Pod,
+    (probe, family): (Probe, Family),
+) -> anyhow::Result<bool> {
+    let (source, target) = (lab::address(from, family)?, lab::address(to, family)?);
+    let mut packet = Packet::new();
+    packet.set(Symbol::EthSrc, from.attached().mac.0);
+    packet.set(Symbol::EthDst, gateway.0);
+    packet.set(Symbol::IpTtl, 64u8);
+    let (kind, of_source, of_target) = match family {
+        Family::Ipv4 => (0x0800u16, Symbol::Ip4Src, Symbol::Ip4Dst),
+        Family::Ipv6 => (0x86dd, Symbol::Ip6Src, Symbol::Ip6Dst),
+    };
+    packet.set(Symbol::EthType, kind);
+    packet.set(of_source, source);
+    packet.set(of_target, target);
+    let (protocol, field, value) = match (probe, family) {
+        (Probe::Icmp, Family::Ipv4) => (1u8, Symbol::Icmp4Type, 8u16),
+        (Probe::Icmp, Family::Ipv6) => (58, Symbol::Icmp6Type, 128),
+        (Probe::Tcp(port), _) => (6, Symbol::TcpDst, port),
+        (Probe::Udp(port), _) => (17, Symbol::UdpDst, port),
+    };
+    packet.set(Symbol::IpProto, protocol);
+    packet.set(field, value);
+    let (switch, _) = view.find_port(from.port()).context("a port")?;
+    let node = NodeName::from(from.node().name());
+    let outcome = interpret(view, &node, switch, from.port(), &packet);
+    Ok(outcome
+        .deliveries
+        .iter()
+        .any(|delivery| *delivery.port == *to.port()))
+}
+
+const PODS: [&str; 6] = [
+    "shop/x", "shop/y", "shop/z", "office/x", "office/y", "office/z",
+];
