@@ -50,7 +50,7 @@ pub(crate) struct Policies {
     renamed: BTreeSet<PodId>,
     /// Policies to look at again.
     suspects: BTreeSet<PolicyId>,
-    /// ACL rows that have changed.
+    /// ACL rows that may have changed.
     changed: BTreeMap<Uuid, Option<NbRow>>,
     /// Routers that have networks. Policies of administrators apply to all of them.
     routers: BTreeSet<Arc<str>>,
@@ -64,8 +64,8 @@ struct Entry {
     /// The selectors that it uses.
     selectors: BTreeMap<PodSelector, SelectorId>,
     /// The groups that it uses, each with its ACLs about the members.
-    groups: BTreeMap<GroupKey, Vec<Uuid>>,
-    acls: BTreeMap<Uuid, NbRow>,
+    groups: Box<[(GroupKey, Vec<Uuid>)]>,
+    acls: Box<[Uuid]>,
 }
 
 impl Policies {
@@ -113,7 +113,7 @@ impl Policies {
                 self.release(&id, before.selectors, labels);
                 (before.groups, before.acls)
             }
-            None => (BTreeMap::new(), BTreeMap::new()),
+            None => Default::default(),
         };
         for selector in spec.naming() {
             if let Some(selector) = selectors.get(&selector) {
@@ -136,8 +136,9 @@ impl Policies {
             return;
         };
         self.suspects.remove(id);
-        self.groups.replace(&entry.groups, &BTreeMap::new());
-        let gone = entry.acls.into_keys().map(|acl| (acl, None));
+        self.groups
+            .replace(&entry.groups.into_iter().collect(), &BTreeMap::new());
+        let gone = entry.acls.into_iter().map(|acl| (acl, None));
         self.changed.extend(gone);
         self.release(id, entry.selectors, labels);
         problems.set(Subject::Policy(id.clone()), Vec::new());
@@ -266,17 +267,14 @@ impl Policies {
                 acls.insert(row.uuid(), row);
             }
         }
-        for (uuid, row) in &acls {
-            if entry.acls.get(uuid) != Some(row) {
-                self.changed.insert(*uuid, Some(row.clone()));
-            }
-        }
-        for uuid in entry.acls.keys().filter(|it| !acls.contains_key(it)) {
-            self.changed.insert(*uuid, None);
-        }
-        entry.acls = acls;
-        let before = std::mem::replace(&mut entry.groups, groups);
-        self.groups.replace(&before, &entry.groups);
+        let before = std::mem::replace(&mut entry.acls, acls.keys().copied().collect());
+        self.changed
+            .extend(before.into_iter().map(|uuid| (uuid, None)));
+        self.changed
+            .extend(acls.into_iter().map(|(uuid, row)| (uuid, Some(row))));
+        let before = std::mem::take(&mut entry.groups).into_iter().collect();
+        self.groups.replace(&before, &groups);
+        entry.groups = groups.into_iter().collect();
     }
 
     /// The rows that have changed since the last call.

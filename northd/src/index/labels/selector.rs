@@ -14,21 +14,25 @@ pub(crate) type LabelSet = BTreeMap<String, String>;
 /// Conditions on the labels of one object; all of them must hold. Without any, every object matches.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LabelSelector {
-    requirements: BTreeSet<Requirement>,
+    /// Sorted, each once. Copies of a selector share them.
+    requirements: Arc<[Requirement]>,
 }
 
 /// A condition on the label of one key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Requirement {
     /// The label exists and has one of these values.
-    In(String, BTreeSet<String>),
+    In(String, Values),
     /// The label exists.
     Exists(String),
     /// The label has none of these values, or does not exist.
-    NotIn(String, BTreeSet<String>),
+    NotIn(String, Values),
     /// The label does not exist.
     DoesNotExist(String),
 }
+
+/// Values of a label: sorted, each once.
+type Values = Box<[String]>;
 
 /// Pods of one namespace or of many, by label.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,10 +72,12 @@ impl LabelSelector {
     /// # Errors
     /// An expression cannot be used: its path below the selector, and the reason.
     pub(crate) fn read(selector: &meta::LabelSelector) -> Result<Self, (String, String)> {
-        let mut read = Self::all_of(selector.match_labels.as_ref().unwrap_or(&LabelSet::new()));
+        let labels = Self::all_of(selector.match_labels.as_ref().unwrap_or(&LabelSet::new()));
+        let mut read: BTreeSet<Requirement> = labels.requirements.iter().cloned().collect();
         for (number, expression) in selector.match_expressions.iter().flatten().enumerate() {
             let key = expression.key.clone();
             let values: BTreeSet<String> = expression.values.iter().flatten().cloned().collect();
+            let values: Values = values.into_iter().collect();
             let operator = expression.operator.as_str();
             let refuse = |field: &str, message: String| {
                 Err((format!("matchExpressions[{number}].{field}"), message))
@@ -94,9 +100,11 @@ impl LabelSelector {
                     return refuse("operator", message);
                 }
             };
-            read.requirements.insert(requirement);
+            read.insert(requirement);
         }
-        Ok(read)
+        Ok(Self {
+            requirements: read.into_iter().collect(),
+        })
     }
 
     pub(crate) fn matches(&self, labels: &LabelSet) -> bool {
@@ -120,9 +128,13 @@ impl LabelSelector {
 impl Requirement {
     fn is_met_by(&self, labels: &LabelSet) -> bool {
         match self {
-            Self::In(key, values) => labels.get(key).is_some_and(|it| values.contains(it)),
+            Self::In(key, values) => labels
+                .get(key)
+                .is_some_and(|it| values.binary_search(it).is_ok()),
             Self::Exists(key) => labels.contains_key(key),
-            Self::NotIn(key, values) => labels.get(key).is_none_or(|it| !values.contains(it)),
+            Self::NotIn(key, values) => labels
+                .get(key)
+                .is_none_or(|it| values.binary_search(it).is_err()),
             Self::DoesNotExist(key) => !labels.contains_key(key),
         }
     }
@@ -183,7 +195,7 @@ impl fmt::Display for LabelSelector {
 
 impl fmt::Display for Requirement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let list = |values: &BTreeSet<String>| {
+        let list = |values: &Values| {
             let values: Vec<String> = values.iter().map(|value| plain(value)).collect();
             values.join(",")
         };
@@ -212,11 +224,14 @@ impl fmt::Display for PodSelector {
 /// A name with all characters escaped that labels cannot have. So the texts of different selectors differ.
 fn plain(text: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._/".contains(letter);
-    let letters = text.chars().map(|letter| match is_plain(letter) {
-        true => letter.to_string(),
-        false => letter.escape_unicode().to_string(),
-    });
-    letters.collect()
+    let mut plain = String::with_capacity(text.len());
+    for letter in text.chars() {
+        match is_plain(letter) {
+            true => plain.push(letter),
+            false => plain.extend(letter.escape_unicode()),
+        }
+    }
+    plain
 }
 
 impl Anchor {

@@ -118,7 +118,7 @@ impl Groups {
             }
             let known = before.get(key).map_or(&[][..], Vec::as_slice);
             if known != acls {
-                group.acls.retain(|acl| !known.contains(acl));
+                known.iter().for_each(|acl| _ = group.acls.remove(acl));
                 group.acls.extend(acls);
                 self.changed.insert(key.clone());
             }
@@ -128,7 +128,7 @@ impl Groups {
                 continue;
             };
             group.users = group.users.saturating_sub(1);
-            group.acls.retain(|acl| !acls.contains(acl));
+            acls.iter().for_each(|acl| _ = group.acls.remove(acl));
             self.changed.insert(key.clone());
             if group.users == 0 {
                 self.gone.extend(group.uuid);
