@@ -104,6 +104,9 @@ pub(crate) enum Emission<Key, Member, Contribution> {
 pub(crate) type EmissionOf<P> =
     Emission<<P as Program>::Key, <P as Program>::Member, <P as Program>::Contribution>;
 
+/// An emission as its cell keeps it. A key is several times as large as a number, and the emission keeps its target alive.
+type Emitted<P> = Emission<CellId, <P as Program>::Member, Box<<P as Program>::Contribution>>;
+
 /// A consequence of a contribution.
 #[derive(Debug)]
 pub(crate) enum Consequence<P: Program> {
@@ -142,6 +145,8 @@ pub(crate) struct Engine<P: Program> {
     /// Number of the current run.
     now: u32,
     diagnostics: BTreeMap<P::Diagnostic, usize>,
+    /// The diagnostics of the few cells that have any.
+    diagnosed: FxHashMap<CellId, Vec<P::Diagnostic>>,
     /// Diagnostics that were added or removed since [`Engine::take_diagnostics`], and whether they existed before.
     touched_diagnostics: BTreeMap<P::Diagnostic, bool>,
     computed: usize,
@@ -154,8 +159,8 @@ struct Cell<P: Program> {
     content: Content<P::Value, P::Member>,
     reads: Box<[CellId]>,
     readers: Readers,
-    emitted: Box<[EmissionOf<P>]>,
-    diagnostics: Box<[P::Diagnostic]>,
+    /// Sorted.
+    emitted: Box<[Emitted<P>]>,
     demand: u32,
     is_queued: bool,
 }
@@ -196,6 +201,7 @@ impl<P: Program> Engine<P> {
             touched_members: FxHashMap::default(),
             now: 0,
             diagnostics: BTreeMap::new(),
+            diagnosed: FxHashMap::default(),
             touched_diagnostics: BTreeMap::new(),
             computed: 0,
         }
@@ -228,7 +234,8 @@ impl<P: Program> Engine<P> {
         let old = std::mem::replace(&mut self.cell_mut(id).content, value.clone().into());
         let (added, removed) = difference(old.value(), value.as_ref());
         self.wake_readers(id);
-        self.emit_all(added, removed);
+        added.into_iter().for_each(|it| self.emit(it, true));
+        removed.into_iter().for_each(|it| self.emit(it, false));
         self.drop_if_dead(id);
     }
 
@@ -247,6 +254,9 @@ impl<P: Program> Engine<P> {
         }
         self.lowest = 0;
         self.free.append(&mut self.freed);
+        // The first run is far larger than all others.
+        self.touched_members.shrink_to(SPARE);
+        self.queues.iter_mut().for_each(|it| it.shrink_to(SPARE));
         self.now = self.now.saturating_add(1);
     }
 
@@ -324,16 +334,18 @@ impl<P: Program> Engine<P> {
         self.computed += 1;
         let mut reader = Reader::new(self, id, &key, old.value());
         let value = P::compute(&mut reader, &key);
-        let (reads, mut emitted, mut diagnostics) = reader.finish();
-        emitted.sort();
-        emitted.dedup();
+        let (reads, emitted, mut diagnostics) = reader.finish();
         diagnostics.sort();
         diagnostics.dedup();
         self.replace_reads(id, reads);
         self.replace_diagnostics(id, diagnostics);
+        let mut emitted: Vec<Emitted<P>> = emitted.into_iter().map(|it| self.resolve(it)).collect();
+        // Contributions sort last. So none can drop a target before its member or demand has arrived.
+        emitted.sort();
+        emitted.dedup();
         let before = std::mem::take(&mut self.cell_mut(id).emitted);
         let (added, removed) = difference(&before, &emitted);
-        self.cell_mut(id).emitted = emitted.into_boxed_slice();
+        self.cell_mut(id).emitted = emitted.as_slice().into();
         if value.as_ref() == old.value() {
             self.cell_mut(id).content = old;
         } else {
@@ -350,7 +362,7 @@ impl<P: Program> Engine<P> {
         let old = std::mem::take(&mut self.cell_mut(id).reads);
         let is_gone = |read: &CellId| reads.binary_search(read).is_err();
         let gone: Vec<CellId> = old.into_iter().filter(is_gone).collect();
-        self.cell_mut(id).reads = reads.into_boxed_slice();
+        self.cell_mut(id).reads = reads.as_slice().into();
         for gone in gone {
             self.cell_mut(gone).readers.remove(id);
             self.drop_if_dead(gone);
@@ -358,16 +370,15 @@ impl<P: Program> Engine<P> {
     }
 
     fn replace_diagnostics(&mut self, id: CellId, new: Vec<P::Diagnostic>) {
-        if new.is_empty() && self.cell(id).diagnostics.is_empty() {
-            return;
-        }
-        let held = new.clone().into_boxed_slice();
-        let old = std::mem::replace(&mut self.cell_mut(id).diagnostics, held);
+        let old = match new.is_empty() {
+            true => self.diagnosed.remove(&id),
+            false => self.diagnosed.insert(id, new.clone()),
+        };
         for diagnostic in new {
             self.touch_diagnostic(&diagnostic);
             *self.diagnostics.entry(diagnostic).or_default() += 1;
         }
-        for diagnostic in old {
+        for diagnostic in old.into_iter().flatten() {
             self.touch_diagnostic(&diagnostic);
             if let Some(count) = self.diagnostics.get_mut(&diagnostic) {
                 *count -= 1;
@@ -386,19 +397,29 @@ impl<P: Program> Engine<P> {
     }
 
     /// Applies emissions that are new or have ended. New ones are first: otherwise a cell might be dropped that a new one demands again.
-    fn emit_all(&mut self, added: Vec<EmissionOf<P>>, removed: Vec<EmissionOf<P>>) {
-        for emission in added {
-            self.emit(emission, true);
-        }
-        for emission in removed {
-            self.emit(emission, false);
-        }
+    fn emit_all(&mut self, added: Vec<Emitted<P>>, removed: Vec<Emitted<P>>) {
+        added.into_iter().for_each(|it| self.apply(it, true));
+        removed.into_iter().for_each(|it| self.apply(it, false));
     }
 
     fn emit(&mut self, emission: EmissionOf<P>, is_added: bool) {
+        let emitted = self.resolve(emission);
+        self.apply(emitted, is_added);
+    }
+
+    /// Finds or creates the target of an emission.
+    fn resolve(&mut self, emission: EmissionOf<P>) -> Emitted<P> {
         match emission {
-            Emission::Member(key, member) => self.emit_member(key, member, is_added),
-            Emission::Demand(key) => self.emit_demand(key, is_added),
+            Emission::Member(key, member) => Emission::Member(self.intern(key), member),
+            Emission::Demand(key) => Emission::Demand(self.intern(key)),
+            Emission::Contribution(it) => Emission::Contribution(Box::new(it)),
+        }
+    }
+
+    fn apply(&mut self, emitted: Emitted<P>, is_added: bool) {
+        match emitted {
+            Emission::Member(id, member) => self.emit_member(id, member, is_added),
+            Emission::Demand(id) => self.emit_demand(id, is_added),
             Emission::Contribution(contribution) => {
                 for consequence in self.program.contribute(&contribution, is_added) {
                     match consequence {
@@ -411,8 +432,7 @@ impl<P: Program> Engine<P> {
         }
     }
 
-    fn emit_member(&mut self, key: P::Key, member: P::Member, is_added: bool) {
-        let id = self.intern(key);
+    fn emit_member(&mut self, id: CellId, member: P::Member, is_added: bool) {
         let now = self.now;
         let touched = self.touched_members.entry(id).or_default();
         let Content::Members(members) = &mut self.cells[id].content else {
@@ -432,8 +452,7 @@ impl<P: Program> Engine<P> {
         self.queue(id);
     }
 
-    fn emit_demand(&mut self, key: P::Key, is_added: bool) {
-        let id = self.intern(key);
+    fn emit_demand(&mut self, id: CellId, is_added: bool) {
         let cell = self.cell_mut(id);
         if is_added {
             cell.demand += 1;
@@ -480,9 +499,8 @@ impl<P: Program> Engine<P> {
             },
             key: Some(key),
             reads: Box::default(),
-            readers: Readers::EMPTY,
+            readers: Readers::new(),
             emitted: Box::default(),
-            diagnostics: Box::default(),
             demand: 0,
             is_queued: false,
         };
@@ -571,6 +589,9 @@ fn difference<T: Clone + Ord>(old: &[T], new: &[T]) -> (Vec<T>, Vec<T>) {
     };
     (missing(new, old), missing(old, new))
 }
+
+/// Entries that each queue keeps room for between runs.
+const SPARE: usize = 256;
 
 #[cfg(test)]
 mod tests;

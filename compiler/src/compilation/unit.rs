@@ -2,7 +2,6 @@
 //!
 //! Must not: compile a unit; `crate::unit` does.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ipnet::IpNet;
@@ -112,7 +111,8 @@ impl PartialEq for PlacedUnit {
 /// A set of nodes, and the flows and groups that go to each of them.
 #[derive(Default, Debug)]
 pub(crate) struct Part {
-    pub(crate) nodes: BTreeSet<NodeName>,
+    /// Sorted.
+    pub(crate) nodes: Box<[NodeName]>,
     pub(crate) flows: Vec<Arc<CompiledFlow>>,
     pub(crate) groups: Vec<Arc<CompiledGroup>>,
 }

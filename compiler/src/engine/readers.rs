@@ -5,19 +5,22 @@
 //! Must not: contain a reader twice.
 
 use rustc_hash::FxHashSet;
+use smallvec::SmallVec;
 
 use super::CellId;
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) enum Readers {
-    /// Each once.
-    Few(Vec<CellId>),
-    Many(FxHashSet<CellId>),
+    /// Each once. Most cells have so few that these need no allocation.
+    Few(SmallVec<[CellId; 3]>),
+    Many(Box<FxHashSet<CellId>>),
 }
 
 impl Readers {
-    pub(super) const EMPTY: Readers = Readers::Few(Vec::new());
+    pub(super) fn new() -> Readers {
+        Readers::Few(SmallVec::new())
+    }
 
     pub(super) fn insert(&mut self, reader: CellId) {
         match self {
@@ -26,7 +29,7 @@ impl Readers {
             Readers::Few(few) => {
                 let mut many: FxHashSet<CellId> = few.drain(..).collect();
                 many.insert(reader);
-                *self = Readers::Many(many);
+                *self = Readers::Many(Box::new(many));
             }
             Readers::Many(many) => {
                 many.insert(reader);
@@ -52,7 +55,7 @@ impl Readers {
 
     pub(super) fn to_vec(&self) -> Vec<CellId> {
         match self {
-            Readers::Few(few) => few.clone(),
+            Readers::Few(few) => few.to_vec(),
             Readers::Many(many) => many.iter().copied().collect(),
         }
     }
@@ -71,7 +74,7 @@ mod tests {
     proptest! {
         #[test]
         fn it_does_what_a_set_does(steps in proptest::collection::vec((0..40u32, 0..3u8), 0..200)) {
-            let (mut readers, mut model) = (Readers::EMPTY, BTreeSet::new());
+            let (mut readers, mut model) = (Readers::new(), BTreeSet::new());
             for (number, step) in steps {
                 match step {
                     0 => {

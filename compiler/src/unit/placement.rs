@@ -27,15 +27,16 @@ pub(crate) fn place(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<PlacedUni
     for (scope, group) in &compiled.groups {
         part_of(&mut scopes, scope).groups.push(Arc::clone(group));
     }
-    let parts = scopes
+    let mut parts: Vec<Part> = scopes
         .into_iter()
         .map(|(scope, part)| Part {
-            nodes: resolve(reader, scope),
+            nodes: resolve(reader, scope).into_iter().collect(),
             ..part
         })
         .filter(|part| !part.nodes.is_empty())
         .map(Part::shrunk)
         .collect();
+    parts.shrink_to_fit();
     Some(Arc::new(PlacedUnit { parts }))
 }
 
