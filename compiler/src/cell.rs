@@ -341,26 +341,26 @@ macro_rules! table {
     relation SwitchesWith(identity: model::Identity) -> Uuid;
     /// Ports with an identity.
     relation PortsWith(identity: model::Identity) -> Uuid;
-    /// Ports of a group with an identity.
-    relation PortsOfGroupWith(group: Uuid, identity: model::Identity) -> Uuid;
-    /// True if an identity can stand for its ports in a group.
-    computed StandsFor(group: Uuid, identity: model::Identity) -> bool = identity::stands_for;
 
     // Access control.
 
-    /// Adds a switch port to what its groups stand for: nodes, switches, and sets of addresses.
+    /// Adds a switch port to what its groups stand for: nodes and switches.
     computed GroupedPort(port: Uuid) -> () = acl::grouped_port;
     /// Nodes with a port of a group.
     relation NodesOfGroup(group: Uuid) -> NodeName;
     /// Switches with a port of a group.
     relation SwitchesOfGroup(group: Uuid) -> Uuid;
-    /// Addresses in a part of a set.
-    relation AddressesIn(set: model::AddressSet, part: u8) -> IpNet;
-    /// Members in a part of a group's set, as receivers with an identity recognize them.
-    relation SendersIn(set: model::AddressSet, part: u8) -> model::Sender;
     /// Switches with a port of a group that has no identity.
     relation UnidentifiedOf(group: Uuid) -> Uuid;
-    /// An access control rule. `None` if no switch and no group lists it.
+    /// Ports of a group with an identity.
+    relation PortsOfGroupWith(group: Uuid, identity: model::Identity) -> Uuid;
+    /// True if an identity can stand for its ports in a group.
+    computed StandsFor(group: Uuid, identity: model::Identity) -> bool = identity::stands_for;
+    /// True if all ports of a group have an identity.
+    computed IsIdentified(group: Uuid) -> bool = identity::covers;
+    /// True if a port of a group is on a node.
+    computed IsPlaced(group: Uuid) -> bool = acl::is_placed;
+    /// An access control rule. `None` if it applies to no port.
     computed Acl(acl: Uuid) -> Arc<model::Acl> = acl::read;
     /// Requires the flows of every port of a switch, because one of its rules names no port.
     computed PolicedSwitch(switch: Uuid) -> () = acl::policed_switch;
@@ -370,6 +370,14 @@ macro_rules! table {
     relation AclsOn(switch: Uuid) -> Uuid;
     /// Rules that name a set of addresses.
     relation AclsNaming(set: model::AddressSet) -> Uuid;
+    /// The ways in which rules recognize the members of a group.
+    relation UsesOf(group: Uuid) -> model::Recognition;
+    /// Adds a switch port to the sets of its groups that rules name.
+    computed SetMember(port: Uuid) -> () = acl::set_member;
+    /// Addresses in a part of a set.
+    relation AddressesIn(set: model::AddressSet, part: u8) -> IpNet;
+    /// Members in a part of a group's set, as receivers with an identity recognize them.
+    relation SendersIn(set: model::AddressSet, part: u8) -> model::Sender;
     /// Number of a term of a rule, which is a conjunctive match, by the UUID that identifies it.
     number TermNumber(term: Uuid) -> u32;
 

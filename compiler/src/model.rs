@@ -19,7 +19,9 @@ mod router_port;
 mod switch_port;
 mod unserved;
 
-pub(crate) use acl::{Acl, AddressSet, Alternative, Case, PortSet, Residence, Rest, Term};
+pub(crate) use acl::{
+    Acl, AddressSet, Alternative, Case, PortSet, Recognition, Residence, Rest, Term,
+};
 pub(crate) use balancer::{
     Balancer, BalancerGroups, Protocol, Responder, Variant, Vip, VirtualAddress, set_of_row,
 };

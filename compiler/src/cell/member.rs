@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use uuid::Uuid;
 
-use crate::model::{PortSet, Sender};
+use crate::model::{PortSet, Recognition, Sender};
 use crate::node::NodeName;
 
 /// A type that members of relations have.
@@ -100,6 +100,7 @@ members! {
     Obstacle(Obstacle),
     PortSet(PortSet),
     Sender(Sender),
+    Recognition(Recognition),
 }
 
 impl Member {

@@ -26,15 +26,36 @@ pub(crate) struct Acl {
     /// The switches and groups that list it.
     pub(crate) owners: Vec<PortSet>,
     pub(crate) tier: u8,
-    /// False if it denies packets, or passes them on to the next tier.
-    pub(crate) allows: bool,
+    /// True if it may recognize senders by identity.
+    pub(crate) trusts_identities: bool,
     /// Priority of its flows.
     pub(crate) priority: u16,
-    /// The rule as logical flows.
+    /// The rule as logical flows, if these are kept.
     pub(crate) cases: Vec<Case>,
     pub(crate) terms: Vec<Term>,
     /// Nodes with ports that it is about: port groups and switches.
     pub(crate) nodes: (Vec<Uuid>, Vec<Uuid>),
+}
+
+impl Acl {
+    /// How a term recognizes the members of a set that it compares with a field.
+    pub(crate) fn recognition(&self, term: &Term, symbol: Symbol, set: AddressSet) -> Recognition {
+        let names_senders = term.stage == Stage::LsOutAcl
+            && matches!(symbol, Symbol::Ip4Src | Symbol::Ip6Src)
+            && matches!(set, AddressSet::Group { .. });
+        match names_senders && self.trusts_identities {
+            true => Recognition::Identity,
+            false => Recognition::Address,
+        }
+    }
+}
+
+/// How flows recognize the members of a set.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Recognition {
+    Address,
+    /// By identity where one stands for them, and by address otherwise.
+    Identity,
 }
 
 /// A port that a node has to have (`true`) or must not have. `None`: all nodes.

@@ -9,65 +9,28 @@
 //!
 //! Must not: list the members of a set, unless a rule uses the set in a way that needs them.
 
+mod groups;
 mod terms;
 mod verdict;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::{Action, Expr, Operand, PortSymbol, Relation, Symbol, parse_match};
-use weft_schema::nb;
+use weft_schema::{keys, nb};
 
 use crate::cell::{self, Contribution, Reader};
 use crate::compilation::unit::Unit;
 use crate::diagnostic::Diagnostic;
-use crate::model::{Acl, AddressSet, Case, Identity, PortSet, Residence, Rest, Term};
+use crate::model::{Acl, AddressSet, Case, PortSet, Residence, Rest, Term};
 use crate::pipeline::Stage;
 use terms::{NewTerm, terms};
 use verdict::priority;
 
+pub(crate) use groups::{grouped_port, is_placed, set_member};
 pub(crate) use terms::family;
 pub(crate) use verdict::{LAST_TIER, Side, after_sent, begin_tiers, next_tier};
-
-/// Adds a port to what its groups stand for.
-pub(crate) fn grouped_port(reader: &mut Reader<'_>, port: Uuid) {
-    let Some(switch) = reader.first(cell::SwitchesOf(port)) else {
-        return;
-    };
-    let groups = reader.members(cell::GroupsOfPort(port));
-    // The port may be that of a router: the rules of its group apply to the whole switch, like all others.
-    for group in &groups {
-        reader.put(cell::SwitchesOfGroup(*group), switch);
-    }
-    let Some(switch_port) = reader.read(cell::SwitchPort(port)).cloned() else {
-        return;
-    };
-    let node = reader
-        .read(cell::Place(port))
-        .map(|place| place.node.clone());
-    let has_identity = reader.read(cell::Identified(port)).is_some();
-    for group in groups {
-        if !has_identity {
-            reader.put(cell::UnidentifiedOf(group), switch);
-        }
-        if let Some(node) = &node {
-            reader.put(cell::NodesOfGroup(group), node.clone());
-        }
-        for (_, ip) in switch_port.ips() {
-            let (address, is_ipv4) = (IpNet::from(ip), ip.is_ipv4());
-            let set = AddressSet::Group { group, is_ipv4 };
-            let part = AddressSet::part(address);
-            reader.put(cell::AddressesIn(set, part), address);
-            reader.demand(cell::PlacedUnit(Unit::AddressSet(set, part)));
-            let sender = super::identity::sender(reader, group, port, ip);
-            let part = sender.identity.map_or(part, Identity::part);
-            reader.put(cell::SendersIn(set, part), sender);
-            reader.demand(cell::PlacedUnit(Unit::AddressSet(set, part)));
-        }
-    }
-}
 
 /// Requires the flows of all ports of a switch.
 pub(crate) fn policed_switch(reader: &mut Reader<'_>, switch: Uuid) {
@@ -81,9 +44,10 @@ pub(crate) fn policed_switch(reader: &mut Reader<'_>, switch: Uuid) {
 pub(crate) fn read(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
     let row = reader.read(cell::AclRow(acl)).cloned()?;
     let owners = reader.members(cell::OwnersOfAcl(acl));
-    if owners.is_empty() {
+    if owners.is_empty() || is_dormant(reader, &row, &owners) {
         return None;
     }
+    reader.demand(cell::PlacedUnit(Unit::Acl(acl)));
     let is_after_lb = row.options.get("apply-after-lb");
     let side = match is_after_lb.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
         _ if row.direction == "to-lport" => Side::Received,
@@ -109,7 +73,7 @@ pub(crate) fn read(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
         name: row.name.clone().unwrap_or_default(),
         owners,
         tier,
-        allows: row.action.starts_with("allow"),
+        trusts_identities: false,
         priority: priority(row.priority, denies),
         cases: Vec::new(),
         terms: Vec::new(),
@@ -120,7 +84,10 @@ pub(crate) fn read(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
         let stage = part.side.stage();
         let drops_rest = reader.is(cell::DefaultDrop) && stage != Stage::LsInAcl;
         let steps = part.side.steps(&row, tier, drops_rest);
-        read.cases.extend(steps.first().map(|(step, verdict)| Case {
+        let described = steps
+            .first()
+            .filter(|_| reader.options().keeps_logical_flows);
+        read.cases.extend(described.map(|(step, verdict)| Case {
             stage,
             step: *step,
             residence: part.residence.clone(),
@@ -143,10 +110,44 @@ pub(crate) fn read(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
         }
     }
     read.nodes = announce(reader, acl, &read);
+    // Rules that deny or pass never trust identities, so a packet that has lost its identity gains nothing.
+    let (groups, switches) = &read.nodes;
+    read.trusts_identities = row.action.starts_with("allow")
+        && switches.is_empty()
+        && groups.iter().all(|it| reader.is(cell::IsIdentified(*it)));
+    name_sets(reader, acl, &read);
+    read.cases.shrink_to_fit();
+    read.terms.shrink_to_fit();
     Some(Arc::new(read))
 }
 
-/// Puts a rule into the relations by which ports and sets find it. Returns the port groups and switches on which it needs flows.
+/// Returns true for a rule of a policy without a pod on any node. Rules written by hand are always read, so that their errors are reported.
+fn is_dormant(reader: &mut Reader<'_>, row: &nb::Acl, owners: &[PortSet]) -> bool {
+    let [PortSet::Group(group)] = owners else {
+        return false;
+    };
+    row.external_ids.contains_key(keys::POLICY)
+        && !reader.is(cell::DefaultDrop)
+        && !reader.is(cell::IsPlaced(*group))
+}
+
+/// Puts a rule into the relations by which sets find it, and requests numbers for its conjunctive matches.
+fn name_sets(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) {
+    for term in &read.terms {
+        let Rest::Clauses(clauses) = &term.rest else {
+            continue;
+        };
+        reader.contribute(Contribution::Term(term.identity));
+        for (symbol, set) in clauses.iter().flatten().filter_map(|it| it.set) {
+            reader.put(cell::AclsNaming(set), acl);
+            if let AddressSet::Group { group, .. } = set {
+                reader.put(cell::UsesOf(group), read.recognition(term, symbol, set));
+            }
+        }
+    }
+}
+
+/// Puts a rule into the relations by which ports find it. Returns the port groups and switches on which it needs flows.
 fn announce(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) -> (Vec<Uuid>, Vec<Uuid>) {
     let (mut groups, mut switches) = (BTreeSet::new(), BTreeSet::new());
     if reader.is(cell::DefaultDrop) {
@@ -181,13 +182,6 @@ fn announce(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) -> (Vec<Uuid>, Vec<U
                 }
                 switches.append(&mut own_switches);
             }
-        }
-        let Rest::Clauses(clauses) = &term.rest else {
-            continue;
-        };
-        reader.contribute(Contribution::Term(term.identity));
-        for (_, set) in clauses.iter().flatten().filter_map(|it| it.set) {
-            reader.put(cell::AclsNaming(set), acl);
         }
     }
     (groups.into_iter().collect(), switches.into_iter().collect())

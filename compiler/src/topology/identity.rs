@@ -31,9 +31,6 @@ pub(crate) fn read(reader: &mut Reader<'_>, port: Uuid) -> Option<Identified> {
     }
     reader.put(cell::SwitchesWith(identity), switch_port.switch);
     reader.put(cell::PortsWith(identity), port);
-    for group in reader.members(cell::GroupsOfPort(port)) {
-        reader.put(cell::PortsOfGroupWith(group, identity), port);
-    }
     Some(Identified {
         identity,
         is_current,
@@ -65,6 +62,11 @@ pub(crate) fn stands_for(reader: &mut Reader<'_>, group: Uuid, identity: Identit
         && reader.count(cell::SwitchesWith(identity)) == 1
         && reader.count(cell::PortsOfGroupWith(group, identity))
             == reader.count(cell::PortsWith(identity))
+}
+
+/// Returns true if all ports of a group have an identity, so that packets to them carry that of their senders.
+pub(crate) fn covers(reader: &mut Reader<'_>, group: Uuid) -> bool {
+    reader.is_empty(cell::UnidentifiedOf(group))
 }
 
 /// How receivers recognize packets from an address of a group's port.

@@ -119,7 +119,6 @@ impl Listed {
             Listed::PortOfGroup(group, port) => vec![
                 Emission::member(cell::GroupsOfPort(port), group),
                 Emission::demand(cell::GroupedPort(port)),
-                Emission::demand(cell::PlacedUnit(Unit::PolicedPort(port))),
             ],
             Listed::AclOfGroup(group, acl) => {
                 vec![Emission::member(
@@ -317,10 +316,7 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             let key = cell::MetersNamed(Arc::from(row.name.as_str()));
             vec![Emission::member(key, row.uuid)]
         }
-        Value::AclRow(row) => vec![
-            Emission::demand(cell::Acl(row.uuid)),
-            Emission::demand(cell::PlacedUnit(Unit::Acl(row.uuid))),
-        ],
+        Value::AclRow(row) => vec![Emission::demand(cell::Acl(row.uuid))],
         Value::MacBindingRow(row) => {
             let port = cell::MacBindingsOf(Arc::from(row.logical_port.as_str()));
             vec![

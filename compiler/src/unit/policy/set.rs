@@ -15,7 +15,7 @@ use super::{STEP_FIELD, add_parts, scope};
 use crate::cell::{self, Reader};
 use crate::logical_flow::Scope;
 use crate::lowering::condition;
-use crate::model::{Acl, AddressSet, Identity, Rest};
+use crate::model::{AddressSet, Identity, Recognition, Rest};
 use crate::pipeline::Stage;
 use crate::topology::acl::family;
 use crate::unit::draft::Draft;
@@ -31,7 +31,7 @@ struct Use {
     symbol: Symbol,
     /// Other tests of the same clause.
     fields: Vec<(Field, Masked)>,
-    is_by_identity: bool,
+    recognition: Recognition,
 }
 
 pub(in crate::unit) fn compile(
@@ -45,7 +45,7 @@ pub(in crate::unit) fn compile(
         return;
     }
     for (at, parts) in uses(reader, set, acls) {
-        let members: Vec<(IpNet, Option<Identity>)> = if at.is_by_identity {
+        let members: Vec<(IpNet, Option<Identity>)> = if at.recognition == Recognition::Identity {
             let senders = reader.each(cell::SendersIn(set, part));
             senders.map(|it| (it.source, it.identity)).collect()
         } else {
@@ -63,13 +63,6 @@ pub(in crate::unit) fn compile(
             add_parts(draft, &at.scope, (at.stage, at.priority), &matches, &parts);
         }
     }
-}
-
-/// Returns true if a rule can recognize senders by identity. Rules that deny or pass never do: so a packet that has lost its identity gains nothing.
-fn trusts_identities(reader: &mut Reader<'_>, acl: &Acl) -> bool {
-    let (groups, switches) = &acl.nodes;
-    let receives_them = |group: &Uuid| reader.is_empty(cell::UnidentifiedOf(*group));
-    acl.allows && switches.is_empty() && groups.iter().all(receives_them)
 }
 
 fn uses(reader: &mut Reader<'_>, set: AddressSet, acls: Vec<Uuid>) -> BTreeMap<Use, Vec<OfAction>> {
@@ -98,10 +91,7 @@ fn uses(reader: &mut Reader<'_>, set: AddressSet, acls: Vec<Uuid>) -> BTreeMap<U
                             priority: acl.priority,
                             symbol,
                             fields: alternative.fields.clone(),
-                            is_by_identity: term.stage == Stage::LsOutAcl
-                                && is_source(symbol)
-                                && matches!(set, AddressSet::Group { .. })
-                                && trusts_identities(reader, &acl),
+                            recognition: acl.recognition(term, symbol, set),
                         };
                         let part = OfAction::Conjunction { id, clause, n };
                         uses.entry(at).or_default().push(part);
@@ -128,14 +118,7 @@ fn matches(symbol: Symbol, address: IpNet, fields: &[(Field, Masked)]) -> Match 
         return condition(&all);
     }
     // A set with every address. Sources and destinations must not have the same flow, because it would count for two clauses.
-    let always = if is_source(symbol) {
-        1u32 << 30
-    } else {
-        1 << 31
-    };
+    let is_source = matches!(symbol, Symbol::Ip4Src | Symbol::Ip6Src);
+    let always = if is_source { 1u32 << 30 } else { 1 << 31 };
     condition(&all).masked(STEP_FIELD, 0u32, always)
-}
-
-const fn is_source(symbol: Symbol) -> bool {
-    matches!(symbol, Symbol::Ip4Src | Symbol::Ip6Src)
 }
