@@ -333,7 +333,7 @@ impl Index {
         let id = pod.id();
         self.hosts.observe_pod(&id, Some(&pod));
         if self.labels.of_pod(&id).is_some_and(|it| *it != pod.labels) {
-            self.addresses.touch(self.pods.serving_port(&id));
+            self.addresses.touch(PortId::first(&id));
         }
         self.labels.set_pod(&id, &pod.labels);
         let namespace = NetworkId::Namespace(Arc::clone(&id.namespace));

@@ -132,8 +132,9 @@ impl Addresses {
                 .identities
                 .remove(&uuid)
                 .map(|it| Identity::OfRow(it.into())),
-            // Packets into a subnet that spans nodes carry no identity.
-            (None, _) if place.block_length.is_none() || *port != pods.serving_port(pod) => None,
+            // Routers reach subnets that span nodes, and the pods of tenants, by switching. Such packets carry no identity.
+            (None, _) if place.block_length.is_none() || pods.is_tenant(&pod.namespace) => None,
+            (None, _) if port.interface.name.is_some() => None,
             (None, _) => labels.of_pod(pod).map(Digest::of).map(Identity::OfLabels),
         };
         let held = Held {
