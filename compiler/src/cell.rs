@@ -223,6 +223,8 @@ macro_rules! table {
 
     /// A router port without its networks, which change more often than the rest.
     computed RouterPort(port: Uuid) -> Arc<model::RouterPort> = router_port::summarize;
+    /// Further addresses of a router port in its networks. `None` if it has none.
+    computed SecondaryAddresses(port: Uuid) -> Arc<Vec<IpNet>> = router_port::secondary;
     /// The node that a router is on, if it is on one node alone.
     computed Residence(router: Uuid) -> NodeName = residence::read;
     /// A switch port with the addresses that it owns.
@@ -250,6 +252,10 @@ macro_rules! table {
     computed Component(datapath: Uuid) -> Uuid = domain::component;
     /// Networks that are connected to a switch, longest first.
     computed Subnets(switch: Uuid) -> Arc<Vec<ConnectedNetwork>> = domain::subnets;
+    /// Checks whether a router port allows a plain domain.
+    computed PortShape(port: Uuid) -> () = domain::port_shape;
+    /// Ports of a router that prevent a plain domain.
+    relation IrregularPorts(router: Uuid) -> Uuid;
     /// True if the datapaths of a router's domain allow a plain one. Addresses and routes may still prevent it.
     computed PlainShape(router: Uuid) -> bool = domain::plain_shape;
     /// A static route.

@@ -18,6 +18,8 @@ pub(crate) struct Place {
 pub(crate) enum SubnetPlacement {
     /// All of its ports are on one node. The router's address in the subnet is located there.
     OneNode(NodeName),
+    /// A block that northd has reserved for pods of one node, none of which is attached.
+    Vacant,
     /// An IPv4 subnet on several nodes, in which the MAC of each port follows from its address. Routers compute the MAC, and the switch finds its port.
     /// So every node needs one entry for each address, that of the MAC, and no location prefixes.
     Switched,

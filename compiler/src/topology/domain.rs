@@ -85,42 +85,49 @@ pub(crate) fn plain_shape(reader: &mut Reader<'_>, router: Uuid) -> bool {
         return false;
     }
     let row = reader.read(cell::RouterRow(router));
-    if row.is_none_or(|row| chassis(row).is_some()) {
-        return false;
-    }
-    for port in reader.members(cell::PortsOfRouter(router)) {
-        let Some(port) = reader.read(cell::ParsedRouterPort(port)).cloned() else {
-            return false;
-        };
-        let switch = match port.link {
-            Link::None => continue,
-            Link::Router { .. } => return false,
-            Link::Switch { switch, .. } => switch,
-        };
-        // On the plain path no stage checks the length limit of the egress port, or resolves a next hop.
-        if port.is_gateway
-            || port.mtu.is_some()
-            || !reader.is_empty(cell::MacBindingsOf(Arc::clone(&port.name)))
-            || reader.count(cell::RouterPortsOn(switch)) != 1
-            || !reader.is_empty(cell::Obstacles(switch))
-        {
-            return false;
-        }
-    }
-    !overlaps(reader, router)
+    row.is_some_and(|row| chassis(row).is_none()) && reader.is_empty(cell::IrregularPorts(router))
 }
 
-/// Returns true if a network of one port lies within a network of another, or of the same one.
-fn overlaps(reader: &mut Reader<'_>, router: Uuid) -> bool {
-    let connected = reader.each(cell::ConnectedOf(router));
-    let mut networks: Vec<IpNet> = connected
-        .map(|connected| connected.network.trunc())
-        .collect();
-    // After sorting, a network that holds others stands right before the first of them.
-    networks.sort_by_key(|network| (network.addr(), network.prefix_len()));
-    networks
-        .windows(2)
-        .any(|pair| matches!(pair, [left, right] if left.contains(right)))
+/// Records a router port that prevents a plain domain. Each port is checked alone, because a router has one for every namespace.
+pub(crate) fn port_shape(reader: &mut Reader<'_>, uuid: Uuid) {
+    let Some(port) = reader.read(cell::ParsedRouterPort(uuid)).cloned() else {
+        return;
+    };
+    let is_irregular = match port.link {
+        Link::None => false,
+        Link::Router { .. } => true,
+        // On the plain path no stage checks the length limit of the egress port, or resolves a next hop.
+        Link::Switch { switch, .. } => {
+            port.is_gateway
+                || port.mtu.is_some()
+                || !reader.is_empty(cell::MacBindingsOf(Arc::clone(&port.name)))
+                || reader.count(cell::RouterPortsOn(switch)) != 1
+                || !reader.is_empty(cell::Obstacles(switch))
+        }
+    };
+    if is_irregular || overlaps(reader, port.router, uuid) {
+        reader.put(cell::IrregularPorts(port.router), uuid);
+    }
+}
+
+/// Returns true if a network of a port lies within another network of its router.
+fn overlaps(reader: &mut Reader<'_>, router: Uuid, port: Uuid) -> bool {
+    let networks = reader.read(cell::Connected(port)).cloned();
+    let sizes = reader.members(cell::ConnectedSizes(router));
+    networks.unwrap_or_default().iter().any(|network| {
+        sizes
+            .iter()
+            .filter(|size| is_longer(network, size))
+            .any(|size| {
+                let around = IpNet::new_assert(network.addr(), size.prefix_len()).trunc();
+                !reader.is_empty(cell::ConnectedAt(router, around))
+            })
+    })
+}
+
+/// Returns true if both prefixes are of one family, and the first is longer.
+fn is_longer(one: &IpNet, other: &IpNet) -> bool {
+    one.addr().is_ipv4() == other.addr().is_ipv4() && one.prefix_len() > other.prefix_len()
 }
 
 /// Returns true if the domain of a router is plain.
@@ -137,13 +144,8 @@ fn is_overruled(reader: &mut Reader<'_>, router: Uuid) -> bool {
     if routes.is_empty() {
         return false;
     }
-    let mut connected = reader.each(cell::ConnectedOf(router));
-    connected.any(|ConnectedNetwork { network, .. }| {
-        routes.iter().any(|route| {
-            route.addr().is_ipv4() == network.addr().is_ipv4()
-                && route.prefix_len() > network.prefix_len()
-        })
-    })
+    let mut sizes = reader.each(cell::ConnectedSizes(router));
+    sizes.any(|size| routes.iter().any(|route| is_longer(route, size)))
 }
 
 /// The router of a switch, if the switch is in a plain domain.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use uuid::Uuid;
+use weft_schema::keys;
 
 use super::domain::nodes_of_domain;
 use super::residence::{CHASSIS, residence};
@@ -116,8 +117,7 @@ pub(crate) fn subnet_placement(
     port: Uuid,
     network: IpNet,
 ) -> Option<SubnetPlacement> {
-    let networks = reader.read(cell::Connected(port)).cloned()?;
-    let own = super::router_port::address_in(&networks, network)?;
+    let own = super::router_port::address_in(reader, port, network)?.addr();
     let router_port = reader.read(cell::RouterPort(port)).cloned()?;
     let Link::Switch { switch, .. } = router_port.link else {
         return None;
@@ -130,6 +130,10 @@ pub(crate) fn subnet_placement(
     nodes.dedup();
     let locate = |fact| Contribution::Fact(router_port.router, fact);
     match nodes.as_slice() {
+        // Only the gateway of a block has the first address of its network.
+        [] if own == network.network() && is_of_northd(reader, port) => {
+            Some(SubnetPlacement::Vacant)
+        }
         [node] => {
             reader.contribute(locate(Fact::At(own, node.clone(), port)));
             Some(SubnetPlacement::OneNode(node.clone()))
@@ -141,4 +145,10 @@ pub(crate) fn subnet_placement(
         }
         _ => None,
     }
+}
+
+fn is_of_northd(reader: &mut Reader<'_>, router_port: Uuid) -> bool {
+    let row = reader.read(cell::RouterPortRow(router_port));
+    let owner = row.and_then(|row| row.external_ids.get(keys::OWNER));
+    owner.is_some_and(|owner| owner == keys::OWNER_NORTHD)
 }

@@ -138,6 +138,7 @@ fn emit(
     link: &Link,
 ) {
     reader.put(cell::PortsOfRouter(router), port);
+    reader.demand(cell::PortShape(port));
     for network in networks {
         reader.put(cell::NetworkClaims(router, network.trunc()), port);
     }
@@ -367,10 +368,17 @@ fn overlap(reader: &mut Reader<'_>, port: Uuid, network: IpNet, other: Uuid) {
     }
 }
 
-/// The address a router port has in a network.
-pub(crate) fn address_in(networks: &[IpNet], network: IpNet) -> Option<IpAddr> {
-    let own = networks.iter().find(|own| own.trunc() == network);
-    own.map(IpNet::addr)
+/// The address of a port in one of its connected networks. The result does not depend on its other networks.
+pub(crate) fn address_in(reader: &mut Reader<'_>, port: Uuid, network: IpNet) -> Option<IpNet> {
+    let router = reader.read(cell::RouterPort(port))?.router;
+    let mut connected = reader.each(cell::ConnectedAt(router, network));
+    connected.find(|it| it.port == port).map(|it| it.network)
+}
+
+/// The further addresses of a port, in networks in which it has one already.
+pub(crate) fn secondary(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<Vec<IpNet>>> {
+    let addresses = &reader.read(cell::ParsedRouterPort(port))?.secondary;
+    (!addresses.is_empty()).then(|| Arc::new(addresses.clone()))
 }
 
 /// Maximum length of packets through a router port: OVN's key.

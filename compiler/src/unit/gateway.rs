@@ -23,13 +23,10 @@ use crate::model::{DERIVED_MAC_HIGH, Link, RouterPort, SubnetPlacement};
 use crate::node::NodeName;
 use crate::pipeline::Stage;
 use crate::topology::residence;
+use crate::topology::router_port::address_in;
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, network: IpNet) {
-    let connected = reader.read(cell::Connected(port)).cloned();
-    let own = connected.and_then(|networks| {
-        let mut networks = networks.iter();
-        networks.find(|own| own.trunc() == network).copied()
-    });
+    let own = address_in(reader, port, network);
     let router_port = reader.read(cell::RouterPort(port)).cloned();
     let (Some(own), Some(router_port)) = (own, router_port) else {
         return;
@@ -50,6 +47,9 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, ne
         true => reader.read(cell::SubnetPlacement(port, network)).cloned(),
         false => None,
     };
+    if placement == Some(SubnetPlacement::Vacant) && !overlap.is_within_route {
+        return;
+    }
     let is_switched = placement == Some(SubnetPlacement::Switched);
     let is_on_one_node = matches!(placement, Some(SubnetPlacement::OneNode(_)));
     let home = match placement {
@@ -182,12 +182,12 @@ fn secondary(
     (port, router_port): (Uuid, &RouterPort),
     network: IpNet,
 ) {
-    let Some(parsed) = reader.read(cell::ParsedRouterPort(port)).cloned() else {
+    let Some(addresses) = reader.read(cell::SecondaryAddresses(port)).cloned() else {
         return;
     };
     let router = router_port.router;
     let domain = on(NodeSet::Domain(router));
-    for own in parsed.secondary.iter().filter(|own| own.trunc() == network) {
+    for own in addresses.iter().filter(|own| own.trunc() == network) {
         let own = own.addr();
         if let Link::Switch { switch, .. } = router_port.link {
             if reader.first(cell::AddressClaims(switch, own)) != Some(Claim::RouterPort(port)) {

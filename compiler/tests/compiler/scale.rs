@@ -206,3 +206,32 @@ fn a_node_without_ports_of_a_network_gets_none_of_its_flows() {
         assert!(state.groups().is_empty());
     }
 }
+
+#[test]
+fn a_new_block_compiles_no_other_one_and_changes_only_the_node_of_its_pod() {
+    let mut network = cluster(Families::Ipv4);
+    for row in network.router_ports.values_mut() {
+        row.external_ids
+            .insert("weft-owner".into(), "northd".into());
+    }
+    let (mut compiler, before) = (network.compile(), network.clone());
+    let known = format!("{}/29", ipv4(block(0, 1)));
+    let mut rows = network.router_ports.values_mut();
+    let row = rows.find(|row| row.networks.contains(&known));
+    let new = block(NAMESPACES, 1);
+    row.expect("a port")
+        .networks
+        .insert(format!("{}/29", ipv4(new)));
+    let scheduled = crate::policies::follow(&mut compiler, &before, &network);
+    assert_eq!(scheduled.changed.len(), 0);
+    assert!(
+        scheduled.statistics.units_compiled <= 2,
+        "{:?}",
+        scheduled.statistics
+    );
+    let before = network.clone();
+    let addresses = format!("{} {}", mac(new + 1), ipv4(new + 1));
+    network.port(network.switch_named("ns0"), "new", &addresses, 1, 999);
+    let attached = crate::policies::follow(&mut compiler, &before, &network);
+    assert!(attached.changed.keys().eq([&node_name(1)]));
+}
