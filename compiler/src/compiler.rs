@@ -163,6 +163,10 @@ impl Compiler {
         self.engine.diagnostics()
     }
 
+    pub(crate) fn engine_mut(&mut self) -> &mut Engine {
+        &mut self.engine
+    }
+
     pub(crate) fn engine(&self) -> &Engine {
         &self.engine
     }

@@ -278,6 +278,17 @@ impl<P: Program> Engine<P> {
         cells.filter_map(|cell| cell.key.as_ref().zip(cell.content.value()))
     }
 
+    /// Repeats a part of a cell's computation after a run, and discards what it emits. `read` may read only what the computation has read.
+    /// `None` if there is no such cell.
+    pub(crate) fn reread<T>(
+        &mut self,
+        key: &P::Key,
+        read: impl FnOnce(&mut Reader<'_, P>) -> T,
+    ) -> Option<T> {
+        let id = self.index.find(&self.cells, key)?;
+        Some(read(&mut Reader::new(self, id, key, None)))
+    }
+
     /// Every diagnostic, sorted.
     pub(crate) fn diagnostics(&self) -> impl Iterator<Item = &P::Diagnostic> {
         self.diagnostics.keys()

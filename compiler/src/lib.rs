@@ -18,6 +18,7 @@ pub mod compilation;
 mod compiler;
 pub mod diagnostic;
 mod engine;
+mod excerpt;
 pub mod health_check;
 pub mod host_probe;
 pub mod input;

@@ -32,20 +32,41 @@ mod responder;
 mod route;
 mod router_port;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use uuid::Uuid;
 
 use crate::cell::{self, Reader};
 use crate::compilation::unit::{CompiledUnit, Unit};
+use crate::logical_flow::LogicalFlow;
+use crate::node::NodeName;
 
-pub(crate) use placement::{nodes_of, place};
+pub(crate) use placement::{is_on, nodes_of, place};
 
 /// Compiles the flows and groups of a unit. `None` if it has none.
 pub(crate) fn compile(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<CompiledUnit>> {
     reader.count_unit();
+    write(reader, &unit).finish(reader)
+}
+
+/// Writes the logical flows of a unit, without lowering them.
+pub(crate) fn logical_flows(reader: &mut Reader<'_>, unit: &Unit) -> Vec<LogicalFlow> {
+    write(reader, unit).into_logical(reader)
+}
+
+/// The nodes of a unit's logical flows that are only shown.
+pub(crate) fn described_on(engine: &cell::Engine, unit: &Unit) -> BTreeSet<NodeName> {
+    let Unit::Acl(acl) = unit else {
+        return BTreeSet::new();
+    };
+    let acl = engine.get(cell::Acl(*acl));
+    acl.map_or_else(BTreeSet::new, |acl| nodes_of(&policy::scope(acl), engine))
+}
+
+fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
     let mut draft = draft::Draft::default();
-    match &unit {
+    match unit {
         Unit::Common => {
             derived::compile(&mut draft);
             defaults::compile(&mut draft);
@@ -75,7 +96,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<Compile
         Unit::Port(port) => port::compile(reader, &mut draft, *port),
         Unit::Localnet(port) => localnet::compile(reader, &mut draft, *port),
     };
-    draft.finish(reader)
+    draft
 }
 
 /// The name of a switch or router; empty if it has none.

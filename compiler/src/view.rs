@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use uuid::Uuid;
 use weft_expr::{Constant, Sets};
@@ -16,20 +16,24 @@ use weft_schema::keys;
 use crate::cell::{self, Holding, Relation};
 use crate::compiler::Compiler;
 use crate::interpret::{Network, Outlet};
-use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner};
+use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner, Scope};
 use crate::model::{Link, SwitchPort};
 use crate::node::NodeName;
 use crate::pipeline::{DatapathKind, Stage};
 use crate::topology::constant;
-use crate::unit::nodes_of;
+use crate::unit::{is_on, nodes_of};
 
 /// A view of a [`Compiler`]'s results.
 pub struct View<'a> {
     compiler: &'a Compiler,
     /// Sorted by datapath, pipeline, stage, priority (highest first) and match.
     flows: Vec<&'a LogicalFlow>,
-    by_place: BTreeMap<(NodeName, Datapath, Stage), Vec<&'a LogicalFlow>>,
+    by_stage: BTreeMap<(Datapath, Stage), ByScope<'a>>,
+    /// The result of [`View::datapaths`], once it was needed.
+    datapaths: OnceLock<Vec<(Arc<str>, DatapathRef)>>,
 }
+
+type ByScope<'a> = BTreeMap<&'a Scope, Vec<&'a LogicalFlow>>;
 
 impl Compiler {
     /// Returns a view of the logical flows and the topology, as of the last compilation.
@@ -45,18 +49,7 @@ impl Compiler {
         flows.dedup_by(|one, two| {
             one.scope == two.scope && sort_key(one) == sort_key(two) && one.actions == two.actions
         });
-        let mut by_place: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for flow in &flows {
-            for node in nodes_of(&flow.scope, self.engine()) {
-                let place = (node, flow.datapath, flow.stage);
-                by_place.entry(place).or_default().push(*flow);
-            }
-        }
-        View {
-            compiler: self,
-            flows,
-            by_place,
-        }
+        View::new(self, flows)
     }
 }
 
@@ -75,6 +68,26 @@ fn sort_key(flow: &LogicalFlow) -> impl Ord + '_ {
 }
 
 impl<'a> View<'a> {
+    pub(crate) fn new(compiler: &'a Compiler, flows: Vec<&'a LogicalFlow>) -> View<'a> {
+        let mut by_stage: BTreeMap<_, ByScope<'a>> = BTreeMap::new();
+        for flow in flows.iter().copied() {
+            let scopes = by_stage.entry((flow.datapath, flow.stage)).or_default();
+            scopes.entry(&flow.scope).or_default().push(flow);
+        }
+        View {
+            compiler,
+            flows,
+            by_stage,
+            datapaths: OnceLock::new(),
+        }
+    }
+
+    /// Saves the search for datapaths if the caller knows them.
+    pub(crate) fn with_datapaths(mut self, sorted: Vec<(Arc<str>, DatapathRef)>) -> View<'a> {
+        self.datapaths = sorted.into();
+        self
+    }
+
     /// Every logical flow, in the order of a listing.
     pub fn flows(&self) -> impl Iterator<Item = &'a LogicalFlow> + '_ {
         self.flows.iter().copied()
@@ -225,8 +238,9 @@ impl<'a> View<'a> {
 impl Network for View<'_> {
     fn flows(&self, node: &NodeName, datapath: DatapathRef, stage: Stage) -> Vec<&LogicalFlow> {
         let of = |datapath| {
-            let flows = self.by_place.get(&(node.clone(), datapath, stage));
-            flows.into_iter().flatten().copied()
+            let scopes = self.by_stage.get(&(datapath, stage)).into_iter().flatten();
+            let here = scopes.filter(|(scope, _)| is_on(scope, node, self.compiler.engine()));
+            here.flat_map(|(_, flows)| flows).copied()
         };
         of(Datapath::One(datapath))
             .chain(of(Datapath::Every(datapath.kind)))
@@ -234,9 +248,9 @@ impl Network for View<'_> {
     }
 
     fn datapath(&self, name: &str) -> Option<DatapathRef> {
-        let mut all = self.datapaths().into_iter();
+        let mut all = self.datapaths.get_or_init(|| self.datapaths()).iter();
         all.find(|(known, _)| &**known == name)
-            .map(|(_, datapath)| datapath)
+            .map(|(_, datapath)| *datapath)
     }
 
     fn datapath_name(&self, datapath: DatapathRef) -> Arc<str> {

@@ -155,6 +155,15 @@ impl Draft {
         self.groups.push((scope.clone(), group, connections));
     }
 
+    /// Returns the logical flows alone.
+    pub(super) fn into_logical(self, reader: &mut Reader<'_>) -> Vec<LogicalFlow> {
+        let flows = self.flows.into_iter().map(|(mut flow, _)| {
+            confine(reader, &mut flow);
+            flow
+        });
+        flows.chain(self.described).collect()
+    }
+
     /// Lowers and encodes everything. `None` if there are no flows and groups.
     pub(super) fn finish(self, reader: &mut Reader<'_>) -> Option<Arc<CompiledUnit>> {
         let empty = CompiledUnit::default();
@@ -192,6 +201,17 @@ impl Draft {
     }
 }
 
+/// Limits a flow of a router that is on one node alone to that node.
+fn confine(reader: &mut Reader<'_>, flow: &mut LogicalFlow) {
+    if let Datapath::One(datapath) = &flow.datapath
+        && datapath.kind == DatapathKind::Router
+        && !matches!(flow.scope, Scope::At(_))
+        && let Some(node) = residence(reader, datapath.uuid)
+    {
+        flow.scope = Scope::At(node);
+    }
+}
+
 struct Finish<'a> {
     /// Flows by their bytes: those of the previous version, and those of this one.
     known: FxHashMap<bytes::Bytes, Arc<CompiledFlow>>,
@@ -203,14 +223,7 @@ struct Finish<'a> {
 
 impl Finish<'_> {
     fn logical(&mut self, reader: &mut Reader<'_>, mut flow: LogicalFlow, target: &Target) {
-        if let Datapath::One(datapath) = &flow.datapath
-            && datapath.kind == DatapathKind::Router
-            && !matches!(flow.scope, Scope::At(_))
-            && let Some(node) = residence(reader, datapath.uuid)
-        {
-            // The router is on this node alone, so its flows are needed nowhere else.
-            flow.scope = Scope::At(node);
-        }
+        confine(reader, &mut flow);
         let lowered = lowering::lower(&flow, &mut ReaderNames(reader, target), &weft_expr::NoSets);
         let lowered = match lowered {
             Ok(lowered) => lowered,

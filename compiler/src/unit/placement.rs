@@ -100,6 +100,20 @@ pub(crate) fn nodes_of(scope: &Scope, engine: &Engine) -> BTreeSet<NodeName> {
     without_exception(nodes.collect(), scope)
 }
 
+/// Returns whether a scope contains a node, as of the last run of the engine.
+pub(crate) fn is_on(scope: &Scope, node: &NodeName, engine: &Engine) -> bool {
+    match scope {
+        Scope::At(only) => only == node,
+        Scope::On { except, .. } if except.as_ref() == Some(node) => false,
+        _ => {
+            let component = |datapath| engine.get(cell::Component(datapath)).copied();
+            let member = Member::from(node.clone());
+            let mut relations = relations(scope, component).into_iter();
+            relations.any(|relation| engine.members(&relation).contains(&member))
+        }
+    }
+}
+
 /// The relations that together hold the nodes of a scope.
 fn relations(scope: &Scope, component: impl FnOnce(Uuid) -> Option<Uuid>) -> Vec<Key> {
     let set = match scope {

@@ -193,7 +193,7 @@ fn is_in_tier(tier: u8) -> Expr {
 }
 
 /// The nodes that need the flows of an ACL.
-fn scope(acl: &Acl) -> Scope {
+pub(super) fn scope(acl: &Acl) -> Scope {
     let (groups, switches) = acl.nodes.clone();
     Scope::On {
         nodes: NodeSet::Grouped { groups, switches },

@@ -400,6 +400,31 @@ proptest! {
     #![proptest_config(fewer_cases())]
 
     #[test]
+    fn a_compiler_without_logical_flows_traces_the_same_and_stays_unchanged(
+        shape in shape(),
+        services in prop::collection::vec(service(), 0..3),
+        probes in prop::collection::vec(probe(), 1..6),
+        plain_path: bool,
+    ) {
+        let mut network = build(&shape);
+        serve(&mut network, &services, &shape.ports);
+        let options = Options { plain_path, ..Options::default() };
+        let (whole, _) = network.compile_with(options);
+        let (mut lean, _) = network.compile_with(Options { keeps_logical_flows: false, ..options });
+        let view = whole.view();
+        for probe in &probes {
+            let (index, packet) = packet(probe, &shape.ports);
+            let name = format!("p{}", index + 1);
+            let Some((datapath, Outlet::Bound(node))) = lean.topology().find_port(&name) else { continue };
+            let expected = interpret(&view, &node, datapath, &name, &packet);
+            let found = lean.trace(&node, datapath, &name, &packet);
+            prop_assert_eq!(found.trace.to_string(), expected.trace.to_string());
+            prop_assert_eq!(found.deliveries, expected.deliveries);
+        }
+        prop_assert_eq!(lean.compile().statistics.cells_computed, 0);
+    }
+
+    #[test]
     fn the_plain_path_delivers_the_same_packets_as_the_general_path(
         shape in shape(),
         services in prop::collection::vec(service(), 0..3),
