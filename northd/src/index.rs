@@ -36,6 +36,7 @@ mod annotations;
 mod choice;
 mod cluster;
 mod config;
+mod explain;
 mod foreign;
 mod hosts;
 mod id;

@@ -33,4 +33,4 @@ pub use kube::Client;
 pub use client::{ClientError, Way, connect};
 pub use recording::{Player, PlayerError};
 pub use removal::{RemovalError, clean_up};
-pub use run::{Config, Error, run_kubernetes};
+pub use run::{Config, Error, run_kubernetes, run_kubernetes_with};

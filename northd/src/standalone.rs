@@ -26,4 +26,4 @@ mod yaml;
 pub use files::{Files, FilesError};
 pub use manifest::{Manifests, Sourced, load};
 pub use placement::Placement;
-pub use run::{Config, Error, run_standalone};
+pub use run::{Config, Error, run_standalone, run_standalone_with};

@@ -320,6 +320,12 @@ impl Addresses {
         domains.flat_map(Domain::take_changed).collect()
     }
 
+    /// Number of addresses on the cluster's router that belong to a node.
+    pub(crate) fn given_to_nodes(&self) -> u64 {
+        let domain = self.domains.get(&self.settings.router);
+        domain.map_or(0, Domain::given_to_nodes)
+    }
+
     fn held(&self, port: &PortId) -> Option<&Held> {
         self.networks.get(&port.network)?.held(&port.interface)
     }

@@ -117,6 +117,12 @@ impl Labels {
         })
     }
 
+    /// The pods of a namespace, each with its labels.
+    pub(crate) fn pods_in(&self, namespace: &str) -> impl Iterator<Item = (&str, &LabelSet)> {
+        let namespace = self.namespaces.get(namespace);
+        namespace.into_iter().flat_map(Namespace::labelled)
+    }
+
     /// Starts to use a selector; [`Labels::release`] ends it.
     pub(crate) fn select(&mut self, selector: PodSelector) -> SelectorId {
         if let Some(id) = self.ids.get(&selector) {

@@ -312,6 +312,12 @@ impl Services {
         }
     }
 
+    /// The selector of a Service that exists. The inner `None`: it has no virtual address.
+    pub(crate) fn selector_of(&self, id: &ServiceId) -> Option<Option<&BTreeMap<String, String>>> {
+        let spec = self.entries.get(id)?.spec.as_ref();
+        Some(spec.map(|spec| &spec.selector))
+    }
+
     /// Names of all Services.
     pub(crate) fn names(&self) -> impl Iterator<Item = &ServiceId> {
         self.entries.keys()

@@ -12,6 +12,12 @@ pub struct Span {
 }
 
 impl Span {
+    /// Number of indices.
+    #[must_use]
+    pub fn size(self) -> u64 {
+        u64::from(self.last().saturating_sub(self.first())).saturating_add(1)
+    }
+
     /// The span of `length` bits that contains `index`. A length above 32 is 32.
     #[must_use]
     pub fn containing(index: u32, length: u8) -> Self {

@@ -25,6 +25,7 @@ use super::revision::Revision;
 use super::watch::{KINDS, changes};
 use crate::diagnostic::Diagnostic;
 use crate::index::{self, ConfigError, Index};
+use crate::inquiry::{self, Inquiries};
 use crate::keeper::{DatabaseError, Keeper};
 use crate::problem_log::{held_back, publish};
 
@@ -66,6 +67,20 @@ pub async fn run_kubernetes(
     config: Config,
     client: kube::Client,
     nb: Connection,
+    cancel: CancellationToken,
+) -> Result<(), Error> {
+    run_kubernetes_with(config, client, nb, inquiry::none(), cancel).await
+}
+
+/// Like [`run_kubernetes`], and answers inquiries.
+///
+/// # Errors
+/// See [`run_kubernetes`].
+pub async fn run_kubernetes_with(
+    config: Config,
+    client: kube::Client,
+    nb: Connection,
+    mut inquiries: Inquiries,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
     let index = index::Config {
@@ -111,7 +126,7 @@ pub async fn run_kubernetes(
                 revision,
                 problems: ProblemQueue::default(),
             };
-            task.run(client.clone(), &mut leads).await?;
+            task.run(client.clone(), &mut leads, &mut inquiries).await?;
             // After a change of leadership a new index lists all objects again. The connection to the database stays, with the rows that it has.
             (keeper, revision) = (task.keeper, task.revision);
         }
@@ -144,6 +159,7 @@ impl Task {
         &mut self,
         client: kube::Client,
         leads: &mut watch::Receiver<bool>,
+        inquiries: &mut Inquiries,
     ) -> Result<(), Error> {
         let mut changes = changes(&client).ready_chunks(TOGETHER);
         loop {
@@ -152,6 +168,10 @@ impl Task {
                 wake = self.keeper.next() => self.keeper.observe(wake?, self.index.rows()),
                 notes = self.notes.next() => notes.iter().for_each(|note| self.index.noted(note)),
                 () = held_back(&self.problems) => self.report_problems(),
+                Some(inquiry) = inquiries.recv() => {
+                    inquiry(&self.index, &Vec::from_iter(self.index.diagnostics()));
+                    continue;
+                }
                 Some(changes) = changes.next() => {
                     for (revision, change) in changes {
                         self.listing.apply(&mut self.index, change);

@@ -23,6 +23,7 @@ use super::files::{self, FilesError};
 use super::{Manifests, Placement, Sourced, node};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::{self, ConfigError, Index};
+use crate::inquiry::{self, Inquiries};
 use crate::keeper::{DatabaseError, Keeper};
 use crate::problem_log::{held_back, log, publish};
 
@@ -65,6 +66,20 @@ pub async fn run_standalone(
     nodes: watch::Receiver<Vec<String>>,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
+    run_standalone_with(config, nb, nodes, inquiry::none(), cancel).await
+}
+
+/// Like [`run_standalone`], and answers inquiries.
+///
+/// # Errors
+/// See [`run_standalone`].
+pub async fn run_standalone_with(
+    config: Config,
+    nb: Connection,
+    nodes: watch::Receiver<Vec<String>>,
+    inquiries: Inquiries,
+    cancel: CancellationToken,
+) -> Result<(), Error> {
     // Watch before reading, so that a change in between is noticed.
     let watch = files::watch(&config.manifests)?;
     let index = Index::new(config.index)?;
@@ -83,13 +98,14 @@ pub async fn run_standalone(
         keeper,
         problems: ProblemQueue::default(),
         problem_lines: config.problems,
+        all_problems: Vec::new(),
         is_restored: false,
         is_stale: true,
         nodes,
     };
     tokio::select! {
         () = cancel.cancelled() => Ok(()),
-        result = task.run(watch) => result,
+        result = task.run(watch, inquiries) => result,
     }
 }
 
@@ -103,6 +119,8 @@ struct Task {
     keeper: Keeper,
     problems: ProblemQueue<Diagnostic>,
     problem_lines: Option<watch::Sender<Vec<String>>>,
+    /// Problems of objects and of files.
+    all_problems: Vec<Diagnostic>,
     /// True if the assignments of a previous run were read.
     is_restored: bool,
     /// True if manifests or nodes changed since the index was updated.
@@ -110,13 +128,17 @@ struct Task {
 }
 
 impl Task {
-    async fn run(mut self, mut watch: FolderWatch) -> Result<(), Error> {
+    async fn run(mut self, mut watch: FolderWatch, mut inquiries: Inquiries) -> Result<(), Error> {
         let mut has_nodes = true;
         loop {
             tokio::select! {
                 wake = self.keeper.next() => self.keeper.observe(wake?, self.index.rows()),
                 () = watch.changed() => self.read_files().await,
                 () = held_back(&self.problems) => log(&mut self.problems),
+                Some(inquiry) = inquiries.recv() => {
+                    inquiry(&self.index, &self.all_problems);
+                    continue;
+                }
                 changed = self.nodes.changed(), if has_nodes => match changed {
                     Ok(()) => self.is_stale = true,
                     // The sender is gone. The known nodes stay.
@@ -202,6 +224,7 @@ impl Task {
         if let Some(lines) = &self.problem_lines {
             publish(lines, problems.iter());
         }
+        self.all_problems = problems.to_vec();
         self.problems.replace(problems.into_iter().collect());
         log(&mut self.problems);
     }

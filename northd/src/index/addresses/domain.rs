@@ -88,6 +88,12 @@ impl Domain {
         self.addressing
     }
 
+    /// Number of addresses in the aggregates of nodes.
+    #[must_use]
+    pub fn given_to_nodes(&self) -> u64 {
+        self.aggregates.size()
+    }
+
     /// Takes any address for a pod on a network and node.
     ///
     /// # Errors

@@ -32,6 +32,10 @@ impl Namespace {
         self.pods.keys()
     }
 
+    pub(super) fn labelled(&self) -> impl Iterator<Item = (&str, &LabelSet)> {
+        self.pods.iter().map(|(pod, labels)| (&**pod, &**labels))
+    }
+
     pub(super) fn has_pods(&self) -> bool {
         !self.pods.is_empty()
     }

@@ -68,6 +68,11 @@ impl Aggregate {
 }
 
 impl Aggregates {
+    /// Number of addresses in all aggregates.
+    pub(super) fn size(&self) -> u64 {
+        self.aggregates.values().map(|it| it.span.size()).sum()
+    }
+
     pub(super) fn new(space: Span) -> Self {
         Self {
             space,

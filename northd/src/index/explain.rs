@@ -1,0 +1,63 @@
+//! Facts for operators that the rows do not contain: why a Service has no endpoints, and how many addresses are left.
+//!
+//! Must not: change the index.
+
+use std::cmp::Reverse;
+
+use super::Index;
+use super::id::ServiceId;
+use super::labels::LabelSet;
+
+impl Index {
+    /// Explains in full sentences why a Service has no endpoints. `None` if there is no such Service.
+    #[must_use]
+    pub fn explain_service(&self, namespace: &str, name: &str) -> Option<String> {
+        let selector = self
+            .services
+            .selector_of(&ServiceId::new(namespace, name))??;
+        if selector.is_empty() {
+            return Some("It has no selector, and no EndpointSlice lists a ready endpoint.".into());
+        }
+        let selected = |labels: &LabelSet| {
+            let labels = labels.iter().filter(|(key, _)| selector.contains_key(*key));
+            Vec::from_iter(labels.map(|(key, value)| format!("{key}={value}"))).join(",")
+        };
+        let shared = |labels: &LabelSet| {
+            let wanted = selector.iter();
+            wanted.filter(|it| labels.get(it.0) == Some(it.1)).count()
+        };
+        let pods = self.labels.pods_in(namespace);
+        let nearest = pods.min_by_key(|(pod, has)| Reverse((shared(has), pod.starts_with(name))));
+        let wanted = selected(selector);
+        let none = format!("It selects {wanted}, which no pod in {namespace} has.");
+        Some(match nearest {
+            Some((pod, has)) if shared(has) == selector.len() => format!(
+                "It selects {wanted}. {namespace}/{pod} matches, but is not ready, has no address, or lacks the target port."
+            ),
+            Some((pod, has)) if shared(has) > 0 || pod.starts_with(name) => match selected(has) {
+                has if has.is_empty() => none,
+                has => format!("{none} {namespace}/{pod} has {has}."),
+            },
+            _ => none,
+        })
+    }
+
+    /// Returns whether a Service exists and has no virtual address.
+    #[must_use]
+    pub fn is_headless(&self, namespace: &str, name: &str) -> bool {
+        self.services.selector_of(&ServiceId::new(namespace, name)) == Some(None)
+    }
+
+    /// For each family of the cluster (`ipv4`, `ipv6`): the number of its pod addresses, and of those that were given to nodes.
+    #[must_use]
+    pub fn address_usage(&self) -> Vec<(&'static str, u64, u64)> {
+        let (all, used) = (self.settings.space.size(), self.addresses.given_to_nodes());
+        let addressing = self.settings.addressing;
+        let families = [
+            addressing.ipv4.then_some("ipv4"),
+            addressing.ipv6.map(|_| "ipv6"),
+        ];
+        let families = families.into_iter().flatten();
+        families.map(|family| (family, all, used)).collect()
+    }
+}
