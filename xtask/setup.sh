@@ -133,6 +133,13 @@ case $jobs in *" test "*)
     want tcpdump tcpdump
     want zsh zsh
     want fish fish
+    want promtool prometheus
+    if ! command -v google-chrome >/dev/null 2>&1 && ! command -v chromium >/dev/null 2>&1; then
+        case $(sed -n 's/^ID=//p' /etc/os-release) in
+        debian) want chromium-headless-shell chromium-headless-shell ;;
+        *) want chromium chromium-browser ;;
+        esac
+    fi
     want nft nftables
     want /usr/lib/cni/tuning containernetworking-plugins
     want busybox busybox-static

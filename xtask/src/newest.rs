@@ -34,7 +34,11 @@ pub fn check(root: &Path, suite: &str, cases: &[OsString]) -> Result<()> {
     );
     let system = System::install(root, suite)?;
     run(system.command().args(["ovs-vswitchd", "--version"]))?;
-    let packets = run(system.command().arg(program).args(cases));
+    let packets = run(system
+        .command()
+        .arg(program)
+        .arg(vm::WITHOUT_BROWSER)
+        .args(cases));
     let text = fs::read_to_string(system.folder.join(SCHEMA)).context(SCHEMA)?;
     compare(
         &weft_schema::nb::database_schema(),
