@@ -20,6 +20,7 @@ use crate::cargo;
 const CRATES: &[(&str, &str)] = &[
     ("compiler", "weft-compiler"),
     ("expr", "weft-expr"),
+    ("inspect", "weft-inspect"),
     ("schema", "weft-schema"),
     ("openflow", "openflow-rs"),
     ("ovsdb", "weft-ovsdb"),
@@ -32,6 +33,7 @@ const RUNTIMES: &[&str] = &["tokio", "rustls", "nix"];
 const SOURCES: &[&str] = &[
     "compiler/src",
     "expr/src",
+    "inspect/src",
     "northd/src/index",
     "ovsdb/src/database",
     "ovsdb/src/record.rs",

@@ -1,0 +1,38 @@
+//! `weft changes`: the latest changes, and when the nodes had them.
+//!
+//! Must not: say "all" if a node has missed a change.
+
+use serde_json::json;
+
+use super::{Answer, Exit};
+use crate::document::Block;
+use crate::snapshot::{Change, Snapshot};
+use crate::words::{duration, time_of_day};
+
+pub(super) fn answer(snapshot: &Snapshot, limit: usize, now_ms: u64) -> Answer {
+    let changes = Vec::from_iter(snapshot.changes.iter().take(limit));
+    let rows = changes
+        .iter()
+        .map(|it| vec![time(it, now_ms), it.text.clone(), progress(it)]);
+    Answer {
+        exit: Exit::Fine,
+        blocks: vec![Block::Table(&["utc", "change", "nodes"], rows.collect())],
+        facts: json!({ "changes": changes }),
+    }
+}
+
+fn time(change: &Change, now_ms: u64) -> String {
+    match now_ms.saturating_sub(change.at_ms) {
+        0..86_400_000 => time_of_day(change.at_ms),
+        age => format!("{} ago", duration(age)),
+    }
+}
+
+fn progress(change: &Change) -> String {
+    match (change.waiting, change.missed, change.took_ms) {
+        (0, 0, None) => String::new(),
+        (0, 0, Some(took)) => format!("all after {}", duration(took)),
+        (0, missed, _) => format!("{missed} unreachable"),
+        (waiting, ..) => format!("waiting for {waiting}"),
+    }
+}

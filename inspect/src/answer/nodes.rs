@@ -1,0 +1,158 @@
+//! The state of a node, and `weft nodes`.
+//!
+//! Must not: show old figures of an unreachable node without their age.
+
+use serde_json::json;
+
+use super::{Answer, Exit};
+use crate::document::{Block, Finding, Level};
+use crate::snapshot::{Node, Snapshot};
+use crate::words::{count, duration};
+
+/// The most serious fact about a node, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum State {
+    Unreachable,
+    Refusing,
+    Behind,
+    NoHost,
+    /// The replica that keeps it was not asked, or has not answered. Its database answers.
+    Elsewhere,
+    Fine,
+}
+
+impl Node {
+    pub(super) fn state(&self) -> State {
+        match self {
+            _ if self.trouble.is_some() => State::Unreachable,
+            _ if self.flows_refused > 0 || !self.refused.is_empty() => State::Refusing,
+            _ if self.behind_ms > Some(BEHIND_MS) => State::Behind,
+            _ if self.host_trouble.is_some() => State::NoHost,
+            _ if !self.is_kept => State::Elsewhere,
+            _ => State::Fine,
+        }
+    }
+
+    /// Returns whether the node may treat packets differently than the compiled flows do.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.state() <= State::Behind
+    }
+
+    /// The state, as the end of a sentence that starts with the node.
+    pub(crate) fn predicate(&self) -> String {
+        match self.state() {
+            State::Unreachable => format!("has been unreachable for {}", duration(self.state_ms)),
+            State::Refusing => format!("refuses {}", count(self.flows_refused.max(1), "flow")),
+            State::Behind => format!("is {} behind", duration(self.behind_ms.unwrap_or(0))),
+            State::NoHost => "has a host that does not answer".to_owned(),
+            State::Elsewhere => "is kept by another replica".to_owned(),
+            State::Fine => "works".to_owned(),
+        }
+    }
+
+    /// The state in a few words.
+    pub(crate) fn summary(&self) -> String {
+        let state = match self.state() {
+            State::Unreachable => &format!("unreachable for {}", duration(self.state_ms)),
+            State::Refusing => "refuses flows",
+            State::Behind => "behind",
+            State::NoHost => "host fails",
+            State::Elsewhere => "another replica's",
+            State::Fine => "ok",
+        };
+        state.to_owned()
+    }
+
+    pub(crate) fn level(&self) -> Level {
+        match self.state() {
+            State::Fine => Level::Fine,
+            State::Elsewhere => Level::Unknown,
+            _ => Level::Problem,
+        }
+    }
+
+    /// Sentences with the reason for its state, and the remedy.
+    pub(crate) fn details(&self) -> Vec<String> {
+        let mut details = Vec::from_iter(self.trouble.clone());
+        details.extend(
+            self.refused
+                .iter()
+                .take(3)
+                .map(|it| format!("Refused: {it}")),
+        );
+        details.extend(
+            self.host_trouble
+                .iter()
+                .map(|it| format!("Its host: {it}.")),
+        );
+        let remedy = match self.state() {
+            State::Unreachable => "Check the node and its Open vSwitch.",
+            State::Behind => "Check the load of its ovs-vswitchd.",
+            State::NoHost => "weft-cni setup restores it. In Kubernetes, weft runs that by itself.",
+            State::Refusing | State::Elsewhere | State::Fine => return details,
+        };
+        details.push(remedy.to_owned());
+        details
+    }
+}
+
+pub(super) fn answer(snapshot: &Snapshot) -> Answer {
+    let mut nodes = Vec::from_iter(&snapshot.nodes);
+    nodes.sort_by_key(|(_, node)| node.state());
+    let exit = nodes
+        .first()
+        .map_or(Exit::Fine, |worst| worst.1.level().into());
+    let headings = &["node", "state", "pods", "flows", "behind", "drops/min"];
+    let rows = nodes
+        .into_iter()
+        .map(|(name, node)| row(name, node))
+        .collect();
+    Answer {
+        exit,
+        blocks: vec![Block::Table(headings, rows)],
+        facts: json!({ "nodes": snapshot.nodes }),
+    }
+}
+
+fn row(name: &str, node: &Node) -> Vec<String> {
+    let known = |text: Option<String>| {
+        text.filter(|_| node.is_kept)
+            .unwrap_or_else(|| "?".to_owned())
+    };
+    vec![
+        name.to_owned(),
+        node.summary(),
+        node.pods.to_string(),
+        known(Some(format!(
+            "{}/{}",
+            node.flows_installed, node.flows_desired
+        ))),
+        known(Some(
+            node.behind_ms.map_or_else(|| "–".to_owned(), duration),
+        )),
+        known(node.drops_per_minute.map(|drops| drops.to_string())),
+    ]
+}
+
+/// A finding for each node with a problem, the worst first.
+pub(super) fn problems(snapshot: &Snapshot) -> Vec<Finding> {
+    let mut nodes = Vec::from_iter(
+        snapshot
+            .nodes
+            .iter()
+            .filter(|it| it.1.state() < State::Elsewhere),
+    );
+    nodes.sort_by_key(|(_, node)| node.state());
+    let findings = nodes.into_iter().map(|(name, node)| {
+        let summary = format!(
+            "Node {name} {}; it has {}.",
+            node.predicate(),
+            count(node.pods, "pod")
+        );
+        Finding::new(Level::Problem, summary).with(node.details())
+    });
+    findings.collect()
+}
+
+/// Time that a node may take for a change.
+const BEHIND_MS: u64 = 5_000;

@@ -1,0 +1,67 @@
+//! `weft pod`: whether a pod is connected, and its place in the network.
+//!
+//! Must not: call a pod connected while its node is in doubt.
+
+use serde_json::json;
+
+use super::{Answer, warnings};
+use crate::document::{Block, Finding, Level};
+use crate::snapshot::{Pod, Snapshot};
+use crate::words::{duration, list};
+
+pub(super) fn answer(pod: &Pod, snapshot: &Snapshot, now_ms: u64) -> Answer {
+    let (name, on) = (&pod.name, pod.node.as_deref().unwrap_or("any node"));
+    let node = snapshot.nodes.get(on);
+    let verdict = match node.filter(|node| node.is_in_doubt()) {
+        _ if snapshot.is_offline => Finding::new(
+            Level::Unknown,
+            format!("{name} may be attached on {on}; no controller was asked."),
+        ),
+        Some(node) => Finding::new(
+            Level::Unknown,
+            format!("{name} is on {on}, which {}.", node.predicate()),
+        )
+        .with(node.details()),
+        None if pod.ofport.is_none() => {
+            Finding::new(Level::Problem, format!("{name} is not attached.")).with([format!(
+                "No interface on {on} has its port. If it is a pod, its Events have the reason."
+            )])
+        }
+        None => Finding::new(Level::Fine, format!("{name} is connected on {on}.")),
+    };
+    let serves = pod
+        .serves
+        .iter()
+        .map(|(service, endpoints)| match endpoints {
+            1 => format!("{service} (its only endpoint)"),
+            _ => format!("{service} (one of {endpoints} endpoints)"),
+        });
+    let traffic = pod.traffic.map(|it| {
+        format!(
+            "{} packets out, {} in",
+            it.received_packets, it.sent_packets
+        )
+    });
+    let changes = snapshot.changes.iter().map(|change| {
+        let what = change.text.splitn(3, ' ').last().unwrap_or_default();
+        format!(
+            "{what} {} ago",
+            duration(now_ms.saturating_sub(change.at_ms))
+        )
+    });
+    let mut answer = Answer::of(
+        vec![verdict],
+        json!({ "pod": pod, "node": node, "changes": snapshot.changes }),
+    );
+    answer.blocks.push(Block::Fields(vec![
+        ("addresses", list(&pod.addresses)),
+        ("MTU", list(pod.mtu)),
+        ("routed to", list(&pod.routed_to)),
+        ("policies", list(&pod.policies)),
+        ("serves", list(serves)),
+        ("traffic", list(traffic)),
+        ("changes", list(changes)),
+    ]));
+    answer.blocks.extend(warnings(snapshot).map(Block::Finding));
+    answer
+}

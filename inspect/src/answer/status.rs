@@ -1,0 +1,102 @@
+//! `weft status`: everything to act on, the worst first.
+//!
+//! Must not: list what is fine.
+
+use serde_json::json;
+
+use super::nodes::{self, State};
+use super::{Answer, NOT_READY, caveats, warnings};
+use crate::document::{Finding, Level};
+use crate::snapshot::{ProblemKind, Snapshot};
+use crate::words::{count, list};
+
+pub(super) fn answer(snapshot: &Snapshot) -> Answer {
+    let mut findings = Vec::from_iter(caveats(snapshot));
+    let mut of_nodes = nodes::problems(snapshot);
+    if !snapshot.is_ready {
+        // No switch is dialled before there are flows for it.
+        of_nodes.clear();
+        findings.push(Finding::new(
+            Level::Unknown,
+            format!("Not ready: {NOT_READY}."),
+        ));
+    }
+    let empty = snapshot
+        .problem_counts
+        .get(&ProblemKind::NoEndpoints)
+        .copied()
+        .unwrap_or(0);
+    let problems = usize::from(snapshot.source_trouble.is_some()) + of_nodes.len() + empty;
+    let refused = snapshot.problem_counts.values().sum::<usize>() - empty;
+    let more = |level, all: usize, shown, rest: &str| {
+        (all > shown).then(|| Finding::new(level, format!("{} more {rest}.", all - shown)))
+    };
+    let more_nodes = more(
+        Level::Problem,
+        of_nodes.len(),
+        NODES_SHOWN,
+        "nodes: weft nodes lists them",
+    );
+    findings.extend(of_nodes.into_iter().take(NODES_SHOWN).chain(more_nodes));
+    findings.extend(snapshot.empty_services.iter().map(|(name, reason)| {
+        Finding::new(Level::Problem, format!("Service {name} has no endpoints.")).with(reason)
+    }));
+    findings.extend(more(
+        Level::Problem,
+        empty,
+        snapshot.empty_services.len(),
+        "Services without endpoints",
+    ));
+    findings.extend(warnings(snapshot));
+    findings.extend(more(
+        Level::Warning,
+        refused,
+        snapshot.problems.len(),
+        "warnings: the log has them",
+    ));
+    let others = snapshot
+        .nodes
+        .iter()
+        .filter(|it| it.1.state() == State::Elsewhere);
+    let others = list(others.map(|(name, _)| name));
+    if !others.is_empty() {
+        findings.push(Finding::new(
+            Level::Unknown,
+            format!("Only another replica knows the switches of {others}."),
+        ));
+    }
+    findings.sort_by_key(|finding| finding.level);
+    let level = findings.first().map_or(Level::Fine, |worst| worst.level);
+    let verdict = match (problems, refused) {
+        (0, 0) if level == Level::Fine => "No problems".to_owned(),
+        (0, 0) => "No known problems".to_owned(),
+        (_, 0) => count(problems, "problem"),
+        (0, _) => count(refused, "warning"),
+        _ => format!(
+            "{}, {}",
+            count(problems, "problem"),
+            count(refused, "warning")
+        ),
+    };
+    let (nodes, services) = (snapshot.nodes.len(), snapshot.services);
+    let pods: usize = snapshot.nodes.values().map(|node| node.pods).sum();
+    let size = [
+        count(nodes, "node"),
+        count(pods, "pod"),
+        count(services, "Service"),
+    ];
+    findings.insert(
+        0,
+        Finding::new(level, format!("{verdict} ({})", size.join(", "))),
+    );
+    if let [compiled @ (1..), reached] = snapshot.revisions {
+        findings.push(Finding::new(
+            Level::Fine,
+            format!("Configuration {compiled}: every connected node has {reached}."),
+        ));
+    }
+    let facts = json!({ "problems": problems, "warnings": refused, "nodes": nodes, "pods": pods, "services": services });
+    Answer::of(findings, facts)
+}
+
+const NODES_SHOWN: usize = 10;

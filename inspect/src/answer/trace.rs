@@ -1,0 +1,142 @@
+//! `weft trace`: the verdict about a packet, from its paths and the state of the nodes on them.
+//!
+//! A path that the flows end is a problem whatever the nodes do. A path that they deliver counts only if all of its nodes have them.
+//!
+//! Must not: say "delivered" about a path through a node that is in doubt.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use super::nodes::State;
+use super::{Answer, Exit, warnings};
+use crate::document::{Block, Finding, Layout, Level};
+use crate::query::Trace;
+use crate::snapshot::{Path, Snapshot, Traced};
+use crate::words::list;
+
+pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
+    let mut judged = Vec::from_iter(
+        traced
+            .paths
+            .iter()
+            .map(|path| (judge(path, snapshot), path)),
+    );
+    judged.sort_by_key(|(finding, _)| finding.level);
+    let (bad, good) = judged.split_at(judged.partition_point(|it| it.0.level != Level::Fine));
+    let receivers = list(BTreeSet::from_iter(
+        good.iter().filter_map(|it| it.1.hops.last()),
+    ));
+    let mut findings = Vec::from_iter(bad.iter().map(|(finding, _)| finding.clone()));
+    findings.dedup_by(|one, other| one.summary == other.summary);
+    findings.truncate(SHOWN);
+    match (bad.first(), good) {
+        (_, []) => {}
+        (None, [(only, _)]) => findings.push(only.clone()),
+        (None, _) => {
+            let summary = format!("Delivered on all {} paths: to {receivers}.", good.len());
+            let notes = BTreeSet::from_iter(good.iter().flat_map(|it| &it.1.notes));
+            findings.push(Finding::new(Level::Fine, summary).with(notes));
+        }
+        (Some((worst, _)), _) => {
+            let summary = format!(
+                "Only {} of {} paths can be relied on: to {receivers}.",
+                good.len(),
+                judged.len()
+            );
+            findings.insert(0, Finding::new(worst.level, summary));
+        }
+    }
+    let facts =
+        json!({ "packet": traced.packet, "paths": traced.paths, "listing": traced.listing });
+    let mut answer = Answer::of(findings, facts);
+    if let Some((_, path)) = judged.first() {
+        answer.blocks.push(Block::Fields(vec![
+            (
+                if judged.len() == 1 {
+                    "path"
+                } else {
+                    "one path"
+                },
+                path.hops.join(" → "),
+            ),
+            ("rules", path.rules.join("; ")),
+            ("nodes", nodes_of(path, snapshot)),
+        ]));
+    }
+    answer.blocks.extend(warnings(snapshot).map(Block::Finding));
+    answer
+}
+
+/// Ends the answer with the result for scripts. With a listing, the answer becomes a comment before it.
+pub(super) fn finish(answer: &mut Answer, request: &Trace, traced: &Traced) {
+    if !request.forms.is_empty() {
+        let findings = json!(answer.findings());
+        if let Some(facts) = answer.facts.as_object_mut() {
+            facts.insert("findings".to_owned(), findings);
+        }
+        let verdict = answer.text(Layout::default());
+        let lines = traced.packet.lines().chain(verdict.lines());
+        answer.blocks = lines
+            .map(|line| Block::Listing(format!("# {line}")))
+            .collect();
+        answer.blocks.push(Block::Listing(traced.listing.clone()));
+        return;
+    }
+    let paths = traced
+        .paths
+        .iter()
+        .filter(|path| path.is_delivered == (answer.exit == Exit::Fine));
+    let results = BTreeSet::from_iter(paths.map(|path| path.result.clone()));
+    answer
+        .blocks
+        .extend(results.into_iter().map(Block::ForScripts));
+}
+
+/// The verdict about one path.
+pub(crate) fn judge(path: &Path, snapshot: &Snapshot) -> Finding {
+    if !path.is_delivered {
+        let reason = path
+            .empty_service
+            .as_ref()
+            .and_then(|it| snapshot.empty_services.get(it)?.as_ref());
+        return Finding::new(Level::Problem, &path.end)
+            .with(reason)
+            .with(&path.notes);
+    }
+    let mut nodes = path
+        .nodes
+        .iter()
+        .filter_map(|name| snapshot.nodes.get_key_value(name));
+    let doubtful = nodes.find(|(name, node)| {
+        node.is_in_doubt()
+            || node.host_trouble.is_some() && path.hosts.contains(name)
+            || node.state() == State::Elsewhere && !snapshot.gaps.is_empty()
+    });
+    let Some((name, node)) = doubtful else {
+        return Finding::new(Level::Fine, &path.end).with(&path.notes);
+    };
+    let receiver = path.hops.last().map_or("", String::as_str);
+    Finding::new(
+        Level::Unknown,
+        format!("Not known: {name} {}.", node.predicate()),
+    )
+    .with([format!(
+        "With its flows in place, the packet would reach {receiver}."
+    )])
+    .with(node.details())
+}
+
+fn nodes_of(path: &Path, snapshot: &Snapshot) -> String {
+    if snapshot.is_offline {
+        return "not checked: no controller was asked".to_owned();
+    }
+    let nodes = path
+        .nodes
+        .iter()
+        .filter_map(|name| snapshot.nodes.get_key_value(name));
+    list(nodes.map(|(name, node)| format!("{name} {}", node.predicate())))
+}
+
+/// Number of different failures that are shown.
+const SHOWN: usize = 5;

@@ -1,0 +1,321 @@
+//! The rows and bindings that the compiler has received, under the names that users know.
+//!
+//! Rows are shared with the compiler and kept by UUID alone. A change costs one insertion; queries, which are rare, search.
+//!
+//! Must not: judge rows. The compiler does.
+
+mod fabric;
+mod names;
+mod pod;
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use rustc_hash::FxHashMap;
+use uuid::Uuid;
+use weft_compiler::{Binding, Input};
+use weft_expr::Mac;
+use weft_schema::keys;
+use weft_schema::nb::{self, Change, LoadBalancer, LogicalSwitchPort};
+
+use crate::snapshot::ChangeKind;
+use crate::words::count;
+
+pub(crate) use names::Named;
+
+type Rows<T> = FxHashMap<Uuid, Arc<T>>;
+
+#[derive(Debug, Default)]
+pub(crate) struct Directory {
+    pub(crate) ports: Rows<LogicalSwitchPort>,
+    pub(crate) switches: Rows<nb::LogicalSwitch>,
+    routers: Rows<nb::LogicalRouter>,
+    router_ports: Rows<nb::LogicalRouterPort>,
+    pub(crate) balancers: Rows<LoadBalancer>,
+    pub(crate) acls: Rows<nb::Acl>,
+    groups: Rows<nb::PortGroup>,
+    /// The same rows as `ports`, by name.
+    by_name: FxHashMap<Box<str>, Arc<LogicalSwitchPort>>,
+    pub(crate) bindings: FxHashMap<Arc<str>, Binding>,
+}
+
+impl Directory {
+    /// Applies an input, and describes it. `None` if it only follows from another change, as a switch's list of ports does.
+    pub(crate) fn apply(&mut self, input: &Input) -> Option<(ChangeKind, String)> {
+        match input {
+            Input::Nb(change) => self.apply_row(change),
+            Input::Binding(port, Some(binding)) => {
+                let before = self.bindings.insert(Arc::clone(port), binding.clone());
+                let is_new = before.is_none_or(|before| before.node != binding.node);
+                let title = title_of(self.port(port).filter(|_| is_new)?);
+                Some((
+                    ChangeKind::Pod,
+                    format!("{title} attached on {}", binding.node),
+                ))
+            }
+            Input::Binding(port, None) => {
+                let node = self.bindings.remove(port)?.node;
+                let title = title_of(self.port(port)?);
+                Some((ChangeKind::Pod, format!("{title} detached from {node}")))
+            }
+            Input::Node(name, node) => {
+                let verb = if node.is_some() { "set up" } else { "removed" };
+                Some((ChangeKind::Node, format!("tunnels to node {name} {verb}")))
+            }
+            _ => None,
+        }
+    }
+
+    fn apply_row(&mut self, change: &Change) -> Option<(ChangeKind, String)> {
+        let network = |noun: &str, name: &str, verb: &str| {
+            (verb != CHANGED).then(|| (ChangeKind::Network, format!("{noun} {name} {verb}")))
+        };
+        match change {
+            Change::LogicalSwitchPort(uuid, row) => self.apply_port(*uuid, row.as_ref()),
+            // The endpoints of this row are not those of its Service.
+            Change::LoadBalancer(_, Some(row)) if row.name.ends_with("@health") => None,
+            Change::LoadBalancer(uuid, new) => {
+                let (row, verb) = replace(&mut self.balancers, *uuid, new.as_ref())?;
+                let mut text = format!("{} {verb}", balancer_title(&row));
+                if new.is_some() {
+                    let most = row.vips.values().map(|list| endpoints(list).count()).max();
+                    text += &format!(": {}", count(most.unwrap_or(0), "endpoint"));
+                }
+                Some((ChangeKind::Service, text))
+            }
+            Change::Acl(uuid, row) => {
+                let (row, verb) = replace(&mut self.acls, *uuid, row.as_ref())?;
+                Some((
+                    ChangeKind::Policy,
+                    format!("{}: rules {verb}", policy_of(&row)),
+                ))
+            }
+            Change::LogicalSwitch(uuid, row) => {
+                let (row, verb) = replace(&mut self.switches, *uuid, row.as_ref())?;
+                network("switch", &row.name, verb)
+            }
+            Change::LogicalRouter(uuid, row) => {
+                let (row, verb) = replace(&mut self.routers, *uuid, row.as_ref())?;
+                network("router", &row.name, verb)
+            }
+            Change::LogicalRouterPort(uuid, row) => {
+                let (row, verb) = replace(&mut self.router_ports, *uuid, row.as_ref())?;
+                network("router port", &row.name, verb)
+            }
+            Change::PortGroup(uuid, row) => {
+                let (row, verb) = replace(&mut self.groups, *uuid, row.as_ref())?;
+                let name = row.external_ids.get(keys::SELECTOR).unwrap_or(&row.name);
+                (verb == CHANGED).then(|| (ChangeKind::Policy, format!("port group {name} {verb}")))
+            }
+            _ if ["NB_Global", "Load_Balancer_Group"].contains(&change.table()) => None,
+            _ => {
+                let text = format!("{} {} {CHANGED}", change.table(), change.uuid());
+                Some((ChangeKind::Network, text))
+            }
+        }
+    }
+
+    fn apply_port(
+        &mut self,
+        uuid: Uuid,
+        new: Option<&Arc<LogicalSwitchPort>>,
+    ) -> Option<(ChangeKind, String)> {
+        let old = self.ports.get(&uuid).cloned();
+        // Another row may have taken the name in the same transaction.
+        if let Some(old) = &old
+            && self.port(&old.name).is_some_and(|named| named.uuid == uuid)
+        {
+            self.by_name.remove(old.name.as_str());
+        }
+        if let Some(new) = new {
+            self.by_name
+                .insert(new.name.as_str().into(), Arc::clone(new));
+        }
+        let (row, verb) = replace(&mut self.ports, uuid, new)?;
+        let is_only_up = old.zip(new).is_some_and(|(old, new)| {
+            let up = new.up;
+            **new
+                == LogicalSwitchPort {
+                    up,
+                    ..(*old).clone()
+                }
+        });
+        (!is_only_up && row.kind != "router")
+            .then(|| (ChangeKind::Pod, format!("{} {verb}", title_of(&row))))
+    }
+
+    /// The port with exactly this name.
+    pub(crate) fn port(&self, name: &str) -> Option<&LogicalSwitchPort> {
+        self.by_name.get(name).map(AsRef::as_ref)
+    }
+
+    /// For a port of a tenant's pod: its first port, if the pod exchanges packets with one of these addresses there.
+    pub(crate) fn port_towards(
+        &self,
+        port: &LogicalSwitchPort,
+        peers: &[IpAddr],
+    ) -> Option<&LogicalSwitchPort> {
+        let (namespace, pod) = pod_of(port)?;
+        let first = self.port(&keys::pod_port(namespace, pod))?;
+        let networks = first.options.get(keys::PEERS)?.split_whitespace();
+        let mut networks = networks.filter_map(|it| it.parse::<ipnet::IpNet>().ok());
+        networks
+            .any(|network| peers.iter().any(|it| network.contains(it)))
+            .then_some(first)
+    }
+
+    /// The router ports that a switch is joined to.
+    pub(crate) fn gateways(&self, switch: &nb::LogicalSwitch) -> Vec<&nb::LogicalRouterPort> {
+        let names = self
+            .ports_of(switch)
+            .filter_map(|it| it.options.get(keys::ROUTER_PORT));
+        let named = |name: &String| self.router_ports.values().find(|it| it.name == *name);
+        names.filter_map(named).map(AsRef::as_ref).collect()
+    }
+
+    pub(crate) fn ports_of(
+        &self,
+        switch: &nb::LogicalSwitch,
+    ) -> impl Iterator<Item = &LogicalSwitchPort> {
+        switch
+            .ports
+            .iter()
+            .filter_map(|port| self.ports.get(port).map(AsRef::as_ref))
+    }
+
+    /// Namespace and name of every Service, and whether it has an endpoint.
+    pub(crate) fn services(&self) -> FxHashMap<(&str, &str), bool> {
+        let mut services = FxHashMap::default();
+        for row in self.balancers.values() {
+            if let Some(service) = service_of(row) {
+                *services.entry(service).or_default() |= row.vips.values().any(|it| !it.is_empty());
+            }
+        }
+        services
+    }
+
+    /// Numbers of attached pods by node. A port that no pod and no host has counts as one.
+    pub(crate) fn pods_by_node(&self) -> BTreeMap<&str, usize> {
+        let mut counts = FxHashMap::default();
+        for (name, binding) in &self.bindings {
+            // Ports of hosts and of secondary interfaces have two underscores, so most rows need no look-up.
+            let is_extra = name.matches('_').count() > 1
+                && self
+                    .port(name)
+                    .is_some_and(|it| it.external_ids.contains_key(keys::OWNER));
+            *counts.entry(binding.node.as_str()).or_default() += usize::from(!is_extra);
+        }
+        counts.into_iter().collect()
+    }
+}
+
+/// Stores or removes a row. Returns its latest version and a verb, or `None` if nothing has changed.
+fn replace<T: PartialEq>(
+    rows: &mut Rows<T>,
+    uuid: Uuid,
+    new: Option<&Arc<T>>,
+) -> Option<(Arc<T>, &'static str)> {
+    let Some(new) = new else {
+        return Some((rows.remove(&uuid)?, "removed"));
+    };
+    match rows.insert(uuid, Arc::clone(new)) {
+        None => Some((Arc::clone(new), "added")),
+        Some(old) => (old != *new).then(|| (Arc::clone(new), CHANGED)),
+    }
+}
+
+/// Namespace and name of the pod that has a port.
+fn pod_of(port: &LogicalSwitchPort) -> Option<(&str, &str)> {
+    port.external_ids.get(keys::POD)?;
+    let mut parts = port.name.split('_');
+    parts.next().zip(parts.next())
+}
+
+/// The node of a host's port.
+pub(crate) fn host_of(port: &LogicalSwitchPort) -> Option<&String> {
+    port.options.get(keys::HOST)?;
+    port.options.get(keys::REQUESTED_CHASSIS)
+}
+
+/// `shop/web-0`, `node/n1`, or the name of the row.
+pub(crate) fn name_of(port: &LogicalSwitchPort) -> String {
+    match (pod_of(port), host_of(port)) {
+        (Some((namespace, pod)), _) => format!("{namespace}/{pod}"),
+        (_, Some(node)) => format!("node/{node}"),
+        _ => port.name.clone(),
+    }
+}
+
+fn title_of(port: &LogicalSwitchPort) -> String {
+    let noun = if pod_of(port).is_some() {
+        "pod"
+    } else {
+        "port"
+    };
+    format!("{noun} {}", name_of(port))
+}
+
+/// The first MAC of a port, with its IP addresses.
+pub(crate) fn addresses_of(port: &LogicalSwitchPort) -> Option<(Mac, Vec<IpAddr>)> {
+    let mut entries = port.dynamic_addresses.iter().chain(&port.addresses);
+    entries.find_map(|entry| {
+        let mut words = entry.split_whitespace();
+        let mac = words.next()?.parse().ok()?;
+        let address = |word: &str| word.split('/').next()?.parse().ok();
+        Some((mac, words.filter_map(address).collect()))
+    })
+}
+
+pub(crate) fn ips_of(port: &LogicalSwitchPort) -> Vec<IpAddr> {
+    addresses_of(port).map(|(_, ips)| ips).unwrap_or_default()
+}
+
+/// Namespace and name of the Service that has a load balancer.
+pub(crate) fn service_of(row: &LoadBalancer) -> Option<(&str, &str)> {
+    let id = |key| row.external_ids.get(key).map(String::as_str);
+    id(keys::NAMESPACE).zip(id(keys::SERVICE))
+}
+
+/// `shop/db`, or the name of the row.
+pub(crate) fn balancer_name(row: &LoadBalancer) -> String {
+    service_of(row).map_or_else(
+        || row.name.clone(),
+        |(namespace, name)| format!("{namespace}/{name}"),
+    )
+}
+
+pub(crate) fn balancer_title(row: &LoadBalancer) -> String {
+    let noun = service_of(row).map_or("load balancer", |_| "Service");
+    format!("{noun} {}", balancer_name(row))
+}
+
+/// Reads `ADDRESS` or `ADDRESS:PORT`.
+pub(crate) fn socket_of(text: &str) -> Option<(IpAddr, Option<u16>)> {
+    match text.parse::<SocketAddr>() {
+        Ok(socket) => Some((socket.ip(), Some(socket.port()))),
+        Err(_) => Some((text.parse().ok()?, None)),
+    }
+}
+
+fn endpoints(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|it| !it.is_empty())
+}
+
+/// `NetworkPolicy shop/db`, or `ACL NAME`.
+pub(crate) fn policy_of(acl: &nb::Acl) -> String {
+    let id = |key| acl.external_ids.get(key);
+    match (
+        id(keys::POLICY).and_then(|it| it.split_once('/')),
+        id(keys::NAMESPACE),
+    ) {
+        (Some((kind, name)), Some(namespace)) => format!("{kind} {namespace}/{name}"),
+        (Some((kind, name)), None) => format!("{kind} {name}"),
+        _ => format!(
+            "ACL {}",
+            acl.name.clone().unwrap_or_else(|| acl.uuid.to_string())
+        ),
+    }
+}
+
+const CHANGED: &str = "changed";

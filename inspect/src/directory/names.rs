@@ -1,0 +1,130 @@
+//! Finds the pod, port or Service that a user means, or the names that are nearest to it.
+//!
+//! Must not: choose among similar names.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use weft_schema::nb::{LoadBalancer, LogicalSwitchPort};
+use weft_schema::{keys, service};
+
+use super::{Directory, balancer_name, ips_of, name_of, service_of};
+use crate::query::Name;
+use crate::snapshot::Failure;
+use crate::words::list;
+
+/// The receiver of a packet.
+pub(crate) enum Named<'a> {
+    Port(&'a LogicalSwitchPort),
+    /// The rows of a Service, or one load balancer. Never empty.
+    Service(Vec<&'a LoadBalancer>),
+    Address(IpAddr),
+}
+
+impl Name {
+    /// `namespace/name`, without a kind. The text alone is tried first, because a namespace may be named `service`.
+    fn qualified(&self, kinds: &[&str]) -> [String; 2] {
+        let bare = kinds.iter().find_map(|kind| self.text.strip_prefix(kind));
+        [self.text.as_str(), bare.unwrap_or(&self.text)].map(|text| match text.contains('/') {
+            true => text.to_owned(),
+            false => format!("{}/{text}", self.namespace),
+        })
+    }
+}
+
+impl Directory {
+    /// Finds a pod, a node's host or a port, by name or by address.
+    pub(crate) fn find_port(&self, name: &Name) -> Result<&LogicalSwitchPort, Failure> {
+        let Ok(address) = name.text.parse::<IpAddr>() else {
+            let unknown = || self.unknown(name, "pod or port", Vec::new());
+            return self.port_named(name).ok_or_else(unknown);
+        };
+        let ports = self.ports.values();
+        match Vec::from_iter(ports.filter(|port| ips_of(port).contains(&address)))[..] {
+            [port] => Ok(port),
+            [] => Err(format!("No pod or port has the address {address}.").into()),
+            ref several => {
+                let names = list(BTreeSet::from_iter(several.iter().map(|it| name_of(it))));
+                Err(format!("Several networks use {address}; name one of {names}.").into())
+            }
+        }
+    }
+
+    /// Finds a receiver. If a pod and a Service have the same name, a `port` means the Service.
+    pub(crate) fn find_receiver(
+        &self,
+        name: &Name,
+        port: Option<u16>,
+    ) -> Result<Named<'_>, Failure> {
+        let (pod, service) = (
+            || self.port_named(name).map(Named::Port),
+            || self.service_named(name),
+        );
+        let found = match port {
+            Some(_) => service().or_else(pod),
+            None => pod().or_else(service),
+        };
+        found.ok_or_else(|| {
+            let services = self.balancers.values().map(|row| balancer_name(row));
+            self.unknown(name, "pod, port or Service", services.collect())
+        })
+    }
+
+    /// For a pod with several ports, returns the one with the default route.
+    fn port_named(&self, name: &Name) -> Option<&LogicalSwitchPort> {
+        let of_pod = |pod: &String| {
+            let first = self.port(&pod.replacen('/', "_", 1))?;
+            // A port with `weft-peers` has no default route. The pod's first secondary interface has it.
+            let next = first.options.get(keys::PEERS);
+            let next = next.and_then(|_| first.external_ids.get(keys::SECONDARY));
+            let next = next.and_then(|list| list.split([' ', '=']).nth(1));
+            next.and_then(|next| self.port(next)).or(Some(first))
+        };
+        self.port(&name.text)
+            .or_else(|| name.qualified(&POD).iter().find_map(of_pod))
+            .or_else(|| self.port(&service::host_port(name.text.strip_prefix("node/")?)))
+    }
+
+    fn service_named(&self, name: &Name) -> Option<Named<'_>> {
+        name.qualified(&SERVICE).iter().find_map(|wanted| {
+            let rows = self.balancers.values().map(AsRef::as_ref);
+            let is_it = |row: &&LoadBalancer| {
+                row.name == name.text || service_of(row) == wanted.split_once('/')
+            };
+            let mut rows: Vec<&LoadBalancer> = rows.filter(is_it).collect();
+            rows.sort_by_key(|row| &row.name);
+            (!rows.is_empty()).then_some(Named::Service(rows))
+        })
+    }
+
+    fn unknown(&self, name: &Name, kinds: &str, others: Vec<String>) -> Failure {
+        let [_, wanted] = name.qualified(&[&POD[..], &SERVICE[..]].concat());
+        let short = wanted.rsplit('/').next().unwrap_or_default();
+        let ports = self.ports.values().filter(|port| port.kind.is_empty());
+        let rate = |known: String| {
+            let (typed, last) = match known.rsplit_once('/') {
+                Some((_, last)) if name.text.contains('/') => ((&*wanted, &*known), last),
+                Some((_, last)) => ((short, last), last),
+                None => ((&*name.text, &*known), &*known),
+            };
+            let edits = (typed.0.len().abs_diff(typed.1.len()) <= EDITS)
+                .then(|| strsim::osa_distance(typed.0, typed.1))
+                .filter(|edits| *edits <= EDITS);
+            // The pods of a Deployment start with its name.
+            let is_start = known.starts_with(&wanted) || last == short;
+            Some((edits.or(is_start.then_some(EDITS))?, known))
+        };
+        let names = ports.map(|port| name_of(port)).chain(others);
+        let nearest: BTreeSet<(usize, String)> = names.filter_map(rate).collect();
+        Failure {
+            message: format!("No {kinds} is named {}.", name.text),
+            nearest: nearest.into_iter().take(3).map(|it| it.1).collect(),
+            unknown: Some(wanted),
+        }
+    }
+}
+
+const POD: [&str; 2] = ["pod/", "pods/"];
+const SERVICE: [&str; 3] = ["svc/", "service/", "services/"];
+/// Most typing errors in a name that is suggested.
+const EDITS: usize = 2;

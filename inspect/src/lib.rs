@@ -1,0 +1,33 @@
+//! Answers for operators: what is wrong, why, and what to do.
+//!
+//! ```text
+//!  in each replica                                        in the command
+//!  controller's events ─▶ Observer ─Query─▶ Snapshot ─JSON─▶ Snapshot::merge ─▶ Answer ─▶ text, JSON, page
+//!                                              └─▶ metrics
+//! ```
+//!
+//! Every replica knows the whole logical network, but only the switches of the nodes that it keeps. So a [`Snapshot`] holds facts, and
+//! verdicts are made after the snapshots of all replicas were merged. A new command is a variant of [`Query`], its facts in the
+//! snapshot, and a file in `answer/`.
+//!
+//! Must not: do IO or read the clock. Times are arguments, in milliseconds since the Unix epoch.
+
+#![cfg_attr(not(test), deny(clippy::unwrap_used, clippy::indexing_slicing))]
+
+mod answer;
+mod directory;
+pub mod document;
+mod fabric;
+pub mod metrics;
+mod observer;
+pub mod page;
+pub mod query;
+pub mod snapshot;
+mod trace;
+mod words;
+
+pub use answer::{Answer, Exit};
+pub use fabric::Fabric;
+pub use observer::Observer;
+pub use query::Query;
+pub use snapshot::Snapshot;

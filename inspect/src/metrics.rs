@@ -1,0 +1,243 @@
+//! The metrics of a replica, as OpenMetrics text. `docs/monitoring.md` lists them.
+//!
+//! Each scrape is written from a snapshot, so the series of a node end with the node. A replica reports the nodes that it keeps. The
+//! leader also reports problems and addresses, which all replicas know.
+//!
+//! Must not: have a pod, a namespace or an address as a label.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, text};
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::registry::Registry;
+use weft_untrusted::printable;
+
+use crate::snapshot::{ChangeKind, DropReason, Node, PacketKind, ProblemKind, Snapshot};
+
+/// Figures of a replica that belong to no node. Clones share their histograms.
+#[derive(Clone, Debug)]
+pub struct Totals {
+    pub(crate) changes: BTreeMap<ChangeKind, Histogram>,
+    pub(crate) attachments: Histogram,
+    pub(crate) compilations: Histogram,
+    /// Packets that reached the controller, and those that a meter dropped.
+    pub(crate) packets: BTreeMap<PacketKind, [u64; 2]>,
+    /// For each family: the number of pod addresses, and of those that nodes have.
+    pub addresses: Vec<(&'static str, u64, u64)>,
+    /// For each authority: the earliest expiry, in seconds since the Unix epoch.
+    pub expiries: Vec<(&'static str, i64)>,
+}
+
+impl Default for Totals {
+    fn default() -> Totals {
+        let histogram = || Histogram::new(BUCKETS);
+        Totals {
+            changes: ChangeKind::ALL
+                .iter()
+                .map(|it| (it.0, histogram()))
+                .collect(),
+            attachments: histogram(),
+            compilations: histogram(),
+            packets: BTreeMap::new(),
+            addresses: Vec::new(),
+            expiries: Vec::new(),
+        }
+    }
+}
+
+/// The media type of the text that [`encode`] returns.
+pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// Returns the metrics of the answer to [`Query::Metrics`](crate::Query::Metrics).
+#[must_use]
+pub fn encode(snapshot: Snapshot) -> String {
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(Scrape(snapshot)));
+    let mut encoded = String::new();
+    text::encode(&mut encoded, &registry).expect("a String takes any text");
+    encoded
+}
+
+#[derive(Debug)]
+struct Scrape(Snapshot);
+
+impl Collector for Scrape {
+    fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
+        let mut out = Output(encoder);
+        of_nodes(&mut out, &self.0)?;
+        of_replica(&mut out, &self.0)?;
+        match self.0.is_leader {
+            true => of_leader(&mut out, &self.0),
+            false => Ok(()),
+        }
+    }
+}
+
+fn of_nodes(out: &mut Output<'_>, snapshot: &Snapshot) -> fmt::Result {
+    let kept = snapshot.nodes.iter().filter(|(_, node)| node.is_kept);
+    let kept = Vec::from_iter(kept.map(|(name, node)| (printable(name, usize::MAX), node)));
+    let nodes = || {
+        kept.iter()
+            .map(|(name, node)| (("node", name.as_str()), *node))
+    };
+    let each =
+        |value: fn(&Node) -> usize| nodes().map(move |(name, node)| ([name], gauge(value(node))));
+    let help = "1 if the node's ovsdb-server and ovs-vswitchd answer.";
+    out.add(
+        "weft_node_connected",
+        help,
+        each(|it| it.trouble.is_none().into()),
+    )?;
+    let help = "Age of the oldest change that the node has not acknowledged.";
+    let behind = |node: &Node| ConstGauge::new(seconds(node.behind_ms.unwrap_or(0)));
+    out.add(
+        "weft_node_behind_seconds",
+        help,
+        nodes().map(|(name, it)| ([name], behind(it))),
+    )?;
+    out.add(
+        "weft_node_flows",
+        "Flows that the node has.",
+        each(|it| it.flows_installed),
+    )?;
+    let help = "Flows that the node's switch refuses.";
+    out.add("weft_node_flows_refused", help, each(|it| it.flows_refused))?;
+    let help = "Flows that were restored after another program had changed them.";
+    let repaired = nodes().map(|(name, it)| ([name], ConstCounter::new(it.flows_repaired as u64)));
+    out.add("weft_node_flows_repaired", help, repaired)?;
+    let counted = || nodes().filter_map(|(name, node)| Some((name, node.counters.as_ref()?)));
+    let dropped = counted().flat_map(|(name, counters)| {
+        DropReason::ALL.iter().map(move |(reason, label)| {
+            let packets = counters.dropped.get(reason).copied().unwrap_or(0);
+            ([name, ("reason", *label)], ConstCounter::new(packets))
+        })
+    });
+    out.add(
+        "weft_node_dropped_packets",
+        "Packets that the node's switch has dropped.",
+        dropped,
+    )?;
+    let bytes = counted().flat_map(|(name, it)| {
+        [
+            ("received", it.tunnel.received_bytes),
+            ("sent", it.tunnel.sent_bytes),
+        ]
+        .map(|(direction, bytes)| ([name, ("direction", direction)], ConstCounter::new(bytes)))
+    });
+    out.add(
+        "weft_node_tunnel_bytes",
+        "Bytes between the node and all others.",
+        bytes,
+    )
+}
+
+fn of_replica(out: &mut Output<'_>, snapshot: &Snapshot) -> fmt::Result {
+    let totals = &snapshot.totals;
+    let packets = PacketKind::ALL.iter().flat_map(|(kind, label)| {
+        let counts = totals.packets.get(kind).copied().unwrap_or_default();
+        let outcomes = ["answered", "limited"].into_iter().zip(counts);
+        outcomes.map(|(outcome, count)| {
+            (
+                [("kind", *label), ("outcome", outcome)],
+                ConstCounter::new(count),
+            )
+        })
+    });
+    out.add(
+        "weft_controller_packets",
+        "Packets that switches had for the controller.",
+        packets,
+    )?;
+    let kinds = ChangeKind::ALL.iter();
+    let changes =
+        kinds.filter_map(|it| Some(([("kind", it.1)], totals.changes.get(&it.0)?.clone())));
+    let help = "Time from a change until all reachable nodes have acknowledged it.";
+    out.add("weft_change_duration_seconds", help, changes)?;
+    let help = "Time from a new interface until its node has acknowledged the flows.";
+    out.add(
+        "weft_pod_attach_duration_seconds",
+        help,
+        [([], totals.attachments.clone())],
+    )?;
+    let help = "Time of a compilation.";
+    out.add(
+        "weft_compile_duration_seconds",
+        help,
+        [([], totals.compilations.clone())],
+    )?;
+    let help = "1 if the API server, or the northbound database, answers.";
+    out.add(
+        "weft_source_connected",
+        help,
+        [([], gauge(snapshot.source_trouble.is_none()))],
+    )?;
+    let help = "Expiry of the controller's certificate, and of the nodes' CA.";
+    let expiries = totals
+        .expiries
+        .iter()
+        .map(|it| ([("authority", it.0)], gauge(it.1)));
+    out.add("weft_certificate_expiry_timestamp_seconds", help, expiries)
+}
+
+fn of_leader(out: &mut Output<'_>, snapshot: &Snapshot) -> fmt::Result {
+    let count = |kind| gauge(snapshot.problem_counts.get(kind).copied().unwrap_or(0));
+    let problems = ProblemKind::ALL
+        .iter()
+        .map(|it| ([("kind", it.1)], count(&it.0)));
+    out.add("weft_problems", "Problems of objects and rows.", problems)?;
+    let families = || snapshot.totals.addresses.iter();
+    let all = families().map(|it| ([("family", it.0)], gauge(it.1)));
+    out.add(
+        "weft_addresses",
+        "Addresses for pods in the cluster's network.",
+        all,
+    )?;
+    let used = families().map(|it| ([("family", it.0)], gauge(it.2)));
+    out.add(
+        "weft_addresses_used",
+        "Addresses for pods that were given to nodes.",
+        used,
+    )
+}
+
+struct Output<'a>(DescriptorEncoder<'a>);
+
+impl Output<'_> {
+    /// Writes the series of one metric, if it has any.
+    fn add<'l, M: EncodeMetric, const N: usize>(
+        &mut self,
+        name: &str,
+        help: &str,
+        series: impl IntoIterator<Item = ([(&'l str, &'l str); N], M)>,
+    ) -> fmt::Result {
+        let mut series = series.into_iter().peekable();
+        let Some((_, first)) = series.peek() else {
+            return Ok(());
+        };
+        let mut encoder = self
+            .0
+            .encode_descriptor(name, help, None, first.metric_type())?;
+        if N == 0 {
+            return first.encode(encoder);
+        }
+        series.try_for_each(|(labels, metric)| metric.encode(encoder.encode_family(&labels)?))
+    }
+}
+
+fn gauge(value: impl TryInto<i64>) -> ConstGauge {
+    ConstGauge::new(value.try_into().unwrap_or(i64::MAX))
+}
+
+pub(crate) fn seconds(milliseconds: u64) -> f64 {
+    Duration::from_millis(milliseconds).as_secs_f64()
+}
+
+/// Upper bounds in seconds. The alerts ask about 5.
+const BUCKETS: [f64; 13] = [
+    0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 15.0, 60.0,
+];

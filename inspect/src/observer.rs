@@ -1,0 +1,285 @@
+//! Follows the events of a controller, and answers queries from them.
+//!
+//! Invariant: the work for an event is proportional to the event.
+//! Must not: influence the controller.
+
+mod journal;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use weft_compiler::{Compilation, Compiler, Diagnostic, Input, NodeName};
+
+use crate::directory::{Directory, name_of};
+use crate::metrics::Totals;
+use crate::query::Query;
+use crate::snapshot::{Counters, LISTED, Node, Problem, ProblemKind, Snapshot};
+use crate::trace;
+use crate::words::{count, duration};
+use journal::Journal;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub struct Observer {
+    directory: Directory,
+    journal: Journal,
+    nodes: BTreeMap<NodeName, Observed>,
+    diagnostics: BTreeSet<Diagnostic>,
+    source_trouble: Option<String>,
+    totals: Totals,
+    is_ready: bool,
+}
+
+#[derive(Debug, Default)]
+struct Observed {
+    is_kept: bool,
+    /// `None` until the first contact.
+    is_reachable: Option<bool>,
+    since_ms: u64,
+    /// The last counters, and their time.
+    counters: Option<(Counters, u64)>,
+    drops_per_minute: Option<u64>,
+    repaired: usize,
+}
+
+impl Observer {
+    /// Replaces the nodes. The value is true for those that this replica keeps.
+    pub fn set_nodes(&mut self, nodes: BTreeMap<NodeName, bool>, now_ms: u64) {
+        self.nodes.retain(|name, node| {
+            let stays = nodes.get(name) == Some(&node.is_kept);
+            if !stays {
+                self.journal.forget(name, &self.totals);
+            }
+            stays
+        });
+        for (name, is_kept) in nodes {
+            self.nodes.entry(name).or_insert_with(|| Observed {
+                is_kept,
+                since_ms: now_ms,
+                ..Observed::default()
+            });
+        }
+    }
+
+    /// Notes whether a node answers.
+    pub fn set_reachable(&mut self, name: &NodeName, is_reachable: bool, now_ms: u64) {
+        let node = self.nodes.get_mut(name);
+        let Some(node) = node.filter(|it| it.is_reachable.unwrap_or(false) != is_reachable) else {
+            return;
+        };
+        let lasted = now_ms.saturating_sub(std::mem::replace(&mut node.since_ms, now_ms));
+        let is_first = node.is_reachable.replace(is_reachable).is_none();
+        if is_first || !node.is_kept {
+            return;
+        }
+        if is_reachable {
+            self.journal.note(
+                format!("node {name} is back after {}", duration(lasted)),
+                now_ms,
+            );
+        } else {
+            node.drops_per_minute = None;
+            self.journal.stop_waiting(name, &self.totals);
+            self.journal
+                .note(format!("node {name} became unreachable"), now_ms);
+        }
+    }
+
+    /// Notes why the database cannot be read, or `None` if it can.
+    pub fn set_source_trouble(&mut self, trouble: Option<String>) {
+        self.source_trouble = trouble;
+    }
+
+    /// Notes the start of a compilation.
+    pub fn compiling(&mut self, inputs: &[Input], now_ms: u64) {
+        let described = inputs
+            .iter()
+            .filter_map(|input| self.directory.apply(input));
+        let attached = inputs.iter().filter_map(|input| match input {
+            Input::Binding(_, Some(binding)) => Some(&binding.node),
+            _ => None,
+        });
+        if self.is_ready {
+            self.journal.begin(described, attached, now_ms);
+        } else {
+            described.for_each(drop);
+            self.journal.begin_first(now_ms);
+        }
+    }
+
+    /// Notes the end of the compilation.
+    pub fn compiled(&mut self, compilation: &Compilation, took: Duration) {
+        self.is_ready = true;
+        self.totals.compilations.observe(took.as_secs_f64());
+        for diagnostic in &compilation.diagnostics_removed {
+            self.diagnostics.remove(diagnostic);
+        }
+        self.diagnostics
+            .extend(compilation.diagnostics_added.iter().cloned());
+    }
+
+    /// Notes that the last compilation has changes for a node, which it acknowledges as `generation`.
+    pub fn sent(&mut self, name: &NodeName, generation: u64) {
+        match self.nodes.get(name).and_then(|node| node.is_reachable) {
+            Some(true) => self.journal.await_node(name, generation),
+            Some(false) => self.journal.miss_node(name, generation),
+            None => self.journal.fall_behind(name, generation),
+        }
+    }
+
+    /// Notes that a node has all changes up to a generation.
+    pub fn acknowledged(&mut self, name: &NodeName, generation: u64, now_ms: u64) {
+        self.journal
+            .acknowledged(name, generation, now_ms, &self.totals);
+    }
+
+    /// Notes that another program has changed flows of a node.
+    pub fn repaired(&mut self, name: &NodeName, flows: usize, now_ms: u64) {
+        if let Some(node) = self.nodes.get_mut(name) {
+            node.repaired = node.repaired.saturating_add(flows);
+            let text = format!("another program changed {} on {name}", count(flows, "flow"));
+            self.journal.note(text, now_ms);
+        }
+    }
+
+    /// Takes the counters of a node's switch.
+    pub fn counted(&mut self, name: &NodeName, counters: Counters, now_ms: u64) {
+        let Some(node) = self.nodes.get_mut(name) else {
+            return;
+        };
+        // A counter that has fallen was reset.
+        let rise = |now: u64, before: u64| now.checked_sub(before).unwrap_or(now);
+        // The first read is only the base, because another replica may have reported these packets.
+        if let Some((before, at_ms)) = &node.counters {
+            let dropped = counters.dropped.iter();
+            let dropped = dropped
+                .map(|(reason, now)| rise(*now, before.dropped.get(reason).copied().unwrap_or(0)));
+            let dropped = dropped.fold(0, u64::saturating_add).saturating_mul(60_000);
+            node.drops_per_minute = dropped.checked_div(now_ms.saturating_sub(*at_ms));
+            for (kind, now) in &counters.metered {
+                let before = before.metered.get(kind).copied().unwrap_or_default();
+                let totals = self.totals.packets.entry(*kind).or_default();
+                for ((total, now), before) in totals.iter_mut().zip(now).zip(before) {
+                    *total = total.saturating_add(rise(*now, before));
+                }
+            }
+        }
+        node.counters = Some((counters, now_ms));
+    }
+
+    /// Answers a query. A trace needs the compiler that has compiled the inputs. The caller adds the state of the nodes' sessions.
+    #[must_use]
+    pub fn answer(&self, query: &Query, compiler: Option<&mut Compiler>, now_ms: u64) -> Snapshot {
+        let mut snapshot = Snapshot {
+            is_ready: self.is_ready,
+            source_trouble: self.source_trouble.clone(),
+            nodes: self.nodes(now_ms),
+            totals: self.totals.clone(),
+            subjects: Some(BTreeSet::new()),
+            ..Snapshot::default()
+        };
+        match (query, compiler) {
+            (Query::Status, _) => {
+                self.count_pods(&mut snapshot);
+                self.add_services(&mut snapshot, LISTED);
+            }
+            (Query::Metrics, _) => self.add_services(&mut snapshot, 0),
+            (Query::Nodes, _) => self.count_pods(&mut snapshot),
+            (Query::Changes(limit, text), _) => {
+                // A space at the end stands for the end of a word.
+                let is_wanted = |it: &str| it.contains(text) || it.ends_with(text.trim_end());
+                snapshot.changes = self.journal.latest(*limit, is_wanted);
+            }
+            (Query::Fabric(alone, first), _) => {
+                let nodes = self.nodes.keys().map(NodeName::as_str);
+                snapshot.fabric = self.directory.fabric(nodes, alone, first);
+            }
+            (Query::Pods(switch, node), _) => snapshot.pods = self.directory.pods(switch, node),
+            (Query::Pod(name), _) => match self.directory.find_port(name) {
+                Ok(port) => {
+                    let pod = self.directory.describe(port);
+                    let is_about = |text: &str| text.split(' ').nth(1) == Some(&pod.name);
+                    snapshot.changes = self.journal.latest(3, is_about);
+                    snapshot.subjects = Some([pod.name.clone()].into());
+                    snapshot.pod = Some(pod);
+                }
+                Err(failure) => snapshot.failure = Some(failure),
+            },
+            (Query::Trace(request), Some(compiler)) => {
+                trace::run(&self.directory, compiler, request, &mut snapshot);
+            }
+            (Query::Trace(_), None) => snapshot.is_ready = false,
+        }
+        if let Some(failure) = &snapshot.failure {
+            snapshot.subjects = Some(failure.unknown.iter().cloned().collect());
+        }
+        self.add_problems(&mut snapshot);
+        snapshot
+    }
+
+    fn nodes(&self, now_ms: u64) -> BTreeMap<String, Node> {
+        let nodes = self.nodes.iter().map(|(name, node)| {
+            let behind = self.journal.behind_since(name);
+            let node = Node {
+                is_kept: node.is_kept,
+                state_ms: now_ms.saturating_sub(node.since_ms),
+                behind_ms: behind.map(|since| now_ms.saturating_sub(since)),
+                counters: node.counters.as_ref().map(|(counters, _)| counters.clone()),
+                drops_per_minute: node.drops_per_minute,
+                flows_repaired: node.repaired,
+                ..Node::default()
+            };
+            (name.to_string(), node)
+        });
+        nodes.collect()
+    }
+
+    fn count_pods(&self, snapshot: &mut Snapshot) {
+        for (name, pods) in self.directory.pods_by_node() {
+            if let Some(node) = snapshot.nodes.get_mut(name) {
+                node.pods = pods;
+            }
+        }
+    }
+
+    /// Makes the snapshot one of all objects, and lists this many Services without endpoints.
+    fn add_services(&self, snapshot: &mut Snapshot, listed: usize) {
+        let services = self.directory.services();
+        let empty = BTreeSet::from_iter(services.iter().filter(|it| !it.1).map(|it| it.0));
+        snapshot.subjects = None;
+        snapshot.services = services.len();
+        snapshot
+            .problem_counts
+            .insert(ProblemKind::NoEndpoints, empty.len());
+        let listed = empty.into_iter().take(listed);
+        snapshot.empty_services = listed
+            .map(|it| (format!("{}/{}", it.0, it.1), None))
+            .collect();
+    }
+
+    fn add_problems(&self, snapshot: &mut Snapshot) {
+        for diagnostic in &self.diagnostics {
+            let Diagnostic {
+                table,
+                uuid,
+                name,
+                column,
+                message,
+            } = diagnostic;
+            let is_wanted = snapshot.subjects.as_ref().is_none_or(|subjects| {
+                let port = self.directory.ports.get(uuid);
+                subjects.contains(&port.map_or_else(|| name.clone(), |port| name_of(port)))
+            });
+            if is_wanted {
+                snapshot.add_problem(ProblemKind::Other, || Problem {
+                    object: match name.is_empty() {
+                        true if uuid.is_nil() => (*table).to_owned(),
+                        true => format!("{table} {uuid}"),
+                        false => format!("{table} {name}"),
+                    },
+                    message: format!("{column}: {message}"),
+                });
+            }
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! The overview: one sentence, what needs attention, what changed, and the fabric.
+//!
+//! Must not: draw which pods talk to each other. The switches do not know that.
+
+use maud::{Markup, html};
+
+use super::parts::{findings, link, mark, table, text, title, url};
+use super::{Content, Request, Source};
+use crate::document::{Finding, Level};
+use crate::fabric::{Cell, Column, Fabric};
+use crate::words::{count, list};
+use crate::{Query, Snapshot};
+
+pub(super) async fn page(request: &Request<'_, impl Source>) -> Content {
+    let (status, snapshot) = request.answer(Query::Status).await?;
+    let (changes, _) = request.answer(Query::Changes(7, String::new())).await?;
+    let is_small = snapshot.nodes.len() <= COLUMNS;
+    let alone = snapshot
+        .nodes
+        .iter()
+        .filter(|(_, node)| is_small || node.level() == Level::Problem);
+    let first = snapshot
+        .empty_services
+        .keys()
+        .filter_map(|it| Some(it.split_once('/')?.0.to_owned()));
+    let query = Query::Fabric(
+        alone.map(|it| it.0.clone()).take(COLUMNS).collect(),
+        first.collect(),
+    );
+    let fabric = request.source.ask(&query).await?.fabric;
+    let all = status.findings();
+    let total = all.first().map(|total| &total.summary);
+    let urgent = Vec::from_iter(
+        all.iter()
+            .skip(1)
+            .copied()
+            .filter(|it| it.level != Level::Fine),
+    );
+    let verdict = match urgent.first() {
+        None => Finding::new(Level::Fine, "Nothing needs attention."),
+        Some(it) if it.level == Level::Warning => {
+            Finding::new(it.level, "The nodes work, but some objects have errors.")
+        }
+        Some(worst) => Finding::new(worst.level, &worst.summary),
+    };
+    let (shown, more) = urgent.split_at(urgent.len().min(FINDINGS));
+    Ok(html! {
+        (title(&verdict.with(total)))
+        .split {
+            section {
+                @if !shown.is_empty() { h2 { "Needs attention" } (findings(shown)) }
+                @if !more.is_empty() { p.sub { code { "weft status" } " lists more." } }
+                h2 { "Latest changes" }
+                (table(&changes, None))
+            }
+            section.wide { h2 { "Pods by namespace and node" } (grid(&fabric, &snapshot)) }
+        }
+    })
+}
+
+fn grid(fabric: &Fabric, snapshot: &Snapshot) -> Markup {
+    let node = |column: &Column| {
+        snapshot
+            .nodes
+            .get(&column.name)
+            .filter(|_| column.folded.is_none())
+    };
+    let cells = |switch: &str, cells: &[Cell]| {
+        html! {
+            @for (column, pods) in fabric.columns.iter().zip(cells) {
+                td.off[node(column).is_some_and(|it| it.is_in_doubt())] { (cell(switch, column, pods)) }
+            }
+        }
+    };
+    let empty = |switch: &str| {
+        list(
+            snapshot
+                .empty_services
+                .keys()
+                .filter_map(|it| it.strip_prefix(switch)?.strip_prefix('/')),
+        )
+    };
+    html! {
+        table.fabric {
+            thead { tr {
+                td {}
+                @for column in &fabric.columns {
+                    th scope="col" {
+                        @if let Some(node) = node(column) {
+                            (link("/node", &column.name))
+                            small { (mark(node.level())) (node.summary()) }
+                        } @else {
+                            a href="/nodes" { (text(&column.name)) }
+                            small { (count(column.folded.unwrap_or(1), "node")) }
+                        }
+                    }
+                }
+            } }
+            @for rows in fabric.rows.chunk_by(|one, two| one.routers == two.routers) {
+                @let routers = list(rows.iter().take(1).flat_map(|row| &row.routers));
+                tbody {
+                    tr.router { th scope="rowgroup" colspan=(fabric.columns.len() + 1) {
+                        @if routers.is_empty() { "no router" } @else { "router " b { (text(&routers)) } }
+                    } }
+                    @for row in rows {
+                        @let empty = empty(&row.switch);
+                        tr {
+                            th scope="row" {
+                                a href=(url("/pods", &[("namespace", &row.switch)])) { (text(&row.switch)) }
+                                small { (count(row.pods(), "pod")) @if row.has_policies { ", policies" } }
+                                @if !empty.is_empty() { small.problem { "no endpoints: " (text(&empty)) } }
+                            }
+                            (cells(&row.switch, &row.cells))
+                        }
+                    }
+                }
+            }
+            @if fabric.folded > 0 {
+                tbody { tr { th scope="row" { (fabric.folded) " more" } (cells("", &fabric.rest)) } }
+            }
+        }
+        p.legend { span.pod { "connected" } span.pod.off { "not attached, or its node is in doubt" } }
+    }
+}
+
+fn cell(switch: &str, column: &Column, cell: &Cell) -> Markup {
+    let node = if column.folded.is_none() {
+        &column.name
+    } else {
+        ""
+    };
+    html! {
+        @if cell.names.len() == cell.pods {
+            @for (name, is_attached) in &cell.names {
+                a.pod.off[!is_attached] href=(url("/pod", &[("name", name)])) title=(text(name)) {
+                    (text(name.rsplit('/').next().unwrap_or(name)))
+                }
+            }
+        } @else {
+            a.pod.off[cell.unattached > 0] href=(url("/pods", &[("namespace", switch), ("node", node)])) {
+                @if cell.unattached > 0 { (cell.unattached) " of " }
+                (cell.pods)
+            }
+        }
+    }
+}
+
+/// Most nodes with a column of their own.
+const COLUMNS: usize = 6;
+const FINDINGS: usize = 8;

@@ -1,0 +1,103 @@
+//! The page of a trace: its verdict, each path as a line through nodes, and the flows on request.
+//!
+//! Must not: judge differently than `weft trace`.
+
+use maud::{Markup, html};
+
+use super::parts::{headline, link, mark, path_form, text};
+use super::{Content, Request, Source};
+use crate::answer::judge;
+use crate::document::Level;
+use crate::query::{Form, Name, Packet, Trace};
+use crate::snapshot::{Path, TUNNEL_HOP};
+use crate::{Answer, Query, Snapshot};
+
+/// The query for a path. A name without a namespace is in that of the other end.
+pub(super) fn query(from: &str, to: &str, forms: &[Form]) -> Query {
+    let named = [from, to]
+        .into_iter()
+        .filter_map(|name| Some(name.split_once('/')?.0));
+    let mut namespaces = named.filter(|it| !["node", "pod", "svc"].contains(it));
+    let namespace = namespaces.next().unwrap_or("default");
+    let (from, to) = (Name::new(from, namespace), Name::new(to, namespace));
+    Query::Trace(Trace {
+        packet: Packet::Between {
+            from,
+            to,
+            probe: None,
+            is_ipv4: None,
+        },
+        forms: forms.to_vec(),
+    })
+}
+
+pub(super) async fn page(request: &Request<'_, impl Source>, from: &str, to: &str) -> Content {
+    if from.is_empty() || to.is_empty() {
+        return Ok(html! {
+            (path_form(from, to))
+            h1 { "Does a packet arrive?" }
+            p.sub { "Name a pod, and a Service, a pod or an address. Without a port, the packet is a ping." }
+        });
+    }
+    let snapshot = request
+        .source
+        .ask(&query(from, to, &[Form::Detailed]))
+        .await?;
+    let answer = Answer::new(&query(from, to, &[]), &snapshot, request.now_ms);
+    let mut paths = Vec::from_iter(
+        snapshot
+            .trace
+            .iter()
+            .flat_map(|it| &it.paths)
+            .filter(|it| !it.hops.is_empty()),
+    );
+    paths.sort_by_cached_key(|path| judge(path, &snapshot).level);
+    Ok(html! {
+        (path_form(from, to))
+        (headline(&answer))
+        @for path in paths.iter().take(PATHS) { (line(path, &snapshot)) }
+        @if paths.len() > PATHS { p.sub { (paths.len() - PATHS) " more are not drawn." } }
+        @if let Some(traced) = snapshot.trace.as_ref().filter(|_| !paths.is_empty()) {
+            details {
+                summary { "Stages and flows" }
+                pre {
+                    @for line in traced.packet.lines().chain(traced.listing.lines().take(LINES)) { (text(line)) "\n" }
+                    @if traced.listing.lines().count() > LINES { "… weft trace --detailed has the rest." }
+                }
+            }
+        }
+    })
+}
+
+fn line(path: &Path, snapshot: &Snapshot) -> Markup {
+    let legs = path
+        .nodes
+        .iter()
+        .zip(path.hops.split(|hop| hop.starts_with(TUNNEL_HOP)));
+    let level = judge(path, snapshot).level;
+    let end = match level {
+        Level::Problem => "ends here",
+        Level::Unknown => "not known",
+        Level::Warning | Level::Fine => "arrives",
+    };
+    html! {
+        ol.path {
+            @for (number, (name, hops)) in legs.enumerate() {
+                @let node = snapshot.nodes.get(name);
+                li.off[node.is_some_and(|it| it.is_in_doubt())] {
+                    small { (link("/node", name)) @if let Some(node) = node { " " (node.predicate()) } }
+                    ol {
+                        @for hop in hops {
+                            li { span.pod { (text(hop.strip_suffix(&format!(" on {name}")).unwrap_or(hop))) } }
+                        }
+                        @if number + 1 == path.nodes.len() { li.end { (mark(level)) (end) } }
+                    }
+                }
+            }
+        }
+        @if !path.rules.is_empty() { p.sub { (text(&path.rules.join("; "))) } }
+    }
+}
+
+const PATHS: usize = 4;
+const LINES: usize = 400;

@@ -1,0 +1,93 @@
+//! The questions that a replica answers. They travel as JSON.
+//!
+//! Must not: change a field, because a command may be older or newer than the replica.
+
+use serde::{Deserialize, Serialize};
+
+/// A question.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Query {
+    /// All problems.
+    Status,
+    /// The state of every node.
+    Nodes,
+    /// This many of the latest changes, among those that contain a text.
+    Changes(usize, String),
+    /// A pod or logical switch port.
+    Pod(Name),
+    /// The path of a packet.
+    Trace(Trace),
+    /// The figures for [`metrics`](crate::metrics).
+    Metrics,
+    /// Pods by switch and node: the nodes that are not folded into their zones, and the switches that come first.
+    Fabric(Vec<String>, Vec<String>),
+    /// The pods of a switch on a node. An empty name selects all.
+    Pods(String, String),
+}
+
+/// A name as a user has typed it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Name {
+    /// `web-0`, `shop/web-0`, `svc/db`, `node/n1`, the name of a row, or an address.
+    pub text: String,
+    /// The namespace, if `text` has none.
+    pub namespace: String,
+}
+
+impl Name {
+    /// Returns a name with the namespace that it is in by default.
+    #[must_use]
+    pub fn new(text: &str, namespace: &str) -> Name {
+        Name {
+            text: text.to_owned(),
+            namespace: namespace.to_owned(),
+        }
+    }
+}
+
+/// A request for a trace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trace {
+    /// The packet.
+    pub packet: Packet,
+    /// Listings to add to the verdict.
+    pub forms: Vec<Form>,
+}
+
+/// The packet of a trace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Packet {
+    /// The first packet of a connection.
+    Between {
+        /// The sender.
+        from: Name,
+        /// The receiver, which may end in `:PORT`.
+        to: Name,
+        /// `icmp`, `tcp:PORT` or `udp:PORT`. `None`: it follows from the receiver.
+        probe: Option<String>,
+        /// The address family. `None`: IPv4 if both ends have it.
+        is_ipv4: Option<bool>,
+    },
+    /// A packet as ovn-trace(8) takes it.
+    Microflow {
+        /// Name or UUID of the switch. `None`: that of `inport`.
+        datapath: Option<String>,
+        /// A match that describes one packet.
+        text: String,
+    },
+}
+
+/// A form of output of ovn-trace(8).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Form {
+    /// Pipelines, stages, flows and actions.
+    Detailed,
+    /// Pipelines and actions.
+    Summary,
+    /// Changes to the packet, and the ports that it leaves by.
+    Minimal,
+}

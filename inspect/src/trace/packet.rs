@@ -1,0 +1,236 @@
+//! The packet of a trace: the first one that the sender would send, or the one that a microflow describes.
+//!
+//! Must not: decide where it ends.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::num::NonZeroU16;
+
+use ipnet::IpNet;
+use weft_compiler::interpret::Probe;
+use weft_compiler::logical_flow::DatapathRef;
+use weft_expr::{Mac, Packet, PortSymbol, Sets, Symbol, normalize, parse_match};
+use weft_schema::nb::{LoadBalancer, LogicalSwitchPort};
+use weft_schema::{keys, service};
+
+use super::Unsent;
+use crate::directory::{
+    Directory, Named, addresses_of, balancer_title, ips_of, name_of, socket_of,
+};
+use crate::query::Name;
+use crate::snapshot::Failure;
+use crate::words::list;
+
+/// A destination address, with the name of the protocol and the port. ICMP has port 0.
+pub(super) type Target<'a> = (IpAddr, &'a str, u16);
+
+/// Reads `RECEIVER[:PORT]`.
+pub(super) fn receiver<'a>(
+    directory: &'a Directory,
+    to: &Name,
+) -> Result<(Named<'a>, Option<u16>), Failure> {
+    if let Some((address, port)) = socket_of(&to.text).filter(|it| it.1 != Some(0)) {
+        return Ok((Named::Address(address), port));
+    }
+    if to.text.is_empty() {
+        return Err("The receiver is missing; name one, such as shop/db:5432."
+            .to_owned()
+            .into());
+    }
+    let parts = to.text.rsplit_once(':');
+    let Some((text, port)) = parts.filter(|_| directory.port(&to.text).is_none()) else {
+        return Ok((directory.find_receiver(to, None)?, None));
+    };
+    let invalid = |_| format!("{port:?} is not a port; write a number from 1 to 65535.");
+    let port = Some(port.parse::<NonZeroU16>().map_err(invalid)?.get());
+    let name = Name::new(text, &to.namespace);
+    Ok((directory.find_receiver(&name, port)?, port))
+}
+
+/// Reads the probe, which must agree with the receiver's port.
+pub(super) fn probe(text: Option<&str>, port: Option<u16>) -> Result<Option<Probe>, Failure> {
+    let probe = text.map(str::parse::<Probe>).transpose();
+    match (probe.map_err(|error| error.to_string())?, port) {
+        (Some(probe), Some(port)) if probe.port() != Some(port) => {
+            Err(format!("--probe {probe} contradicts the port {port}; leave one out.").into())
+        }
+        (probe, _) => Ok(probe),
+    }
+}
+
+/// Chooses among the receiver's addresses and ports. Prefers a family that the sender has, then IPv4, then TCP.
+pub(super) fn target<'a>(
+    from: &LogicalSwitchPort,
+    to: &Named<'a>,
+    (probe, port): (Option<Probe>, Option<u16>),
+    is_ipv4: Option<bool>,
+) -> Result<Target<'a>, Unsent> {
+    let direct = probe.or(port.map(Probe::Tcp)).unwrap_or(Probe::Icmp);
+    let at = |address| (address, direct.protocol(), direct.port().unwrap_or(0));
+    let (name, targets): (String, Vec<Target<'a>>) = match to {
+        Named::Address(address) => return Ok(at(*address)),
+        Named::Port(row) => (name_of(row), ips_of(row).into_iter().map(at).collect()),
+        Named::Service(rows) => {
+            let name = rows
+                .first()
+                .map(|row| balancer_title(row))
+                .unwrap_or_default();
+            let all = Vec::from_iter(rows.iter().flat_map(|row| virtual_addresses(row, at)));
+            let is_wanted = |(_, protocol, number): &Target<'_>| {
+                probe.is_none_or(|it| it.protocol() == *protocol)
+                    && direct.port().is_none_or(|it| it == *number)
+            };
+            if !all.iter().any(is_wanted) {
+                let ports = BTreeSet::from_iter(all.iter().map(|it| format!("{}:{}", it.1, it.2)));
+                let remedy = format!("Its ports: {}.", list(ports));
+                return Err(Unsent::Impossible(
+                    format!("{name} does not serve {direct}."),
+                    remedy,
+                ));
+            }
+            (name, all.into_iter().filter(is_wanted).collect())
+        }
+    };
+    let own = ips_of(from);
+    let lacks = |address: &IpAddr| own.iter().all(|own| own.is_ipv4() != address.is_ipv4());
+    let targets = targets
+        .into_iter()
+        .filter(|it| is_ipv4.is_none_or(|is| it.0.is_ipv4() == is));
+    let best = targets.min_by_key(|it| (lacks(&it.0), it.0.is_ipv6(), it.1 != "tcp", it.2));
+    best.ok_or_else(|| no_address(&name))
+}
+
+/// The virtual addresses of a row, without node ports. `at` completes one that serves all ports.
+fn virtual_addresses<'a>(
+    row: &'a LoadBalancer,
+    at: impl Fn(IpAddr) -> Target<'static>,
+) -> Vec<Target<'a>> {
+    let (node4, node6) = service::NODE_PORTS;
+    let protocol = row.protocol.as_deref().unwrap_or("tcp");
+    let vips = row.vips.keys().filter_map(|vip| socket_of(vip));
+    let vips = vips.filter(|(address, _)| *address != node4 && *address != node6);
+    vips.map(|(address, port)| match port {
+        Some(port) => (address, protocol, port),
+        None => at(address),
+    })
+    .collect()
+}
+
+fn no_address(name: &str) -> Unsent {
+    let remedy = "--family selects the other one.".to_owned();
+    Unsent::Impossible(format!("{name} has no address of this family."), remedy)
+}
+
+/// Returns the packet with which a port starts a connection.
+pub(super) fn first_packet(
+    directory: &Directory,
+    (from, switch): (&LogicalSwitchPort, DatapathRef),
+    (target, protocol, port): Target<'_>,
+) -> Result<Packet, Unsent> {
+    let name = name_of(from);
+    let unknown = || Failure::from(format!("{name} has no fixed address; write a microflow."));
+    let (mac, sources) = addresses_of(from).ok_or_else(unknown)?;
+    let source = sources
+        .into_iter()
+        .find(|it| it.is_ipv4() == target.is_ipv4());
+    let source = source.ok_or_else(|| no_address(&name))?;
+    let first_hop = first_hop(directory, (from, switch), source, target).ok_or_else(|| {
+        let reason = format!("Its switch has neither a port with this address nor a router port for the network of {source}.");
+        Unsent::Impossible(format!("{name} has no route to {target}."), reason)
+    })?;
+    let mut packet = Packet::new();
+    packet.set(Symbol::EthSrc, mac);
+    packet.set(Symbol::EthDst, first_hop);
+    packet.set(Symbol::IpTtl, 64u8);
+    let (ethernet, from, to) = match target {
+        IpAddr::V4(_) => (0x0800u16, Symbol::Ip4Src, Symbol::Ip4Dst),
+        IpAddr::V6(_) => (0x86dd, Symbol::Ip6Src, Symbol::Ip6Dst),
+    };
+    packet.set(Symbol::EthType, ethernet);
+    packet.set(from, source);
+    packet.set(to, target);
+    let (number, fields): (u8, &[(Symbol, u16)]) = match protocol {
+        "tcp" => (
+            6,
+            &[
+                (Symbol::TcpSrc, SOURCE_PORT),
+                (Symbol::TcpDst, port),
+                (Symbol::TcpFlags, SYN),
+            ],
+        ),
+        "udp" => (17, &[(Symbol::UdpSrc, SOURCE_PORT), (Symbol::UdpDst, port)]),
+        "sctp" => (
+            132,
+            &[(Symbol::SctpSrc, SOURCE_PORT), (Symbol::SctpDst, port)],
+        ),
+        _ if target.is_ipv4() => (1, &[(Symbol::Icmp4Type, 8)]),
+        _ => (58, &[(Symbol::Icmp6Type, 128)]),
+    };
+    packet.set(Symbol::IpProto, number);
+    for (field, value) in fields {
+        packet.set(*field, *value);
+    }
+    Ok(packet)
+}
+
+/// Returns the destination MAC that the sender uses: the receiver's within a subnet, else that of the router port with the smallest
+/// network that contains `source`.
+fn first_hop(
+    directory: &Directory,
+    (from, switch): (&LogicalSwitchPort, DatapathRef),
+    source: IpAddr,
+    target: IpAddr,
+) -> Option<Mac> {
+    let switch = directory.switches.get(&switch.uuid)?;
+    let networks = directory.gateways(switch).into_iter().flat_map(|port| {
+        let networks = port.networks.iter();
+        networks.filter_map(|it| it.parse::<IpNet>().ok().zip(port.mac.parse::<Mac>().ok()))
+    });
+    let gateway = networks
+        .filter(|it| it.0.contains(&source))
+        .max_by_key(|it| it.0.prefix_len());
+    // A pod with a /32 address has no neighbours, so it sends everything to the gateway.
+    let own = from
+        .external_ids
+        .get(keys::ADDRESSES)
+        .map_or("", String::as_str);
+    let is_alone = own
+        .split_whitespace()
+        .any(|it| it.parse().ok() == Some(IpNet::from(source)));
+    let is_neighbour = !is_alone && gateway.is_none_or(|(network, _)| network.contains(&target));
+    let ports = directory.ports_of(switch).filter(|_| is_neighbour);
+    let neighbour = ports
+        .filter_map(addresses_of)
+        .find(|(_, ips)| ips.contains(&target));
+    neighbour
+        .map(|(mac, _)| mac)
+        .or(gateway.map(|(_, mac)| mac))
+}
+
+/// Returns the ingress port and the packet of a microflow.
+pub(super) fn of_microflow(text: &str, sets: &dyn Sets) -> Result<(Name, Packet), Failure> {
+    let invalid = |reason: &dyn std::fmt::Display| format!("Invalid microflow: {reason}");
+    let matches = parse_match(text).map_err(|error| invalid(&error))?;
+    let conjuncts = normalize(&matches, sets).map_err(|error| invalid(&error))?;
+    let conjunct = match &conjuncts[..] {
+        [one] => one,
+        [] => return Err(invalid(&"it is contradictory.").into()),
+        _ => {
+            return Err(invalid(
+                &"it is ambiguous; give each field one value, and name ip4 or ip6.",
+            )
+            .into());
+        }
+    };
+    let inport = conjunct.ports().find(|it| it.0 == PortSymbol::Inport);
+    let (_, inport) = inport.ok_or_else(|| invalid(&"it has no inport."))?;
+    let mut packet = Packet::new();
+    for (field, masked) in conjunct.fields() {
+        packet.set_field(field, masked.value);
+    }
+    Ok((Name::new(inport, "default"), packet))
+}
+
+/// A port that Linux gives to clients.
+const SOURCE_PORT: u16 = 49_152;
+const SYN: u16 = 2;

@@ -1,0 +1,395 @@
+//! From the events of a trace to the end of each path, in plain words.
+//!
+//! A packet that leaves by a port is not always delivered: it may be a reset for the sender, or reach another tenant's pod with the
+//! same address.
+//!
+//! Must not: know the state of nodes.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use weft_compiler::LogicalFlow;
+use weft_compiler::interpret::{Event, Outcome, Trace};
+use weft_compiler::pipeline::{DatapathKind, Stage};
+use weft_expr::{Backend, Packet, Pipeline, Replacement, Symbol};
+use weft_schema::nb::{Acl, LoadBalancer};
+use weft_schema::{keys, tier};
+
+use super::Sending;
+use crate::directory::{
+    Directory, Named, balancer_name, balancer_title, host_of, ips_of, name_of, policy_of,
+    service_of, socket_of,
+};
+use crate::snapshot::{Path, TUNNEL_HOP};
+
+/// Returns at least one path.
+pub(super) fn of(directory: &Directory, sending: &Sending<'_>, outcome: &Outcome) -> Vec<Path> {
+    let path = Path {
+        nodes: vec![sending.node.to_string()],
+        hosts: host_of(sending.from).into_iter().cloned().collect(),
+        hops: vec![format!("{} on {}", name_of(sending.from), sending.node)],
+        result: "dropped".to_owned(),
+        ..Path::default()
+    };
+    let walk = Walk {
+        directory,
+        sending,
+        outcome,
+    };
+    walk.follow(
+        &outcome.trace,
+        Position {
+            path,
+            ..Position::default()
+        },
+    )
+}
+
+struct Walk<'a> {
+    directory: &'a Directory,
+    sending: &'a Sending<'a>,
+    outcome: &'a Outcome,
+}
+
+/// The path so far.
+#[derive(Clone, Default)]
+struct Position<'a> {
+    path: Path,
+    datapath: &'a str,
+    stage: Option<Stage>,
+    balancer: Option<&'a LoadBalancer>,
+    endpoint: Option<Backend>,
+    denied_by: Option<&'a Acl>,
+}
+
+impl<'a> Walk<'a> {
+    fn follow(&self, mut trace: &'a Trace, mut at: Position<'a>) -> Vec<Path> {
+        // Most events have one successor. They need no recursion.
+        while let [(event, below)] = &trace.events[..] {
+            if let Some(path) = self.step(event, below, &mut at) {
+                return vec![path];
+            }
+            trace = below;
+        }
+        let (mut paths, mut is_choice) = (Vec::new(), false);
+        for (event, below) in trace.events.iter().filter(|it| it.0 != Event::Ambiguous) {
+            is_choice |= matches!(event, Event::Balanced { .. } | Event::Chosen { .. });
+            let mut at = at.clone();
+            match self.step(event, below, &mut at) {
+                Some(path) => paths.push(path),
+                None => paths.extend(self.follow(below, at)),
+            }
+        }
+        // Of several copies, one is enough. Of several choices, a connection may get any.
+        if !is_choice && paths.iter().any(|path| path.is_delivered) {
+            paths.retain(|path| path.is_delivered);
+        } else if !is_choice {
+            paths.truncate(1);
+        }
+        if paths.is_empty() {
+            paths.push(self.stopped(&at, "Dropped", Some("no port receives it")));
+        }
+        paths
+    }
+
+    /// Moves on by one event. Returns the path if it ends there.
+    fn step(&self, event: &'a Event, below: &Trace, at: &mut Position<'a>) -> Option<Path> {
+        match event {
+            Event::Entered { datapath, .. } => at.datapath = datapath,
+            Event::Matched { flow, rule, .. } => self.matched(flow, rule.as_deref(), at),
+            Event::Balanced { backend, .. } => {
+                at.endpoint = Some(*backend);
+                at.path.hops.extend(at.balancer.map(balancer_title));
+            }
+            Event::Tunnelled { to, .. } => {
+                at.path.nodes.push(to.to_string());
+                at.path.hops.push(format!("{TUNNEL_HOP}{to}"));
+            }
+            Event::Delivered { node, port } => {
+                return Some(self.delivered(at, node.as_str(), port));
+            }
+            Event::Made(with) => return Some(self.answered(at, *with, below)),
+            Event::Missed(stage) => {
+                at.stage = Some(*stage);
+                return Some(self.stopped(at, "Dropped", None));
+            }
+            Event::Dropped(reason) => {
+                let reason = Some(reason.as_str()).filter(|it| *it != "drop");
+                return Some(self.stopped(at, "Dropped", reason));
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn matched(&self, flow: &LogicalFlow, rule: Option<&str>, at: &mut Position<'a>) {
+        at.stage = Some(flow.stage);
+        if at.stage == Stage::first(DatapathKind::Router, Pipeline::Ingress) {
+            at.path.hops.push(format!("router {}", at.datapath));
+        }
+        let Some(owner) = flow.owner else { return };
+        if let Some(balancer) = self.directory.balancers.get(&owner.uuid) {
+            at.balancer = Some(balancer);
+        }
+        if let (Some(acl), Some(rule)) = (self.directory.acls.get(&owner.uuid), rule) {
+            let verb = match acl.action.as_str() {
+                "drop" | "reject" => {
+                    at.denied_by = Some(acl);
+                    "denied"
+                }
+                "pass" => "passed on",
+                _ => "allowed",
+            };
+            at.path
+                .rules
+                .push(format!("{} {verb} by {rule}", direction(acl)));
+            at.path.rules.dedup();
+        }
+    }
+
+    fn delivered(&self, at: &Position<'_>, node: &str, port: &str) -> Path {
+        let mut path = at.path.clone();
+        let row = self.directory.port(port);
+        let name = row.map_or_else(|| port.to_owned(), name_of);
+        let (missed, is_sender) = (
+            self.missed_receiver(at, port),
+            port == self.sending.from.name,
+        );
+        if let Some(wanted) = missed {
+            path.end = format!("Not reached: {wanted} is in another network.");
+            path.notes.push(format!(
+                "In the sender's network, its address belongs to {name}, or is routed there."
+            ));
+            return path;
+        }
+        let destination = at
+            .endpoint
+            .map(|it| it.address)
+            .or(destination(&self.sending.packet));
+        let is_own = destination.is_some_and(|it| row.is_some_and(|row| ips_of(row).contains(&it)));
+        let host = row.and_then(host_of);
+        path.end = if !is_own && (host.is_some() || row.is_some_and(|it| it.kind == "localnet")) {
+            path.notes
+                .push("weft does not know the routes and firewalls beyond.".to_owned());
+            format!("Leaves weft's network by {name} on {node}.")
+        } else if is_sender && !is_own {
+            format!("Answered by the logical network on {node}.")
+        } else {
+            format!("Delivered to {name} on {node}.")
+        };
+        let ttl = self
+            .packet_at(port)
+            .map_or(0, |packet| packet.get(Symbol::IpTtl));
+        path.result = format!("delivered to {port} on {node} with TTL {ttl}");
+        path.is_delivered = true;
+        path.hosts.extend(host.cloned());
+        path.hops.push(name);
+        path
+    }
+
+    /// Returns the receiver that the user has named, if a packet out of this port does not reach it.
+    fn missed_receiver(&self, at: &Position<'_>, port: &str) -> Option<String> {
+        match self.sending.to.as_ref()? {
+            Named::Port(wanted) => {
+                // Nodes that share a physical network exchange the packets of its switch there.
+                let is_physical = self
+                    .directory
+                    .port(port)
+                    .is_some_and(|it| it.kind == "localnet");
+                (wanted.name != port && !is_physical).then(|| name_of(wanted))
+            }
+            Named::Service(rows) => {
+                let used = at.balancer.filter(|_| at.endpoint.is_some());
+                let is_used = used.is_some_and(|used| rows.iter().any(|it| it.uuid == used.uuid));
+                rows.first()
+                    .filter(|_| !is_used)
+                    .map(|row| balancer_title(row))
+            }
+            Named::Address(_) => None,
+        }
+    }
+
+    fn packet_at(&self, port: &str) -> Option<&Packet> {
+        let mut deliveries = self.outcome.deliveries.iter();
+        deliveries.find(|it| &*it.port == port).map(|it| &it.packet)
+    }
+
+    /// The packet ends, and the controller makes a reset or an ICMP error of it.
+    fn answered(&self, at: &Position<'_>, with: Replacement, below: &Trace) -> Path {
+        let is_refusal = matches!(with, Replacement::Reject | Replacement::TcpReset);
+        let mut path = self.stopped(at, if is_refusal { "Refused" } else { "Dropped" }, None);
+        let returned = below.iter().find_map(|event| match event {
+            Event::Delivered { node, port } => Some((node, port, self.packet_at(port)?)),
+            _ => None,
+        });
+        if let Some((node, port, packet)) = returned {
+            let sees = if is_refusal {
+                "sees \"connection refused\""
+            } else {
+                "gets an ICMP error"
+            };
+            path.notes
+                .push(format!("{} {sees}.", name_of(self.sending.from)));
+            let icmp = |kind: Symbol, code: Symbol| {
+                format!(
+                    "ICMP error type {} code {}",
+                    packet.get(kind),
+                    packet.get(code)
+                )
+            };
+            let answer = match packet.get(Symbol::IpProto) {
+                1 => icmp(Symbol::Icmp4Type, Symbol::Icmp4Code),
+                58 => icmp(Symbol::Icmp6Type, Symbol::Icmp6Code),
+                _ => "reset".to_owned(),
+            };
+            path.result = format!("dropped; {answer} to {port} on {node}");
+        }
+        path
+    }
+
+    /// The packet ends here. `reason` is the interpreter's, if no flow is the cause.
+    fn stopped(&self, at: &Position<'_>, verb: &str, reason: Option<&str>) -> Path {
+        let mut path = at.path.clone();
+        let is_balancing = matches!(at.stage, Some(Stage::LsInLb | Stage::LrInDnat));
+        let (cause, remedy) = match (at.denied_by, at.balancer, reason) {
+            (Some(acl), _, _) => denial(acl),
+            (_, Some(row), _) if is_balancing && self.has_endpoints(row) => (
+                format!(
+                    "{} has no endpoint that this node may use",
+                    balancer_title(row)
+                ),
+                Some("Its traffic policy is Local, or its health checks fail.".to_owned()),
+            ),
+            (_, Some(row), _) if is_balancing => {
+                path.empty_service = service_of(row).map(|_| balancer_name(row));
+                (format!("{} has no endpoints", balancer_title(row)), None)
+            }
+            (_, _, Some(reason)) => (reason.to_owned(), None),
+            _ => self.cause_in_stage(at),
+        };
+        path.hops
+            .extend(at.balancer.filter(|_| is_balancing).map(balancer_title));
+        let node = path.nodes.last().map_or("", String::as_str);
+        path.end = format!("{verb} on {node}: {cause}.");
+        path.notes.extend(remedy);
+        path
+    }
+
+    fn has_endpoints(&self, row: &LoadBalancer) -> bool {
+        let packet = &self.sending.packet;
+        let ports = [Symbol::TcpDst, Symbol::UdpDst, Symbol::SctpDst].map(|it| packet.get(it));
+        let vips = row
+            .vips
+            .iter()
+            .filter(|(_, endpoints)| !endpoints.is_empty());
+        vips.filter_map(|(vip, _)| socket_of(vip))
+            .any(|(address, port)| {
+                Some(address) == destination(packet)
+                    && port.is_none_or(|it| ports.contains(&it.into()))
+            })
+    }
+
+    fn cause_in_stage(&self, at: &Position<'_>) -> (String, Option<String>) {
+        let address = at
+            .endpoint
+            .map(|it| it.address)
+            .or(destination(&self.sending.packet));
+        let address = address.map_or_else(|| "the destination".to_owned(), |it| it.to_string());
+        let elsewhere = match (&self.sending.to, at.endpoint) {
+            (_, Some(_)) => Some("The Service lists an endpoint that is not attached."),
+            (Some(Named::Port(_) | Named::Service(_)), _) => {
+                Some("The receiver is in another network: no router joins it to the sender's.")
+            }
+            _ => None,
+        };
+        let (cause, remedy) = match at.stage {
+            Some(Stage::LrInIpRouting) => (
+                format!("router {} has no route to {address}", at.datapath),
+                elsewhere,
+            ),
+            Some(Stage::LrOutLocate | Stage::LrInIpTtl)
+                if self.sending.packet.get(Symbol::IpTtl) < 2 =>
+            {
+                (
+                    "the TTL has expired".to_owned(),
+                    Some("A microflow needs ip.ttl == 64."),
+                )
+            }
+            Some(
+                Stage::LrOutLocate
+                | Stage::LsInLocate
+                | Stage::LrInArpResolve
+                | Stage::LsInPortLkup,
+            ) => (format!("no attached port has {address}"), elsewhere),
+            Some(
+                Stage::LsInCheckPortSec
+                | Stage::LsInIpPortSec
+                | Stage::LsInNdPortSec
+                | Stage::LsInOwn
+                | Stage::LsInOwnThen,
+            ) => (
+                "port security does not let the sender use these addresses".to_owned(),
+                None,
+            ),
+            Some(Stage::LsOutCheckPortSec) => (
+                "port security does not let the receiver accept it".to_owned(),
+                None,
+            ),
+            Some(Stage::LsInStateful | Stage::LsOutStateful) => (
+                "no ACL allows it".to_owned(),
+                Some("NB_Global has options:default_acl_drop."),
+            ),
+            stage => (
+                format!(
+                    "it ends in {} of {}",
+                    stage.map_or("the pipeline", Stage::name),
+                    at.datapath
+                ),
+                Some("--detailed shows the flow."),
+            ),
+        };
+        (cause, remedy.map(str::to_owned))
+    }
+}
+
+fn denial(acl: &Acl) -> (String, Option<String>) {
+    let (policy, direction) = (policy_of(acl), direction(acl));
+    let is_policy = acl.external_ids.contains_key(keys::POLICY);
+    if is_policy && acl.tier == i64::from(tier::NAMESPACED) {
+        let (own, peer) = if direction == "egress" {
+            ("sender", "receiver")
+        } else {
+            ("receiver", "sender")
+        };
+        let remedy = format!(
+            "To allow it, add an {direction} rule for this {peer} and port to a NetworkPolicy that selects the {own}."
+        );
+        return (
+            format!("{policy} isolates the {own}, and no rule allows this"),
+            Some(remedy),
+        );
+    }
+    let remedy = match is_policy {
+        true => "It is a policy of the cluster's administrators.".to_owned(),
+        false => format!(
+            "It has priority {} and matches {}.",
+            acl.priority, acl.match_expression
+        ),
+    };
+    (format!("{policy} denies it"), Some(remedy))
+}
+
+fn direction(acl: &Acl) -> &'static str {
+    if acl.direction == "from-lport" {
+        "egress"
+    } else {
+        "ingress"
+    }
+}
+
+fn destination(packet: &Packet) -> Option<IpAddr> {
+    match packet.get(Symbol::EthType) {
+        0x0800 => Some(Ipv4Addr::from_bits(packet.get(Symbol::Ip4Dst).try_into().ok()?).into()),
+        0x86dd => Some(Ipv6Addr::from_bits(packet.get(Symbol::Ip6Dst)).into()),
+        _ => None,
+    }
+}

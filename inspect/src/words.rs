@@ -1,0 +1,40 @@
+//! Numbers, times and lists as they appear in sentences.
+//!
+//! Must not: depend on a locale or a time zone.
+
+/// `1 pod`, `3 pods`.
+pub(crate) fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+/// `80 ms`, `30 s`, `5 min`, `7 h`, `3 days`.
+pub(crate) fn duration(milliseconds: u64) -> String {
+    match milliseconds / 1000 {
+        0..2 => format!("{milliseconds} ms"),
+        seconds @ 2..120 => format!("{seconds} s"),
+        seconds @ 120..7200 => format!("{} min", seconds / 60),
+        seconds @ 7200..172_800 => format!("{} h", seconds / 3600),
+        seconds => format!("{} days", seconds / 86_400),
+    }
+}
+
+/// The time of day in UTC, as the log has it.
+pub(crate) fn time_of_day(epoch_ms: u64) -> String {
+    let seconds = epoch_ms / 1000;
+    format!(
+        "{:02}:{:02}:{:02}",
+        seconds / 3600 % 24,
+        seconds / 60 % 60,
+        seconds % 60
+    )
+}
+
+/// The first few items, and the number of the others.
+pub(crate) fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
+    let mut items = items.into_iter();
+    let first = Vec::from_iter(items.by_ref().take(6).map(|it| it.to_string())).join(", ");
+    match items.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
+}

@@ -1,0 +1,146 @@
+//! Verdicts from several replicas, the progress of changes, and the layout of text.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use weft_compiler::{Compilation, Input, NodeName};
+use weft_inspect::document::Layout;
+use weft_inspect::{Answer, Exit, Observer, Query, Snapshot, metrics};
+
+use crate::HOSTILE;
+
+fn replica(is_leader: bool, nodes: Value) -> Snapshot {
+    let path = json!({"is_delivered": true, "end": "Delivered.", "nodes": ["n1", "n2"], "result": "delivered"});
+    let facts = json!({"is_ready": true, "is_leader": is_leader, "nodes": nodes, "trace": {"paths": [path]}});
+    serde_json::from_value(facts).unwrap()
+}
+
+#[test]
+fn the_replica_that_keeps_a_node_decides_about_paths_through_it() {
+    let trace = json!({"trace": {"packet": {"microflow": {"text": ""}}, "forms": []}});
+    let trace: Query = serde_json::from_value(trace).unwrap();
+    let kept = |key: &str, value| json!({"is_kept": true, "has_switch": true, key: value});
+    let leader = replica(true, json!({"n1": kept("pods", json!(1)), "n2": {}}));
+    for (n2, exit, start) in [
+        (kept("behind_ms", json!(80)), Exit::Fine, "✓ Delivered."),
+        (
+            kept("trouble", json!("No database.")),
+            Exit::Unknown,
+            "? Not known: n2 has been unreachable",
+        ),
+        (
+            kept("behind_ms", json!(9000)),
+            Exit::Unknown,
+            "? Not known: n2 is 9 s behind.",
+        ),
+        (
+            kept("flows_refused", json!(2)),
+            Exit::Unknown,
+            "? Not known: n2 refuses 2 flows.",
+        ),
+        (
+            json!({"is_kept": true, "trouble": "", "state_ms": 30_000}),
+            Exit::Unknown,
+            "? Not known: n2 has been unreachable for 30 s.",
+        ),
+    ] {
+        let other = replica(
+            false,
+            json!({"n1": {"trouble": "Not from here."}, "n2": n2}),
+        );
+        let answer = Answer::new(
+            &trace,
+            &Snapshot::merge(vec![leader.clone(), other]).unwrap(),
+            0,
+        );
+        let text = answer.text(Layout::default());
+        assert!(answer.exit == exit && text.starts_with(start), "{text}");
+        assert_eq!(text.contains("delivered"), exit == Exit::Fine, "{text}");
+    }
+    let alone = Snapshot {
+        gaps: vec!["No reply.".to_owned()],
+        ..leader
+    };
+    for query in [trace, Query::Status, Query::Nodes] {
+        assert_eq!(Answer::new(&query, &alone, 0).exit, Exit::Unknown);
+    }
+}
+
+#[test]
+fn a_change_is_complete_when_the_nodes_of_all_replicas_have_it() {
+    let nodes = ["n1", "n2"].map(NodeName::from);
+    let change = |observer: &mut Observer, node, generation, now| {
+        observer.compiling(&[Input::Node("old".into(), None)], now);
+        observer.compiled(&Compilation::default(), Duration::ZERO);
+        observer.sent(node, generation);
+    };
+    let [mut one, mut two] = nodes.each_ref().map(|node| {
+        let mut observer = Observer::default();
+        observer.set_nodes([(node.clone(), true)].into(), 0);
+        observer.set_reachable(node, true, 0);
+        change(&mut observer, node, 1, 0);
+        change(&mut observer, node, 2, 1_000);
+        observer
+    });
+    let query = Query::Changes(9, "old".to_owned());
+    let check = |observers: [&Observer; 2], lines, part: &str| {
+        let merged = Snapshot::merge(observers.map(|it| it.answer(&query, None, 9_000)).into());
+        let text = Answer::new(&query, &merged.unwrap(), 9_000).text(Layout::default());
+        assert!(
+            text.lines().count() == lines && text.contains(part),
+            "{text}"
+        );
+    };
+    one.acknowledged(&nodes[0], 2, 1_020);
+    two.acknowledged(&nodes[1], 1, 1_030);
+    check([&one, &two], 2, "waiting for 1");
+    two.acknowledged(&nodes[1], 2, 1_080);
+    check(
+        [&one, &two],
+        2,
+        "00:00:01  tunnels to node old removed  all after 80 ms",
+    );
+    change(&mut two, &nodes[1], 3, 8_000);
+    two.set_reachable(&nodes[1], false, 8_500);
+    check([&one, &two], 3, "1 unreachable");
+    let scrape =
+        |observer: &Observer| metrics::encode(observer.answer(&Query::Metrics, None, 9_000));
+    let text = scrape(&two);
+    assert!(
+        text.contains("weft_node_behind_seconds{node=\"n2\"} 1.0"),
+        "{text}"
+    );
+    assert!(
+        text.contains("weft_change_duration_seconds_count{kind=\"node\"} 1"),
+        "{text}"
+    );
+    two.set_nodes([(nodes[1].clone(), false)].into(), 9_000);
+    assert!(!scrape(&two).contains("n2"));
+}
+
+#[test]
+fn names_stay_text_and_lines_fit_a_narrow_terminal() {
+    let long = "東京".repeat(30);
+    let snapshot = replica(
+        true,
+        json!({HOSTILE: {"trouble": HOSTILE}, long: {"trouble": "x ".repeat(90)}}),
+    );
+    for query in [Query::Status, Query::Nodes] {
+        let answer = Answer::new(&query, &snapshot, 0);
+        let text = answer.text(Layout {
+            width: Some(40),
+            has_colour: false,
+        });
+        for line in text.lines() {
+            assert!(textwrap::core::display_width(line) <= 40, "{text}");
+            assert!(
+                !line.contains(char::is_control) && !line.starts_with('✓'),
+                "{text}"
+            );
+        }
+        assert!(!answer.json().trim_end().contains(char::is_control));
+    }
+    let nodes: Value =
+        serde_json::from_str(&Answer::new(&Query::Nodes, &snapshot, 0).json()).unwrap();
+    assert_eq!(nodes["nodes"][HOSTILE]["trouble"], HOSTILE);
+}

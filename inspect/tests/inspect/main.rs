@@ -1,0 +1,8 @@
+//! Answers from facts that are hard to provoke on real switches, and the files for monitoring.
+
+mod answers;
+mod monitoring;
+mod pages;
+
+/// A name with markup, an escape sequence, a quote and a line feed.
+const HOSTILE: &str = "<script>\u{1b}[2J\u{9b}\"\n✓";
