@@ -324,6 +324,11 @@ impl Cluster {
         Some(self.ports.holder(&port).is_some())
     }
 
+    /// Returns the MTU of pods, in bytes. 0 until it is known.
+    pub(crate) fn pod_mtu(&self) -> u16 {
+        self.mtu
+    }
+
     /// Returns the number of compilations so far.
     #[must_use]
     pub fn generation(&self) -> u64 {

@@ -33,7 +33,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use weft_ovsdb::Connection;
 use weft_stream::Tls;
@@ -41,8 +41,10 @@ use weft_stream::Tls;
 pub mod backoff;
 pub mod chassis;
 pub mod cluster;
+mod counters;
 mod health_check;
 mod host_probe;
+mod inspector;
 mod mailbox;
 mod main_loop;
 mod node;
@@ -56,6 +58,7 @@ pub mod session;
 pub mod status;
 mod turn;
 
+pub use inspector::Inspector;
 pub use status::Status;
 
 use nodes::Nodes;
@@ -160,6 +163,8 @@ pub struct Controller {
     config: Config,
     northbound: Connection,
     status: watch::Sender<Status>,
+    inspector: Inspector,
+    requests: mpsc::Receiver<inspector::Request>,
 }
 
 impl Controller {
@@ -167,14 +172,23 @@ impl Controller {
     #[must_use]
     pub fn new(config: Config, northbound: Connection) -> (Controller, watch::Receiver<Status>) {
         let (status, seen) = watch::channel(Status::default());
+        let (inspector, requests) = Inspector::new();
         (
             Controller {
                 config,
                 northbound,
                 status,
+                inspector,
+                requests,
             },
             seen,
         )
+    }
+
+    /// Returns a handle for queries, which the controller answers while it runs.
+    #[must_use]
+    pub fn inspector(&self) -> Inspector {
+        self.inspector.clone()
     }
 
     /// Runs until cancelled. The flows stay on the nodes.
@@ -182,7 +196,14 @@ impl Controller {
     /// # Errors
     /// See [`Error`]. Problems of a single node or row are only logged.
     pub async fn run(self, cancel: CancellationToken) -> Result<(), Error> {
-        main_loop::run(self.config, self.northbound, self.status, cancel).await
+        main_loop::run(
+            self.config,
+            self.northbound,
+            self.status,
+            self.requests,
+            cancel,
+        )
+        .await
     }
 }
 

@@ -27,12 +27,14 @@ use weft_compiler::{
     Compilation, Compiler, Diagnostic, FlowChange, GroupChange, Input, MeterChange, NodeDelta,
     NodeName,
 };
+use weft_inspect::Observer;
 use weft_ovsdb::{Connection, Monitor};
 use weft_stream::Tls;
 use weft_untrusted::{ProblemQueue, ProblemReport};
 
 use crate::chassis::Configuration;
 use crate::cluster::{Cluster, Effect, Event, Now};
+use crate::inspector::{QUERIES, Request};
 use crate::node::{NodeReport, NodeTasks, Report, SessionSettings};
 use crate::nodes::{NodeSpec, Nodes};
 use crate::recording::Recorder;
@@ -40,6 +42,8 @@ use crate::refusals::Refusals;
 use crate::session::RefusedKey;
 use crate::status::{HostStatus, NodeStatus, Status};
 use crate::{Config, Error, northbound, status};
+
+mod queries;
 
 /// Everything that can wake the loop.
 enum Wake {
@@ -50,6 +54,7 @@ enum Wake {
     Compiled(Result<Box<Compiled>, String>),
     Written(Result<(), String>),
     Others(i64),
+    Query(Box<Request>),
     Deadline,
     Cancelled,
 }
@@ -61,6 +66,7 @@ struct Sources {
     /// Completes when the northbound database is filled.
     ready: Option<BoxFuture<'static, ()>>,
     others: Option<watch::Receiver<i64>>,
+    requests: mpsc::Receiver<Request>,
 }
 
 struct Compiled {
@@ -74,6 +80,7 @@ pub(crate) async fn run(
     config: Config,
     northbound: Connection,
     status: watch::Sender<Status>,
+    mut requests: mpsc::Receiver<Request>,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
     let recorder = match &config.record {
@@ -95,6 +102,7 @@ pub(crate) async fn run(
     };
     let monitor = tokio::select! {
         () = cancel.cancelled() => return Ok(()),
+        () = queries::answer_without_database(&mut requests) => return Ok(()),
         monitor = monitor(&northbound) => monitor?,
     };
     let ready = config.northbound_ready.clone();
@@ -103,6 +111,7 @@ pub(crate) async fn run(
         nodes: config.nodes.clone(),
         ready: ready.map(|ready| wait_until_filled(ready, northbound.clone()).boxed()),
         others: config.others.as_ref().map(|others| others.theirs.clone()),
+        requests,
     };
     let mut main = Main::new(&config, northbound, status, recorder);
     let mut outcome = main.serve(sources, &cancel).await;
@@ -178,6 +187,9 @@ struct Main {
     incoming: mpsc::Receiver<NodeReport>,
     status: watch::Sender<Status>,
     current: Status,
+    observer: Observer,
+    /// Traces that wait for the end of a compilation.
+    waiting: Vec<Request>,
     /// Nodes with a status that may differ from the published one.
     touched: BTreeSet<NodeName>,
     /// Receives the latest `nb_cfg` that all nodes of this controller have acknowledged.
@@ -218,6 +230,8 @@ impl Main {
             incoming,
             status,
             current: Status::default(),
+            observer: Observer::default(),
+            waiting: Vec::new(),
             touched: BTreeSet::new(),
             others: config.others.as_ref().map(|others| others.own.clone()),
         }
@@ -248,7 +262,8 @@ impl Main {
                 }
                 Wake::Nodes(nodes) => self.handle(Event::Nodes(nodes)),
                 Wake::Node(report) => self.take_report(report),
-                Wake::Compiled(Ok(compiled)) => self.take_compilation(*compiled),
+                Wake::Compiled(Ok(compiled)) => self.take_compilation(*compiled).await?,
+                Wake::Query(request) => self.answer(*request).await?,
                 Wake::Compiled(Err(panic)) => return Err(Error::Compiler(panic)),
                 Wake::Written(outcome) => {
                     self.writing = None;
@@ -269,6 +284,7 @@ impl Main {
             nodes,
             ready,
             others,
+            requests,
         } = sources;
         let deadlines = [
             self.cluster.deadline(Instant::now()),
@@ -304,6 +320,7 @@ impl Main {
                 Some(deadline) => tokio::time::sleep_until(deadline.into()).await,
                 None => std::future::pending().await,
             } } => Wake::Deadline,
+            Some(request) = requests.recv(), if self.waiting.len() < QUERIES => Wake::Query(Box::new(request)),
             Some(_ended) = self.leaving.join_next() => Wake::Deadline,
         }
     }
@@ -311,6 +328,10 @@ impl Main {
     fn take_northbound(&mut self, event: weft_ovsdb::Event) {
         if let weft_ovsdb::Event::Disconnected { reason } = &event {
             tracing::warn!(reason, "northbound database is not reachable; trying again");
+            self.observer
+                .set_source_trouble(Some(format!("northbound database: {reason}")));
+        } else {
+            self.observer.set_source_trouble(None);
         }
         self.handle(Event::Northbound(event));
     }
@@ -331,7 +352,14 @@ impl Main {
     }
 
     fn handle(&mut self, event: Event) {
-        for effect in self.cluster.handle(event, now()) {
+        let now = now();
+        if let Event::Nodes(nodes) = &event {
+            let nodes = nodes
+                .iter()
+                .map(|(name, spec)| (name.clone(), spec.charge.is_ours()));
+            self.observer.set_nodes(nodes.collect(), now.epoch_ms);
+        }
+        for effect in self.cluster.handle(event, now) {
             match effect {
                 Effect::Start(node, spec) => self.start(node, &spec),
                 Effect::Stop(node) => {
@@ -344,6 +372,9 @@ impl Main {
                 }
                 Effect::Compile(inputs) => self.compile(inputs),
                 Effect::Deliver(node, delta, stale_zones, generation) => {
+                    if let Some(generation) = generation {
+                        self.observer.sent(&node, generation);
+                    }
                     if let Some(tasks) = self.nodes.get(&node) {
                         tasks.flows.leave(|delivery| {
                             delivery.stale_zones.extend(stale_zones);
@@ -449,6 +480,7 @@ impl Main {
             .compiler
             .take()
             .expect("there is one compilation at a time");
+        self.observer.compiling(&inputs, now().epoch_ms);
         let span = tracing::Span::current();
         self.compiling = Some(tokio::task::spawn_blocking(move || {
             let _entered = span.entered();
@@ -463,13 +495,15 @@ impl Main {
         }));
     }
 
-    fn take_compilation(&mut self, compiled: Compiled) {
+    async fn take_compilation(&mut self, compiled: Compiled) -> Result<(), Error> {
         let Compiled {
             compiler,
             compilation,
             took,
         } = compiled;
         self.compiler = Some(Box::new(compiler));
+        self.observer.compiled(&compilation, took);
+        self.answer_waiting().await?;
         for diagnostic in &compilation.diagnostics_removed {
             self.problems.resolve(diagnostic);
         }
@@ -495,6 +529,7 @@ impl Main {
         for report in std::mem::take(&mut self.deferred) {
             self.take_report(report);
         }
+        Ok(())
     }
 
     /// Logs changed problems of rows, as far as the limit allows. The others follow at [`ProblemQueue::due_at`].
@@ -548,10 +583,18 @@ impl Main {
                 self.handle(Event::Facts(node.clone(), facts));
                 self.set_host(&node, None);
             }
-            Report::OvsdbConnected(is) => status.ovsdb = is,
+            Report::OvsdbConnected(is) => {
+                status.ovsdb = is;
+                self.observer
+                    .set_reachable(&node, queries::is_reachable(status), now().epoch_ms);
+            }
+            Report::Counters(counters) => self.observer.counted(&node, counters, now().epoch_ms),
+            Report::Repaired(flows) => self.observer.repaired(&node, flows, now().epoch_ms),
             Report::Trouble(reason) => status.trouble = reason,
             Report::Link(link) => {
                 status.openflow = link == crate::cluster::Link::Up;
+                self.observer
+                    .set_reachable(&node, queries::is_reachable(status), now().epoch_ms);
                 self.handle(Event::Link(node, link));
             }
             Report::Refused(refused) => {
@@ -571,6 +614,8 @@ impl Main {
             Report::Host(found) => self.set_host(&node, Some(found)),
             Report::Acknowledged(generation) => {
                 status.acknowledged = generation;
+                self.observer
+                    .acknowledged(&node, generation, now().epoch_ms);
                 self.handle(Event::Acknowledged(node, generation));
             }
             Report::Progress {

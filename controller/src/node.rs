@@ -14,11 +14,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 use weft_compiler::NodeName;
+use weft_inspect::snapshot::{Counters, Traffic};
 use weft_schema::health_check::Endpoint;
 use weft_stream::{PeerName, Tls, TlsClient};
 
@@ -49,6 +50,10 @@ pub(crate) enum Report {
     Judged(Vec<(Endpoint, bool)>),
     /// What a probe of the node's host has shown.
     Host(HostStatus),
+    /// The counters of the switch, every few probe intervals.
+    Counters(Counters),
+    /// Number of flows that another program had changed.
+    Repaired(usize),
     Progress {
         flows: Counts,
         groups: Counts,
@@ -73,12 +78,16 @@ pub(crate) struct SessionSettings<'a> {
     pub(crate) tls: Option<&'a Tls>,
 }
 
+/// OpenFlow ports, each with the receiver of its counters.
+type TrafficRequests = Vec<(u32, oneshot::Sender<Traffic>)>;
+
 /// The running tasks of a node.
 #[derive(Debug)]
 pub(crate) struct NodeTasks {
     pub(crate) incarnation: u64,
     pub(crate) flows: Arc<Mailbox<Delivery>>,
     pub(crate) instructions: Arc<Mailbox<Instructions>>,
+    pub(crate) traffic: Arc<Mailbox<TrafficRequests>>,
     cancel: CancellationToken,
     tasks: JoinSet<()>,
 }
@@ -104,6 +113,7 @@ impl NodeTasks {
         let cancel = CancellationToken::new();
         let flows = Mailbox::<Delivery>::new();
         let instructions = Mailbox::<Instructions>::new();
+        let traffic = Mailbox::new();
         let reporter = Reporter {
             node: node.clone(),
             incarnation,
@@ -128,13 +138,15 @@ impl NodeTasks {
         if spec.charge.is_ours() {
             let span = tracing::info_span!("openflow", %node);
             let settings = settings(Side::Openflow);
-            let session = openflow::Task::new(spec.clone(), flows.clone(), settings);
+            let session =
+                openflow::Task::new(spec.clone(), flows.clone(), traffic.clone(), settings);
             tasks.spawn(session.run().instrument(span));
         }
         NodeTasks {
             incarnation,
             flows,
             instructions,
+            traffic,
             cancel,
             tasks,
         }

@@ -14,9 +14,10 @@ use weft_expr::Severity;
 use weft_stream::Trouble;
 use weft_untrusted::Allowance;
 
-use super::{Report, Reporter, TaskSettings, sleep_until};
+use super::{Report, Reporter, TaskSettings, TrafficRequests, sleep_until};
 use crate::backoff::Backoff;
 use crate::cluster::Link;
+use crate::counters::{Counted, CounterReader, port_request};
 use crate::mailbox::{Delivery, Mailbox};
 use crate::nodes::NodeSpec;
 use crate::recording::{self, Track};
@@ -45,6 +46,9 @@ pub(super) struct Task {
     bundles: Allowance,
     track: Option<Track>,
     began: Instant,
+    traffic: Arc<Mailbox<TrafficRequests>>,
+    /// The latest generation that the session has received.
+    delivered: u64,
 }
 
 /// What happens to the connection after an event.
@@ -57,6 +61,7 @@ impl Task {
     pub(super) fn new(
         spec: NodeSpec,
         mailbox: Arc<Mailbox<Delivery>>,
+        traffic: Arc<Mailbox<TrafficRequests>>,
         settings: TaskSettings,
     ) -> Task {
         let TaskSettings {
@@ -83,6 +88,8 @@ impl Task {
             bundles: Allowance::new(BUNDLE_LINES, Duration::from_secs(60)),
             track,
             began: now,
+            traffic,
+            delivered: 0,
         }
     }
 
@@ -182,6 +189,8 @@ impl Task {
         // A session has at most one bundle and a few requests in flight. It limits the replies to echo requests. If a switch does not read them, the
         // connection is closed after a timeout.
         let mut queue: VecDeque<Outgoing> = VecDeque::new();
+        let (mut counters, mut asked) = (CounterReader::default(), TrafficRequests::new());
+        let mut count_at = Instant::now() + self.probe;
         let mut verdict = self.handle(Event::Connected, &mut queue).await;
         loop {
             if let Verdict::Close(reason) = verdict {
@@ -203,6 +212,12 @@ impl Task {
                         // A switch may send faster than this task reads. Then it would never wait, and others would.
                         tokio::task::yield_now().await;
                         let xid = received.header.xid;
+                        if let Ok(message) = &received.message
+                            && let Some(counted) = counters.take(xid, message)
+                        {
+                            self.pass_on(counted, &mut asked).await;
+                            continue;
+                        }
                         let event = match received.message {
                             Ok(message) => Event::Received { xid, message },
                             Err(error) => Event::Garbled { xid, error: error.to_string() },
@@ -221,13 +236,38 @@ impl Task {
                     Verdict::Continue
                 }
                 delivery = self.mailbox.take() => self.deliver(delivery, &mut queue).await,
+                () = sleep_until(Some(count_at)), if self.link == Link::Up => {
+                    count_at = Instant::now() + self.probe.saturating_mul(COUNT_PROBES);
+                    queue.push_back(counters.begin().into());
+                    Verdict::Continue
+                }
+                requests = self.traffic.take() => {
+                    asked.retain(|(_, reply)| !reply.is_closed());
+                    queue.extend(requests.iter().map(|(port, _)| Outgoing::from(port_request(*port))));
+                    asked.extend(requests);
+                    Verdict::Continue
+                }
                 () = sleep_until(deadline) => self.handle(Event::Tick, &mut queue).await,
             };
         }
     }
 
+    /// Passes counters to the main loop, or to the queries that wait for them.
+    async fn pass_on(&self, counted: Counted, asked: &mut TrafficRequests) {
+        match counted {
+            Counted::Incomplete => {}
+            Counted::Round(counters) => self.reporter.report(Report::Counters(counters)).await,
+            Counted::Port(port, traffic) => {
+                for (_, reply) in asked.extract_if(.., |(wanted, _)| *wanted == port) {
+                    let _caller_is_gone = reply.send(traffic);
+                }
+            }
+        }
+    }
+
     async fn deliver(&mut self, delivery: Delivery, queue: &mut VecDeque<Outgoing>) -> Verdict {
         let bridge = delivery.bridge.clone();
+        self.delivered = delivery.generation.unwrap_or(self.delivered);
         let verdict = self.handle(Event::Delivered(delivery), queue).await;
         let Some(bridge) = bridge else {
             return verdict;
@@ -255,7 +295,12 @@ impl Task {
         let now = Instant::now();
         let is_recorded = self.track.is_some();
         let recorded = is_recorded.then(|| recording::session_event(&event, message));
+        // Otherwise differences between the switch and the desired flows may be weft's own changes.
+        let was_current = self.link == Link::Up && self.session.acknowledged() == self.delivered;
         let effects = self.session.handle(event, now);
+        if was_current && let Some(flows @ 1..) = self.changed_by_others(&effects) {
+            self.reporter.report(Report::Repaired(flows)).await;
+        }
         if let (Some(track), Some(recorded)) = (&self.track, recorded) {
             let effects = effects.iter().map(recording::session_effect).collect();
             track.write(now, recorded, effects).await;
@@ -280,7 +325,11 @@ impl Task {
                 Effect::Note(note) => self.log(&note),
             }
         }
-        let (flows, groups) = self.session.counts();
+        let (mut flows, groups) = self.session.counts();
+        // A read counts from 0, and may never end. Only a finished read or bundle shows that the switch has other flows.
+        if self.session.totals() == self.progress.2 {
+            flows.installed = self.progress.0.installed;
+        }
         let progress = (flows, groups, self.session.totals());
         if progress != self.progress {
             self.progress = progress;
@@ -311,6 +360,23 @@ impl Task {
             self.reporter.report(Report::Acknowledged(generation)).await;
         }
         verdict
+    }
+
+    /// Returns the number of wrong or missing flows, if these effects end a read of the switch.
+    fn changed_by_others(&self, effects: &[Effect]) -> Option<usize> {
+        let stale = effects.iter().find_map(|effect| match effect {
+            Effect::Note(Note::Read { stale, .. }) => Some(*stale),
+            Effect::Note(Note::Unreadable) => Some(1),
+            _ => None,
+        })?;
+        let (flows, _) = self.session.counts();
+        Some(
+            stale.max(
+                flows
+                    .desired
+                    .saturating_sub(flows.installed + flows.refused),
+            ),
+        )
     }
 
     fn remote(&self) -> Option<Remote> {
@@ -374,6 +440,8 @@ async fn write(
     }
 }
 
+/// Interval at which counters are read, in probe intervals.
+const COUNT_PROBES: u32 = 3;
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time until an unreachable switch is logged as a warning. A new bridge needs a moment to listen, and each change on the node causes another attempt.
 const GRACE: Duration = Duration::from_secs(2);
@@ -433,7 +501,7 @@ mod tests {
                 probe: Duration::from_secs(5),
                 tls: None,
             };
-            let task = tokio::spawn(Task::new(spec, mailbox, settings).run());
+            let task = tokio::spawn(Task::new(spec, mailbox, Mailbox::new(), settings).run());
             let (stream, _) = listener.accept().await.expect("a connection");
             Switch {
                 stream,

@@ -1,0 +1,74 @@
+//! Queries to a running controller.
+//!
+//! ```text
+//!  Inspector::ask ─mpsc(QUERIES)─▶ main loop: Observer, and the compiler for a trace ─▶ Snapshot
+//!                                      └─▶ OpenFlow tasks: signs of life, and traffic ──▶
+//! ```
+//!
+//! Must not: interpret a query. `weft-inspect` does.
+
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use weft_inspect::snapshot::Traffic;
+use weft_inspect::{Query, Snapshot};
+
+/// A handle for queries to a controller; see [`Controller::inspector`](crate::Controller::inspector).
+#[derive(Clone, Debug)]
+pub struct Inspector {
+    requests: mpsc::Sender<Request>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub(crate) query: Query,
+    pub(crate) reply: oneshot::Sender<Reply>,
+}
+
+/// The main loop's facts, and the answers that switches still owe.
+#[derive(Debug, Default)]
+pub(crate) struct Reply {
+    pub(crate) snapshot: Snapshot,
+    /// For each node that the verdict depends on. Its session would notice a silence only after several probe intervals.
+    pub(crate) signs_of_life: Vec<(String, oneshot::Receiver<Traffic>)>,
+    /// The traffic of the pod. It is requested first, so it arrives before its node's sign of life.
+    pub(crate) traffic: Option<oneshot::Receiver<Traffic>>,
+}
+
+impl Inspector {
+    pub(crate) fn new() -> (Inspector, mpsc::Receiver<Request>) {
+        // If it is full, the caller waits.
+        let (requests, received) = mpsc::channel(QUERIES);
+        (Inspector { requests }, received)
+    }
+
+    /// Returns what the controller knows about a query. A trace waits for the running compilation. `None` if the controller has ended.
+    pub async fn ask(&self, query: Query) -> Option<Snapshot> {
+        let (reply, replied) = oneshot::channel();
+        self.requests.send(Request { query, reply }).await.ok()?;
+        let Reply {
+            mut snapshot,
+            signs_of_life,
+            traffic,
+        } = replied.await.ok()?;
+        let deadline = tokio::time::Instant::now() + Duration::from_millis(SWITCH_TIMEOUT_MS);
+        for (name, sign) in signs_of_life {
+            if !matches!(tokio::time::timeout_at(deadline, sign).await, Ok(Ok(_)))
+                && let Some(node) = snapshot.nodes.get_mut(&name)
+            {
+                node.trouble =
+                    Some("Its ovs-vswitchd is connected, but does not answer.".to_owned());
+                node.state_ms = SWITCH_TIMEOUT_MS;
+            }
+        }
+        if let (Some(pod), Some(mut traffic)) = (&mut snapshot.pod, traffic) {
+            pod.traffic = traffic.try_recv().ok();
+        }
+        Some(snapshot)
+    }
+}
+
+/// Number of queries that may wait.
+pub(crate) const QUERIES: usize = 16;
+/// Time for a switch to report the counters of a port.
+const SWITCH_TIMEOUT_MS: u64 = 3_000;

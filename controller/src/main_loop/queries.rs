@@ -1,0 +1,138 @@
+//! The main loop's answers to an [`Inspector`](crate::Inspector).
+//!
+//! The loop pauses while it answers, so each answer describes one moment. Sessions with nodes continue meanwhile.
+//!
+//! Must not: change a flow, or end the controller because of a query.
+
+use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use openflow_rs::PortNo;
+use tokio::sync::{mpsc, oneshot};
+use weft_compiler::NodeName;
+use weft_inspect::snapshot::{Node, Traffic};
+use weft_inspect::{Query, Snapshot};
+
+use super::{Main, now};
+use crate::Error;
+use crate::inspector::{Reply, Request};
+use crate::status::{HostStatus, NodeStatus};
+
+impl Main {
+    /// Answers a request. A trace that arrives during a compilation is kept for [`Main::answer_waiting`].
+    pub(super) async fn answer(&mut self, request: Request) -> Result<(), Error> {
+        if request.reply.is_closed() {
+            return Ok(());
+        }
+        if matches!(request.query, Query::Trace(_)) && self.compiler.is_none() {
+            self.waiting.push(request);
+            return Ok(());
+        }
+        let Request { query, reply } = request;
+        let observer = std::mem::take(&mut self.observer);
+        let mut compiler = self.compiler.take();
+        let answering = tokio::task::spawn_blocking(move || {
+            let answer = || observer.answer(&query, compiler.as_deref_mut(), now().epoch_ms);
+            (catch_unwind(AssertUnwindSafe(answer)), observer, compiler)
+        });
+        let snapshot;
+        (snapshot, self.observer, self.compiler) =
+            (answering.await).map_err(|error| Error::Compiler(error.to_string()))?;
+        let Ok(mut snapshot) = snapshot else {
+            tracing::error!("a query panicked; please report this");
+            return Ok(());
+        };
+        snapshot.revisions = [self.current.sb_cfg, self.current.hv_cfg];
+        for (name, node) in &mut snapshot.nodes {
+            if let Some(status) = self.current.nodes.get(name) {
+                complete(node, status);
+            }
+        }
+        if let Some(pod) = &mut snapshot.pod {
+            pod.mtu = Some(self.cluster.pod_mtu()).filter(|mtu| *mtu != 0);
+        }
+        let _caller_is_gone = reply.send(self.ask_switches(snapshot));
+        Ok(())
+    }
+
+    /// Answers the traces that have waited for a compilation, before the next one can start.
+    pub(super) async fn answer_waiting(&mut self) -> Result<(), Error> {
+        for request in std::mem::take(&mut self.waiting) {
+            self.answer(request).await?;
+        }
+        Ok(())
+    }
+
+    fn ask_switches(&self, snapshot: Snapshot) -> Reply {
+        let pod = snapshot.pod.as_ref();
+        let traffic =
+            pod.and_then(|pod| self.ask_for_traffic(pod.node.as_ref()?, pod.ofport?.into()));
+        let paths = snapshot.trace.iter().flat_map(|traced| &traced.paths);
+        let nodes = paths
+            .flat_map(|path| &path.nodes)
+            .chain(pod.and_then(|pod| pod.node.as_ref()));
+        // Every bridge has its local port.
+        let ask =
+            |node: &String| Some((node.clone(), self.ask_for_traffic(node, PortNo::LOCAL.0)?));
+        let signs_of_life = BTreeSet::from_iter(nodes)
+            .into_iter()
+            .filter_map(ask)
+            .collect();
+        Reply {
+            snapshot,
+            signs_of_life,
+            traffic,
+        }
+    }
+
+    /// `None` if this controller has no session with the node's switch.
+    fn ask_for_traffic(&self, node: &str, port: u32) -> Option<oneshot::Receiver<Traffic>> {
+        self.current
+            .nodes
+            .get(node)
+            .filter(|it| it.openflow && it.ovsdb)?;
+        let (reply, replied) = oneshot::channel();
+        let tasks = self.nodes.get(&NodeName::from(node))?;
+        tasks.traffic.leave(|asked| asked.push((port, reply)));
+        Some(replied)
+    }
+}
+
+/// Answers requests while the controller waits for its first connection to the database. Never ends.
+pub(super) async fn answer_without_database(requests: &mut mpsc::Receiver<Request>) {
+    while let Some(request) = requests.recv().await {
+        let snapshot = Snapshot::blind("the northbound database has not answered yet");
+        let _caller_is_gone = request.reply.send(Reply {
+            snapshot,
+            ..Reply::default()
+        });
+    }
+    std::future::pending().await
+}
+
+/// Returns whether a node answers. Of a node that another controller keeps, only the database is known.
+pub(super) fn is_reachable(status: &NodeStatus) -> bool {
+    status.ovsdb && (status.openflow || !status.is_kept)
+}
+
+fn complete(node: &mut Node, status: &NodeStatus) {
+    node.has_switch = status.openflow;
+    node.flows_desired = status.flows_desired;
+    node.flows_installed = status.flows_installed;
+    node.flows_refused = status.flows_refused;
+    node.refused.clone_from(&status.refused);
+    node.trouble = match status.ovsdb {
+        _ if is_reachable(status) => None,
+        true => Some("Its ovsdb-server answers, but ovs-vswitchd does not.".to_owned()),
+        false if status.trouble.is_empty() => Some("Its ovsdb-server does not answer.".to_owned()),
+        false => Some(format!(
+            "Its ovsdb-server does not answer: {}.",
+            status.trouble
+        )),
+    };
+    node.host_trouble = match &status.host {
+        HostStatus::Unknown | HostStatus::Answers => None,
+        HostStatus::Missing => Some("it is not set up".to_owned()),
+        HostStatus::Silent(reason) => Some(reason.clone()),
+    };
+}
