@@ -26,6 +26,7 @@ use crate::{
     Error, Northbound, NorthboundConfig, Sessions,
     assignment::NodeAssignment,
     hosts,
+    inspection::{Inspection, Parts},
     membership::Membership,
     networks,
     parts::{self, Northd},
@@ -61,9 +62,10 @@ pub struct ClusterConfig {
 /// # Errors
 /// A part cannot start or failed. A new process may succeed.
 pub async fn run_in_cluster(config: ClusterConfig, cancel: CancellationToken) -> Result<(), Error> {
+    let inspection = Inspection::start(&config.sessions).await?;
     let mut is_first = true;
     loop {
-        match run_once(&config, is_first, cancel.child_token()).await {
+        match run_once(&config, &inspection, is_first, cancel.child_token()).await {
             Ok(Next::Exit) => return Ok(()),
             Ok(Next::Restart) => tracing::info!("restarting"),
             Err(error) if error.is_of_api_server() => {
@@ -93,6 +95,7 @@ enum Next {
 
 async fn run_once(
     config: &ClusterConfig,
+    inspection: &Inspection,
     is_first: bool,
     cancel: CancellationToken,
 ) -> Result<Next, Error> {
@@ -136,11 +139,17 @@ async fn run_once(
         .await?;
     let unattached = unattached::report(cluster.client.clone(), database.connect(), leads.clone());
     tasks.spawn_background(unattached);
+    let mut inspected = Parts {
+        leads: Some(leads.clone()),
+        ..Parts::default()
+    };
+    inspected.probe(&mut tasks, cluster.client.clone());
     let northd = Northd {
         index,
         northbound: database.connect(),
         synchronized: Some(synchronized),
         problems: Some(problems),
+        inquiries: inspected.inquiries(),
     };
     let way = kubernetes::Way {
         api_server: config.api_server.clone(),
@@ -157,7 +166,9 @@ async fn run_once(
         own: own_sender,
         theirs,
     });
-    let status = parts::start_controller(&mut tasks, controller, database.connect());
+    let status =
+        parts::start_controller(&mut tasks, controller, database.connect(), &mut inspected);
+    inspection.attach(inspected);
     let hosts = hosts::watch(&mut tasks, status.clone());
     let (client, namespace) = (cluster.client.clone(), config.namespace.clone());
     tasks.spawn_background(weft_operator::repair_hosts(client, namespace, hosts));
@@ -311,6 +322,7 @@ mod tests {
                     probe: Duration::from_secs(5),
                     record: None,
                     status_socket: None,
+                    metrics: None,
                 },
             };
             let configuration = Configuration {

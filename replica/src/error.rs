@@ -1,6 +1,6 @@
 //! Why a replica cannot start or continue.
 
-use std::{io, path::PathBuf, time::Duration};
+use std::{io, net::SocketAddr, path::PathBuf, time::Duration};
 
 use thiserror::Error;
 use tokio::task::JoinError;
@@ -66,6 +66,15 @@ pub enum Error {
     /// The controller ended.
     #[error("the controller ended")]
     Controller(#[source] weft_controller::Error),
+    /// The port for metrics cannot be opened.
+    #[error("metrics: cannot listen on {address}; choose another address")]
+    Metrics {
+        /// The address.
+        address: SocketAddr,
+        /// The system's error.
+        #[source]
+        source: io::Error,
+    },
     /// A task panicked.
     #[error("a task panicked")]
     Panic(#[from] JoinError),

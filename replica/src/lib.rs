@@ -17,6 +17,7 @@
 //! - `hosts`: the state of these nodes' hosts, for the operator.
 //! - `unreachable`: Events for nodes that this replica keeps and cannot reach.
 //! - `unattached`: pods that run without a network, which the leader restarts or reports.
+//! - `inspection`: queries of commands such as `weft trace`, and metrics.
 //! - `northbound`: the database server. `parts` starts northd and the controller. `tasks` runs them.
 //!
 //! Must not: do any part's work, or read the command line.
@@ -35,6 +36,7 @@ mod assignment;
 mod cluster;
 mod error;
 mod hosts;
+mod inspection;
 mod membership;
 mod networks;
 mod northbound;
@@ -53,9 +55,11 @@ use weft_stream::Tls;
 
 pub use cluster::{ClusterConfig, run_in_cluster};
 pub use error::Error;
+pub use inspection::{ask, query_socket};
 pub use northbound::{Northbound, NorthboundConfig};
 pub use parts::Sessions;
 
+use inspection::{Inspection, Parts};
 use parts::Northd;
 use tasks::Tasks;
 
@@ -100,6 +104,15 @@ pub async fn run(config: Config, cancel: CancellationToken) -> Result<(), Error>
     };
     let database = Northbound::start(config.northbound, access).await?;
     let mut tasks = Tasks::new(cancel);
+    let (inspection, mut inspected) =
+        (Inspection::start(&config.sessions).await?, Parts::default());
+    if let Source::Kubernetes(way) = &config.source {
+        let unrecorded = kubernetes::Way {
+            record: None,
+            ..way.clone()
+        };
+        inspected.probe(&mut tasks, kubernetes::connect(&unrecorded).await?);
+    }
     // The database starts empty or outdated. The controller changes no node before northd has updated it.
     let (synchronized, is_synchronized) = watch::channel(false);
     let (problems, known_problems) = watch::channel(Vec::new());
@@ -108,12 +121,14 @@ pub async fn run(config: Config, cancel: CancellationToken) -> Result<(), Error>
         northbound: database.connect(),
         synchronized: Some(synchronized),
         problems: Some(problems),
+        inquiries: inspected.inquiries(),
     };
     let nodes = northd.start(&mut tasks, config.source).await?;
     let mut controller = config.sessions.controller(nodes, config.nodes_tls);
     controller.problems = Some(known_problems);
     controller.northbound_ready = Some(is_synchronized);
-    parts::start_controller(&mut tasks, controller, database.connect());
+    parts::start_controller(&mut tasks, controller, database.connect(), &mut inspected);
+    inspection.attach(inspected);
     if has_rows_by_hand {
         parts::start_allocation(&mut tasks, database.connect());
     }
@@ -138,6 +153,7 @@ pub async fn run_northd(
         northbound,
         synchronized: None,
         problems: None,
+        inquiries: Parts::default().inquiries(),
     };
     northd.start(&mut tasks, source).await?;
     tasks.join().await
@@ -157,7 +173,9 @@ pub async fn run_controller(
     let mut tasks = Tasks::new(cancel);
     let nodes = weft_controller::nodes::watch(&nodes)?;
     parts::start_allocation(&mut tasks, northbound.clone());
+    let (inspection, mut inspected) = (Inspection::start(&sessions).await?, Parts::default());
     let controller = sessions.controller(nodes, nodes_tls);
-    parts::start_controller(&mut tasks, controller, northbound);
+    parts::start_controller(&mut tasks, controller, northbound, &mut inspected);
+    inspection.attach(inspected);
     tasks.join().await
 }

@@ -2,7 +2,13 @@
 //!
 //! Must not: decide which of them run.
 
-use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, SocketAddr},
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
 
 use tokio::sync::watch;
 use weft_compiler::NodeName;
@@ -10,11 +16,11 @@ use weft_controller::{
     Controller, Status,
     nodes::{self, Keeper, NodeSpec, Nodes},
 };
-use weft_northd::{allocation, index, kubernetes};
+use weft_northd::{allocation, index, inquiry::Inquiries, kubernetes, standalone};
 use weft_ovsdb::{Connection, Remote};
 use weft_stream::{OVSDB_PORT, Tls};
 
-use crate::{Error, Source, tasks::Tasks};
+use crate::{Error, Source, inspection::Parts, tasks::Tasks};
 
 /// How the controller's sessions with nodes run.
 #[derive(Clone, Debug)]
@@ -23,8 +29,10 @@ pub struct Sessions {
     pub probe: Duration,
     /// File that records every event and effect of the sessions; see [`weft_controller::recording`].
     pub record: Option<PathBuf>,
-    /// Unix socket that serves the [`Status`].
+    /// Unix socket that serves the [`Status`]. The socket for [queries](crate::ask) is next to it.
     pub status_socket: Option<PathBuf>,
+    /// Address that serves metrics over HTTP.
+    pub metrics: Option<SocketAddr>,
 }
 
 impl Sessions {
@@ -51,6 +59,7 @@ pub(crate) struct Northd {
     pub(crate) synchronized: Option<watch::Sender<bool>>,
     /// Receives a line for each problem of an object. They appear in the status of the controller. `None` without one.
     pub(crate) problems: Option<watch::Sender<Vec<String>>>,
+    pub(crate) inquiries: Inquiries,
 }
 
 impl Northd {
@@ -84,7 +93,13 @@ impl Northd {
             synchronized: self.synchronized,
             problems: self.problems,
         };
-        let northd = weft_northd::run_standalone(config, self.northbound, names, tasks.cancel());
+        let northd = standalone::run_standalone_with(
+            config,
+            self.northbound,
+            names,
+            self.inquiries,
+            tasks.cancel(),
+        );
         tasks.spawn(async move { northd.await.map_err(Error::Northd) });
         Ok(nodes)
     }
@@ -107,19 +122,28 @@ impl Northd {
             problems: self.problems,
             leads,
         };
-        let northd = kubernetes::run_kubernetes(config, client, self.northbound, tasks.cancel());
+        let northd = kubernetes::run_kubernetes_with(
+            config,
+            client,
+            self.northbound,
+            self.inquiries,
+            tasks.cancel(),
+        );
         tasks.spawn(async move { northd.await.map_err(Error::KubernetesNorthd) });
         Ok(tasks.derive(addresses, kubernetes_nodes))
     }
 }
 
-/// Starts the controller. Returns its status.
+/// Starts the controller, and adds it to the parts. Returns its status.
 pub(crate) fn start_controller(
     tasks: &mut Tasks,
     config: weft_controller::Config,
     northbound: Connection,
+    parts: &mut Parts,
 ) -> watch::Receiver<Status> {
+    parts.certificates = config.tls.as_ref().map(|tls| tls.files().clone());
     let (controller, status) = Controller::new(config, northbound);
+    parts.controller = Some(controller.inspector());
     let controller = controller.run(tasks.cancel());
     tasks.spawn(async move { controller.await.map_err(Error::Controller) });
     status

@@ -1,0 +1,139 @@
+//! Serves queries and metrics from the parts of this replica.
+//!
+//! ```text
+//!  query socket ─┐                  ┌─▶ controller: nodes, rows, traces
+//!                ├─▶ Parts::ask ────┼─▶ northd: problems of objects, selectors, addresses
+//!  GET /metrics ─┘                  └─▶ leadership, API server, certificates
+//! ```
+//!
+//! The listeners outlive the parts. So a replica that waits for its API server still reports that.
+//!
+//! Must not: judge facts. `weft-inspect` does.
+
+mod metrics;
+mod objects;
+mod socket;
+
+use std::time::Duration;
+
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use weft_controller::Inspector;
+use weft_inspect::{Query, Snapshot};
+use weft_northd::inquiry::{Inquiries, Inquiry};
+use weft_northd::kubernetes::Client;
+use weft_stream::TlsFiles;
+
+use crate::tasks::Tasks;
+use crate::{Error, Sessions};
+
+pub use socket::{ask, query_socket};
+
+/// The listeners. They end when this value is dropped.
+pub(crate) struct Inspection {
+    parts: watch::Sender<Parts>,
+    _servers: JoinSet<()>,
+}
+
+/// The parts that have facts. `None`: the replica has no such part, or not yet.
+#[derive(Clone, Default)]
+pub(crate) struct Parts {
+    pub(crate) controller: Option<Inspector>,
+    pub(crate) northd: Option<mpsc::Sender<Inquiry>>,
+    pub(crate) leads: Option<watch::Receiver<bool>>,
+    /// Why the API server does not answer.
+    pub(crate) api_trouble: Option<watch::Receiver<Option<String>>>,
+    pub(crate) certificates: Option<TlsFiles>,
+}
+
+impl Inspection {
+    pub(crate) async fn start(sessions: &Sessions) -> Result<Inspection, Error> {
+        let (parts, mut servers) = (watch::Sender::default(), JoinSet::new());
+        if let Some(address) = sessions.metrics {
+            let listener = tokio::net::TcpListener::bind(address).await;
+            let listener = listener.map_err(|source| Error::Metrics { address, source })?;
+            servers.spawn(metrics::serve(listener, parts.subscribe()));
+        }
+        if let Some(status) = &sessions.status_socket {
+            servers.spawn(socket::serve(query_socket(status), parts.subscribe()));
+        }
+        Ok(Inspection {
+            parts,
+            _servers: servers,
+        })
+    }
+
+    /// Answers from these parts from now on.
+    pub(crate) fn attach(&self, parts: Parts) {
+        self.parts.send_replace(parts);
+    }
+}
+
+impl Parts {
+    /// Returns the inquiries for a northd that is about to start.
+    pub(crate) fn inquiries(&mut self) -> Inquiries {
+        // If it is full, the query waits.
+        let (sender, inquiries) = mpsc::channel(CLIENTS);
+        self.northd = Some(sender);
+        inquiries
+    }
+
+    /// Starts to probe the API server. A watch without changes does not show whether it still answers.
+    pub(crate) fn probe(&mut self, tasks: &mut Tasks, client: Client) {
+        let (sender, trouble) = watch::channel(None);
+        self.api_trouble = Some(trouble);
+        tasks.spawn_background(async move {
+            loop {
+                let answer = tokio::time::timeout(PROBE, client.apiserver_version()).await;
+                sender.send_replace(match answer {
+                    Ok(Ok(_)) => None,
+                    Ok(Err(error)) => Some(format!("API server: {error}")),
+                    Err(_) => Some(format!("the API server has not answered within {PROBE:?}")),
+                });
+                tokio::time::sleep(PROBE).await;
+            }
+        });
+    }
+
+    async fn ask(self, query: Query) -> Snapshot {
+        let snapshot = async { self.controller.as_ref()?.ask(query).await };
+        let Some(mut snapshot) = snapshot.await else {
+            return Snapshot::blind("the controller is starting, or waits for the API server");
+        };
+        snapshot.is_leader = self.leads.is_none_or(|leads| *leads.borrow());
+        let api_trouble = self
+            .api_trouble
+            .and_then(|trouble| trouble.borrow().clone());
+        snapshot.source_trouble = snapshot.source_trouble.or(api_trouble);
+        if let Some(northd) = &self.northd {
+            objects::add(northd, &mut snapshot).await;
+        }
+        snapshot
+    }
+}
+
+/// Runs a task for each accepted client: at most [`CLIENTS`] at once, each for at most [`CLIENT_TIMEOUT`].
+async fn serve_clients<A, S, C>(accept: impl Fn() -> A, converse: impl Fn(S) -> C)
+where
+    A: Future<Output = std::io::Result<S>>,
+    C: Future<Output: Send + 'static> + Send + 'static,
+{
+    let mut clients = JoinSet::new();
+    loop {
+        if clients.len() >= CLIENTS {
+            clients.join_next().await;
+        }
+        match accept().await {
+            Ok(client) => {
+                drop(clients.spawn(tokio::time::timeout(CLIENT_TIMEOUT, converse(client))))
+            }
+            // The process has run out of files, for example.
+            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+        }
+    }
+}
+
+const CLIENTS: usize = 32;
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Interval and time limit of probes of the API server.
+const PROBE: Duration = Duration::from_secs(10);

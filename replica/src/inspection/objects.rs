@@ -1,0 +1,98 @@
+//! Adds to a snapshot what only northd knows: problems of objects, why Services have no endpoints, and the use of addresses.
+//!
+//! Must not: lose the controller's facts if northd is busy.
+
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use weft_inspect::Snapshot;
+use weft_inspect::snapshot::{Problem, ProblemKind};
+use weft_northd::index::Index;
+use weft_northd::inquiry::Inquiry;
+use weft_northd::{Diagnostic, ObjectRef};
+
+pub(super) async fn add(northd: &mpsc::Sender<Inquiry>, snapshot: &mut Snapshot) {
+    if snapshot.subjects.as_ref().is_some_and(|it| it.is_empty()) {
+        return;
+    }
+    // The nodes are most of a snapshot, and northd does not need a copy of them.
+    let nodes = std::mem::take(&mut snapshot.nodes);
+    let (mut copy, (reply, replied)) = (snapshot.clone(), oneshot::channel());
+    let inquiry: Inquiry = Box::new(move |index, problems| {
+        complete(&mut copy, index, problems);
+        let _caller_is_gone = reply.send(copy);
+    });
+    let completed = async {
+        northd.send(inquiry).await.ok()?;
+        replied.await.ok()
+    };
+    match tokio::time::timeout(TIMEOUT, completed).await {
+        Ok(Some(completed)) => *snapshot = completed,
+        _ => snapshot
+            .gaps
+            .push("Problems of objects are missing, because northd is busy.".to_owned()),
+    }
+    snapshot.nodes = nodes;
+}
+
+fn complete(snapshot: &mut Snapshot, index: &Index, problems: &[Diagnostic]) {
+    let explain = |service: &str| {
+        let (namespace, name) = service.split_once('/')?;
+        index.explain_service(namespace, name)
+    };
+    for (service, reason) in &mut snapshot.empty_services {
+        *reason = explain(service);
+    }
+    if let Some(failure) = &mut snapshot.failure
+        && let Some((namespace, name)) = failure.unknown.as_ref().and_then(|it| it.split_once('/'))
+        && index.is_headless(namespace, name)
+    {
+        failure.message =
+            format!("Service {namespace}/{name} has no virtual address; name one of its pods.");
+    }
+    snapshot.totals.addresses = index.address_usage();
+    for diagnostic in problems {
+        let object = diagnostic.object.as_deref();
+        let is_wanted = snapshot.subjects.as_ref().is_none_or(|subjects| {
+            object.is_some_and(|object| subjects.iter().any(|it| concerns(object, it)))
+        });
+        let kind = match object.map_or("", |object| &object.kind) {
+            "Pod" => ProblemKind::Pod,
+            "Service" | "EndpointSlice" => ProblemKind::Service,
+            kind if kind.contains("Policy") => ProblemKind::Policy,
+            _ => ProblemKind::Other,
+        };
+        if is_wanted {
+            snapshot.add_problem(kind, || problem(diagnostic));
+        }
+    }
+}
+
+/// Returns whether an object is the pod or Service `namespace/name`.
+fn concerns(object: &ObjectRef, subject: &str) -> bool {
+    ["Pod", "Service"].contains(&&*object.kind)
+        && subject.split_once('/') == Some((&object.namespace, &object.name))
+}
+
+fn problem(diagnostic: &Diagnostic) -> Problem {
+    let Diagnostic {
+        file,
+        object,
+        field,
+        message,
+    } = diagnostic;
+    let file = file.as_ref().map(|file| file.display().to_string());
+    let message = if field.is_empty() {
+        message.clone()
+    } else {
+        format!("{field}: {message}")
+    };
+    let (object, message) = match (object, file) {
+        (Some(object), Some(file)) => (object.to_string(), format!("{message} ({file})")),
+        (Some(object), None) => (object.to_string(), message),
+        (None, file) => (file.unwrap_or_else(|| "Manifests".to_owned()), message),
+    };
+    Problem { object, message }
+}
+
+const TIMEOUT: Duration = Duration::from_secs(5);
