@@ -5,12 +5,13 @@
 //! Must not: execute a command.
 
 mod certificates;
+pub(crate) mod inspect;
 
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Args, Parser, Subcommand};
 use ipnet::IpNet;
 use weft_compiler::interpret::Probe;
 use weft_operator::configuration::is_api_server;
@@ -65,6 +66,8 @@ pub(crate) struct Log {
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    #[command(flatten)]
+    Inspect(inspect::Inspect),
     /// Run everything in one process: read manifests, and install flows on the nodes' switches
     Run(Run),
     /// Run only the northbound database, an OVN_Northbound server
@@ -77,10 +80,6 @@ pub(crate) enum Command {
     Nbctl(crate::nbctl::Invocation),
     /// List the logical flows that are compiled from a northbound database, like ovn-sbctl lflow-list
     LflowList(LflowList),
-    /// Trace a packet through the logical network, stage by stage, like ovn-trace
-    Trace(Trace),
-    /// Print the state of each node, as known to the controller on this machine: connections, flows, and refused flows
-    Status(Status),
     /// After the controllers are deleted, remove their addresses, conditions and annotations from Services, Nodes and Pods
     CleanUp(crate::clean_up::CleanUp),
     /// Create CAs and certificates for mutual TLS, without Kubernetes
@@ -221,32 +220,17 @@ pub(crate) struct Sessions {
     #[arg(long, value_name = "FILE")]
     pub(crate) record: Option<PathBuf>,
 
-    /// Unix socket that serves weft status, such as /run/weft/status.sock
+    /// Unix socket that serves weft status, trace and the like
+    /// [default: next to the unix socket of the northbound database; /run/weft/status.sock]
     #[arg(long, value_name = "PATH")]
     pub(crate) status_socket: Option<PathBuf>,
 
+    /// Address that serves Prometheus metrics at /metrics, without authentication
+    #[arg(long, value_name = "ADDRESS:PORT", value_parser = inspect::listen_address)]
+    pub(crate) metrics_listen: Option<SocketAddr>,
+
     #[command(flatten)]
     pub(crate) nodes_certificates: NodesCertificates,
-}
-
-/// Options of `weft status`.
-#[derive(Args, Debug)]
-#[command(after_help = "Examples:
-  weft status
-  weft status --json | jq .nodes.n1
-  kubectl weft status")]
-pub(crate) struct Status {
-    /// The --status-socket of weft run or weft controller
-    #[arg(long, value_name = "PATH", default_value = "/run/weft/status.sock")]
-    pub(crate) socket: PathBuf,
-
-    /// Print the whole status as one line of JSON
-    #[arg(long)]
-    pub(crate) json: bool,
-
-    /// Print nothing, and fail unless the controller is ready: for health checks
-    #[arg(long, conflicts_with = "json")]
-    pub(crate) ready: bool,
 }
 
 /// Options for the source of objects and nodes: a directory and a nodes file, or an API server.
@@ -421,44 +405,6 @@ pub(crate) struct LflowList {
     /// Only this switch or router, by name or UUID
     #[arg(value_name = "SWITCH|ROUTER")]
     pub(crate) only: Option<String>,
-}
-
-/// Options of `weft trace`.
-#[derive(Args, Debug)]
-#[command(after_help = "Examples:
-  weft trace shop/web-0 office/desk-1
-  weft trace shop/web-0 office/desk-1 --probe tcp:80 --family ipv6
-  weft trace lsp-a 192.0.2.7
-
-Each port is assumed to be on the node of its options:requested-chassis.")]
-pub(crate) struct Trace {
-    #[command(flatten)]
-    pub(crate) database: Database,
-
-    /// Sender: a pod (namespace/name) or a logical switch port
-    #[arg(value_name = "FROM")]
-    pub(crate) from: String,
-
-    /// Receiver: a pod, a logical switch port or an address
-    #[arg(value_name = "TO")]
-    pub(crate) to: String,
-
-    /// Packet to send: icmp, tcp:PORT or udp:PORT
-    #[arg(long, value_name = "PROBE", default_value = "icmp")]
-    pub(crate) probe: Probe,
-
-    /// Address family of the receiver's address
-    #[arg(long, value_enum, default_value = "ipv4")]
-    pub(crate) family: Family,
-}
-
-/// An address family.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Family {
-    /// IPv4
-    Ipv4,
-    /// IPv6
-    Ipv6,
 }
 
 /// Options of `weft demo`.

@@ -4,7 +4,8 @@
 //!  kubectl ─▶ kubectl-weft (this program under another name) ─▶ Lease weft: the leader's pod ─▶ kubectl exec: the same command there
 //! ```
 //!
-//! So the database needs no network listener, and the command has the same version as the controller.
+//! So the database needs no network listener, and the command has the same version as the controller. Commands about the state of nodes ask all
+//! replicas instead (`inspect/replicas.rs`).
 //!
 //! Must not: forward a command that changes something or keeps running.
 
@@ -25,18 +26,20 @@ pub(crate) fn is_caller(program: Option<&OsString>) -> bool {
     name == Some(OsStr::new("kubectl-weft"))
 }
 
-/// Splits the arguments into kubectl's own options, such as `--context=other`, and weft's command with its arguments. kubectl's options must come first.
+/// Splits the arguments into kubectl's own options, such as `--context=other`, and weft's command with its arguments.
 /// Leaves out the program's name.
 pub(crate) fn split(given: &[OsString]) -> (Vec<OsString>, Vec<OsString>) {
-    let is_option = |word: &&OsString| {
-        let word = word.to_string_lossy();
-        KUBECTL_OPTIONS
-            .iter()
-            .any(|option| word.starts_with(option))
-    };
-    let words = given.get(1..).unwrap_or_default();
-    let options: Vec<OsString> = words.iter().take_while(is_option).cloned().collect();
-    let rest = words.get(options.len()..).unwrap_or_default().to_vec();
+    let (mut options, mut rest) = (Vec::new(), Vec::new());
+    let mut words = given.iter().skip(1).cloned();
+    while let Some(word) = words.next() {
+        let text = word.to_string_lossy().into_owned();
+        if KUBECTL_OPTIONS.contains(&text.split('=').next().unwrap_or_default()) {
+            options.push(word);
+            options.extend(words.by_ref().take(usize::from(!text.contains('='))));
+        } else {
+            rest.push(word);
+        }
+    }
     (options, rest)
 }
 
@@ -44,21 +47,25 @@ pub(crate) fn split(given: &[OsString]) -> (Vec<OsString>, Vec<OsString>) {
 pub(crate) fn run(arguments: &Arguments, options: &[OsString], words: &[OsString]) -> Result<()> {
     let is_inspection = matches!(
         arguments.command,
-        Subcommand::Nbctl(_)
-            | Subcommand::Complete(_)
-            | Subcommand::LflowList(_)
-            | Subcommand::Trace(_)
-            | Subcommand::Status(_)
+        Subcommand::Nbctl(_) | Subcommand::Complete(_) | Subcommand::LflowList(_)
     );
     ensure!(
         is_inspection,
-        "kubectl weft has the commands status, trace, lflow-list and those from ovn-nbctl; use weft for all others"
+        "kubectl weft has the commands status, trace, changes, pod, nodes, ui, lflow-list and those from ovn-nbctl; use weft for all others"
     );
-    let kubectl = || {
-        let mut kubectl = Command::new("kubectl");
-        kubectl.args(options).args(["--namespace", NAMESPACE]);
-        kubectl
-    };
+    forward(options, words)
+}
+
+/// Returns kubectl with these options, in weft's namespace.
+pub(crate) fn command(options: &[OsString]) -> Command {
+    let mut kubectl = Command::new("kubectl");
+    kubectl.args(options).args(["--namespace", NAMESPACE]);
+    kubectl
+}
+
+/// Like [`run`], for any command.
+pub(crate) fn forward(options: &[OsString], words: &[OsString]) -> Result<()> {
+    let kubectl = || command(options);
     let mut lease = kubectl();
     lease.args([
         "get",
@@ -79,19 +86,20 @@ pub(crate) fn run(arguments: &Arguments, options: &[OsString], words: &[OsString
     Err(exec.args(words).exec()).context("kubectl")
 }
 
-const NAMESPACE: &str = "weft-system";
-const KUBECTL_OPTIONS: [&str; 4] = ["--context=", "--kubeconfig=", "--cluster=", "--user="];
+pub(crate) const NAMESPACE: &str = "weft-system";
+const KUBECTL_OPTIONS: [&str; 4] = ["--context", "--kubeconfig", "--cluster", "--user"];
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn options_before_the_command_are_passed_to_kubectl() {
+    fn its_own_options_are_passed_to_kubectl() {
         let words = |text: &str| text.split(' ').map(OsString::from).collect::<Vec<_>>();
         for (given, options, rest) in [
             ("kubectl-weft show", 0, 1),
             ("kubectl-weft --context=other trace a/b c/d", 1, 3),
+            ("kubectl-weft nodes --context other --json", 2, 2),
             ("kubectl-weft --log=debug show", 0, 2),
         ] {
             let (found, left) = split(&words(given));

@@ -19,6 +19,7 @@ mod demo;
 #[cfg(not(feature = "demo"))]
 #[path = "no_demo.rs"]
 mod demo;
+mod inspect;
 mod kubectl;
 mod logging;
 mod nb;
@@ -34,7 +35,6 @@ mod status;
     expect(dead_code, reason = "only the demo writes in colours")
 )]
 mod terminal;
-mod trace;
 
 use std::{ffi::OsString, process::ExitCode};
 
@@ -71,6 +71,14 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     };
     if let Some(options) = kubectl_options {
         let words = given.get(1..).unwrap_or_default();
+        if let Command::Inspect(command) = &arguments.command {
+            let plugin = inspect::Plugin {
+                options: &options,
+                words,
+            };
+            return inspect::main(command, Some(plugin))
+                .unwrap_or_else(|error| exit_code(Err(error)));
+        }
         return exit_code(kubectl::run(&arguments, &options, words));
     }
     let level = arguments
@@ -95,6 +103,9 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     // The demo must start its sandbox before any thread, and has its own exit statuses.
     if let Command::Demo(arguments) = arguments.command {
         return demo::main(arguments, given);
+    }
+    if let Command::Inspect(command) = &arguments.command {
+        return inspect::main(command, None).unwrap_or_else(|error| exit_code(Err(error)));
     }
     exit_code(on_runtime(arguments.command))
 }
@@ -125,11 +136,9 @@ fn on_runtime(command: Command) -> Result<()> {
             Command::Completion(arguments) => completion::script(&arguments),
             Command::Complete(request) => completion::complete(request),
             Command::LflowList(arguments) => network::list_logical_flows(arguments).await,
-            Command::Trace(arguments) => trace::run(arguments).await,
-            Command::Status(arguments) => status::run(arguments).await,
             Command::CleanUp(arguments) => clean_up::run(arguments).await,
             Command::Pki(command) => pki::run(command).await,
-            Command::Demo(_) => unreachable!("the demo starts its own runtime"),
+            Command::Demo(_) | Command::Inspect(_) => unreachable!("these start their own runtime"),
         }
     })
 }

@@ -1,4 +1,4 @@
-//! Compiles a northbound database for inspection: `weft lflow-list` and `weft trace`.
+//! Compiles a northbound database for inspection: `weft lflow-list`, and `weft trace` without a controller.
 //!
 //! ```text
 //! one transaction of selects ─▶ rows ─▶ the compiler, in this process ─▶ a view of logical flows
@@ -14,16 +14,18 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, Ipv4Addr},
     sync::Arc,
+    time::Duration,
 };
 
 use anyhow::{Result, bail};
 use weft_compiler::{
-    Binding, Compiler, Input, Node, NodeName, Ofport, Options, pipeline::TUNNEL_OFPORT,
+    Binding, Compilation, Compiler, Input, Node, NodeName, Ofport, Options, pipeline::TUNNEL_OFPORT,
 };
+use weft_inspect::{Observer, Query, Snapshot};
 use weft_ovsdb::{Connection, Operation, OperationResult, RowChange};
 use weft_schema::{
     keys,
-    nb::{Change, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort},
+    nb::{Change, LogicalSwitchPort},
 };
 
 use crate::{
@@ -33,18 +35,10 @@ use crate::{
     terminal,
 };
 
-/// A compiled network, and its rows.
-pub(crate) struct Compiled {
-    pub(crate) compiler: Compiler,
-    pub(crate) switches: Vec<Arc<LogicalSwitch>>,
-    pub(crate) ports: BTreeMap<String, Arc<LogicalSwitchPort>>,
-    pub(crate) router_ports: BTreeMap<String, Arc<LogicalRouterPort>>,
-}
-
 /// `weft lflow-list`.
 pub(crate) async fn list_logical_flows(arguments: LflowList) -> Result<()> {
-    let compiled = compile(&arguments.database).await?;
-    let view = compiled.compiler.view();
+    let (compiler, _) = compile(inputs(&arguments.database, None).await?);
+    let view = compiler.view();
     let datapath = match &arguments.only {
         None => None,
         Some(wanted) => {
@@ -63,53 +57,57 @@ pub(crate) async fn list_logical_flows(arguments: LflowList) -> Result<()> {
     Ok(terminal::write_rows(&view.lflow_list(datapath))?)
 }
 
-/// Compiles all rows of the database.
-pub(crate) async fn compile(database: &Database) -> Result<Compiled> {
-    let connection = nb::connect_now(database)?;
-    let changes = with_hint(&database.db, rows(&connection).await)?;
-    let mut compiled = Compiled {
-        compiler: Compiler::new(Options::default()),
-        switches: Vec::new(),
-        ports: BTreeMap::new(),
-        router_ports: BTreeMap::new(),
-    };
-    for change in &changes {
-        match change {
-            Change::LogicalSwitch(_, Some(row)) => compiled.switches.push(Arc::clone(row)),
-            Change::LogicalSwitchPort(_, Some(row)) => {
-                drop(compiled.ports.insert(row.name.clone(), Arc::clone(row)))
-            }
-            Change::LogicalRouterPort(_, Some(row)) => drop(
-                compiled
-                    .router_ports
-                    .insert(row.name.clone(), Arc::clone(row)),
-            ),
-            _ => {}
-        }
-    }
-    place(&mut compiled);
-    for change in changes {
-        compiled.compiler.apply(Input::Nb(change));
-    }
-    compiled.compiler.compile();
-    for diagnostic in compiled.compiler.diagnostics() {
+/// Answers a query from the rows alone.
+pub(crate) async fn answer(database: &Database, query: &Query) -> Result<Snapshot> {
+    let inputs = inputs(database, Some(UNNAMED_NODE)).await?;
+    let mut observer = Observer::default();
+    observer.compiling(&inputs, 0);
+    let (mut compiler, compilation) = compile(inputs);
+    observer.compiled(&compilation, Duration::ZERO);
+    Ok(Snapshot {
+        is_offline: true,
+        ..observer.answer(query, Some(&mut compiler), 0)
+    })
+}
+
+fn compile(inputs: Vec<Input>) -> (Compiler, Compilation) {
+    let mut compiler = Compiler::new(Options::default());
+    inputs.into_iter().for_each(|input| compiler.apply(input));
+    let compilation = compiler.compile();
+    for diagnostic in compiler.diagnostics() {
         tracing::warn!("{diagnostic}");
     }
-    Ok(compiled)
+    (compiler, compilation)
+}
+
+/// Reads all rows of the database, and places their ports. Those that request no node are on `default_node`.
+async fn inputs(database: &Database, default_node: Option<&str>) -> Result<Vec<Input>> {
+    let connection = nb::connect_now(database)?;
+    let changes = with_hint(&database.db, rows(&connection).await)?;
+    let mut ports = Vec::from_iter(changes.iter().filter_map(|change| match change {
+        Change::LogicalSwitchPort(_, row) => row.as_deref(),
+        _ => None,
+    }));
+    ports.sort_by_key(|port| &port.name);
+    let mut inputs = place(&ports, default_node);
+    inputs.extend(changes.into_iter().map(Input::Nb));
+    Ok(inputs)
 }
 
 /// Creates the nodes that ports request, and binds each port to its node.
-fn place(compiled: &mut Compiled) {
-    let requested: Vec<(&str, &str)> = compiled
-        .ports
-        .values()
-        .filter_map(|port| {
-            Some((
-                port.name.as_str(),
-                port.options.get(keys::REQUESTED_CHASSIS)?.as_str(),
-            ))
-        })
-        .collect();
+fn place(ports: &[&LogicalSwitchPort], default_node: Option<&str>) -> Vec<Input> {
+    let mut inputs = Vec::new();
+    let requested = Vec::from_iter(ports.iter().filter_map(|port| {
+        let is_interface = port.kind.is_empty() && port.parent_name.is_none();
+        let node = port
+            .options
+            .get(keys::REQUESTED_CHASSIS)
+            .map(String::as_str);
+        Some((
+            port.name.as_str(),
+            node.or(default_node.filter(|_| is_interface))?,
+        ))
+    }));
     let nodes: BTreeSet<&str> = requested.iter().map(|(_, node)| *node).collect();
     let tunnel_ofport =
         Ofport::new(TUNNEL_OFPORT).expect("the tunnel port is in the range of OpenFlow ports");
@@ -117,7 +115,9 @@ fn place(compiled: &mut Compiled) {
         let encap_ip = IpAddr::V4(Ipv4Addr::from_bits(
             FIRST_ADDRESS.to_bits().saturating_add(number),
         ));
-        compiled.compiler.apply(Input::Node(
+        // No OpenFlow is needed for any node.
+        inputs.push(Input::Kept(NodeName::from(*node), false));
+        inputs.push(Input::Node(
             NodeName::from(*node),
             Some(Node {
                 encap_ip,
@@ -126,10 +126,7 @@ fn place(compiled: &mut Compiled) {
         ));
     }
     // Localnet ports are assumed to be on every node. Only the nodes themselves know which physical networks they have.
-    let localnets = compiled
-        .ports
-        .values()
-        .filter(|port| port.kind == "localnet");
+    let localnets = ports.iter().filter(|port| port.kind == "localnet");
     let plug = Ofport::new(PLUG_OFPORT).expect("in the range of OpenFlow ports");
     let plugs: Vec<Input> = localnets
         .flat_map(|port| {
@@ -140,9 +137,7 @@ fn place(compiled: &mut Compiled) {
             nodes.iter().map(plug).collect::<Vec<_>>()
         })
         .collect();
-    plugs
-        .into_iter()
-        .for_each(|plug| compiled.compiler.apply(plug));
+    inputs.extend(plugs);
     let mut last: BTreeMap<&str, u16> = BTreeMap::new();
     for (port, node) in requested {
         let number = last.entry(node).or_default();
@@ -153,10 +148,9 @@ fn place(compiled: &mut Compiled) {
             ofport,
             enforced_mtu: None,
         });
-        compiled
-            .compiler
-            .apply(Input::Binding(Arc::from(port), binding));
+        inputs.push(Input::Binding(Arc::from(port), binding));
     }
+    inputs
 }
 
 async fn rows(connection: &Connection) -> Result<Vec<Change>> {
@@ -188,6 +182,8 @@ async fn rows(connection: &Connection) -> Result<Vec<Change>> {
     Ok(changes)
 }
 
+/// In a trace, the node of all ports that request none.
+const UNNAMED_NODE: &str = "its node";
 /// OpenFlow port of localnet ports. Logical flows do not contain it.
 const PLUG_OFPORT: u16 = 64_000;
 /// The nodes' tunnel addresses follow this one, which is reserved for documentation (RFC 5737). They must differ, but appear in no output.

@@ -2,6 +2,7 @@
 //!
 //! Must not: start a part itself. `weft-replica` composes them.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -9,17 +10,23 @@ use weft_northd::{
     index::{self, HostConfig},
     kubernetes,
 };
+use weft_ovsdb::{Passive, Remote};
 use weft_replica::{ClusterConfig, Config, NorthboundConfig};
 use weft_schema::host_ports;
 
 use crate::{
     arguments::{Controller, Network, Northd, Run, Sessions, Source},
-    certificates, nb, shutdown,
+    certificates, nb, shutdown, status,
 };
 
 /// `weft run`.
-pub(crate) async fn run(arguments: Run) -> Result<()> {
+pub(crate) async fn run(mut arguments: Run) -> Result<()> {
     let cancel = shutdown::on_signal()?;
+    let database = arguments.nb_listen.iter().find_map(|listen| match listen {
+        Passive::Unix(path) => Some(path.as_path()),
+        _ => None,
+    });
+    serve_status(&mut arguments.sessions, database);
     let certificates = &arguments.certificates;
     // Without a private key, this process is a replica in the cluster that it serves. The CAs in its Secrets sign the certificate.
     if arguments.source.kubernetes && certificates.private_key.is_none() {
@@ -49,7 +56,12 @@ pub(crate) async fn northd(arguments: Northd) -> Result<()> {
 }
 
 /// `weft controller`.
-pub(crate) async fn controller(arguments: Controller) -> Result<()> {
+pub(crate) async fn controller(mut arguments: Controller) -> Result<()> {
+    let database = match &arguments.nb {
+        Remote::Unix(path) => Some(path.as_path()),
+        _ => None,
+    };
+    serve_status(&mut arguments.sessions, database);
     let cancel = shutdown::on_signal()?;
     let northbound = nb::connect(arguments.nb, &arguments.certificates)?;
     let certificates = &arguments.sessions.nodes_certificates;
@@ -58,6 +70,13 @@ pub(crate) async fn controller(arguments: Controller) -> Result<()> {
     let controller =
         weft_replica::run_controller(arguments.nodes, sessions, nodes_tls, northbound, cancel);
     Ok(controller.await?)
+}
+
+/// Chooses a status socket if none was given. `database` is the unix socket of the northbound database.
+fn serve_status(sessions: &mut Sessions, database: Option<&Path>) {
+    if sessions.status_socket.is_none() {
+        sessions.status_socket = status::default_socket(database);
+    }
 }
 
 fn cluster_config(arguments: Run) -> Result<ClusterConfig> {
@@ -94,6 +113,7 @@ fn sessions(sessions: Sessions) -> weft_replica::Sessions {
         probe: Duration::from_secs(sessions.probe_interval),
         record: sessions.record,
         status_socket: sessions.status_socket,
+        metrics: sessions.metrics_listen,
     }
 }
 

@@ -64,6 +64,19 @@ impl Database {
         text_of_success("ovn-nbctl", output)
     }
 
+    /// Returns the exit status and all output of `weft trace`.
+    fn trace(&self, arguments: &[&str]) -> (i32, String) {
+        let output = run(Command::new(WEFT)
+            .args(["trace", "--db", &self.remote()])
+            .args(arguments)
+            .env_remove("COLUMNS"));
+        let text = String::from_utf8([output.stdout, output.stderr].concat());
+        (
+            output.status.code().expect("no signal"),
+            text.expect("text"),
+        )
+    }
+
     fn weft(&self, arguments: &[&str]) -> String {
         text_of_success(
             "weft",
@@ -127,9 +140,12 @@ fn a_trace_ends_with_the_delivery_or_the_drop() {
         ("b1", "delivered to b1 on n2 with TTL 63"),
         ("10.0.9.9", "dropped; ICMP error type 3 code 0 to a1 on n1"),
     ] {
-        let text = database.weft(&["trace", "a1", to, "--probe", "udp:53"]);
+        let (status, text) = database.trace(&["a1", to, "--probe", "udp:53"]);
         assert_eq!(text.lines().last(), Some(last), "{text}");
+        assert_eq!(status, i32::from(last.starts_with("dropped")), "{text}");
+        assert!(text.contains("not checked: no controller"), "{text}");
     }
+    microflows_are_listed_as_by_ovn_trace(&database);
     let all = database.weft(&["lflow-list"]);
     let of_a = database.weft(&["lflow-list", "a"]);
     assert!(
@@ -151,6 +167,40 @@ fn the_error_for_an_unknown_switch_has_its_name_and_status_1() {
         lines(&output.stderr),
         ["weft: no switch is named \"gone\"; weft ls-list prints all of them"]
     );
+}
+
+fn microflows_are_listed_as_by_ovn_trace(database: &Database) {
+    let routed = "inport == \"a1\" && eth.src == 0a:00:00:00:01:01 && eth.dst == 0a:00:00:00:01:fe \
+        && ip4.src == 10.0.1.1 && ip4.dst == 10.0.2.1 && ip.ttl == 64";
+    let minimal = "\nip.ttl--;\neth.src = 0a:00:00:00:02:fe;\neth.dst = 0a:00:00:00:02:01;\noutput(\"b1\");\n";
+    let expired = routed.replace("64", "1");
+    for (arguments, expected, part) in [
+        (&["--minimal", "a", routed][..], 0, minimal),
+        (
+            &["--summary", routed],
+            0,
+            "\ningress(dp=\"a\", inport=\"a1\") {\n    ",
+        ),
+        (&[routed], 0, "\ningress(dp=\"r\", inport=\"r-a\")\n-----"),
+        (&["--all", routed], 0, "\n# Summary trace.\n"),
+        (&[&expired], 1, "the TTL has expired"),
+        (&["b", routed], 2, "on the switch a, not on b"),
+        (&["inport == \"a1\" && tcp.src == 80"], 2, "ambiguous"),
+        (&["inport == \"a1\" && ip4 && ip6"], 2, "contradictory"),
+        (&["ip4.src == 10.0.1.1"], 2, "no inport"),
+        (&["inport == "], 2, "Invalid microflow"),
+        (&["a1"], 2, "The receiver is missing"),
+        (&["a1", "b1:http"], 2, "not a port"),
+        (&["a1", "b11"], 2, "Nearest: b1"),
+        (&["a1", "10.0.1.254"], 0, "Answered by the logical network"),
+    ] {
+        let (status, text) = database.trace(arguments);
+        assert!(
+            status == expected && text.contains(part),
+            "{arguments:?}: {status}\n{text}"
+        );
+        assert!(!text.contains(": 1, priority 0\n    next;"), "{text}");
+    }
 }
 
 #[test]

@@ -575,6 +575,14 @@ impl Stages {
         progress.line(format_args!(
             "  ovs-ofctl -O OpenFlow15 dump-flows unix:{inside}{RUN}/n1/{BR_INT}.mgmt"
         ));
+        let weft = std::env::current_exe()?;
+        let trace = reached.map(|pair| format!("trace {} {}", pair.from, pair.to));
+        for command in ["status"].into_iter().chain(trace.as_deref()).chain(["ui"]) {
+            progress.line(format_args!(
+                "  {} {command} --socket {inside}{RUN}/status.sock",
+                weft.display()
+            ));
+        }
         let directory = match (&self.arguments.manifests, &self.manifests) {
             (Some(given), _) => given.display().to_string(),
             (None, Some(manifests)) => format!("{inside}{}", manifests.directory().display()),

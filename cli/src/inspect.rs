@@ -1,0 +1,197 @@
+//! `weft trace`, `status`, `changes`, `pod` and `nodes`: each is a query, and prints its answer.
+//!
+//! ```text
+//!  arguments ─▶ Query ─▶ the controller here | every replica, by kubectl | a database alone ─▶ Snapshot ─▶ Answer ─▶ stdout
+//! ```
+//!
+//! Must not: judge facts, or word an answer. `weft-inspect` does.
+
+mod replicas;
+mod ui;
+
+use std::ffi::OsString;
+use std::io::IsTerminal as _;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context, Result};
+use weft_inspect::document::Layout;
+use weft_inspect::query::{self, Form, Name, Packet};
+use weft_inspect::{Answer, Exit, Query, Snapshot};
+use weft_ovsdb::Remote;
+
+use crate::arguments::inspect::{Common, Family, Inspect, Relay, Target, Trace};
+use crate::terminal::{self, Colour};
+use crate::{in_one_line, kubectl, network, status};
+use replicas::{Replicas, TooOld};
+
+/// How `kubectl weft` was called.
+#[derive(Clone, Copy)]
+pub(crate) struct Plugin<'a> {
+    pub(crate) options: &'a [OsString],
+    pub(crate) words: &'a [OsString],
+}
+
+/// Runs a command, and returns its exit status.
+pub(crate) fn main(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<ExitCode> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    Ok(ExitCode::from(runtime.block_on(run(command, plugin))? as u8))
+}
+
+async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
+    let fine = |()| Exit::Fine;
+    let (query, common) = match command {
+        Inspect::Status(it) if it.ready || it.common.json && !it.check => {
+            return match plugin {
+                Some(plugin) => kubectl::forward(plugin.options, plugin.words).map(fine),
+                None => status::run(&it.common.target.socket(), it).await.map(fine),
+            };
+        }
+        Inspect::Ui(it) => {
+            let controllers = match plugin {
+                Some(plugin) => ui::Controllers::Cluster(Replicas::new(plugin.options, &it.target)),
+                None => ui::Controllers::Here(it.target.socket()),
+            };
+            return ui::run(it.port, controllers).await.map(fine);
+        }
+        Inspect::Relay(it) => return relay(it).await.map(fine),
+        Inspect::Status(it) => (Query::Status, &it.common),
+        Inspect::Nodes(common) => (Query::Nodes, common),
+        Inspect::Changes(it) => (
+            Query::Changes(it.limit.into(), it.text.clone().unwrap_or_default()),
+            &it.common,
+        ),
+        Inspect::Pod(it) => (Query::Pod(Name::new(&it.name, &it.namespace)), &it.common),
+        Inspect::Trace(it) => (Query::Trace(it.query()), &it.common),
+    };
+    let snapshot = match plugin {
+        None => ask_here(&common.target, &query).await,
+        Some(plugin) => match Replicas::new(plugin.options, &common.target)
+            .ask_once(&query)
+            .await
+        {
+            Err(error) if error.is::<TooOld>() => {
+                return kubectl::forward(plugin.options, plugin.words).map(fine);
+            }
+            snapshot => snapshot,
+        },
+    };
+    // Without `--check`, `weft status` fails only if it gets no answer.
+    let is_report = matches!(command, Inspect::Status(it) if !it.check);
+    let answer = match snapshot {
+        Ok(snapshot) => Answer::new(&query, &snapshot, now_ms()),
+        Err(error) if is_report => return Err(error),
+        Err(error) => Answer::unknown(&in_one_line(&error)),
+    };
+    print(&answer, common)?;
+    Ok(if is_report { Exit::Fine } else { answer.exit })
+}
+
+/// Asks the controller on this machine. If the database has none, its rows alone answer a trace, and describe a pod.
+async fn ask_here(target: &Target, query: &Query) -> Result<Snapshot> {
+    if matches!(query, Query::Trace(_) | Query::Pod(_)) && target.socket_of_database().is_none() {
+        return network::answer(&target.database, query).await;
+    }
+    ask(&target.socket(), query).await
+}
+
+async fn ask(socket: &Path, query: &Query) -> Result<Snapshot> {
+    let reply = weft_replica::ask(socket, &serde_json::to_string(query)?).await;
+    serde_json::from_str(&reply.with_context(|| status::no_answer(socket))?)
+        .context("the controller's reply")
+}
+
+async fn relay(arguments: &Relay) -> Result<()> {
+    let socket = arguments.target.socket();
+    let lines = arguments.query.is_none().then(|| std::io::stdin().lines());
+    for query in arguments
+        .query
+        .clone()
+        .map(Ok)
+        .into_iter()
+        .chain(lines.into_iter().flatten())
+    {
+        let reply = weft_replica::ask(&socket, &query?).await;
+        terminal::write_stdout(&reply.with_context(|| status::no_answer(&socket))?)?;
+    }
+    Ok(())
+}
+
+fn print(answer: &Answer, common: &Common) -> std::io::Result<()> {
+    if common.json {
+        return terminal::write_stdout(&answer.json());
+    }
+    let stdout = std::io::stdout();
+    let columns = std::env::var("COLUMNS").ok().and_then(|it| it.parse().ok());
+    let of_terminal = || terminal_size::terminal_size_of(&stdout).map_or(WIDTH, |it| it.0.0.into());
+    let width = columns.or_else(|| stdout.is_terminal().then(of_terminal));
+    let layout = Layout {
+        width,
+        has_colour: Colour::of_stdout() == Colour::On,
+    };
+    if answer.exit == Exit::Usage {
+        terminal::write_stderr(&answer.text(Layout {
+            has_colour: false,
+            ..layout
+        }));
+        return Ok(());
+    }
+    terminal::write_stdout(&answer.text(layout))
+}
+
+impl Target {
+    fn socket(&self) -> PathBuf {
+        self.socket_of_database()
+            .unwrap_or_else(|| status::DEFAULT_SOCKET.into())
+    }
+
+    /// `--socket`, or the socket of a controller that runs for `--db`.
+    fn socket_of_database(&self) -> Option<PathBuf> {
+        let is_served = |it: &PathBuf| UnixStream::connect(weft_replica::query_socket(it)).is_ok();
+        self.socket.clone().or_else(|| match &self.database.db {
+            Remote::Unix(database) => Some(status::next_to(database)).filter(is_served),
+            _ => None,
+        })
+    }
+}
+
+impl Trace {
+    fn query(&self) -> query::Trace {
+        let forms = [
+            (self.detailed, Form::Detailed),
+            (self.summary, Form::Summary),
+            (self.minimal, Form::Minimal),
+        ];
+        let mut forms = Vec::from_iter(forms.iter().filter(|it| it.0 || self.all).map(|it| it.1));
+        let last = self.to.as_ref().unwrap_or(&self.from);
+        let packet = if last.contains("==") {
+            forms.extend(forms.is_empty().then_some(Form::Detailed));
+            Packet::Microflow {
+                datapath: self.to.is_some().then(|| self.from.clone()),
+                text: last.clone(),
+            }
+        } else {
+            Packet::Between {
+                from: Name::new(&self.from, &self.namespace),
+                to: Name::new(self.to.as_deref().unwrap_or_default(), &self.namespace),
+                probe: self.probe.map(|probe| probe.to_string()),
+                is_ipv4: self.family.map(|family| family == Family::Ipv4),
+            }
+        };
+        query::Trace { packet, forms }
+    }
+}
+
+fn now_ms() -> u64 {
+    let since = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
+    since.as_millis().try_into().unwrap_or(u64::MAX)
+}
+
+/// Columns of a terminal that does not report its size.
+const WIDTH: usize = 80;

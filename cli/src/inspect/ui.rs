@@ -1,0 +1,126 @@
+//! `weft ui`: serves the pages on the loopback address of the operator's own machine.
+//!
+//! ```text
+//!  browser ─HTTP─▶ access.rs ─▶ page ─queries─▶ the controller's socket, or `kubectl exec` to each replica
+//! ```
+//!
+//! Must not: listen on another address, or ask the controllers for a request that was not admitted.
+
+mod access;
+
+use std::convert::Infallible;
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use hyper::http::request::Parts;
+use hyper::{
+    Method, Request, Response, StatusCode, header, server::conn::http1, service::service_fn,
+};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::net::{TcpListener, TcpStream};
+use weft_inspect::{Query, Snapshot, page};
+
+use super::{Replicas, now_ms};
+use crate::{in_one_line, shutdown, terminal};
+use access::{Access, Admission};
+
+/// The controllers that the pages are about.
+pub(super) enum Controllers {
+    Here(PathBuf),
+    Cluster(Replicas),
+}
+
+impl page::Source for Controllers {
+    async fn ask(&self, query: &Query) -> Result<Snapshot, String> {
+        let snapshot = match self {
+            Controllers::Here(socket) => super::ask(socket, query).await,
+            Controllers::Cluster(replicas) => replicas.ask(query).await,
+        };
+        snapshot.map_err(|error| in_one_line(&error))
+    }
+}
+
+/// Serves until SIGINT, SIGTERM or SIGHUP.
+pub(super) async fn run(port: u16, controllers: Controllers) -> Result<()> {
+    page::Source::ask(&controllers, &Query::Nodes)
+        .await
+        .map_err(anyhow::Error::msg)?;
+    let cancel = shutdown::on_signal()?;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
+    let listener =
+        listener.with_context(|| format!("cannot listen on port {port}; choose another --port"))?;
+    let access = Access::new(listener.local_addr()?.port());
+    terminal::write_stdout(&format!("{}   until Ctrl-C\n", access.url()))?;
+    let mut clients = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            () = cancel.cancelled() => return Ok(()),
+            Some(()) = clients.next() => {}
+            accepted = listener.accept(), if clients.len() < CLIENTS => {
+                clients.push(converse(accepted?.0, &access, &controllers));
+            }
+        }
+    }
+}
+
+async fn converse(stream: TcpStream, access: &Access, controllers: &Controllers) {
+    let user = access::user_of(&stream);
+    let service = service_fn(|request: Request<_>| async move {
+        let (request, _) = request.into_parts();
+        Ok::<_, Infallible>(respond(&request, access.admit(&request, user), controllers).await)
+    });
+    let mut http = http1::Builder::new();
+    http.timer(TokioTimer::new()).header_read_timeout(IDLE);
+    let _browser_is_gone = http.serve_connection(TokioIo::new(stream), service).await;
+}
+
+async fn respond(
+    request: &Parts,
+    admission: Admission,
+    controllers: &Controllers,
+) -> Response<String> {
+    let mut response = Response::builder()
+        .header(header::CONTENT_SECURITY_POLICY, POLICY)
+        .header(header::CACHE_CONTROL, "no-store")
+        .header(header::REFERRER_POLICY, "no-referrer")
+        .header(header::X_CONTENT_TYPE_OPTIONS, "nosniff");
+    let plain = |status, text: &str| (status, "text/plain", format!("{text}\n"));
+    let (path, parameters) = (request.uri.path(), request.uri.query().unwrap_or_default());
+    let (status, kind, body) = match (admission, page::FILES.iter().find(|it| it.0 == path)) {
+        (Admission::Refused, _) => plain(
+            StatusCode::FORBIDDEN,
+            "Open the address that weft ui has printed, then this one again.",
+        ),
+        _ if request.method != Method::GET => {
+            plain(StatusCode::METHOD_NOT_ALLOWED, "The page is read-only.")
+        }
+        (Admission::Cookie(cookie), _) => {
+            response = response
+                .header(header::SET_COOKIE, cookie)
+                .header(header::LOCATION, "/");
+            plain(StatusCode::SEE_OTHER, "")
+        }
+        (Admission::Admitted, Some((_, kind, content))) => {
+            (StatusCode::OK, *kind, (*content).to_owned())
+        }
+        (Admission::Admitted, None) => {
+            match page::render(path, parameters, controllers, now_ms()).await {
+                Some(page) => (StatusCode::OK, "text/html; charset=utf-8", page),
+                None => plain(StatusCode::NOT_FOUND, "There is no such page."),
+            }
+        }
+    };
+    let response = response.status(status).header(header::CONTENT_TYPE, kind);
+    response
+        .body(body)
+        .expect("no header has text of the request")
+}
+
+const POLICY: &str =
+    "default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
+const CLIENTS: usize = 64;
+/// Time after which a connection without a request is closed.
+const IDLE: Duration = Duration::from_secs(10);
