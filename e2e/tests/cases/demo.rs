@@ -186,9 +186,15 @@ pub async fn a_kept_demo_can_be_inspected_with_the_printed_commands_and_follows_
         ("nsenter", "", "10.128.0."),
         ("nsenter", " -c 1 -W 5", "1 received"),
         ("ovs-ofctl", "", "table=0"),
+        (" status ", "", "No problems (1 node, 3 pods"),
+        (" trace ", "", "Delivered to default/"),
     ] {
         let line = line_with(&mut lines, begin).await? + more;
-        let output = Command::new("sh").args(["-c", &line]).output().await?;
+        let output = Command::new("sh")
+            .args(["-c", &line])
+            .env(lab::AS_WEFT, "1")
+            .output()
+            .await?;
         let text = String::from_utf8_lossy(&output.stdout);
         ensure!(
             output.status.success() && text.contains(found),

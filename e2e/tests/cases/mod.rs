@@ -6,6 +6,7 @@ mod affinity;
 mod attach;
 mod bad_input;
 mod basic;
+mod browser;
 mod by_hand;
 mod by_nbctl;
 mod churn;
@@ -19,6 +20,7 @@ mod harness;
 mod health_check;
 mod host;
 mod identities;
+mod inspect;
 mod l2;
 mod l3;
 mod lab;
@@ -30,6 +32,7 @@ mod neighbours;
 mod node_health;
 mod overlay;
 mod packet;
+mod page;
 mod policies;
 mod policy_model;
 mod preference;
@@ -111,6 +114,10 @@ cases! {
     upgrade::a_controller_with_different_flows_takes_over_in_one_bundle_and_loses_no_packet,
     standalone::a_separate_controller_reaches_its_nodes_over_the_underlay_and_follows_the_nodes_file,
     standalone::restarting_an_external_ovsdb_server_disturbs_nothing,
+    inspect::a_trace_names_the_cause_and_agrees_with_real_packets,
+    inspect::a_node_that_stops_is_first_in_every_answer_until_it_returns,
+    inspect::metrics_count_what_happens_on_the_switches,
+    page::in_a_browser_the_page_agrees_with_the_switches_and_only_the_operator_reads_it,
     churn::random_changes_give_the_same_flows_as_a_recompute_and_lose_no_packet_of_others,
     faults::a_crashed_switch_gets_its_flows_back_in_the_right_order on both,
     faults::a_crashed_ovsdb_server_affects_no_other_node_and_is_followed_again,

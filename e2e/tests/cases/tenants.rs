@@ -66,6 +66,23 @@ pub async fn a_tenants_pod_reaches_only_its_own_network_and_the_cluster_dns() ->
         ] {
             witnesses.push(Witness::start(pod.netns(), name, PORT)?);
         }
+        for (trace, status, verdict) in [
+            (
+                "trace red/x kube-system/kube-dns:8080",
+                0,
+                "Delivered to kube-system/kube-dns",
+            ),
+            ("trace node/n1 red/x:8080", 0, "Delivered to red/x"),
+            ("trace red/x red/y", 0, "Delivered to red/y"),
+            ("trace red/x shop/other:8080", 1, "in another network"),
+            (
+                "trace shop/a 198.51.100.7:443",
+                0,
+                "Leaves weft's network by node/n1",
+            ),
+        ] {
+            super::inspect::answers(trace, status, &[verdict]).await?;
+        }
         let routes = run_ip(x.netns(), &["route", "show", "default"])?;
         ensure!(
             routes.contains("tenant0") && routes.lines().count() == 1,

@@ -211,9 +211,18 @@ pub fn kubectl_weft_traces_a_packet(cluster: &Cluster) -> Result<()> {
     open(cluster)?;
     let switches = cluster.kubectl_weft("ls-list")?;
     ensure!(switches.contains("(shop)"), "{switches}");
-    let trace = cluster.kubectl_weft("trace shop/p0 shop/p1 --probe tcp:8080")?;
-    ensure!(trace.contains("delivered"), "{trace}");
-    Ok(())
+    for (command, part) in [
+        ("trace shop/p0 shop/p1 --probe tcp:8080", "delivered"),
+        ("pod -n shop p0", "shop/p0 is connected"),
+    ] {
+        eventually(|| {
+            let answer = cluster.kubectl_weft(command)?;
+            ensure!(answer.contains(part), "{answer}");
+            Ok(())
+        })?;
+    }
+    // Each replica knows only its own switches, and `nodes` fails unless it has the facts of all.
+    eventually(|| cluster.kubectl_weft("nodes").map(drop))
 }
 
 pub fn every_replica_reports_which_changes_all_nodes_have(cluster: &Cluster) -> Result<()> {
