@@ -14,6 +14,7 @@ mod cluster;
 mod compile;
 mod connections;
 mod controller;
+mod inspect;
 mod ovn;
 mod policies;
 mod process;
@@ -70,6 +71,10 @@ struct Arguments {
     #[arg(long, default_value_t = 75_000, value_parser = clap::value_parser!(u32).range(100..=150_000))]
     policies: u32,
 
+    /// Nodes, with 100 pods each, of the cluster that commands are asked about
+    #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u16).range(2..=1_000))]
+    inspected: u16,
+
     /// Repetitions where single changes are timed
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     rounds: u32,
@@ -95,6 +100,8 @@ enum Measurement {
     Services,
     /// Very many NetworkPolicies: from objects to rows, and to the flows of a node
     Policies,
+    /// Commands such as weft trace, the page and a scrape, in a very large cluster
+    Inspect,
     /// Connections per second between two pods: directly, through a Service and through a policy; needs root
     Connections,
     /// Connections to a Service on weft and on OVN, from the same rows; needs root
@@ -162,6 +169,9 @@ async fn measure(arguments: &Arguments) -> Result<()> {
             policies::from_scratch(arguments.policies, arguments.rounds, &mut report)?;
             policies::peers(&mut report)
         })?;
+    }
+    if wanted(Measurement::Inspect) {
+        inspect::measure(arguments.inspected, &mut report).await?;
     }
     if wanted(Measurement::AddedPod) {
         added::measure(&arguments.weft, arguments.rounds, &mut report).await?;
