@@ -28,6 +28,8 @@ pub struct Observer {
     source_trouble: Option<String>,
     totals: Totals,
     is_ready: bool,
+    /// True once nodes were compiled. Until then, inputs describe the network as the controller has found it.
+    has_started: bool,
 }
 
 #[derive(Debug, Default)]
@@ -99,11 +101,12 @@ impl Observer {
             Input::Binding(_, Some(binding)) => Some(&binding.node),
             _ => None,
         });
-        if self.is_ready {
+        if self.has_started {
             self.journal.begin(described, attached, now_ms);
         } else {
             described.for_each(drop);
             self.journal.begin_first(now_ms);
+            self.has_started = inputs.iter().any(|input| matches!(input, Input::Node(..)));
         }
     }
 

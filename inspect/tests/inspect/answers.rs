@@ -76,6 +76,9 @@ fn a_change_is_complete_when_the_nodes_of_all_replicas_have_it() {
     };
     let [mut one, mut two] = nodes.each_ref().map(|node| {
         let mut observer = Observer::default();
+        // In a cluster, rows are compiled before the replica knows its nodes.
+        observer.compiling(&[], 0);
+        observer.compiled(&Compilation::default(), Duration::ZERO);
         observer.set_nodes([(node.clone(), true)].into(), 0);
         observer.set_reachable(node, true, 0);
         change(&mut observer, node, 1, 0);
