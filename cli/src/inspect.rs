@@ -145,6 +145,12 @@ fn print(answer: &Answer, common: &Common) -> std::io::Result<()> {
 
 impl Target {
     fn socket(&self) -> PathBuf {
+        // Probes of pods get here, and must not wait for the query socket.
+        if let (None, Remote::Unix(database)) = (&self.socket, &self.database.db)
+            && status::next_to(database) == Path::new(status::DEFAULT_SOCKET)
+        {
+            return status::DEFAULT_SOCKET.into();
+        }
         self.socket_of_database()
             .unwrap_or_else(|| status::DEFAULT_SOCKET.into())
     }
