@@ -278,7 +278,7 @@ impl<P: Program> Engine<P> {
         cells.filter_map(|cell| cell.key.as_ref().zip(cell.content.value()))
     }
 
-    /// Repeats a part of a cell's computation after a run, and discards what it emits. `read` may read only what the computation has read.
+    /// Runs `read` in the place of a cell's computation, after a run. The cell keeps its value, its dependencies and its emissions.
     /// `None` if there is no such cell.
     pub(crate) fn reread<T>(
         &mut self,
@@ -286,7 +286,12 @@ impl<P: Program> Engine<P> {
         read: impl FnOnce(&mut Reader<'_, P>) -> T,
     ) -> Option<T> {
         let id = self.index.find(&self.cells, key)?;
-        Some(read(&mut Reader::new(self, id, key, None)))
+        let mut reader = Reader::new(self, id, key, None);
+        let result = read(&mut reader);
+        let (reads, ..) = reader.finish();
+        let recorded = std::mem::replace(&mut self.cell_mut(id).reads, reads.into());
+        self.replace_reads(id, recorded.into_vec());
+        Some(result)
     }
 
     /// Every diagnostic, sorted.

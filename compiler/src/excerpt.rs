@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use weft_expr::Packet;
 
-use crate::cell::{self, Key, Value};
+use crate::cell::{Key, Value};
 use crate::compilation::unit::{PlacedUnit, Unit};
 use crate::compiler::Compiler;
 use crate::interpret::{Event, Outcome, interpret};
@@ -42,14 +42,12 @@ impl Compiler {
         let mut nodes = BTreeSet::from([node.clone()]);
         loop {
             let is_needed = |(unit, placed): &mut Candidate| match placed {
-                Some(placed) => placed.parts.iter().any(|it| !it.nodes.is_disjoint(&nodes)),
+                Some(placed) => placed.parts.iter().any(|it| has_any(&it.nodes, &nodes)),
                 None => !unit::described_on(self.engine(), unit).is_disjoint(&nodes),
             };
             let needed: Vec<Candidate> = unwritten.extract_if(.., is_needed).collect();
             for (unit, _) in needed {
-                let key = cell::CompiledUnit(unit.clone()).into();
-                let engine = self.engine_mut();
-                let flows = engine.reread(&key, |reader| unit::logical_flows(reader, &unit));
+                let flows = unit::logical_flows(self.engine_mut(), &unit);
                 written.insert(unit, flows.unwrap_or_default());
             }
             let view = View::new(self, written.values().flatten().collect());
@@ -86,6 +84,14 @@ impl Compiler {
         }
         datapaths.sort();
         (units, datapaths)
+    }
+}
+
+/// Returns whether two sets share a node. Searches in the larger one.
+fn has_any(sorted: &[NodeName], nodes: &BTreeSet<NodeName>) -> bool {
+    match sorted.len() < nodes.len() {
+        true => sorted.iter().any(|node| nodes.contains(node)),
+        false => nodes.iter().any(|node| sorted.binary_search(node).is_ok()),
     }
 }
 

@@ -41,6 +41,7 @@ use crate::cell::{self, Reader};
 use crate::compilation::unit::{CompiledUnit, Unit};
 use crate::logical_flow::LogicalFlow;
 use crate::node::NodeName;
+use crate::topology::acl::read_with_cases;
 
 pub(crate) use placement::{is_on, nodes_of, place};
 
@@ -50,9 +51,20 @@ pub(crate) fn compile(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<Compile
     write(reader, &unit).finish(reader)
 }
 
-/// Writes the logical flows of a unit, without lowering them.
-pub(crate) fn logical_flows(reader: &mut Reader<'_>, unit: &Unit) -> Vec<LogicalFlow> {
-    write(reader, unit).into_logical(reader)
+/// Writes the logical flows of a compiled unit again, without lowering them.
+pub(crate) fn logical_flows(engine: &mut cell::Engine, unit: &Unit) -> Option<Vec<LogicalFlow>> {
+    let key = cell::CompiledUnit(unit.clone()).into();
+    let Unit::Acl(uuid) = *unit else {
+        return engine.reread(&key, |reader| write(reader, unit).into_logical(reader));
+    };
+    let acl = engine.reread(&cell::Acl(uuid).into(), |reader| {
+        read_with_cases(reader, uuid)
+    })??;
+    engine.reread(&key, |reader| {
+        let mut draft = draft::Draft::default();
+        policy::describe_acl(reader, &mut draft, uuid, &acl);
+        draft.into_logical(reader)
+    })
 }
 
 /// The nodes of a unit's logical flows that are only shown.

@@ -42,6 +42,16 @@ pub(crate) fn policed_switch(reader: &mut Reader<'_>, switch: Uuid) {
 
 /// Reads a rule.
 pub(crate) fn read(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
+    let has_cases = reader.options().keeps_logical_flows;
+    read_as(reader, acl, has_cases)
+}
+
+/// Reads a rule with the cases for its logical flows, whatever the options are.
+pub(crate) fn read_with_cases(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
+    read_as(reader, acl, true)
+}
+
+fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_cases: bool) -> Option<Arc<Acl>> {
     let row = reader.read(cell::AclRow(acl)).cloned()?;
     let owners = reader.members(cell::OwnersOfAcl(acl));
     if owners.is_empty() || is_dormant(reader, &row, &owners) {
@@ -84,9 +94,7 @@ pub(crate) fn read(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
         let stage = part.side.stage();
         let drops_rest = reader.is(cell::DefaultDrop) && stage != Stage::LsInAcl;
         let steps = part.side.steps(&row, tier, drops_rest);
-        let described = steps
-            .first()
-            .filter(|_| reader.options().keeps_logical_flows);
+        let described = steps.first().filter(|_| has_cases);
         read.cases.extend(described.map(|(step, verdict)| Case {
             stage,
             step: *step,

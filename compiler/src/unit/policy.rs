@@ -41,7 +41,7 @@ use crate::pipeline::register::access::{
 use crate::pipeline::{DatapathKind, Stage, register};
 use crate::topology::acl::{LAST_TIER, Side, after_sent, begin_tiers, next_tier};
 
-pub(super) use acl::compile as compile_acl;
+pub(super) use acl::{compile as compile_acl, describe as describe_acl};
 pub(super) use port::{compile as compile_port, mark_host};
 pub(super) use set::compile as compile_set;
 

@@ -404,9 +404,14 @@ proptest! {
         shape in shape(),
         services in prop::collection::vec(service(), 0..3),
         probes in prop::collection::vec(probe(), 1..6),
+        rules in prop::collection::vec((0..3u8, any::<(u8, u8, u8)>()), 0..16),
         plain_path: bool,
     ) {
         let mut network = build(&shape);
+        let switch = network.switches.keys().next().copied();
+        for (what, numbers) in rules {
+            crate::policies::police(&mut network, what, switch, numbers);
+        }
         serve(&mut network, &services, &shape.ports);
         let options = Options { plain_path, ..Options::default() };
         let (whole, _) = network.compile_with(options);
@@ -421,7 +426,8 @@ proptest! {
             prop_assert_eq!(found.trace.to_string(), expected.trace.to_string());
             prop_assert_eq!(found.deliveries, expected.deliveries);
         }
-        prop_assert_eq!(lean.compile().statistics.cells_computed, 0);
+        let after = lean.compile();
+        prop_assert!(after.changed.is_empty() && after.statistics.units_compiled == 0);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use super::scope;
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner, Scope};
 use crate::lowering::condition;
-use crate::model::{PortSet, Rest};
+use crate::model::{Acl, PortSet, Rest};
 use crate::pipeline::DatapathKind;
 use crate::pipeline::register::access::STEP;
 use crate::topology::acl::switches_of;
@@ -44,6 +44,34 @@ pub(in crate::unit) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid:
     };
     draft.own("ACL", uuid, &acl.name);
     let scope = scope(&acl);
+    describe(reader, draft, uuid, &acl);
+    for term in &acl.terms {
+        let Rest::Clauses(clauses) = &term.rest else {
+            continue;
+        };
+        let Some(id) = reader.read(cell::TermNumber(term.identity)).copied() else {
+            continue;
+        };
+        let is_met = openflow_rs::Match::new().exact(Field::ConjId, id);
+        let add = |draft: &mut Draft, matches, actions| {
+            let flow = physical_flow(term.stage.table(), acl.priority, matches, actions);
+            draft.physical(&scope, flow);
+        };
+        let verdict = draft.actions(reader, term.stage, &term.verdict);
+        add(draft, is_met, verdict);
+        let n = u8::try_from(clauses.len() + 1).unwrap_or(u8::MAX);
+        for (clause, alternatives) in (2u8..).zip(clauses) {
+            for alternative in alternatives.iter().filter(|it| it.set.is_none()) {
+                let part = OfAction::Conjunction { id, clause, n };
+                add(draft, condition(&alternative.fields), vec![part]);
+            }
+        }
+    }
+}
+
+/// Adds the logical flows of a rule's cases.
+pub(in crate::unit) fn describe(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, acl: &Acl) {
+    let scope = scope(acl);
     let is_about_group = |owner: &PortSet| {
         let mut terms = acl.terms.iter();
         matches!(owner, PortSet::Group(_)) && terms.all(|term| term.ports.contains(owner))
@@ -70,28 +98,6 @@ pub(in crate::unit) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid:
                 scope: scope.clone(),
                 owner: Some(Owner { table: "ACL", uuid }),
             });
-        }
-    }
-    for term in &acl.terms {
-        let Rest::Clauses(clauses) = &term.rest else {
-            continue;
-        };
-        let Some(id) = reader.read(cell::TermNumber(term.identity)).copied() else {
-            continue;
-        };
-        let is_met = openflow_rs::Match::new().exact(Field::ConjId, id);
-        let add = |draft: &mut Draft, matches, actions| {
-            let flow = physical_flow(term.stage.table(), acl.priority, matches, actions);
-            draft.physical(&scope, flow);
-        };
-        let verdict = draft.actions(reader, term.stage, &term.verdict);
-        add(draft, is_met, verdict);
-        let n = u8::try_from(clauses.len() + 1).unwrap_or(u8::MAX);
-        for (clause, alternatives) in (2u8..).zip(clauses) {
-            for alternative in alternatives.iter().filter(|it| it.set.is_none()) {
-                let part = OfAction::Conjunction { id, clause, n };
-                add(draft, condition(&alternative.fields), vec![part]);
-            }
         }
     }
 }
