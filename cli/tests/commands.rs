@@ -146,6 +146,9 @@ fn a_trace_ends_with_the_delivery_or_the_drop() {
         assert!(text.contains("not checked: no controller"), "{text}");
     }
     microflows_are_listed_as_by_ovn_trace(&database);
+    database.nbctl(&["lr-route-add", "r", "0.0.0.0/0", "10.0.2.77"]);
+    let (status, text) = database.trace(&["a1", "192.0.2.7"]);
+    assert!(status == 3 && text.contains("learns its MAC"), "{text}");
     let all = database.weft(&["lflow-list"]);
     let of_a = database.weft(&["lflow-list", "a"]);
     assert!(
@@ -189,6 +192,7 @@ fn microflows_are_listed_as_by_ovn_trace(database: &Database) {
         (&["inport == \"a1\" && ip4 && ip6"], 2, "contradictory"),
         (&["ip4.src == 10.0.1.1"], 2, "no inport"),
         (&["inport == "], 2, "Invalid microflow"),
+        (&["a1", "10.0.1.254:80"], 1, "only answers pings"),
         (&["a1"], 2, "The receiver is missing"),
         (&["a1", "b1:http"], 2, "not a port"),
         (&["a1", "b11"], 2, "Nearest: b1"),

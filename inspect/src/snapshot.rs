@@ -254,6 +254,8 @@ pub struct Traced {
 pub struct Path {
     /// True if the packet reaches its receiver.
     pub is_delivered: bool,
+    /// True if the rest of the way depends on what a switch learns by itself.
+    pub is_open: bool,
     /// A sentence about its end.
     pub end: String,
     /// Sentences with the reason and the remedy.

@@ -86,7 +86,7 @@ pub(super) fn finish(answer: &mut Answer, request: &Trace, traced: &Traced) {
     let paths = traced
         .paths
         .iter()
-        .filter(|path| path.is_delivered == (answer.exit == Exit::Fine));
+        .filter(|path| !path.is_open && path.is_delivered == (answer.exit == Exit::Fine));
     let results = BTreeSet::from_iter(paths.map(|path| path.result.clone()));
     answer
         .blocks
@@ -95,6 +95,9 @@ pub(super) fn finish(answer: &mut Answer, request: &Trace, traced: &Traced) {
 
 /// The verdict about one path.
 pub(crate) fn judge(path: &Path, snapshot: &Snapshot) -> Finding {
+    if path.is_open {
+        return Finding::new(Level::Unknown, &path.end).with(&path.notes);
+    }
     if !path.is_delivered {
         let reason = path
             .empty_service

@@ -108,6 +108,22 @@ impl<'a> Walk<'a> {
                 return Some(self.delivered(at, node.as_str(), port));
             }
             Event::Made(with) => return Some(self.answered(at, *with, below)),
+            // In northd's networks, ports list all addresses.
+            Event::Missed(Stage::LrInArpResolve)
+                if !self.sending.from.external_ids.contains_key(keys::OWNER) =>
+            {
+                let end = format!(
+                    "Not known: no port lists the next hop of router {}.",
+                    at.datapath
+                );
+                let notes = vec!["The packet arrives only if the router learns its MAC by ARP or neighbour discovery.".to_owned()];
+                return Some(Path {
+                    is_open: true,
+                    end,
+                    notes,
+                    ..at.path.clone()
+                });
+            }
             Event::Missed(stage) => {
                 at.stage = Some(*stage);
                 return Some(self.stopped(at, "Dropped", None));
@@ -328,6 +344,13 @@ impl<'a> Walk<'a> {
                 | Stage::LsInOwnThen,
             ) => (
                 "port security does not let the sender use these addresses".to_owned(),
+                None,
+            ),
+            Some(Stage::LrInLocal) => (
+                format!(
+                    "{address} is router {} itself, which only answers pings",
+                    at.datapath
+                ),
                 None,
             ),
             Some(Stage::LsOutCheckPortSec) => (
