@@ -136,8 +136,8 @@ fn offer_names(argument: clap::Arg, words: &[OsString]) -> clap::Arg {
         }));
     }
     let kinds = match kinds {
-        "FROM" => "POD",
-        "TO" => "POD|SERVICE",
+        "FROM" => "POD|node/NODE",
+        "TO" => "POD|SERVICE|node/NODE",
         kinds => kinds,
     };
     let sources: Vec<Source> = kinds.split('|').filter_map(source).collect();
@@ -172,6 +172,12 @@ fn source(kind: &str) -> Option<Source> {
         }),
         "NODE" => (PORTS, "options", |row| {
             row.key("options", keys::REQUESTED_CHASSIS)
+        }),
+        "node/NODE" => (PORTS, "options", |row| {
+            Some(format!(
+                "node/{}",
+                row.key("options", keys::REQUESTED_CHASSIS)?
+            ))
         }),
         "SWITCH" => named("Logical_Switch"),
         "SWITCH_PORT" => named(PORTS),

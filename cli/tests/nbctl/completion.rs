@@ -43,6 +43,10 @@ async fn candidates_are_commands_options_and_names() {
         ("--db unix:nb.sock show b", "bare blue"),
         ("lrp-list --db=unix:nb.sock ", "bare r"),
         ("trace --db unix:nb.sock sh", "shop/web-0"),
+        (
+            "trace --db unix:nb.sock shop/web-0 ",
+            "node/node-1 shop/web shop/web-0",
+        ),
         ("lsp-list ", ""),
     ] {
         let words: Vec<_> = ["weft", "__complete", "--"]
@@ -83,4 +87,18 @@ async fn bash_zsh_and_fish_complete_a_name() {
         database.shell(&["fish", "--no-config", "-c", &fish]).await,
         "blue\n"
     );
+}
+
+#[tokio::test]
+async fn the_leading_replica_completes_for_kubectl() {
+    let database = Database::start().await;
+    // This kubectl names a leader, and runs its command here.
+    let script = r#"ln -s "$(command -v weft)" kubectl_complete-weft
+        echo '#!/bin/sh
+            case "$*" in *lease*) printf leader; exit; esac
+            while [ "$1" != /weft ]; do shift; done; shift
+            OVN_NB_DB=unix:nb.sock exec weft "$@"' >kubectl
+        chmod +x kubectl
+        PATH=$PWD:$PATH kubectl_complete-weft --context=other lrp-list ''"#;
+    assert_eq!(database.shell(&["sh", "-ec", script]).await, "bare\nr\n");
 }
