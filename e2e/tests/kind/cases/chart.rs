@@ -35,11 +35,7 @@ pub fn the_chart_has_the_objects_of_the_manifests(cluster: &Cluster) -> Result<(
 /// Installs weft with Helm, with the settings of the overlay for kind.
 pub fn install(cluster: &Cluster) -> Result<()> {
     let values = values_for_kind(cluster);
-    helm(
-        cluster,
-        &["upgrade", "--install", "--take-ownership", &values],
-    )
-    .map(drop)
+    helm(cluster, &["upgrade", "--install", &values]).map(drop)
 }
 
 fn values_for_kind(cluster: &Cluster) -> String {
