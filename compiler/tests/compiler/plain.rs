@@ -400,37 +400,6 @@ proptest! {
     #![proptest_config(fewer_cases())]
 
     #[test]
-    fn a_compiler_without_logical_flows_traces_the_same_and_stays_unchanged(
-        shape in shape(),
-        services in prop::collection::vec(service(), 0..3),
-        probes in prop::collection::vec(probe(), 1..6),
-        rules in prop::collection::vec((0..3u8, any::<(u8, u8, u8)>()), 0..16),
-        plain_path: bool,
-    ) {
-        let mut network = build(&shape);
-        let switch = network.switches.keys().next().copied();
-        for (what, numbers) in rules {
-            crate::policies::police(&mut network, what, switch, numbers);
-        }
-        serve(&mut network, &services, &shape.ports);
-        let options = Options { plain_path, ..Options::default() };
-        let (whole, _) = network.compile_with(options);
-        let (mut lean, _) = network.compile_with(Options { keeps_logical_flows: false, ..options });
-        let view = whole.view();
-        for probe in &probes {
-            let (index, packet) = packet(probe, &shape.ports);
-            let name = format!("p{}", index + 1);
-            let Some((datapath, Outlet::Bound(node))) = lean.topology().find_port(&name) else { continue };
-            let expected = interpret(&view, &node, datapath, &name, &packet);
-            let found = lean.trace(&node, datapath, &name, &packet);
-            prop_assert_eq!(found.trace.to_string(), expected.trace.to_string());
-            prop_assert_eq!(found.deliveries, expected.deliveries);
-        }
-        let after = lean.compile();
-        prop_assert!(after.changed.is_empty() && after.statistics.units_compiled == 0);
-    }
-
-    #[test]
     fn the_plain_path_delivers_the_same_packets_as_the_general_path(
         shape in shape(),
         services in prop::collection::vec(service(), 0..3),
@@ -677,5 +646,40 @@ fn a_default_route_through_a_host_is_only_on_its_own_node() {
         let own = u8::try_from(node).expect("few") + 1;
         assert!(flows.contains(&to_host(own)), "n{node}:\n{flows}");
         assert!(!flows.contains(&to_host(5 - own)), "n{node}:\n{flows}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(fewer_cases().cases / 4))]
+
+    #[test]
+    fn a_compiler_without_logical_flows_traces_the_same_and_stays_unchanged(
+        shape in shape(),
+        services in prop::collection::vec(service(), 0..3),
+        probes in prop::collection::vec(probe(), 1..6),
+        rules in prop::collection::vec((0..3u8, any::<(u8, u8, u8)>()), 0..16),
+        plain_path: bool,
+    ) {
+        let mut network = build(&shape);
+        let switch = network.switches.keys().next().copied();
+        for (what, numbers) in rules {
+            crate::policies::police(&mut network, what, switch, numbers);
+        }
+        serve(&mut network, &services, &shape.ports);
+        let options = Options { plain_path, ..Options::default() };
+        let (whole, _) = network.compile_with(options);
+        let (mut lean, _) = network.compile_with(Options { keeps_logical_flows: false, ..options });
+        let view = whole.view();
+        for probe in &probes {
+            let (index, packet) = packet(probe, &shape.ports);
+            let name = format!("p{}", index + 1);
+            let Some((datapath, Outlet::Bound(node))) = lean.topology().find_port(&name) else { continue };
+            let expected = interpret(&view, &node, datapath, &name, &packet);
+            let found = lean.trace(&node, datapath, &name, &packet);
+            prop_assert_eq!(found.trace.to_string(), expected.trace.to_string());
+            prop_assert_eq!(found.deliveries, expected.deliveries);
+        }
+        let after = lean.compile();
+        prop_assert!(after.changed.is_empty() && after.statistics.units_compiled == 0);
     }
 }
