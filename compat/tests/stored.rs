@@ -123,11 +123,12 @@ async fn a_change_of_the_authorities_ends_although_a_node_is_down() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn replicas_of_both_releases_share_the_nodes_and_one_with_another_format_does_not() {
+async fn a_replica_follows_a_leader_of_the_first_release_and_then_leads_those_of_its_own_format() {
     let cluster = cluster();
     let mut other = cluster.get(&format!("{LEASES}/weft-replica-weft-b"));
     other["metadata"]["name"] = json!("weft-replica-weft-d");
-    other["metadata"]["annotations"]["weft.dev/format"] = json!("2");
+    other["metadata"]["annotations"]["weft.dev/format"] =
+        json!(weft_schema::keys::FORMAT_NUMBER.to_string());
     cluster.put(&format!("{LEASES}/weft-replica-weft-d"), other);
 
     let candidate = Candidate::new(&cluster.client(), NAMESPACE, "weft-c".to_owned());
@@ -157,7 +158,7 @@ async fn replicas_of_both_releases_share_the_nodes_and_one_with_another_format_d
         let expected = Standing {
             leads: true,
             term: 1_738_324_808,
-            replicas: names(&["weft-a", "weft-b", "weft-c"]),
+            replicas: names(&["weft-c", "weft-d"]),
         };
         assert_eq!(*leads.expect("it takes part"), expected);
     };
