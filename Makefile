@@ -27,11 +27,11 @@ build: ## the optimised weft program, into target/release/weft
 plugin: ## the static weft-cni program that nodes run, into target/plugin/weft-cni
 	@$(SETUP) build -- cargo xtask plugin
 
-test: ## every test that needs neither a virtual machine nor a container engine
-	@$(SETUP) build fabric test -- xtask/root-runner.sh cargo test --workspace --locked
+test: ## every test that needs no virtual machine, container engine or browser
+	@$(SETUP) build fabric test -- xtask/root-runner.sh cargo test --workspace --locked -- --skip=in_a_browser
 
 cases: ## only the cases that send packets through real switches (CASES=word selects some)
-	@$(SETUP) build fabric test -- xtask/root-runner.sh cargo test --package weft-e2e --test cases --locked -- $(CASES)
+	@$(SETUP) build fabric test browser -- xtask/root-runner.sh cargo test --package weft-e2e --test cases --locked -- $(CASES)
 
 e2e: ## tests on a Kubernetes cluster of three nodes on this machine, created with kind (CASES=word selects some)
 	@$(SETUP) build kind -- cargo xtask e2e $(CASES)
@@ -75,8 +75,8 @@ lint: ## formatting, tidy, clippy, documentation and dependencies; warnings are 
 docs: ## write the generated documents, and the API documentation into target/doc
 	@$(SETUP) build -- cargo xtask docs
 
-nightly: ## checks that are too slow for every change: each crate alone, advisories, fuzzing, all cases on the kernel datapath, e2e-faults, conformance, a release, the newest Open vSwitch
-	@$(SETUP) build fabric fuzz lint test vm kind -- cargo xtask nightly
+nightly: ## checks that are too slow for every change: each crate alone, advisories, fuzzing, the page in a browser, all cases on the kernel datapath, e2e-faults, conformance, a release, the newest Open vSwitch
+	@$(SETUP) build fabric fuzz lint test browser vm kind -- cargo xtask nightly
 
 clean: ## remove everything that was built
 	rm -rf target fuzz/target

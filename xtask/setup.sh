@@ -7,6 +7,7 @@
 # fabric: Open vSwitch, iproute2, ping.    test: the programs that tests compare weft with.
 # images: the tools that build images.     kind: the same, and the tools for a cluster.
 # vm: qemu, and tools to unpack a kernel.  fuzz: a C++ compiler.
+# browser: a headless Chromium.
 # ovn: the daemons that measurements compare weft with.
 #
 # It runs on Debian and Ubuntu (apt), as root or with sudo. It needs no input, skips installed programs and starts no
@@ -112,8 +113,8 @@ jobs=
 while [ $# -gt 0 ]; do
     case $1 in
     --) shift; break ;;
-    build | lint | fabric | test | images | kind | vm | fuzz | ovn) jobs="$jobs $1 " ;;
-    *) die "unknown job '$1'; use build, lint, fabric, test, images, kind, vm, fuzz or ovn, then -- and a command" ;;
+    build | lint | fabric | test | browser | images | kind | vm | fuzz | ovn) jobs="$jobs $1 " ;;
+    *) die "unknown job '$1'; use build, lint, fabric, test, browser, images, kind, vm, fuzz or ovn, then -- and a command" ;;
     esac
     shift
 done
@@ -134,15 +135,18 @@ case $jobs in *" test "*)
     want zsh zsh
     want fish fish
     want promtool prometheus
+    want nft nftables
+    want /usr/lib/cni/tuning containernetworking-plugins
+    want busybox busybox-static
+    ;;
+esac
+case $jobs in *" browser "*)
     if ! command -v google-chrome >/dev/null 2>&1 && ! command -v chromium >/dev/null 2>&1; then
         case $(sed -n 's/^ID=//p' /etc/os-release) in
         debian) want chromium-headless-shell chromium-headless-shell ;;
         *) want chromium chromium-browser ;;
         esac
     fi
-    want nft nftables
-    want /usr/lib/cni/tuning containernetworking-plugins
-    want busybox busybox-static
     ;;
 esac
 case $jobs in *" ovn "*)

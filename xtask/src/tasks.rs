@@ -103,6 +103,8 @@ pub fn nightly(root: &Path) -> Result<()> {
     let mut churn = cargo::command();
     churn.args("test --locked --workspace --test cases -- random_changes".split(' '));
     run(churn.env("WEFT_CHANGES", "1000").current_dir(root))?;
+    let page = "test --locked --workspace --test cases -- in_a_browser".split(' ');
+    run(cargo::command().args(page).current_dir(root))?;
     vm::packet_tests(root, &vm::Settings::of_minutes(90), vm::Cases::All, &[])?;
     e2e::run(root, &e2e::Suite::Faults, &[])?;
     e2e::run(root, &e2e::Suite::Conformance, &[])?;
