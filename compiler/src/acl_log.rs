@@ -72,14 +72,20 @@ impl AclLog {
             Pipeline::Ingress => "from-lport",
             Pipeline::Egress => "to-lport",
         };
-        let packet = match Frame::parse(packet) {
-            Ok(frame) => summary(&frame.fields),
-            Err(error) => error.to_string(),
-        };
+        let packet = describe(packet);
         let name = &self.name;
         format!(
             "name={name:?}, verdict={verdict}, severity={severity}, direction={direction}: {packet}"
         )
+    }
+}
+
+/// Returns protocol, addresses and ports of an Ethernet frame: `tcp 10.0.0.1:4242 > 10.0.0.2:80`.
+#[must_use]
+pub fn describe(frame: &[u8]) -> String {
+    match Frame::parse(frame) {
+        Ok(frame) => summary(&frame.fields),
+        Err(error) => error.to_string(),
     }
 }
 
@@ -94,6 +100,7 @@ fn summary(packet: &Packet) -> String {
             format!("[{}]", ip6(Symbol::Ip6Src)),
             format!("[{}]", ip6(Symbol::Ip6Dst)),
         ),
+        0x0806 => return format!("arp {} > {}", ip4(Symbol::ArpSpa), ip4(Symbol::ArpTpa)),
         _ => return format!("Ethernet type {kind:#06x}"),
     };
     let (protocol, ports) = match number(Symbol::IpProto) {

@@ -32,6 +32,7 @@ pub mod pipeline;
 mod program;
 pub mod punt;
 mod subject;
+pub mod tap;
 mod topology;
 mod unit;
 mod view;

@@ -45,6 +45,8 @@ pub const ORIGIN: u8 = 11;
 pub const SENDER: u8 = 12;
 /// Bit of `flags`: the packet comes from a port of this node with an identity, and has passed no router.
 pub const OWN_MAC: u32 = 1 << 30;
+/// Bit of `flags`: a capture has copied the packet.
+pub const TAPPED: u32 = 1 << 29;
 /// Register with the OpenFlow port of the logical port that is being processed. The number is also that port's conntrack zone.
 pub const OFPORT: u8 = 13;
 /// Register of `inport`.
@@ -181,6 +183,13 @@ pub const ALL: &[RegisterField] = &[
         low: 25,
         width: 1,
         meaning: "another node sent the packet to a port or group, or the packet came from a physical network; it may reach only ports of this node, no router and no localnet port",
+    },
+    RegisterField {
+        name: "flags.tapped",
+        field: "reg10",
+        low: 29,
+        width: 1,
+        meaning: "weft capture has copied the packet, which passes table classify again",
     },
     RegisterField {
         name: "flags.own_mac",

@@ -379,7 +379,7 @@ fn set_tunnel(address: IpAddr) -> OfAction {
 }
 
 /// Sends into the tunnel to a node, with the datapath's key and the logical ports.
-pub(super) fn tunnel_to(address: IpAddr) -> Vec<OfAction> {
+pub(crate) fn tunnel_to(address: IpAddr) -> Vec<OfAction> {
     let mut actions = vec![set_tunnel(address)];
     actions.extend(tunnel());
     actions
