@@ -3,6 +3,8 @@
 //! Must not: report good news that the facts do not prove.
 
 mod changes;
+mod doctor;
+mod exam;
 mod nodes;
 mod pod;
 mod status;
@@ -50,6 +52,7 @@ impl Answer {
             (Query::Status | Query::Metrics, ..) => return status::answer(snapshot),
             _ if !snapshot.is_ready => Answer::unknown(NOT_READY),
             (_, Some(failure), ..) => failed(failure, snapshot),
+            (Query::Exam(exam), ..) => exam::answer(exam, snapshot, now_ms),
             (Query::Nodes, ..) => nodes::answer(snapshot),
             (Query::Changes(limit, _), ..) => changes::answer(snapshot, *limit, now_ms),
             (Query::Pod(_), _, Some(pod), _) => pod::answer(pod, snapshot, now_ms),
@@ -75,6 +78,12 @@ impl Answer {
             )],
             json!({}),
         )
+    }
+
+    /// Returns the answer to a wrong command line.
+    #[must_use]
+    pub fn usage(sentence: &str) -> Answer {
+        failed(&sentence.to_owned().into(), &Snapshot::default())
     }
 
     /// Returns an answer with the exit status of its first finding.

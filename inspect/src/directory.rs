@@ -247,7 +247,7 @@ pub(crate) fn name_of(port: &LogicalSwitchPort) -> String {
     }
 }
 
-fn title_of(port: &LogicalSwitchPort) -> String {
+pub(crate) fn title_of(port: &LogicalSwitchPort) -> String {
     let noun = if pod_of(port).is_some() {
         "pod"
     } else {

@@ -17,6 +17,7 @@
 mod answer;
 mod directory;
 pub mod document;
+pub mod exam;
 mod fabric;
 pub mod metrics;
 mod observer;

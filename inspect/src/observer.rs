@@ -3,6 +3,7 @@
 //! Invariant: the work for an event is proportional to the event.
 //! Must not: influence the controller.
 
+mod exam;
 mod journal;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +14,7 @@ use weft_compiler::{Compilation, Compiler, Diagnostic, Input, NodeName};
 use crate::directory::{Directory, name_of};
 use crate::metrics::Totals;
 use crate::query::Query;
-use crate::snapshot::{Counters, LISTED, Node, Problem, ProblemKind, Snapshot};
+use crate::snapshot::{Counters, DropReason, LISTED, Node, Problem, ProblemKind, Snapshot};
 use crate::trace;
 use crate::words::{count, duration};
 use journal::Journal;
@@ -41,6 +42,7 @@ struct Observed {
     /// The last counters, and their time.
     counters: Option<(Counters, u64)>,
     drops_per_minute: Option<u64>,
+    drop_rates: BTreeMap<DropReason, u64>,
     repaired: usize,
 }
 
@@ -81,6 +83,7 @@ impl Observer {
             );
         } else {
             node.drops_per_minute = None;
+            node.drop_rates.clear();
             self.journal.stop_waiting(name, &self.totals);
             self.journal
                 .note(format!("node {name} became unreachable"), now_ms);
@@ -154,11 +157,20 @@ impl Observer {
         let rise = |now: u64, before: u64| now.checked_sub(before).unwrap_or(now);
         // The first read is only the base, because another replica may have reported these packets.
         if let Some((before, at_ms)) = &node.counters {
-            let dropped = counters.dropped.iter();
-            let dropped = dropped
-                .map(|(reason, now)| rise(*now, before.dropped.get(reason).copied().unwrap_or(0)));
-            let dropped = dropped.fold(0, u64::saturating_add).saturating_mul(60_000);
-            node.drops_per_minute = dropped.checked_div(now_ms.saturating_sub(*at_ms));
+            let rates = counters.dropped.iter().filter_map(|(reason, now)| {
+                let dropped = rise(*now, before.dropped.get(reason).copied().unwrap_or(0));
+                let rate = dropped
+                    .saturating_mul(60_000)
+                    .checked_div(now_ms.saturating_sub(*at_ms))?;
+                (rate > 0).then_some((*reason, rate))
+            });
+            node.drop_rates = rates.collect();
+            node.drops_per_minute = Some(
+                node.drop_rates
+                    .values()
+                    .copied()
+                    .fold(0, u64::saturating_add),
+            );
             for (kind, now) in &counters.metered {
                 let before = before.metered.get(kind).copied().unwrap_or_default();
                 let totals = self.totals.packets.entry(*kind).or_default();
@@ -211,6 +223,16 @@ impl Observer {
             (Query::Trace(request), Some(compiler)) => {
                 trace::run(&self.directory, compiler, request, &mut snapshot);
             }
+            (Query::Exam(exam), _) => match self.prepare(exam) {
+                Ok(facts) => {
+                    match &facts.node {
+                        Some(node) => snapshot.nodes.retain(|name, _| name == node),
+                        None => self.count_pods(&mut snapshot),
+                    }
+                    snapshot.exam = facts;
+                }
+                Err(failure) => snapshot.failure = Some(failure),
+            },
             (Query::Trace(_), None) => snapshot.is_ready = false,
         }
         if let Some(failure) = &snapshot.failure {
@@ -229,6 +251,7 @@ impl Observer {
                 behind_ms: behind.map(|since| now_ms.saturating_sub(since)),
                 counters: node.counters.as_ref().map(|(counters, _)| counters.clone()),
                 drops_per_minute: node.drops_per_minute,
+                drop_rates: node.drop_rates.clone(),
                 flows_repaired: node.repaired,
                 ..Node::default()
             };

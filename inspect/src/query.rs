@@ -4,6 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::exam::{Exam, Step};
+
 /// A question.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -25,6 +27,20 @@ pub enum Query {
     Fabric(Vec<String>, Vec<String>),
     /// The pods of a switch on a node. An empty name selects all.
     Pods(String, String),
+    /// A question to switches.
+    Exam(Exam),
+}
+
+impl Query {
+    /// Returns whether the answer must wait for the end of a compilation.
+    #[must_use]
+    pub fn needs_compiler(&self) -> bool {
+        match self {
+            Query::Trace(_) | Query::Exam(Exam::Flows(_) | Exam::Doctor(_, Step::Poll)) => true,
+            Query::Exam(Exam::Drops { sample, .. }) => sample.is_some(),
+            _ => false,
+        }
+    }
 }
 
 /// A name as a user has typed it.

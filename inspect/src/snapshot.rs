@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use weft_compiler::pipeline::meter::Punt;
 
+use crate::exam::Examined;
 use crate::fabric::Fabric;
 use crate::metrics::Totals;
 
@@ -48,6 +49,8 @@ pub struct Snapshot {
     pub fabric: Fabric,
     /// The result of a trace.
     pub trace: Option<Traced>,
+    /// The results of an examination of switches.
+    pub exam: Examined,
     /// Why the query has no result.
     pub failure: Option<Failure>,
     /// The objects that the query is about (`shop/web-0`). `None`: all.
@@ -90,6 +93,8 @@ pub struct Node {
     pub counters: Option<Counters>,
     /// Dropped packets per minute between the last two reads.
     pub drops_per_minute: Option<u64>,
+    /// The same by reason, without reasons that have none.
+    pub drop_rates: BTreeMap<DropReason, u64>,
 }
 
 /// The counters of a switch since it started.
@@ -323,6 +328,7 @@ impl Snapshot {
             if other.is_ready {
                 all.source_trouble = all.source_trouble.or(other.source_trouble);
             }
+            all.exam.merge(other.exam);
             all.merge_changes(other.changes);
         }
         Some(all)

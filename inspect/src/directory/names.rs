@@ -70,6 +70,17 @@ impl Directory {
         })
     }
 
+    /// Finds a load balancer, or the first one of a Service.
+    pub(crate) fn find_service(&self, name: &Name) -> Result<&LoadBalancer, Failure> {
+        if let Some(Named::Service(rows)) = self.service_named(name)
+            && let Some(first) = rows.first()
+        {
+            return Ok(first);
+        }
+        let services = self.balancers.values().map(|row| balancer_name(row));
+        Err(self.unknown(name, "Service", services.collect()))
+    }
+
     /// For a pod with several ports, returns the one with the default route.
     fn port_named(&self, name: &Name) -> Option<&LogicalSwitchPort> {
         let of_pod = |pod: &String| {

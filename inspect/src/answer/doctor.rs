@@ -1,0 +1,185 @@
+//! `weft doctor`: nodes, tunnels, certificates, clocks and versions, the worst first.
+//!
+//! Must not: call a tunnel broken if its receiver did not listen.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use super::exam::unknown_nodes;
+use super::{Answer, Exit, caveats, nodes};
+use crate::document::{Finding, Level};
+use crate::exam::Examined;
+use crate::snapshot::Snapshot;
+use crate::words::{count, duration, list};
+
+pub(super) fn answer(snapshot: &Snapshot, now_ms: u64) -> Answer {
+    let exam = &snapshot.exam;
+    let mut findings = nodes::problems(snapshot);
+    let unknown = Vec::from_iter(snapshot.nodes.keys().filter(|it| !exam.covers(it)));
+    findings.extend(unknown_nodes(snapshot, "tunnels", &unknown));
+    if findings.is_empty() {
+        findings.push(Finding::new(
+            Level::Fine,
+            format!("Nodes: {0} of {0} work.", snapshot.nodes.len()),
+        ));
+    }
+    findings.extend(tunnels(exam));
+    findings.extend([certificates(exam, now_ms), clocks(exam), versions(exam)]);
+    findings.sort_by_key(|it| it.level);
+    let worst = findings
+        .iter()
+        .map(|it| it.level)
+        .chain(caveats(snapshot).map(|it| it.level))
+        .min();
+    let facts = json!({
+        "mtu": exam.mtu,
+        "tunnels": exam.tunnels().count(),
+        "broken_tunnels": Vec::from_iter(exam.broken_tunnels()),
+        "switches": exam.switches,
+        "replicas": exam.replicas,
+    });
+    Answer {
+        exit: worst.map_or(Exit::Fine, Exit::from),
+        ..Answer::of(findings, facts)
+    }
+}
+
+fn tunnels(exam: &Examined) -> Vec<Finding> {
+    let (all, mtu) = (exam.tunnels().count(), exam.mtu);
+    let (narrow, closed): (Vec<_>, Vec<_>) = exam
+        .broken_tunnels()
+        .partition(|(from, to)| exam.heard.contains(&(from.clone(), to.clone(), false)));
+    let kinds = [
+        (
+            closed,
+            "carry nothing".to_owned(),
+            "Allow UDP port 6081 between the nodes, and check the routes to their tunnel addresses.",
+        ),
+        (
+            narrow,
+            format!("lose packets of {mtu} bytes"),
+            "Small packets pass. The network between the nodes has a smaller MTU than weft assumes.",
+        ),
+    ];
+    let mut findings = Vec::from_iter(kinds.into_iter().filter(|it| !it.0.is_empty()).map(
+        |(pairs, fault, remedy)| {
+            let names = list(pairs.iter().map(|(from, to)| format!("{from} → {to}")));
+            Finding::new(
+                Level::Problem,
+                format!("Tunnels: {} of {all} {fault}: {names}.", pairs.len()),
+            )
+            .with([remedy])
+        },
+    ));
+    if findings.is_empty() && all > 0 {
+        findings.push(Finding::new(
+            Level::Fine,
+            format!("Tunnels: {all} of {all} carry packets of {mtu} bytes."),
+        ));
+    }
+    findings
+}
+
+fn certificates(exam: &Examined, now_ms: u64) -> Finding {
+    let expiries = exam.replicas.iter().flat_map(|it| &it.expiries);
+    let Some((authority, expiry)) = expiries.min_by_key(|it| it.1) else {
+        return Finding::new(Level::Fine, "Certificates: none are in use.");
+    };
+    let left = u64::try_from(*expiry)
+        .unwrap_or(0)
+        .saturating_mul(1000)
+        .saturating_sub(now_ms);
+    let expires = format!(
+        "Certificates: the first, for {authority}, expires in {}.",
+        duration(left)
+    );
+    match left {
+        0 => Finding::new(
+            Level::Problem,
+            format!("Certificates: one for {authority} has expired. Renew it."),
+        ),
+        1..WEEK_MS => Finding::new(Level::Warning, expires).with(["Renew it."]),
+        _ => Finding::new(Level::Fine, expires),
+    }
+}
+
+fn clocks(exam: &Examined) -> Finding {
+    match exam.skew_ms {
+        0..SKEW_MS => Finding::new(
+            Level::Fine,
+            format!(
+                "Clocks: this machine agrees with {}.",
+                count(exam.replicas.len(), "replica")
+            ),
+        ),
+        skew => Finding::new(
+            Level::Warning,
+            format!(
+                "Clocks: a replica differs from this machine by {}.",
+                duration(skew)
+            ),
+        )
+        .with(["New certificates may be refused. Check the time service of both."]),
+    }
+}
+
+fn versions(exam: &Examined) -> Finding {
+    let weft = BTreeSet::from_iter(exam.replicas.iter().map(|it| &it.version));
+    let mut summary = format!("Versions: weft {}", list(&weft));
+    if !exam.switches.is_empty() {
+        summary += &format!(
+            "; Open vSwitch {}",
+            list(BTreeSet::from_iter(exam.switches.values()))
+        );
+    }
+    match weft.len() {
+        0 | 1 => Finding::new(Level::Fine, summary + "."),
+        _ => Finding::new(Level::Warning, summary + ".")
+            .with(["The replicas differ. Finish the upgrade."]),
+    }
+}
+
+const WEEK_MS: u64 = 7 * 86_400_000;
+/// Smallest difference between clocks that is reported.
+const SKEW_MS: u64 = 2_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::document::Layout;
+    use crate::exam::Replica;
+
+    #[test]
+    fn the_facts_of_two_replicas_give_one_verdict() {
+        let replica = |own: &str, other: &str, is_full, expiry| {
+            let mut snapshot = Snapshot::default();
+            let exam = &mut snapshot.exam;
+            (exam.mtu, exam.skew_ms) = (1438, 60_000);
+            exam.answered.insert(own.into());
+            exam.probed
+                .extend([other, "silent"].map(|to| (own.into(), to.into())));
+            exam.heard.insert((other.into(), own.into(), is_full));
+            let expiries = [("nodes".to_owned(), expiry)].into();
+            exam.replicas.push(Replica {
+                version: own.into(),
+                now_ms: 0,
+                expiries,
+            });
+            snapshot
+        };
+        let merged = Snapshot::merge(vec![
+            replica("a", "b", true, 1),
+            replica("b", "a", false, i64::MAX),
+        ]);
+        let text = answer(&merged.unwrap(), 2_000).text(Layout::default());
+        for part in [
+            "✗ Tunnels: 1 of 2 lose packets of 1438 bytes: a → b.",
+            "✗ Certificates",
+            "! Clocks",
+            "! Versions",
+        ] {
+            assert!(text.contains(part), "{text}");
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! `weft drops` and `weft flows`, and the last words of `weft capture` and `weft bundle`.
+//!
+//! Must not: take a switch that was not asked for one without drops or differences.
+
+use std::cmp::Reverse;
+
+use serde_json::{Value, json};
+
+use super::{Answer, doctor};
+use crate::document::{Block, Finding, Level};
+use crate::exam::{CAPTURE_RATE, Drift, End, Exam, Sample};
+use crate::snapshot::{DropReason, Snapshot};
+use crate::words::{count, list};
+
+pub(super) fn answer(exam: &Exam, snapshot: &Snapshot, now_ms: u64) -> Answer {
+    let node = snapshot.exam.node.as_deref().unwrap_or_default();
+    match exam {
+        Exam::Drops { sample: None, .. } => drops(snapshot),
+        Exam::Drops {
+            sample: Some(seconds),
+            ..
+        } => samples(snapshot, *seconds),
+        Exam::Doctor(..) => doctor::answer(snapshot, now_ms),
+        _ if !snapshot.exam.covers(node) => Answer::unknown(&excuse(snapshot, node)),
+        Exam::Flows(_) => flows(snapshot, node),
+        Exam::Capture(..) | Exam::Identify(_) => Answer::of(Vec::new(), json!({})),
+    }
+}
+
+impl Answer {
+    /// Adds the result of a capture to the answer of its last step. `listed`: the packets for `--json`.
+    #[must_use]
+    pub fn with_capture(
+        mut self,
+        pod: &str,
+        packets: usize,
+        missed: u64,
+        listed: &[Value],
+    ) -> Answer {
+        let summary = format!("Captured {} at {pod}.", count(packets, "packet"));
+        self.blocks.push(Block::Finding(match missed {
+            0 => Finding::new(Level::Fine, summary),
+            _ => Finding::new(Level::Warning, summary).with([format!(
+                "{missed} more were not copied: the limit is {CAPTURE_RATE} per second. Select fewer with --port."
+            )]),
+        }));
+        self.facts =
+            json!({ "pod": pod, "captured": packets, "missed": missed, "packets": listed });
+        self
+    }
+
+    /// Returns the answer for a bundle that was written. `gaps`: a sentence for each part that it lacks.
+    #[must_use]
+    pub fn of_bundle(path: &str, bytes: usize, files: &[&str], gaps: &[String]) -> Answer {
+        let summary = format!(
+            "Wrote {path}: {}, {} kB.",
+            count(files.len(), "file"),
+            bytes.div_ceil(1000)
+        );
+        let level = if gaps.is_empty() {
+            Level::Fine
+        } else {
+            Level::Warning
+        };
+        let note = "It has no keys, Secrets or packets. Names and addresses are in it.";
+        let finding = Finding::new(level, summary).with([note]).with(gaps);
+        Answer::of(
+            vec![finding],
+            json!({ "path": path, "bytes": bytes, "files": files }),
+        )
+    }
+}
+
+/// Why there are no facts about a node, as a sentence without its full stop.
+pub(super) fn excuse(snapshot: &Snapshot, name: &str) -> String {
+    match (snapshot.exam.failed.get(name), snapshot.nodes.get(name)) {
+        (Some(reason), _) => format!("{name}: {reason}"),
+        (_, Some(node)) if node.trouble.is_some() || !node.is_kept => {
+            format!("{name} {}", node.predicate())
+        }
+        _ => format!("{name} was not read yet"),
+    }
+}
+
+/// A finding about nodes without facts, if there are any.
+pub(super) fn unknown_nodes(snapshot: &Snapshot, what: &str, names: &[&String]) -> Option<Finding> {
+    let excuses = names
+        .iter()
+        .take(3)
+        .map(|name| excuse(snapshot, name) + ".");
+    (!names.is_empty()).then(|| {
+        Finding::new(
+            Level::Unknown,
+            format!("Not known: {what} of {}.", list(names)),
+        )
+        .with(excuses)
+    })
+}
+
+fn drops(snapshot: &Snapshot) -> Answer {
+    let (mut rows, mut unknown) = (Vec::new(), Vec::new());
+    for (name, node) in &snapshot.nodes {
+        let (Some(counters), Some(_)) = (&node.counters, node.drops_per_minute) else {
+            unknown.push(name);
+            continue;
+        };
+        let rate = |reason| node.drop_rates.get(reason).copied().unwrap_or(0);
+        let dropped = counters.dropped.iter().filter(|it| *it.1 > 0);
+        rows.extend(dropped.map(|(reason, total)| (name, *reason, rate(reason), *total)));
+    }
+    rows.sort_by_key(|(_, _, rate, total)| Reverse((*rate, *total)));
+    let worst = rows
+        .first()
+        .filter(|it| it.2 > 0)
+        .map(|(node, reason, rate, _)| {
+            Finding::new(
+                Level::Problem,
+                format!("{node} drops {rate} packets per minute: {}.", why(*reason)),
+            )
+            .with([format!("To see the pods, run: weft drops {node} --sample")])
+        });
+    let facts = rows.iter().map(|(node, reason, rate, total)| json!({ "node": node, "reason": reason, "per_minute": rate, "total": total }));
+    let facts = json!({ "drops": Vec::from_iter(facts) });
+    let cells = rows.iter().map(|(node, reason, rate, total)| {
+        vec![
+            (*node).clone(),
+            why(*reason).to_owned(),
+            rate.to_string(),
+            total.to_string(),
+        ]
+    });
+    let findings = [worst, unknown_nodes(snapshot, "drops", &unknown)];
+    let fine = format!(
+        "No drops on {} at present.",
+        count(snapshot.nodes.len(), "node")
+    );
+    with_table(
+        findings,
+        fine,
+        facts,
+        &["node", "why", "packets/min", "total"],
+        cells.collect(),
+    )
+}
+
+fn samples(snapshot: &Snapshot, seconds: u16) -> Answer {
+    let mut samples = Vec::from_iter(&snapshot.exam.samples);
+    samples.sort_by_key(|it| Reverse(it.count));
+    let worst = samples.first().map(|it| {
+        let summary = format!(
+            "{} drops packets from {}: {}.",
+            it.node,
+            name(&it.from),
+            why(it.reason)
+        );
+        Finding::new(Level::Problem, summary).with([remedy(it)])
+    });
+    let unknown = Vec::from_iter(snapshot.nodes.keys().filter(|it| !snapshot.exam.covers(it)));
+    let cells = samples.iter().map(|it| {
+        vec![
+            it.node.clone(),
+            why(it.reason).to_owned(),
+            name(&it.from),
+            name(&it.to),
+            it.count.to_string(),
+            it.packet.clone(),
+        ]
+    });
+    let fine = format!(
+        "No drops on {} within {seconds} s.",
+        count(snapshot.nodes.len(), "node")
+    );
+    let findings = [worst, unknown_nodes(snapshot, "drops", &unknown)];
+    with_table(
+        findings,
+        fine,
+        json!({ "samples": samples }),
+        &["node", "why", "from", "to", "caught", "packet"],
+        cells.collect(),
+    )
+}
+
+fn with_table(
+    findings: [Option<Finding>; 2],
+    fine: String,
+    facts: Value,
+    headings: &'static [&'static str],
+    rows: Vec<Vec<String>>,
+) -> Answer {
+    let mut findings = Vec::from_iter(findings.into_iter().flatten());
+    if findings.is_empty() {
+        findings.push(Finding::new(Level::Fine, fine));
+    }
+    let mut answer = Answer::of(findings, facts);
+    if !rows.is_empty() {
+        answer.blocks.push(Block::Table(headings, rows));
+    }
+    answer
+}
+
+fn name(end: &End) -> String {
+    (end.name.clone())
+        .or_else(|| end.address.map(|it| it.to_string()))
+        .or_else(|| end.ofport.map(|it| format!("OpenFlow port {it}")))
+        .unwrap_or_else(|| "–".to_owned())
+}
+
+fn why(reason: DropReason) -> &'static str {
+    match reason {
+        DropReason::UnknownSender => "unknown interface or tunnel peer",
+        DropReason::FalseSource => "source address is not the pod's own",
+        DropReason::Policy => "denied by a policy",
+        DropReason::UnknownDestination => "no port has the destination",
+    }
+}
+
+fn remedy(sample: &Sample) -> String {
+    let (from, to) = (name(&sample.from), name(&sample.to));
+    match sample.reason {
+        DropReason::UnknownSender => {
+            "For refused pods and unreachable nodes, run: weft status".to_owned()
+        }
+        DropReason::FalseSource => format!("For its addresses, run: weft pod {from}"),
+        DropReason::Policy | DropReason::UnknownDestination => {
+            format!("For the cause, run with the packet's port: weft trace {from} {to}")
+        }
+    }
+}
+
+fn flows(snapshot: &Snapshot, node: &str) -> Answer {
+    let entries = &snapshot.exam.entries;
+    let of = snapshot
+        .exam
+        .object
+        .as_ref()
+        .map(|it| format!(" for {it}"))
+        .unwrap_or_default();
+    let finding = match entries.iter().filter(|it| it.drift.is_some()).count() {
+        0 => Finding::new(Level::Fine, format!("{node} has the compiled flows{of}.")),
+        differences => {
+            let mut details = snapshot
+                .nodes
+                .get(node)
+                .map(|it| it.details())
+                .unwrap_or_default();
+            if details.is_empty() {
+                details.push("A change may be on its way. If the difference stays, look for another writer: weft changes".to_owned());
+            }
+            Finding::new(
+                Level::Problem,
+                format!(
+                    "{node} has {} from the compiled flows{of}.",
+                    count(differences, "difference")
+                ),
+            )
+            .with(details)
+        }
+    };
+    let mut answer = Answer::of(vec![finding], json!({ "node": node, "flows": entries }));
+    answer.blocks.extend(entries.iter().map(|entry| {
+        let state = match (entry.drift, entry.packets) {
+            (Some(Drift::Missing), _) => "missing".to_owned(),
+            (Some(Drift::Extra), _) => "extra".to_owned(),
+            (Some(Drift::Changed), _) => "changed".to_owned(),
+            (None, Some(packets)) => count(packets.try_into().unwrap_or(usize::MAX), "packet"),
+            (None, None) => "–".to_owned(),
+        };
+        let line = format!(
+            "{:21}  {:20}  {state:>11}  {}",
+            entry.stage,
+            entry.object.as_deref().unwrap_or("–"),
+            entry.text
+        );
+        Block::Listing(line.replace('\n', "\\n"))
+    }));
+    answer
+}
