@@ -34,16 +34,15 @@ impl CounterReader {
     /// Starts a round, and returns its requests.
     pub(crate) fn begin(&mut self) -> Bytes {
         self.round = Some(Counters::default());
-        let denied = |stage: Stage| {
+        let denied = |table: table::TableId| {
             encode(MultipartRequest::Flows(FlowRequest {
-                table: stage.table().get(),
+                table: table.get(),
                 ..FlowRequest::all()
             }))
         };
         let requests = [
             request(TABLE_STATS, None),
-            denied(Stage::LsInStateful),
-            denied(Stage::LsOutStateful),
+            DENIALS.map(denied).concat().into(),
             port_request(TUNNEL_OFPORT.into()),
             request(METER_STATS, Some(ALL_METERS)),
         ];
@@ -102,6 +101,23 @@ pub(crate) fn port_request(port: u32) -> Bytes {
     request(PORT_STATS, Some(port))
 }
 
+/// Returns the request for the counters of a meter.
+pub(crate) fn meter_request(meter: u32) -> Message {
+    let (kind, body) = (METER_STATS, [meter.to_be_bytes(), [0; 4]].concat().into());
+    Message::MultipartRequest(Part::last(MultipartRequest::Unknown { kind, body }))
+}
+
+/// Returns the packets that a meter has dropped, from the reply to [`meter_request`]. 0 for other replies.
+pub(crate) fn limited_packets(reply: &MultipartReply) -> u64 {
+    match reply {
+        MultipartReply::Unknown {
+            kind: METER_STATS,
+            body,
+        } => counter(body, 40).unwrap_or(0),
+        _ => 0,
+    }
+}
+
 fn request(kind: u16, number: Option<u32>) -> Bytes {
     let body = number.map(|number| [number.to_be_bytes(), [0; 4]].concat());
     let body = body.unwrap_or_default().into();
@@ -115,20 +131,8 @@ fn encode(request: MultipartRequest) -> Bytes {
 
 /// Reads an `ofp_table_stats`. `None` if a miss in this table is no lost packet.
 fn misses(entry: &[u8]) -> Option<(DropReason, u64)> {
-    let reasons = [
-        (table::CLASSIFY, DropReason::UnknownSender),
-        (Stage::LsInCheckPortSec.table(), DropReason::FalseSource),
-        (Stage::LsInIpPortSec.table(), DropReason::FalseSource),
-        (Stage::LsInOwn.table(), DropReason::FalseSource),
-        (Stage::LsInLocate.table(), DropReason::UnknownDestination),
-        (
-            Stage::LrInArpResolve.table(),
-            DropReason::UnknownDestination,
-        ),
-        (table::OUTPUT, DropReason::UnknownDestination),
-    ];
     let number = *entry.first()?;
-    let (_, reason) = reasons.into_iter().find(|it| it.0.get() == number)?;
+    let (_, reason) = MISSES.into_iter().find(|it| it.0.get() == number)?;
     Some((
         reason,
         counter(entry, 8)?.saturating_sub(counter(entry, 16)?),
@@ -169,6 +173,22 @@ fn bytes_at<const N: usize>(entry: &[u8], offset: usize) -> Option<[u8; N]> {
     entry.get(offset..)?.first_chunk().copied()
 }
 
+/// Tables in which a miss is a lost packet.
+pub(crate) const MISSES: [(table::TableId, DropReason); 7] = [
+    (table::CLASSIFY, DropReason::UnknownSender),
+    (Stage::LsInCheckPortSec.table(), DropReason::FalseSource),
+    (Stage::LsInIpPortSec.table(), DropReason::FalseSource),
+    (Stage::LsInOwn.table(), DropReason::FalseSource),
+    (Stage::LsInLocate.table(), DropReason::UnknownDestination),
+    (
+        Stage::LrInArpResolve.table(),
+        DropReason::UnknownDestination,
+    ),
+    (table::OUTPUT, DropReason::UnknownDestination),
+];
+/// Tables that drop the packets that ACLs deny.
+pub(crate) const DENIALS: [table::TableId; 2] =
+    [Stage::LsInStateful.table(), Stage::LsOutStateful.table()];
 const TABLE_STATS: u16 = 3;
 const PORT_STATS: u16 = 4;
 const METER_STATS: u16 = 9;

@@ -10,8 +10,11 @@
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
+use weft_inspect::exam::Exam;
 use weft_inspect::snapshot::Traffic;
 use weft_inspect::{Query, Snapshot};
+
+use crate::examination::Visit;
 
 /// A handle for queries to a controller; see [`Controller::inspector`](crate::Controller::inspector).
 #[derive(Clone, Debug)]
@@ -33,6 +36,7 @@ pub(crate) struct Reply {
     pub(crate) signs_of_life: Vec<(String, oneshot::Receiver<Traffic>)>,
     /// The traffic of the pod. It is requested first, so it arrives before its node's sign of life.
     pub(crate) traffic: Option<oneshot::Receiver<Traffic>>,
+    pub(crate) visits: Vec<Visit>,
 }
 
 impl Inspector {
@@ -44,13 +48,26 @@ impl Inspector {
 
     /// Returns what the controller knows about a query. A trace waits for the running compilation. `None` if the controller has ended.
     pub async fn ask(&self, query: Query) -> Option<Snapshot> {
+        let mut snapshot = self.gather(query).await?;
+        if !snapshot.exam.samples.is_empty() {
+            let identify = Query::Exam(Exam::Identify(snapshot.exam.samples));
+            snapshot.exam.samples = self.gather(identify).await?.exam.samples;
+        }
+        Some(snapshot)
+    }
+
+    async fn gather(&self, query: Query) -> Option<Snapshot> {
         let (reply, replied) = oneshot::channel();
         self.requests.send(Request { query, reply }).await.ok()?;
         let Reply {
             mut snapshot,
             signs_of_life,
             traffic,
+            visits,
         } = replied.await.ok()?;
+        for facts in futures::future::join_all(visits.into_iter().map(Visit::run)).await {
+            snapshot.exam.merge(facts);
+        }
         let deadline = tokio::time::Instant::now() + Duration::from_millis(SWITCH_TIMEOUT_MS);
         for (name, sign) in signs_of_life {
             if !matches!(tokio::time::timeout_at(deadline, sign).await, Ok(Ok(_)))

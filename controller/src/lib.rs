@@ -42,6 +42,7 @@ pub mod backoff;
 pub mod chassis;
 pub mod cluster;
 mod counters;
+mod examination;
 mod health_check;
 mod host_probe;
 mod inspector;
@@ -56,6 +57,7 @@ pub mod recording;
 mod refusals;
 pub mod session;
 pub mod status;
+mod taps;
 mod turn;
 
 pub use inspector::Inspector;

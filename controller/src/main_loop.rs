@@ -43,6 +43,7 @@ use crate::session::RefusedKey;
 use crate::status::{HostStatus, NodeStatus, Status};
 use crate::{Config, Error, northbound, status};
 
+mod exams;
 mod queries;
 
 /// Everything that can wake the loop.

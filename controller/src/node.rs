@@ -31,6 +31,7 @@ use crate::recording::{Recorder, Side, Track};
 use crate::session::ledger::Counts;
 use crate::session::{Refusal, Totals};
 use crate::status::HostStatus;
+use crate::taps::Orders;
 
 mod openflow;
 mod ovsdb;
@@ -88,6 +89,7 @@ pub(crate) struct NodeTasks {
     pub(crate) flows: Arc<Mailbox<Delivery>>,
     pub(crate) instructions: Arc<Mailbox<Instructions>>,
     pub(crate) traffic: Arc<Mailbox<TrafficRequests>>,
+    pub(crate) orders: Arc<Mailbox<Orders>>,
     cancel: CancellationToken,
     tasks: JoinSet<()>,
 }
@@ -114,6 +116,7 @@ impl NodeTasks {
         let flows = Mailbox::<Delivery>::new();
         let instructions = Mailbox::<Instructions>::new();
         let traffic = Mailbox::new();
+        let orders = Mailbox::new();
         let reporter = Reporter {
             node: node.clone(),
             incarnation,
@@ -138,8 +141,13 @@ impl NodeTasks {
         if spec.charge.is_ours() {
             let span = tracing::info_span!("openflow", %node);
             let settings = settings(Side::Openflow);
-            let session =
-                openflow::Task::new(spec.clone(), flows.clone(), traffic.clone(), settings);
+            let session = openflow::Task::new(
+                spec.clone(),
+                flows.clone(),
+                traffic.clone(),
+                orders.clone(),
+                settings,
+            );
             tasks.spawn(session.run().instrument(span));
         }
         NodeTasks {
@@ -147,6 +155,7 @@ impl NodeTasks {
             flows,
             instructions,
             traffic,
+            orders,
             cancel,
             tasks,
         }

@@ -19,16 +19,20 @@ use crate::inspector::{Reply, Request};
 use crate::status::{HostStatus, NodeStatus};
 
 impl Main {
-    /// Answers a request. A trace that arrives during a compilation is kept for [`Main::answer_waiting`].
+    /// Answers a request. One that needs the compiler during a compilation is kept for [`Main::answer_waiting`].
     pub(super) async fn answer(&mut self, request: Request) -> Result<(), Error> {
         if request.reply.is_closed() {
             return Ok(());
         }
-        if matches!(request.query, Query::Trace(_)) && self.compiler.is_none() {
+        if request.query.needs_compiler() && self.compiler.is_none() {
             self.waiting.push(request);
             return Ok(());
         }
         let Request { query, reply } = request;
+        let exam = match &query {
+            Query::Exam(exam) => Some(exam.clone()),
+            _ => None,
+        };
         let observer = std::mem::take(&mut self.observer);
         let mut compiler = self.compiler.take();
         let answering = tokio::task::spawn_blocking(move || {
@@ -51,7 +55,14 @@ impl Main {
         if let Some(pod) = &mut snapshot.pod {
             pod.mtu = Some(self.cluster.pod_mtu()).filter(|mtu| *mtu != 0);
         }
-        let _caller_is_gone = reply.send(self.ask_switches(snapshot));
+        let exam = exam.filter(|_| snapshot.is_ready && snapshot.failure.is_none());
+        let visits = exam
+            .map(|exam| self.plan(&exam, &mut snapshot))
+            .unwrap_or_default();
+        let _caller_is_gone = reply.send(Reply {
+            visits,
+            ..self.ask_switches(snapshot)
+        });
         Ok(())
     }
 
@@ -82,6 +93,7 @@ impl Main {
             snapshot,
             signs_of_life,
             traffic,
+            visits: Vec::new(),
         }
     }
 

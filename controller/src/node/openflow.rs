@@ -23,6 +23,7 @@ use crate::nodes::NodeSpec;
 use crate::recording::{self, Track};
 use crate::session::ledger::Counts;
 use crate::session::{Effect, Event, Note, Outgoing, Session, Totals};
+use crate::taps::{Orders, Taps};
 
 /// See the [module](self).
 pub(super) struct Task {
@@ -47,6 +48,7 @@ pub(super) struct Task {
     track: Option<Track>,
     began: Instant,
     traffic: Arc<Mailbox<TrafficRequests>>,
+    orders: Arc<Mailbox<Orders>>,
     /// The latest generation that the session has received.
     delivered: u64,
 }
@@ -62,6 +64,7 @@ impl Task {
         spec: NodeSpec,
         mailbox: Arc<Mailbox<Delivery>>,
         traffic: Arc<Mailbox<TrafficRequests>>,
+        orders: Arc<Mailbox<Orders>>,
         settings: TaskSettings,
     ) -> Task {
         let TaskSettings {
@@ -89,6 +92,7 @@ impl Task {
             track,
             began: now,
             traffic,
+            orders,
             delivered: 0,
         }
     }
@@ -190,6 +194,7 @@ impl Task {
         // connection is closed after a timeout.
         let mut queue: VecDeque<Outgoing> = VecDeque::new();
         let (mut counters, mut asked) = (CounterReader::default(), TrafficRequests::new());
+        let mut taps = Taps::default();
         let mut count_at = Instant::now() + self.probe;
         let mut verdict = self.handle(Event::Connected, &mut queue).await;
         loop {
@@ -212,15 +217,19 @@ impl Task {
                         // A switch may send faster than this task reads. Then it would never wait, and others would.
                         tokio::task::yield_now().await;
                         let xid = received.header.xid;
-                        if let Ok(message) = &received.message
+                        let decoded = received.message.map_err(|error| error.to_string());
+                        let Some(decoded) = taps.take(xid, received.header.length.into(), decoded, Instant::now()) else {
+                            continue;
+                        };
+                        if let Ok(message) = &decoded
                             && let Some(counted) = counters.take(xid, message)
                         {
                             self.pass_on(counted, &mut asked).await;
                             continue;
                         }
-                        let event = match received.message {
+                        let event = match decoded {
                             Ok(message) => Event::Received { xid, message },
-                            Err(error) => Event::Garbled { xid, error: error.to_string() },
+                            Err(error) => Event::Garbled { xid, error },
                         };
                         self.handle_message(event, Some(&received.bytes), &mut queue).await
                     }
@@ -239,6 +248,17 @@ impl Task {
                 () = sleep_until(Some(count_at)), if self.link == Link::Up => {
                     count_at = Instant::now() + self.probe.saturating_mul(COUNT_PROBES);
                     queue.push_back(counters.begin().into());
+                    Verdict::Continue
+                }
+                orders = self.orders.take(), if self.link == Link::Up => {
+                    let (xid, now) = (self.session.unused_xid(), Instant::now());
+                    let orders = orders.into_iter().filter(|(_, caller)| !caller.is_closed());
+                    let messages = orders.map(|(order, caller)| taps.begin(order, caller, xid, now));
+                    queue.extend(messages.filter(|it| !it.is_empty()).map(Outgoing::from));
+                    Verdict::Continue
+                }
+                () = sleep_until(taps.deadline()) => {
+                    queue.push_back(taps.expire(Instant::now()).into());
                     Verdict::Continue
                 }
                 requests = self.traffic.take() => {
@@ -501,7 +521,9 @@ mod tests {
                 probe: Duration::from_secs(5),
                 tls: None,
             };
-            let task = tokio::spawn(Task::new(spec, mailbox, Mailbox::new(), settings).run());
+            let task = tokio::spawn(
+                Task::new(spec, mailbox, Mailbox::new(), Mailbox::new(), settings).run(),
+            );
             let (stream, _) = listener.accept().await.expect("a connection");
             Switch {
                 stream,

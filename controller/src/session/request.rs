@@ -8,6 +8,13 @@ use openflow_rs::{
     Meter, MeterCommand, MeterMod, MultipartRequest, Part, SwitchConfig,
 };
 
+impl super::Session {
+    /// Returns a transaction ID that is far from those of the session's requests.
+    pub(crate) fn unused_xid(&self) -> u32 {
+        (self.next_xid ^ (1 << 31)).max(1)
+    }
+}
+
 /// Encodes a message without flows or buckets, which always succeeds.
 pub(super) fn encode(xid: u32, message: Message) -> Bytes {
     message

@@ -1,0 +1,70 @@
+//! Groups dropped packets by their headers, and finds their ports and addresses.
+//!
+//! Must not: keep a payload, or believe a source address that port security has not checked.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use openflow_rs::{Field, PacketIn2};
+use weft_compiler::acl_log::describe;
+use weft_compiler::interpret::frame::Frame;
+use weft_compiler::pipeline::{Stage, register};
+use weft_expr::Symbol;
+use weft_inspect::exam::{End, Sample};
+use weft_inspect::snapshot::DropReason;
+
+use crate::counters::MISSES;
+
+/// Returns the most frequent kinds of packets.
+pub(super) fn group<'a>(node: &str, packets: impl Iterator<Item = &'a PacketIn2>) -> Vec<Sample> {
+    let mut kinds = BTreeMap::new();
+    for sample in packets.map(|packet| read(node, packet)) {
+        let kind = (
+            sample.reason,
+            sample.from.ofport,
+            sample.to.ofport,
+            sample.packet.clone(),
+        );
+        kinds.entry(kind).or_insert(sample).count += 1;
+    }
+    let mut samples = Vec::from_iter(kinds.into_values());
+    samples.sort_by_key(|it| Reverse(it.count));
+    samples.truncate(KINDS_MAX);
+    samples
+}
+
+fn read(node: &str, packet: &PacketIn2) -> Sample {
+    let miss = MISSES.iter().find(|it| it.0.get() == packet.table);
+    let reason = miss.map_or(DropReason::Policy, |it| it.1);
+    let fields = Frame::parse(&packet.packet).unwrap_or_default().fields;
+    let address = |ipv4, ipv6| match fields.get(Symbol::EthType) {
+        0x0800 => Some(IpAddr::V4(Ipv4Addr::from_bits(
+            fields.get(ipv4).try_into().ok()?,
+        ))),
+        0x86dd => Some(IpAddr::V6(Ipv6Addr::from_bits(fields.get(ipv6)))),
+        _ => None,
+    };
+    let port = |field| u16::try_from(packet.metadata.exact_value(field)?).ok();
+    let is_checked = matches!(reason, DropReason::Policy | DropReason::UnknownDestination);
+    let is_egress = packet.table == Stage::LsOutStateful.table().get();
+    Sample {
+        node: node.to_owned(),
+        reason,
+        count: 0,
+        packet: describe(&packet.packet),
+        from: End {
+            ofport: port(Field::InPort),
+            address: address(Symbol::Ip4Src, Symbol::Ip6Src).filter(|_| is_checked),
+            name: None,
+        },
+        to: End {
+            ofport: port(Field::Reg(register::OFPORT)).filter(|_| is_egress),
+            address: address(Symbol::Ip4Dst, Symbol::Ip6Dst),
+            name: None,
+        },
+    }
+}
+
+/// Number of kinds for each node.
+const KINDS_MAX: usize = 20;

@@ -1,0 +1,116 @@
+//! Plans an examination: takes from the compiler what each node's part needs.
+//!
+//! Must not: wait for a switch.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use weft_compiler::NodeName;
+use weft_inspect::Snapshot;
+use weft_inspect::exam::{Exam, Step};
+
+use super::Main;
+use crate::counters::{DENIALS, MISSES};
+use crate::examination::{Compiled, Job, Visit};
+
+impl Main {
+    /// Returns a visit for each node of the snapshot that this controller has a session with.
+    pub(super) fn plan(&self, exam: &Exam, snapshot: &mut Snapshot) -> Vec<Visit> {
+        snapshot.exam.mtu = self.cluster.pod_mtu();
+        let mut nodes = Vec::from_iter(snapshot.nodes.iter().filter(|it| it.1.has_switch));
+        if matches!(
+            exam,
+            Exam::Drops {
+                sample: Some(_),
+                ..
+            }
+        ) && nodes.len() > SAMPLED_MAX
+        {
+            nodes.sort_by_key(|it| Reverse(it.1.drops_per_minute));
+            let reason =
+                format!("only the {SAMPLED_MAX} nodes with most drops are sampled; name it");
+            let skipped = nodes.drain(SAMPLED_MAX..);
+            snapshot
+                .exam
+                .failed
+                .extend(skipped.map(|it| (it.0.clone(), reason.clone())));
+        }
+        let ring = Vec::from_iter(self.nodes.keys());
+        let visits = nodes.into_iter().filter_map(|(name, _)| {
+            let node = NodeName::from(name.as_str());
+            Some(Visit {
+                job: self.job(exam, &node, &ring, snapshot)?,
+                orders: self.nodes.get(&node)?.orders.clone(),
+                node: name.clone(),
+            })
+        });
+        visits.collect()
+    }
+
+    fn job(
+        &self,
+        exam: &Exam,
+        node: &NodeName,
+        ring: &[&NodeName],
+        snapshot: &Snapshot,
+    ) -> Option<Job> {
+        let compiler = self.compiler.as_deref();
+        Some(match exam {
+            Exam::Identify(_) => return None,
+            Exam::Drops { sample, .. } => Job::Sample(
+                (*sample)?,
+                compiler?.drop_taps(node, &MISSES.map(|it| it.0), &DENIALS),
+            ),
+            Exam::Flows(selection) => {
+                let state = compiler?.desired(node)?;
+                let title = |key| self.observer.title(&compiler?.subject_of_flow(node, key)?);
+                Job::Compare(Compiled {
+                    flows: state
+                        .flows()
+                        .map(|it| (it.clone(), title(it.key())))
+                        .collect(),
+                    groups: state.groups().clone(),
+                    object: snapshot.exam.object.clone(),
+                    is_drift_only: selection.is_drift_only,
+                })
+            }
+            Exam::Capture(id, step, capture) => Job::Capture(*id, *step, capture.clone()),
+            Exam::Doctor(id, step) => {
+                let mtu = snapshot.exam.mtu;
+                let peers = neighbours(ring.binary_search(&node).ok()?, ring.len());
+                let peers = peers
+                    .into_iter()
+                    .filter_map(|it| ring.get(it))
+                    .filter(|_| *step == Step::Poll);
+                let probe = |peer: &NodeName, length| {
+                    Some((
+                        peer.to_string(),
+                        compiler?.tunnel_probe(node, peer, length)?,
+                    ))
+                };
+                let probes = peers
+                    .flat_map(|peer| [probe(peer, SMALL_PROBE), probe(peer, mtu)])
+                    .flatten()
+                    .collect();
+                Job::Probe {
+                    id: *id,
+                    step: *step,
+                    mtu,
+                    probes,
+                }
+            }
+        })
+    }
+}
+
+/// The positions near one in a ring. Up to 9 nodes these are all others; beyond that, the work grows only with the number of nodes.
+fn neighbours(own: usize, all: usize) -> BTreeSet<usize> {
+    (1..all.min(5))
+        .flat_map(|distance| [(own + distance) % all, (own + all - distance) % all])
+        .collect()
+}
+
+/// Number of nodes that one replica samples at once.
+const SAMPLED_MAX: usize = 20;
+/// Payload of a probe that fits any network, in bytes.
+const SMALL_PROBE: u16 = 64;
