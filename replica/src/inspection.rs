@@ -14,11 +14,12 @@ mod metrics;
 mod objects;
 mod socket;
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use weft_controller::Inspector;
+use weft_inspect::exam::{Exam, Replica, Step};
 use weft_inspect::{Query, Snapshot};
 use weft_northd::inquiry::{Inquiries, Inquiry};
 use weft_northd::kubernetes::Client;
@@ -96,10 +97,22 @@ impl Parts {
     }
 
     async fn ask(self, query: Query) -> Snapshot {
+        let is_about_replicas = matches!(query, Query::Exam(Exam::Doctor(_, Step::Open)));
         let snapshot = async { self.controller.as_ref()?.ask(query).await };
         let Some(mut snapshot) = snapshot.await else {
             return Snapshot::blind("the controller is starting, or waits for the API server");
         };
+        if is_about_replicas {
+            let expiries = metrics::expiries(self.certificates).await.into_iter();
+            let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+            snapshot.exam.replicas.push(Replica {
+                version: env!("CARGO_PKG_VERSION").to_owned(),
+                now_ms: now.as_millis().try_into().unwrap_or(u64::MAX),
+                expiries: expiries
+                    .map(|(authority, time)| (authority.to_owned(), time))
+                    .collect(),
+            });
+        }
         snapshot.is_leader = self.leads.is_none_or(|leads| *leads.borrow());
         let api_trouble = self
             .api_trouble

@@ -17,6 +17,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
 use tokio::sync::{OnceCell, watch};
 use weft_inspect::{Query, metrics};
+use weft_stream::TlsFiles;
 use x509_parser::pem::Pem;
 
 use super::{Parts, serve_clients};
@@ -71,18 +72,22 @@ impl Scrapes {
 async fn scrape(parts: Parts) -> String {
     let certificates = parts.certificates.clone();
     let mut snapshot = parts.ask(Query::Metrics).await;
+    snapshot.totals.expiries = expiries(certificates).await;
+    metrics::encode(snapshot)
+}
+
+/// For each authority: the earliest expiry, in seconds since the Unix epoch.
+pub(super) async fn expiries(certificates: Option<TlsFiles>) -> Vec<(&'static str, i64)> {
+    let mut expiries = Vec::new();
     if let Some(files) = certificates {
         for (authority, file) in [
             ("controllers", files.certificate),
             ("nodes", files.ca_certificate),
         ] {
-            snapshot
-                .totals
-                .expiries
-                .extend(expiry(&file).await.map(|time| (authority, time)));
+            expiries.extend(expiry(&file).await.map(|time| (authority, time)));
         }
     }
-    metrics::encode(snapshot)
+    expiries
 }
 
 /// The earliest expiry of the certificates in a PEM file, in seconds since the Unix epoch.
