@@ -5,6 +5,7 @@
 //! Must not: execute a command.
 
 mod certificates;
+pub(crate) mod exam;
 pub(crate) mod inspect;
 
 use std::net::{IpAddr, SocketAddr};

@@ -6,6 +6,7 @@
 //!
 //! Must not: judge facts, or word an answer. `weft-inspect` does.
 
+mod exam;
 mod replicas;
 mod ui;
 
@@ -58,6 +59,7 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
             };
             return ui::run(it.port, controllers).await.map(fine);
         }
+        Inspect::Examine(it) => return exam::run(it, plugin).await,
         Inspect::Relay(it) => return relay(it).await.map(fine),
         Inspect::Status(it) => (Query::Status, &it.common),
         Inspect::Nodes(common) => (Query::Nodes, common),

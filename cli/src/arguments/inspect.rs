@@ -50,6 +50,8 @@ Exit status: 0 connected, 1 not connected, 2 wrong usage, 3 not known.")]
 
 Exit status: 0 all nodes work, 1 a node has a problem, 3 not known.")]
     Nodes(Common),
+    #[command(flatten)]
+    Examine(super::exam::Examine),
     /// Show the network in a browser on this machine, until Ctrl-C
     #[command(after_help = "Examples:
   weft ui

@@ -81,6 +81,11 @@ impl Replicas {
         Ok(merged)
     }
 
+    /// Runs kubectl in weft's namespace with these words, and returns its output.
+    pub(super) async fn kubectl_output(&self, words: &str) -> Result<String> {
+        output(self.kubectl().args(words.split(' '))).await
+    }
+
     async fn connect(&self) -> Result<Relays> {
         let mut processes = Vec::new();
         for name in self.names().await? {
