@@ -181,6 +181,7 @@ pub async fn a_kept_demo_can_be_inspected_with_the_printed_commands_and_follows_
         .spawn()?;
     let mut lines = BufReader::new(demo.stdout.take().context("a pipe")?).lines();
     line_with(&mut lines, "running until Ctrl-C").await?;
+    let mut commands = Vec::new();
     for (begin, more, found) in [
         ("ovn-nbctl", "", "port default_b"),
         ("nsenter", "", "10.128.0."),
@@ -190,6 +191,17 @@ pub async fn a_kept_demo_can_be_inspected_with_the_printed_commands_and_follows_
         (" trace ", "", "Delivered to default/"),
     ] {
         let line = line_with(&mut lines, begin).await? + more;
+        if begin == " status " {
+            let others = [
+                (" doctor ", "Nodes: 1 of 1"),
+                (" flows --pod a ", "pod default/a"),
+                (" capture a --seconds 1 ", "Captured"),
+            ];
+            commands.extend(others.map(|(other, found)| (line.replace(begin, other), found)));
+        }
+        commands.push((line, found));
+    }
+    for (line, found) in commands {
         let output = Command::new("sh")
             .args(["-c", &line])
             .env(lab::AS_WEFT, "1")

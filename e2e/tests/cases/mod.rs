@@ -14,6 +14,7 @@ mod cni;
 mod connections;
 mod demo;
 mod errors;
+mod examine;
 mod exposed;
 mod faults;
 mod harness;
@@ -114,6 +115,9 @@ cases! {
     upgrade::a_controller_with_different_flows_takes_over_in_one_bundle_and_loses_no_packet,
     standalone::a_separate_controller_reaches_its_nodes_over_the_underlay_and_follows_the_nodes_file,
     standalone::restarting_an_external_ovsdb_server_disturbs_nothing,
+    examine::a_capture_copies_packets_and_leaves_nothing_behind,
+    examine::drops_and_flows_name_their_pods,
+    examine::the_doctor_finds_narrow_and_closed_tunnels_and_a_bundle_has_its_report,
     inspect::a_trace_names_the_cause_and_agrees_with_real_packets,
     inspect::a_node_that_stops_is_first_in_every_answer_until_it_returns,
     inspect::metrics_count_what_happens_on_the_switches,

@@ -214,6 +214,9 @@ pub fn kubectl_weft_traces_a_packet(cluster: &Cluster) -> Result<()> {
     for (command, part) in [
         ("trace shop/p0 shop/p1 --probe tcp:8080", "delivered"),
         ("pod -n shop p0", "shop/p0 is connected"),
+        ("flows --pod shop/p0", "classify"),
+        ("capture shop/p0 --seconds 1", "Captured"),
+        ("doctor", "✓ Tunnels"),
     ] {
         eventually(|| {
             let answer = cluster.kubectl_weft(command)?;
