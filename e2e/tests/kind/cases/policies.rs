@@ -49,7 +49,7 @@ pub fn a_network_policy_selects_who_reaches_a_pod(cluster: &Cluster) -> Result<(
         ensure!(answers == [true], "the host of {} is refused", place.pod);
     }
     let trace = cluster.kubectl_weft("trace shop/p1 shop/p0 --probe tcp:8080");
-    let trace = trace.map_or_else(|error| format!("{error:#}"), |trace| trace);
+    let trace = trace.unwrap_or_else(|error| format!("{error:#}"));
     ensure!(trace.contains("NetworkPolicy shop/web"), "{trace}");
     // A label is enough to get in.
     cluster.kubectl("label pod -n shop p1 client=yes")?;
