@@ -256,19 +256,18 @@ pub(crate) fn title_of(port: &LogicalSwitchPort) -> String {
     format!("{noun} {}", name_of(port))
 }
 
-/// The first MAC of a port, with its IP addresses.
-pub(crate) fn addresses_of(port: &LogicalSwitchPort) -> Option<(Mac, Vec<IpAddr>)> {
-    let mut entries = port.dynamic_addresses.iter().chain(&port.addresses);
-    entries.find_map(|entry| {
+/// All IP addresses of a port, each with its MAC.
+pub(crate) fn addresses_of(port: &LogicalSwitchPort) -> impl Iterator<Item = (Mac, IpAddr)> {
+    let entries = port.dynamic_addresses.iter().chain(&port.addresses);
+    entries.flat_map(|entry| {
         let mut words = entry.split_whitespace();
-        let mac = words.next()?.parse().ok()?;
-        let address = |word: &str| word.split('/').next()?.parse().ok();
-        Some((mac, words.filter_map(address).collect()))
+        let mac: Option<Mac> = words.next().and_then(|word| word.parse().ok());
+        words.filter_map(move |word| mac.zip(word.split('/').next()?.parse().ok()))
     })
 }
 
 pub(crate) fn ips_of(port: &LogicalSwitchPort) -> Vec<IpAddr> {
-    addresses_of(port).map(|(_, ips)| ips).unwrap_or_default()
+    addresses_of(port).map(|(_, ip)| ip).collect()
 }
 
 /// Namespace and name of the Service that has a load balancer.

@@ -14,7 +14,9 @@ use weft_compiler::{Compilation, Compiler, Diagnostic, Input, NodeName};
 use crate::directory::{Directory, name_of};
 use crate::metrics::Totals;
 use crate::query::Query;
-use crate::snapshot::{Counters, DropReason, LISTED, Node, Problem, ProblemKind, Snapshot};
+use crate::snapshot::{
+    Counters, DropReason, LISTED, Node, Problem, ProblemKind, SILENT_SWITCH, Snapshot,
+};
 use crate::trace;
 use crate::words::{count, duration};
 use journal::Journal;
@@ -36,7 +38,9 @@ pub struct Observer {
 #[derive(Debug, Default)]
 struct Observed {
     is_kept: bool,
-    /// `None` until the first contact.
+    is_connected: bool,
+    is_silent: bool,
+    /// True if it is connected and not silent. `None` until the first contact.
     is_reachable: Option<bool>,
     since_ms: u64,
     /// The last counters, and their time.
@@ -65,12 +69,34 @@ impl Observer {
         }
     }
 
-    /// Notes whether a node answers.
-    pub fn set_reachable(&mut self, name: &NodeName, is_reachable: bool, now_ms: u64) {
-        let node = self.nodes.get_mut(name);
-        let Some(node) = node.filter(|it| it.is_reachable.unwrap_or(false) != is_reachable) else {
+    /// Notes whether a node's sessions are connected.
+    pub fn set_reachable(&mut self, name: &NodeName, is_connected: bool, now_ms: u64) {
+        if let Some(node) = self.nodes.get_mut(name) {
+            node.is_connected = is_connected;
+        }
+        self.update_reachable(name, now_ms);
+    }
+
+    /// Notes for how long a connected switch has not answered. `None` if it answers, or its connection has ended.
+    pub fn set_silence(&mut self, name: &NodeName, silence: Option<Duration>, now_ms: u64) {
+        if let Some(node) = self.nodes.get_mut(name) {
+            node.is_silent = silence.is_some();
+        }
+        self.update_reachable(name, now_ms);
+        if let (Some(node), Some(silence)) = (self.nodes.get_mut(name), silence) {
+            let silent_ms = silence.as_millis().try_into().unwrap_or(u64::MAX);
+            node.since_ms = node.since_ms.min(now_ms.saturating_sub(silent_ms));
+        }
+    }
+
+    fn update_reachable(&mut self, name: &NodeName, now_ms: u64) {
+        let Some(node) = self.nodes.get_mut(name) else {
             return;
         };
+        let is_reachable = node.is_connected && !node.is_silent;
+        if node.is_reachable.unwrap_or(false) == is_reachable {
+            return;
+        }
         let lasted = now_ms.saturating_sub(std::mem::replace(&mut node.since_ms, now_ms));
         let is_first = node.is_reachable.replace(is_reachable).is_none();
         if is_first || !node.is_kept {
@@ -97,13 +123,20 @@ impl Observer {
 
     /// Notes the start of a compilation.
     pub fn compiling(&mut self, inputs: &[Input], now_ms: u64) {
+        // A binding is repeated when its details change, which attaches nothing.
+        let attached = inputs.iter().filter_map(|input| match input {
+            Input::Binding(port, Some(binding)) => {
+                let before = self.directory.bindings.get(port);
+                let is_new = before
+                    .is_none_or(|it| (&it.node, it.ofport) != (&binding.node, binding.ofport));
+                is_new.then_some((port, &binding.node))
+            }
+            _ => None,
+        });
+        let attached = BTreeMap::from_iter(attached).into_values();
         let described = inputs
             .iter()
             .filter_map(|input| self.directory.apply(input));
-        let attached = inputs.iter().filter_map(|input| match input {
-            Input::Binding(_, Some(binding)) => Some(&binding.node),
-            _ => None,
-        });
         if self.has_started {
             self.journal.begin(described, attached, now_ms);
         } else {
@@ -247,6 +280,7 @@ impl Observer {
             let behind = self.journal.behind_since(name);
             let node = Node {
                 is_kept: node.is_kept,
+                trouble: node.is_silent.then(|| SILENT_SWITCH.to_owned()),
                 state_ms: now_ms.saturating_sub(node.since_ms),
                 behind_ms: behind.map(|since| now_ms.saturating_sub(since)),
                 counters: node.counters.as_ref().map(|(counters, _)| counters.clone()),

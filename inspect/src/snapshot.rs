@@ -227,6 +227,8 @@ pub struct Pod {
     pub node: Option<String>,
     /// OpenFlow port of its interface. `None` if it is not attached.
     pub ofport: Option<u16>,
+    /// A sentence for each interface that claims its port and was refused.
+    pub refused_claims: Vec<String>,
     /// Its IP addresses.
     pub addresses: Vec<String>,
     /// Its MTU, in bytes.
@@ -275,6 +277,8 @@ pub struct Path {
     pub rules: Vec<String>,
     /// The Service without endpoints at which it ends.
     pub empty_service: Option<String>,
+    /// The port of the sender or the receiver, if it is not attached.
+    pub unattached_port: Option<String>,
     /// The end for scripts: `delivered to PORT on NODE with TTL 63`, or a line that starts with `dropped`.
     pub result: String,
 }
@@ -384,6 +388,8 @@ impl From<String> for Failure {
     }
 }
 
+/// The [`Node::trouble`] of a switch that hangs.
+pub const SILENT_SWITCH: &str = "Its ovs-vswitchd is connected, but does not answer.";
 /// Start of a hop between two nodes.
 pub(crate) const TUNNEL_HOP: &str = "tunnel to ";
 /// Number of pods, or of problems of one kind, that a snapshot lists.

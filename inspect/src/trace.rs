@@ -12,6 +12,7 @@ mod packet;
 mod paths;
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use weft_compiler::interpret::Outlet;
 use weft_compiler::logical_flow::DatapathRef;
@@ -32,6 +33,8 @@ struct Sending<'a> {
     /// `None` for a microflow.
     to: Option<Named<'a>>,
     packet: Packet,
+    /// True if the packet is a ping only because the request names no port.
+    is_ping_by_default: bool,
 }
 
 /// Why no packet is traced.
@@ -40,6 +43,14 @@ enum Unsent {
     Failure(Failure),
     /// The network is the reason: a sentence and the remedy.
     Impossible(String, String),
+    /// The first hop is outside the logical network: a sentence and the reason.
+    Open(String, String),
+    /// The port with this name has no interface.
+    Unattached {
+        port: String,
+        end: String,
+        remedy: String,
+    },
 }
 
 impl From<Failure> for Unsent {
@@ -66,25 +77,33 @@ pub(crate) fn run(
                 ..
             } = &sending;
             let outcome = compiler.trace(node, *switch, &from.name, packet);
+            let mut paths = paths::of(directory, &sending, &outcome);
+            if sending.is_ping_by_default {
+                for path in paths
+                    .iter_mut()
+                    .filter(|it| !it.is_delivered && !it.is_open)
+                {
+                    path.notes
+                        .push("This traced a ping. For TCP, add :PORT to the receiver.".to_owned());
+                }
+            }
             Traced {
                 packet: listing::microflow(&from.name, packet),
-                paths: paths::of(directory, &sending, &outcome),
+                paths,
                 listing: listing::of(&request.forms, packet, &outcome),
             }
         }
-        Err(Unsent::Impossible(end, remedy)) => {
-            let (notes, result) = (vec![remedy], "dropped".to_owned());
-            let paths = vec![Path {
-                end,
-                notes,
-                result,
-                ..Path::default()
-            }];
-            Traced {
-                paths,
-                ..Traced::default()
-            }
-        }
+        Err(Unsent::Impossible(end, remedy)) => only(dropped(end, remedy)),
+        Err(Unsent::Unattached { port, end, remedy }) => only(Path {
+            unattached_port: Some(port),
+            ..dropped(end, remedy)
+        }),
+        Err(Unsent::Open(end, reason)) => only(Path {
+            is_open: true,
+            end,
+            notes: vec![reason],
+            ..Path::default()
+        }),
         Err(Unsent::Failure(failure)) => {
             snapshot.failure = Some(failure);
             return;
@@ -96,6 +115,22 @@ pub(crate) fn run(
         .filter_map(|it| it.empty_service.clone());
     snapshot.empty_services = empty.map(|service| (service, None)).collect();
     snapshot.trace = Some(traced);
+}
+
+fn only(path: Path) -> Traced {
+    Traced {
+        paths: vec![path],
+        ..Traced::default()
+    }
+}
+
+fn dropped(end: String, remedy: String) -> Path {
+    Path {
+        end,
+        notes: vec![remedy],
+        result: "dropped".to_owned(),
+        ..Path::default()
+    }
 }
 
 fn prepare<'a>(
@@ -111,6 +146,8 @@ fn prepare<'a>(
             probe,
             is_ipv4,
         } => {
+            let typed = from.text.parse::<IpAddr>().ok();
+            let is_ipv4 = is_ipv4.or(typed.map(|it| it.is_ipv4()));
             let from = directory.find_port(from)?;
             let (mut to, port) = packet::receiver(directory, to)?;
             let probe = packet::probe(probe.as_deref(), port)?;
@@ -124,15 +161,16 @@ fn prepare<'a>(
                 Named::Service(rows) => subjects.extend(rows.first().map(|it| balancer_name(it))),
                 Named::Address(_) => {}
             }
-            let target = packet::target(from, &to, (probe, port), *is_ipv4)?;
+            let target = packet::target(from, &to, (probe, port), is_ipv4)?;
             let from = directory.port_towards(from, &[target.0]).unwrap_or(from);
             let (switch, node) = locate(compiler, from)?;
-            let packet = packet::first_packet(directory, (from, switch), target)?;
+            let packet = packet::first_packet(directory, (from, switch), typed, target)?;
             Ok(Sending {
                 from,
                 switch,
                 node,
                 to: Some(to),
+                is_ping_by_default: probe.is_none() && target.2 == 0,
                 packet,
             })
         }
@@ -158,6 +196,7 @@ fn prepare<'a>(
                 switch,
                 node,
                 to: None,
+                is_ping_by_default: false,
                 packet,
             })
         }
@@ -194,7 +233,11 @@ fn locate(
         let remedy = format!(
             "No interface on {node} has its port. If it is a pod, its Events have the reason."
         );
-        Unsent::Impossible(format!("{name} is not attached."), remedy)
+        Unsent::Unattached {
+            port: port.name.clone(),
+            end: format!("{name} is not attached."),
+            remedy,
+        }
     };
     Ok((switch, node.ok_or_else(unattached)?))
 }

@@ -22,6 +22,10 @@ pub(super) fn answer(pod: &Pod, snapshot: &Snapshot, now_ms: u64) -> Answer {
             format!("{name} is on {on}, which {}.", node.predicate()),
         )
         .with(node.details()),
+        None if pod.ofport.is_none() && !pod.refused_claims.is_empty() => {
+            Finding::new(Level::Problem, format!("{name} is not attached."))
+                .with(&pod.refused_claims)
+        }
         None if pod.ofport.is_none() => {
             Finding::new(Level::Problem, format!("{name} is not attached.")).with([format!(
                 "No interface on {on} has its port. If it is a pod, its Events have the reason."

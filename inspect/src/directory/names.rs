@@ -22,6 +22,14 @@ pub(crate) enum Named<'a> {
 }
 
 impl Name {
+    /// Reads the DNS name of a Service: `web.shop.svc`, with or without the cluster's domain.
+    fn in_dns(&self) -> Option<Name> {
+        let [name, namespace, "svc", ..] = Vec::from_iter(self.text.split('.'))[..] else {
+            return None;
+        };
+        Some(Name::new(&format!("svc/{namespace}/{name}"), namespace))
+    }
+
     /// `namespace/name`, without a kind. The text alone is tried first, because a namespace may be named `service`.
     fn qualified(&self, kinds: &[&str]) -> [String; 2] {
         let bare = kinds.iter().find_map(|kind| self.text.strip_prefix(kind));
@@ -64,6 +72,9 @@ impl Directory {
             Some(_) => service().or_else(pod),
             None => pod().or_else(service),
         };
+        if let (None, Some(service)) = (&found, name.in_dns()) {
+            return self.find_receiver(&service, port);
+        }
         found.ok_or_else(|| {
             let services = self.balancers.values().map(|row| balancer_name(row));
             self.unknown(name, "pod, port or Service", services.collect())

@@ -121,23 +121,29 @@ fn no_address(name: &str) -> Unsent {
     Unsent::Impossible(format!("{name} has no address of this family."), remedy)
 }
 
-/// Returns the packet with which a port starts a connection.
+/// Returns the packet with which a port starts a connection. `typed` is the address by which the user has named the sender.
 pub(super) fn first_packet(
     directory: &Directory,
     (from, switch): (&LogicalSwitchPort, DatapathRef),
+    typed: Option<IpAddr>,
     (target, protocol, port): Target<'_>,
 ) -> Result<Packet, Unsent> {
     let name = name_of(from);
-    let unknown = || Failure::from(format!("{name} has no fixed address; write a microflow."));
-    let (mac, sources) = addresses_of(from).ok_or_else(unknown)?;
-    let source = sources
-        .into_iter()
-        .find(|it| it.is_ipv4() == target.is_ipv4());
-    let source = source.ok_or_else(|| no_address(&name))?;
-    let first_hop = first_hop(directory, (from, switch), source, target).ok_or_else(|| {
-        let reason = format!("Its switch has neither a port with this address nor a router port for the network of {source}.");
-        Unsent::Impossible(format!("{name} has no route to {target}."), reason)
-    })?;
+    if addresses_of(from).next().is_none() {
+        return Err(
+            Failure::from(format!("{name} has no fixed address; write a microflow.")).into(),
+        );
+    }
+    if let Some(typed) = typed.filter(|it| it.is_ipv4() != target.is_ipv4()) {
+        let message =
+            format!("{typed} and {target} are of different families; name the sender as {name}.");
+        return Err(Failure::from(message).into());
+    }
+    let sources = addresses_of(from).filter(|it| it.1.is_ipv4() == target.is_ipv4());
+    let source = sources.min_by_key(|it| Some(it.1) != typed);
+    let (mac, source) = source.ok_or_else(|| no_address(&name))?;
+    let first_hop = first_hop(directory, (from, switch), source, target)
+        .ok_or_else(|| no_first_hop(directory, (from, switch), source, target))?;
     let mut packet = Packet::new();
     packet.set(Symbol::EthSrc, mac);
     packet.set(Symbol::EthDst, first_hop);
@@ -199,12 +205,52 @@ fn first_hop(
         .any(|it| it.parse().ok() == Some(IpNet::from(source)));
     let is_neighbour = !is_alone && gateway.is_none_or(|(network, _)| network.contains(&target));
     let ports = directory.ports_of(switch).filter(|_| is_neighbour);
-    let neighbour = ports
-        .filter_map(addresses_of)
-        .find(|(_, ips)| ips.contains(&target));
+    let neighbour = ports.flat_map(addresses_of).find(|(_, ip)| *ip == target);
     neighbour
         .map(|(mac, _)| mac)
         .or(gateway.map(|(_, mac)| mac))
+}
+
+/// Explains why no row has a MAC for the target.
+fn no_first_hop(
+    directory: &Directory,
+    (from, switch): (&LogicalSwitchPort, DatapathRef),
+    source: IpAddr,
+    target: IpAddr,
+) -> Unsent {
+    let request = if target.is_ipv4() {
+        "ARP"
+    } else {
+        "neighbour solicitations"
+    };
+    let switch = directory.switches.get(&switch.uuid);
+    let ports = switch.into_iter().flat_map(|it| directory.ports_of(it));
+    let open = ports
+        .filter(|it| it.uuid != from.uuid && it.enabled != Some(false))
+        .find(|it| it.kind == "localnet" || it.addresses.iter().any(|entry| entry == "unknown"));
+    if let Some(open) = open {
+        return Unsent::Open(
+            format!("Not known: {target} may be behind port {}.", open.name),
+            format!(
+                "It depends on who answers {request} there. To trace further, write a microflow with that MAC as eth.dst."
+            ),
+        );
+    }
+    let mut vips = directory.balancers.values().flat_map(|it| it.vips.keys());
+    if vips.any(|vip| socket_of(vip).is_some_and(|it| it.0 == target)) {
+        return Unsent::Impossible(
+            format!("Nothing answers {request} for the virtual address {target}."),
+            format!(
+                "Join the switch to a router with a port in the network of {source}, and keep the virtual address outside that network."
+            ),
+        );
+    }
+    Unsent::Impossible(
+        format!("{} has no route to {target}.", name_of(from)),
+        format!(
+            "Its switch has neither a port with this address nor a router port for the network of {source}."
+        ),
+    )
 }
 
 /// Returns the ingress port and the packet of a microflow.
