@@ -35,7 +35,7 @@ use weft_schema::service;
 use crate::chassis::{Answer, Facts, Localnets};
 use crate::nodes::{NodeSpec, Nodes};
 use crate::northbound::{Northbound, Progress, Stamp};
-use crate::ports::Ports;
+use crate::ports::{Ports, Refusal};
 use crate::turn::Turn;
 
 use bound_ports::BoundPorts;
@@ -300,6 +300,11 @@ impl Cluster {
     #[must_use]
     pub fn port_counts(&self) -> (usize, usize) {
         self.bound.counts()
+    }
+
+    /// Returns why interfaces that claim a port do not have it.
+    pub(crate) fn refused_claims(&self, port: &str) -> impl Iterator<Item = &Refusal> {
+        self.ports.refusals(port)
     }
 
     /// Returns three values of `nb_cfg`: the latest that is compiled, that all nodes of this controller have acknowledged, and that the nodes of all controllers

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use weft_inspect::exam::Exam;
-use weft_inspect::snapshot::Traffic;
+use weft_inspect::snapshot::{SILENT_SWITCH, Traffic};
 use weft_inspect::{Query, Snapshot};
 
 use crate::examination::Visit;
@@ -32,7 +32,7 @@ pub(crate) struct Request {
 #[derive(Debug, Default)]
 pub(crate) struct Reply {
     pub(crate) snapshot: Snapshot,
-    /// For each node that the verdict depends on. Its session would notice a silence only after several probe intervals.
+    /// For each node that the verdict depends on. Its session would notice a silence only after two probe intervals.
     pub(crate) signs_of_life: Vec<(String, oneshot::Receiver<Traffic>)>,
     /// The traffic of the pod. It is requested first, so it arrives before its node's sign of life.
     pub(crate) traffic: Option<oneshot::Receiver<Traffic>>,
@@ -70,11 +70,11 @@ impl Inspector {
         }
         let deadline = tokio::time::Instant::now() + Duration::from_millis(SWITCH_TIMEOUT_MS);
         for (name, sign) in signs_of_life {
-            if !matches!(tokio::time::timeout_at(deadline, sign).await, Ok(Ok(_)))
-                && let Some(node) = snapshot.nodes.get_mut(&name)
+            if let Some(node) = snapshot.nodes.get_mut(&name)
+                && node.trouble.is_none()
+                && !matches!(tokio::time::timeout_at(deadline, sign).await, Ok(Ok(_)))
             {
-                node.trouble =
-                    Some("Its ovs-vswitchd is connected, but does not answer.".to_owned());
+                node.trouble = Some(SILENT_SWITCH.to_owned());
                 node.state_ms = SWITCH_TIMEOUT_MS;
             }
         }

@@ -596,7 +596,12 @@ impl Main {
                 status.openflow = link == crate::cluster::Link::Up;
                 self.observer
                     .set_reachable(&node, queries::is_reachable(status), now().epoch_ms);
+                self.observer.set_silence(&node, None, now().epoch_ms);
                 self.handle(Event::Link(node, link));
+            }
+            Report::Silent(since) => {
+                let silence = since.map(|it| it.elapsed());
+                self.observer.set_silence(&node, silence, now().epoch_ms);
             }
             Report::Refused(refused) => {
                 // While a compilation has the compiler, only empty lists get here.

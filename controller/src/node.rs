@@ -44,6 +44,8 @@ pub(crate) enum Report {
     /// Why the node's database cannot be reached. Empty once it can.
     Trouble(String),
     Link(Link),
+    /// The switch is connected, but has not answered since this time. `None` once it does.
+    Silent(Option<std::time::Instant>),
     Acknowledged(u64),
     /// All flows and groups that the switch refuses. Sent before the acknowledgement of the others.
     Refused(Vec<Refusal>),

@@ -255,6 +255,11 @@ impl Ports {
         self.bound.iter()
     }
 
+    /// Returns the refused claims of a port.
+    pub(crate) fn refusals(&self, port: &str) -> impl Iterator<Item = &Refusal> {
+        self.refused.get(port).into_iter().flatten()
+    }
+
     fn decide(&self, port: &Arc<str>) -> (Option<Bound>, BTreeSet<Refusal>) {
         let mut refusals = BTreeSet::new();
         // A claim of an unknown port is ignored: the interface may exist before the port's row.

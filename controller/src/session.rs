@@ -434,8 +434,7 @@ impl Session {
                 self.health_checks.answered(&packet, now, effects);
             }
             Message::PacketIn2(packet) if HostProbe::is_answer(&packet.userdata) => {
-                let timeout = self.probe;
-                self.host_probes.answered(&packet, now, timeout, effects);
+                self.host_probes.answered(&packet, now, self.probe, effects);
             }
             Message::PacketIn2(packet) if AclLog::is_report(&packet.userdata) => {
                 if let Some(report) = AclLog::decode(&packet.userdata)
@@ -733,6 +732,11 @@ impl Session {
             self.echo_asked = true;
             effects.push(Effect::Send(request::echo(self.take_xid())));
         }
+    }
+
+    /// Returns the time of the switch's last message, if an echo request is pending.
+    pub(crate) fn quiet_since(&self) -> Option<Instant> {
+        self.echo_asked.then_some(self.heard)
     }
 
     /// Returns whether a request is pending.

@@ -46,6 +46,7 @@ impl Main {
             tracing::error!("a query panicked; please report this");
             return Ok(());
         };
+        self.add_refused_claims(&mut snapshot);
         snapshot.revisions = [self.current.sb_cfg, self.current.hv_cfg];
         for (name, node) in &mut snapshot.nodes {
             if let Some(status) = self.current.nodes.get(name) {
@@ -64,6 +65,23 @@ impl Main {
             ..self.ask_switches(snapshot)
         });
         Ok(())
+    }
+
+    /// Explains a port that is not attached although an interface claims it.
+    fn add_refused_claims(&self, snapshot: &mut Snapshot) {
+        let sentences = |port: &str| {
+            let refusals = self.cluster.refused_claims(port).take(3);
+            Vec::from_iter(refusals.map(|it| format!("Refused: {it}.")))
+        };
+        if let Some(pod) = &mut snapshot.pod {
+            pod.refused_claims = sentences(&pod.port);
+        }
+        for path in snapshot.trace.iter_mut().flat_map(|it| &mut it.paths) {
+            let notes = path.unattached_port.as_deref().map(sentences);
+            if let Some(notes) = notes.filter(|it| !it.is_empty()) {
+                path.notes = notes;
+            }
+        }
     }
 
     /// Answers the traces that have waited for a compilation, before the next one can start.
@@ -134,7 +152,7 @@ fn complete(node: &mut Node, status: &NodeStatus) {
     node.flows_refused = status.flows_refused;
     node.refused.clone_from(&status.refused);
     node.trouble = match status.ovsdb {
-        _ if is_reachable(status) => None,
+        _ if is_reachable(status) => node.trouble.take(),
         true => Some("Its ovsdb-server answers, but ovs-vswitchd does not.".to_owned()),
         false if status.trouble.is_empty() => Some("Its ovsdb-server does not answer.".to_owned()),
         false => Some(format!(

@@ -196,6 +196,7 @@ impl Task {
         let (mut counters, mut asked) = (CounterReader::default(), TrafficRequests::new());
         let mut taps = Taps::default();
         let mut count_at = Instant::now() + self.probe;
+        let (mut echo_due, mut is_silent) = (None, false);
         let mut verdict = self.handle(Event::Connected, &mut queue).await;
         loop {
             if let Verdict::Close(reason) = verdict {
@@ -209,6 +210,12 @@ impl Task {
             {
                 let queue = std::mem::take(&mut queue);
                 writing = Some(write(sender, queue, self.session.timeout()).boxed());
+            }
+            let quiet_since = self.session.quiet_since();
+            // Counted from the request, so that a controller that was held up does not blame the switch.
+            echo_due = quiet_since.map(|_| echo_due.unwrap_or_else(|| Instant::now() + self.probe));
+            if quiet_since.is_none() && std::mem::take(&mut is_silent) {
+                self.reporter.report(Report::Silent(None)).await;
             }
             let deadline = self.session.deadline();
             verdict = tokio::select! {
@@ -245,6 +252,11 @@ impl Task {
                     Verdict::Continue
                 }
                 delivery = self.mailbox.take() => self.deliver(delivery, &mut queue).await,
+                () = sleep_until(echo_due), if !is_silent => {
+                    is_silent = true;
+                    self.reporter.report(Report::Silent(quiet_since)).await;
+                    Verdict::Continue
+                }
                 () = sleep_until(Some(count_at)), if self.link == Link::Up => {
                     count_at = Instant::now() + self.probe.saturating_mul(COUNT_PROBES);
                     queue.push_back(counters.begin().into());

@@ -73,6 +73,7 @@ pub async fn a_trace_names_the_cause_and_agrees_with_real_packets() -> Result<()
             ("trace shop/web-0 10.96.0.54:5432", 1, &[empty]),
             ("trace -n shop db-0 svc/web", 0, &["✓ Delivered on all 2 paths: to shop/web-0, shop/web-1."]),
             ("trace shop/web-0 shop/web:80", 0, &["all 2 paths"]),
+            ("trace shop/web-0 web.shop.svc.cluster.local:80", 0, &["all 2 paths"]),
             ("trace shop/web-0 shop/web:81", 1, &["does not serve tcp:81", "Its ports: tcp:80."]),
             ("trace shop/web-0 shop/db-0:80 --family ipv6", 0, &["✓ Delivered to shop/db-0 on n2.", "allowed by NetworkPolicy shop/db"]),
             ("trace shop/web-0 shop/db-0", 1, &["✗ Dropped on n2: NetworkPolicy shop/db isolates the receiver", "add an ingress rule"]),
@@ -187,7 +188,10 @@ pub async fn metrics_count_what_happens_on_the_switches() -> Result<()> {
             &interval,
         ]);
         lab.restart_weft()?;
-        let [web, _, db, ..] = lab.pods(PODS).await?;
+        let [web, db] = lab.pods(["shop/web-0", "shop/db-0"]).await?;
+        let attachments = "weft_pod_attach_duration_seconds_count";
+        let attached = metric(attachments, |_| true).await?;
+        let _others = lab.pods(["shop/web-1", "red/a", "red/b", "blue/a"]).await?;
         let dropped = |node, reason| {
             format!("weft_node_dropped_packets_total{{node=\"{node}\",reason=\"{reason}\"}}")
         };
@@ -230,6 +234,20 @@ pub async fn metrics_count_what_happens_on_the_switches() -> Result<()> {
             .await?;
         metric(&repaired("n1"), |now| now == 1).await?;
         metric(&repaired("n2"), |now| now == 0).await?;
+        metric(attachments, |now| now == attached + 4).await?;
+        // A switch that hangs is reported while its session is still open.
+        let pid = std::fs::read_to_string(db.node().directory().join("ovs-vswitchd.pid"))?;
+        let pid = nix::unistd::Pid::from_raw(pid.trim().parse()?);
+        kill(pid, Signal::SIGSTOP)?;
+        let hangs = answers(
+            "status",
+            0,
+            &["Node n2", "is connected, but does not answer"],
+        )
+        .await;
+        kill(pid, Signal::SIGCONT)?;
+        hangs?;
+        answers("nodes", 0, &["n2    ok"]).await?;
         let other = get(METRICS, "/", "Host: weft").await?;
         ensure!(other.starts_with("HTTP/1.1 404"), "{other}");
         Ok(())
