@@ -475,4 +475,4 @@ fn node_count(text: &str) -> Result<u8, String> {
 const NODES_MAX: u8 = 64;
 const API_SERVER_PORT: u16 = 6443;
 const DEFAULT_LISTEN: &str = "punix:/run/weft/nb.sock";
-const DEFAULT_CONNECT: &str = "unix:/run/weft/nb.sock";
+pub(crate) const DEFAULT_CONNECT: &str = "unix:/run/weft/nb.sock";

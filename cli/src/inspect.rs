@@ -23,6 +23,7 @@ use weft_inspect::query::{self, Form, Name, Packet};
 use weft_inspect::{Answer, Exit, Query, Snapshot};
 use weft_ovsdb::Remote;
 
+use crate::arguments::DEFAULT_CONNECT;
 use crate::arguments::inspect::{Common, Family, Inspect, Relay, Target, Trace};
 use crate::terminal::{self, Colour};
 use crate::{in_one_line, kubectl, network, status};
@@ -49,13 +50,17 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
         Inspect::Status(it) if it.ready || it.common.json && !it.check => {
             return match plugin {
                 Some(plugin) => kubectl::forward(plugin.options, plugin.words).map(fine),
-                None => status::run(&it.common.target.socket(), it).await.map(fine),
+                None => status::run(&it.common.target.checked_socket()?, it)
+                    .await
+                    .map(fine),
             };
         }
         Inspect::Ui(it) => {
             let controllers = match plugin {
-                Some(plugin) => ui::Controllers::Cluster(Replicas::new(plugin.options, &it.target)),
-                None => ui::Controllers::Here(it.target.socket()),
+                Some(plugin) => {
+                    ui::Controllers::Cluster(Replicas::new(plugin.options, &it.target)?)
+                }
+                None => ui::Controllers::Here(it.target.checked_socket()?),
             };
             return ui::run(it.port, controllers).await.map(fine);
         }
@@ -72,7 +77,10 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
     };
     let snapshot = match plugin {
         None => ask_here(&common.target, &query).await,
-        Some(plugin) => match Replicas::new(plugin.options, &common.target)
+        Some(plugin) if common.target.names_other_database() => {
+            return kubectl::forward(plugin.options, plugin.words).map(fine);
+        }
+        Some(plugin) => match Replicas::new(plugin.options, &common.target)?
             .ask_once(&query)
             .await
         {
@@ -98,7 +106,7 @@ async fn ask_here(target: &Target, query: &Query) -> Result<Snapshot> {
     if matches!(query, Query::Trace(_) | Query::Pod(_)) && target.socket_of_database().is_none() {
         return network::answer(&target.database, query).await;
     }
-    ask(&target.socket(), query).await
+    ask(&target.checked_socket()?, query).await
 }
 
 async fn ask(socket: &Path, query: &Query) -> Result<Snapshot> {
@@ -146,6 +154,26 @@ fn print(answer: &Answer, common: &Common) -> std::io::Result<()> {
 }
 
 impl Target {
+    /// Returns whether `--db` differs from its default. `OVN_NB_DB` is the default of the controller on this machine too.
+    fn names_other_database(&self) -> bool {
+        let is_named = |text: &str| {
+            text.parse::<Remote>()
+                .is_ok_and(|it| it == self.database.db)
+        };
+        !is_named(DEFAULT_CONNECT) && !std::env::var("OVN_NB_DB").is_ok_and(|it| is_named(&it))
+    }
+
+    /// The controller's socket. Fails rather than let the default controller answer for another database.
+    fn checked_socket(&self) -> Result<PathBuf> {
+        if !self.names_other_database() {
+            return Ok(self.socket());
+        }
+        let database = &self.database.db;
+        self.socket_of_database().with_context(|| {
+            format!("no controller was found for --db {database}; start one, or name its --socket")
+        })
+    }
+
     fn socket(&self) -> PathBuf {
         // Probes of pods get here, and must not wait for the query socket.
         if let (None, Remote::Unix(database)) = (&self.socket, &self.database.db)

@@ -162,6 +162,55 @@ fn a_trace_ends_with_the_delivery_or_the_drop() {
 }
 
 #[test]
+fn a_trace_without_a_router_knows_all_addresses_and_its_own_limits() {
+    let database = Database::start();
+    let nbctl = |script: &str| database.nbctl(&Vec::from_iter(script.split_whitespace()));
+    nbctl(
+        "ls-add a -- lsp-add a a1 -- lsp-add a a2 \
+        -- lsp-set-options a1 requested-chassis=n1 -- lsp-set-options a2 requested-chassis=n1 \
+        -- acl-add a from-lport 1 ip4.src==10.0.1.11 drop \
+        -- lb-add web 10.0.1.80:80 10.0.1.2:80 -- ls-lb-add a web",
+    );
+    let first = "0a:00:00:00:01:01 10.0.1.1 10.0.1.11";
+    database.nbctl(&[
+        "lsp-set-addresses",
+        "a1",
+        first,
+        "0a:00:00:00:01:21 10.0.1.21",
+    ]);
+    database.nbctl(&["lsp-set-addresses", "a2", "0a:00:00:00:01:02 10.0.1.2"]);
+    let check = |from, to, expected, part| {
+        let (status, text) = database.trace(&[from, to]);
+        assert!(
+            status == expected && text.contains(part),
+            "{from} {to}: {status}\n{text}"
+        );
+    };
+    check("10.0.1.1", "a2", 0, "delivered to a2");
+    check("10.0.1.11", "a2", 1, "ACL");
+    check("10.0.1.21", "a2", 0, "delivered to a2");
+    check("a2", "10.0.1.21", 0, "delivered to a1");
+    check("10.0.1.1", "fd00::2", 2, "different families");
+    check("a1", "10.0.1.80:80", 1, "Nothing answers ARP");
+    check("a1", "10.0.1.99", 1, "no route");
+    nbctl("lsp-set-addresses a2 unknown");
+    check("a1", "10.0.1.99", 3, "may be behind port a2");
+}
+
+#[test]
+fn the_default_controller_does_not_answer_for_another_database() {
+    let database = Database::start();
+    for command in ["status", "nodes", "changes", "ui"] {
+        let output = run(Command::new(WEFT)
+            .args([command, "--db", &database.remote()])
+            .env_remove("COLUMNS"));
+        assert!(!output.status.success(), "{command}");
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
+        assert!(text.contains("no controller was found for --db"), "{text}");
+    }
+}
+
+#[test]
 fn the_error_for_an_unknown_switch_has_its_name_and_status_1() {
     let database = Database::start();
     let output = run(Command::new(WEFT).args(["lsp-list", "gone", "--db", &database.remote()]));
@@ -193,6 +242,8 @@ fn microflows_are_listed_as_by_ovn_trace(database: &Database) {
         (&["ip4.src == 10.0.1.1"], 2, "no inport"),
         (&["inport == "], 2, "Invalid microflow"),
         (&["a1", "10.0.1.254:80"], 1, "only answers pings"),
+        (&["--ct=est", routed], 2, "--ct is not served"),
+        (&["a1", "10.0.9.9"], 1, "This traced a ping"),
         (&["a1"], 2, "The receiver is missing"),
         (&["a1", "b1:http"], 2, "not a port"),
         (&["a1", "b11"], 2, "Nearest: b1"),

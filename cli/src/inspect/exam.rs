@@ -30,8 +30,8 @@ pub(super) async fn run(command: &Examine, plugin: Option<Plugin<'_>>) -> Result
         Examine::Bundle(it) => &it.common,
     };
     let source = match plugin {
-        Some(plugin) => Source::Cluster(Replicas::new(plugin.options, &common.target)),
-        None => Source::Here(common.target.socket()),
+        Some(plugin) => Source::Cluster(Replicas::new(plugin.options, &common.target)?),
+        None => Source::Here(common.target.checked_socket()?),
     };
     let answer = match command {
         Examine::Drops(it) => {

@@ -46,12 +46,16 @@ impl std::fmt::Display for TooOld {
 }
 
 impl Replicas {
-    pub(super) fn new(options: &[OsString], target: &Target) -> Replicas {
-        Replicas {
+    pub(super) fn new(options: &[OsString], target: &Target) -> Result<Replicas> {
+        ensure!(
+            !target.names_other_database(),
+            "the replicas know only the cluster's own database; leave --db out"
+        );
+        Ok(Replicas {
             options: options.to_vec(),
             socket: target.socket.clone(),
             idle: Cell::new(None),
-        }
+        })
     }
 
     pub(super) async fn ask_once(&self, query: &Query) -> Result<Snapshot> {
