@@ -102,7 +102,16 @@ pub async fn a_trace_names_the_cause_and_agrees_with_real_packets() -> Result<()
         // The reader of the pipe is gone, as after `| head`.
         let closed = Command::from(weft(&["changes"])).stdout(std::io::pipe()?.1).status().await?;
         ensure!(closed.success(), "{closed}");
-        Ok(())
+        lab.expect("has no external_ids:iface-id-ver");
+        let interface = db.node().vsctl(&["--bare", "--columns=name", "find", "Interface", "external_ids:iface-id=shop_db-0"]).await?;
+        let version = db.node().vsctl(&["get", "Interface", interface.trim(), "external_ids:iface-id-ver"]).await?;
+        db.node().vsctl(&["remove", "Interface", interface.trim(), "external_ids", "iface-id-ver"]).await?;
+        for command in ["trace shop/web-0 shop/db-0", "pod shop/db-0"] {
+            answers(command, 1, &["is not attached", "has no external_ids:iface-id-ver"]).await?;
+        }
+        let version = format!("external_ids:iface-id-ver={}", version.trim());
+        db.node().vsctl(&["set", "Interface", interface.trim(), &version]).await?;
+        answers("pod shop/db-0", 0, &["connected on n2"]).await
     })
     .await
 }
@@ -188,10 +197,7 @@ pub async fn metrics_count_what_happens_on_the_switches() -> Result<()> {
             &interval,
         ]);
         lab.restart_weft()?;
-        let [web, db] = lab.pods(["shop/web-0", "shop/db-0"]).await?;
-        let attachments = "weft_pod_attach_duration_seconds_count";
-        let attached = metric(attachments, |_| true).await?;
-        let _others = lab.pods(["shop/web-1", "red/a", "red/b", "blue/a"]).await?;
+        let [web, _, db, ..] = lab.pods(PODS).await?;
         let dropped = |node, reason| {
             format!("weft_node_dropped_packets_total{{node=\"{node}\",reason=\"{reason}\"}}")
         };
@@ -234,7 +240,11 @@ pub async fn metrics_count_what_happens_on_the_switches() -> Result<()> {
             .await?;
         metric(&repaired("n1"), |now| now == 1).await?;
         metric(&repaired("n2"), |now| now == 0).await?;
-        metric(attachments, |now| now == attached + 4).await?;
+        let attachments = "weft_pod_attach_duration_seconds_count";
+        let attached = metric(attachments, |_| true).await?;
+        lab.write("case", Some(&shop().replace("web-1", "web-2")))?;
+        lab.pods(PODS.map(|it| if it == "shop/web-1" { "shop/web-2" } else { it }))
+            .await?;
         // A switch that hangs is reported while its session is still open.
         let pid = std::fs::read_to_string(db.node().directory().join("ovs-vswitchd.pid"))?;
         let pid = nix::unistd::Pid::from_raw(pid.trim().parse()?);
@@ -248,6 +258,7 @@ pub async fn metrics_count_what_happens_on_the_switches() -> Result<()> {
         kill(pid, Signal::SIGCONT)?;
         hangs?;
         answers("nodes", 0, &["n2    ok"]).await?;
+        metric(attachments, |now| now == attached + 1).await?;
         let other = get(METRICS, "/", "Host: weft").await?;
         ensure!(other.starts_with("HTTP/1.1 404"), "{other}");
         Ok(())
