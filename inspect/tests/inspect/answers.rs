@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use weft_compiler::{Compilation, Input, NodeName};
+use weft_compiler::{Binding, Compilation, Input, NodeName, Ofport};
 use weft_inspect::document::Layout;
 use weft_inspect::{Answer, Exit, Observer, Query, Snapshot, metrics};
 
@@ -146,4 +146,45 @@ fn names_stay_text_and_lines_fit_a_narrow_terminal() {
     let nodes: Value =
         serde_json::from_str(&Answer::new(&Query::Nodes, &snapshot, 0).json()).unwrap();
     assert_eq!(nodes["nodes"][HOSTILE]["trouble"], HOSTILE);
+}
+
+fn observer_of(node: &NodeName) -> Observer {
+    let mut observer = Observer::default();
+    observer.set_nodes([(node.clone(), true)].into(), 0);
+    observer.set_reachable(node, true, 0);
+    observer.compiling(&[Input::Node("old".into(), None)], 0);
+    observer.compiled(&Compilation::default(), Duration::ZERO);
+    observer
+}
+
+#[test]
+fn an_interface_with_too_large_an_mtu_is_attached_once() {
+    let node = NodeName::from("n1");
+    let mut observer = observer_of(&node);
+    for (generation, enforced_mtu) in [(1, None), (2, Some(1_400))] {
+        let binding = Binding {
+            node: node.clone(),
+            ofport: Ofport::new(1).unwrap(),
+            enforced_mtu,
+        };
+        observer.compiling(&[Input::Binding("a".into(), Some(binding))], 0);
+        observer.sent(&node, generation);
+        observer.acknowledged(&node, generation, 0);
+    }
+    let text = metrics::encode(observer.answer(&Query::Metrics, None, 0));
+    assert!(text.contains("attach_duration_seconds_count 1\n"), "{text}");
+}
+
+#[test]
+fn a_silent_node_is_unreachable_since_its_last_message() {
+    let node = NodeName::from("n1");
+    let mut observer = observer_of(&node);
+    observer.set_silence(&node, Some(Duration::from_secs(10)), 60_000);
+    let silent = &observer.answer(&Query::Nodes, None, 61_000).nodes["n1"];
+    assert_eq!((silent.trouble.is_some(), silent.state_ms), (true, 11_000));
+    // The end of the session does not restart the age.
+    observer.set_reachable(&node, false, 75_000);
+    observer.set_silence(&node, None, 75_000);
+    let closed = &observer.answer(&Query::Nodes, None, 80_000).nodes["n1"];
+    assert_eq!(closed.state_ms, 30_000);
 }
