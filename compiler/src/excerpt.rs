@@ -4,6 +4,8 @@
 //!  nodes = {sender's} ─▶ units placed there ─▶ their logical flows ─▶ interpret ─▶ tunnels to other nodes? add them, repeat
 //! ```
 //!
+//! ACLs are added in the same way, by the ports on the path.
+//!
 //! Invariant: the result equals that of [`interpret`] on the complete [`View`].
 //! Must not: change a cell.
 
@@ -12,11 +14,12 @@ use std::sync::Arc;
 
 use weft_expr::Packet;
 
-use crate::cell::{Key, Value};
+use crate::cell::{self, Key, Value};
 use crate::compilation::unit::{PlacedUnit, Unit};
 use crate::compiler::Compiler;
 use crate::interpret::{Event, Outcome, interpret};
 use crate::logical_flow::{DatapathRef, LogicalFlow};
+use crate::model::PortSet;
 use crate::node::NodeName;
 use crate::unit;
 use crate::view::View;
@@ -40,13 +43,13 @@ impl Compiler {
         let (mut unwritten, datapaths) = self.survey();
         let mut written: BTreeMap<Unit, Vec<LogicalFlow>> = BTreeMap::new();
         let mut nodes = BTreeSet::from([node.clone()]);
+        let mut acls = self.acls_about(port);
         loop {
-            let is_needed = |(unit, placed): &mut Candidate| match placed {
-                Some(placed) => placed.parts.iter().any(|it| has_any(&it.nodes, &nodes)),
-                None => !unit::described_on(self.engine(), unit).is_disjoint(&nodes),
+            let is_needed = |(_, placed): &mut Candidate| {
+                placed.parts.iter().any(|it| has_any(&it.nodes, &nodes))
             };
-            let needed: Vec<Candidate> = unwritten.extract_if(.., is_needed).collect();
-            for (unit, _) in needed {
+            let placed = unwritten.extract_if(.., is_needed).map(|(unit, _)| unit);
+            for unit in placed.chain(acls) {
                 let flows = unit::logical_flows(self.engine_mut(), &unit);
                 written.insert(unit, flows.unwrap_or_default());
             }
@@ -58,21 +61,55 @@ impl Compiler {
                 Event::Tunnelled { to, .. } => Some(to.clone()),
                 _ => None,
             }));
-            if nodes.len() == before {
+            let ports = outcome.trace.iter().filter_map(|event| match event {
+                Event::Entered { port, .. } => Some(&**port),
+                _ => None,
+            });
+            let ports: BTreeSet<&str> = ports.collect();
+            acls = ports
+                .into_iter()
+                .flat_map(|port| self.acls_about(port))
+                .collect();
+            acls.retain(|acl| !written.contains_key(acl));
+            if nodes.len() == before && acls.is_empty() {
                 return outcome;
             }
         }
     }
 
-    /// Returns all units and all datapaths. It is one pass, because a large network has millions of cells.
+    /// Returns the ACLs that may judge packets of a switch port. Its node may have thousands of others.
+    fn acls_about(&self, name: &str) -> BTreeSet<Unit> {
+        let engine = self.engine();
+        let mut sets = vec![PortSet::Port(name.into())];
+        for port in engine.all(cell::SwitchPortsNamed(name.into())) {
+            sets.extend(
+                engine
+                    .all(cell::GroupsOfPort(*port))
+                    .copied()
+                    .map(PortSet::Group),
+            );
+            sets.extend(
+                engine
+                    .all(cell::SwitchesOf(*port))
+                    .copied()
+                    .map(PortSet::Switch),
+            );
+        }
+        let acls = sets
+            .into_iter()
+            .flat_map(|set| engine.all(cell::AclsAbout(set)));
+        acls.copied().map(Unit::Acl).collect()
+    }
+
+    /// Returns all units but ACLs, and all datapaths. It is one pass, because a large network has millions of cells.
     fn survey(&self) -> (Vec<Candidate>, Vec<(Arc<str>, DatapathRef)>) {
         let (mut units, mut datapaths) = (Vec::new(), Vec::new());
         for cell in self.engine().values() {
             match cell {
+                (Key::PlacedUnit(Unit::Acl(_)), _) => {}
                 (Key::PlacedUnit(unit), Value::PlacedUnit(placed)) => {
-                    units.push((unit.clone(), Some(Arc::clone(placed))));
+                    units.push((unit.clone(), Arc::clone(placed)));
                 }
-                (Key::AclRow(acl), _) => units.push((Unit::Acl(*acl), None)),
                 (_, Value::SwitchRow(row)) => {
                     datapaths.push((row.name.as_str().into(), DatapathRef::switch(row.uuid)));
                 }
@@ -95,5 +132,5 @@ fn has_any(sorted: &[NodeName], nodes: &BTreeSet<NodeName>) -> bool {
     }
 }
 
-/// A unit with its OpenFlow flows. `None` for logical flows that the flows of other units carry out.
-type Candidate = (Unit, Option<Arc<PlacedUnit>>);
+/// A unit with its OpenFlow flows.
+type Candidate = (Unit, Arc<PlacedUnit>);

@@ -32,7 +32,6 @@ mod responder;
 mod route;
 mod router_port;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -40,7 +39,6 @@ use uuid::Uuid;
 use crate::cell::{self, Reader};
 use crate::compilation::unit::{CompiledUnit, Unit};
 use crate::logical_flow::LogicalFlow;
-use crate::node::NodeName;
 use crate::topology::acl::read_with_cases;
 
 pub(crate) use placement::{is_on, nodes_of, place};
@@ -65,15 +63,6 @@ pub(crate) fn logical_flows(engine: &mut cell::Engine, unit: &Unit) -> Option<Ve
         policy::describe_acl(reader, &mut draft, uuid, &acl);
         draft.into_logical(reader)
     })
-}
-
-/// The nodes of a unit's logical flows that are only shown.
-pub(crate) fn described_on(engine: &cell::Engine, unit: &Unit) -> BTreeSet<NodeName> {
-    let Unit::Acl(acl) = unit else {
-        return BTreeSet::new();
-    };
-    let acl = engine.get(cell::Acl(*acl));
-    acl.map_or_else(BTreeSet::new, |acl| nodes_of(&policy::scope(acl), engine))
 }
 
 fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
