@@ -125,15 +125,16 @@ impl Parts {
     }
 }
 
-/// Runs a task for each accepted client: at most [`CLIENTS`] at once, each for at most [`CLIENT_TIMEOUT`].
-async fn serve_clients<A, S, C>(accept: impl Fn() -> A, converse: impl Fn(S) -> C)
+/// Runs a task for each accepted client: at most `limit` at once, each for at most [`CLIENT_TIMEOUT`].
+async fn serve_clients<A, S, C>(limit: usize, accept: impl Fn() -> A, converse: impl Fn(S) -> C)
 where
     A: Future<Output = std::io::Result<S>>,
     C: Future<Output: Send + 'static> + Send + 'static,
 {
     let mut clients = JoinSet::new();
     loop {
-        if clients.len() >= CLIENTS {
+        while clients.try_join_next().is_some() {}
+        if clients.len() >= limit {
             clients.join_next().await;
         }
         match accept().await {

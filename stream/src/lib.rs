@@ -41,6 +41,7 @@ mod trouble;
 pub use dial::{DialError, Stream, dial};
 pub use listen::{Incoming, Listener};
 pub use log_limit::{LogLimit, Permit};
+pub use places::{Place, Places};
 pub use remote::{OPENFLOW_PORT, OVSDB_PORT, Passive, Remote, RemoteError};
 pub use tls::{PeerName, PeerNameError, Tls, TlsClient, TlsError, TlsFailure, TlsFiles};
 pub use trouble::Trouble;

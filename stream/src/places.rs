@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 
 /// The places for one kind of wait at one listener. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Places(Arc<Mutex<Taken>>);
+pub struct Places(Arc<Mutex<Taken>>);
 
 #[derive(Debug, Default)]
 struct Taken {
@@ -37,7 +37,7 @@ struct Entry {
 
 /// A connection's place. Dropping it frees the place.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub struct Place {
     all: Places,
     address: IpAddr,
     number: u64,
@@ -46,7 +46,7 @@ pub(crate) struct Place {
 
 impl Places {
     /// Takes a place for a connection from this address.
-    pub(crate) fn enter(&self, address: IpAddr) -> Place {
+    pub fn enter(&self, address: IpAddr) -> Place {
         // A listener for both families sees IPv4 addresses as IPv6 ones.
         let address = address.to_canonical();
         let lost = Arc::new(Notify::new());
@@ -115,7 +115,7 @@ impl Taken {
 
 impl Place {
     /// Waits until a newer connection takes this place. Cancel-safe.
-    pub(crate) async fn lost(&self) {
+    pub async fn lost(&self) {
         self.lost.notified().await;
     }
 }

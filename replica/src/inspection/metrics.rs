@@ -5,6 +5,7 @@
 //! Must not: serve anything else.
 
 use std::convert::Infallible;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -17,7 +18,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
 use tokio::sync::{OnceCell, watch};
 use weft_inspect::{Query, metrics};
-use weft_stream::TlsFiles;
+use weft_stream::{Places, TlsFiles};
 use x509_parser::pem::Pem;
 
 use super::{Parts, serve_clients};
@@ -25,19 +26,28 @@ use super::{Parts, serve_clients};
 pub(super) async fn serve(listener: TcpListener, parts: watch::Receiver<Parts>) {
     let last = Mutex::new((Instant::now(), Arc::default()));
     let scrapes = Arc::new(Scrapes { parts, last });
-    let converse = |(stream, _)| {
+    let places = Places::default();
+    let converse = |(stream, client): (_, SocketAddr)| {
+        let place = places.enter(client.ip());
         let scrapes = Arc::clone(&scrapes);
         let respond = move |request: Request<_>| {
             let is_scrape = request.method() == Method::GET && request.uri().path() == "/metrics";
             Arc::clone(&scrapes).respond(is_scrape)
         };
-        http1::Builder::new()
+        let served = http1::Builder::new()
             .keep_alive(false)
             .timer(TokioTimer::new())
             .header_read_timeout(REQUEST_TIMEOUT)
-            .serve_connection(TokioIo::new(stream), service_fn(respond))
+            .serve_connection(TokioIo::new(stream), service_fn(respond));
+        async move {
+            tokio::select! {
+                _ = served => {}
+                () = place.lost() => {}
+            }
+        }
     };
-    serve_clients(|| listener.accept(), converse).await;
+    // The places limit the clients. Silent ones lose theirs, so a scraper never waits.
+    serve_clients(usize::MAX, || listener.accept(), converse).await;
 }
 
 struct Scrapes {

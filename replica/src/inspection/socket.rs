@@ -12,7 +12,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::watch;
 use weft_inspect::Snapshot;
 
-use super::{CLIENT_TIMEOUT, Parts, serve_clients};
+use super::{CLIENT_TIMEOUT, CLIENTS, Parts, serve_clients};
 
 /// Returns the path of the query socket that belongs to a status socket.
 #[must_use]
@@ -52,6 +52,7 @@ pub(super) async fn serve(path: PathBuf, parts: watch::Receiver<Parts>) {
     };
     let _file = SocketFile(path);
     serve_clients(
+        CLIENTS,
         || listener.accept(),
         |(stream, _)| converse(stream, parts.borrow().clone()),
     )
