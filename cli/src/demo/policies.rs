@@ -135,7 +135,7 @@ fn with_types(mut policy: Value) -> Value {
     policy["kind"] = json!("NetworkPolicy");
     let spec = &mut policy["spec"];
     if spec["policyTypes"].as_array().is_none_or(Vec::is_empty) {
-        spec["policyTypes"] = match spec.get("egress") {
+        spec["policyTypes"] = match spec["egress"].get(0) {
             Some(_) => json!(["Ingress", "Egress"]),
             None => json!(["Ingress"]),
         };
@@ -172,7 +172,11 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let text = "kind: Pod\nmetadata: {name: a}\n---\nkind: Pod\nmetadata: {name: b}\n---\n\
                     kind: NetworkPolicy\nmetadata: {name: p}\nspec: {podSelector: {}, ingress: [{}]";
-        for (end, expected) in [("}", true), (", egress: []}", false)] {
+        for (end, expected) in [
+            ("}", true),
+            (", egress: []}", true),
+            (", egress: [{ports: [{port: 1}]}]}", false),
+        ] {
             fs::write(folder.path().join("a.yaml"), format!("{text}{end}")).expect("written");
             let policies = Policies::read(folder.path(), &[]).expect("read");
             let passes = policies.pass("default/a", "default/b", Probe::Icmp, Family::Ipv4);

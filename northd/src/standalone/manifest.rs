@@ -6,6 +6,7 @@
 //! Must not: read files, know nodes, or assign addresses.
 
 mod parse;
+mod policy;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

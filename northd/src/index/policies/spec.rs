@@ -141,15 +141,24 @@ pub(super) fn read(id: &PolicyId, policy: &networking::NetworkPolicy) -> (Spec, 
     let is_known = selected.is_some();
     let pods = PodSelector::within(&id.namespace, selected.unwrap_or_default());
     let types = spec.policy_types.filter(|types| !types.is_empty());
+    let is_unknown = |kind: &str| !matches!(kind, "Ingress" | "Egress");
     for kind in types.iter().flatten() {
-        if !matches!(kind.as_str(), "Ingress" | "Egress") {
-            let message = format!("\"{kind}\" has no effect; write Ingress or Egress");
+        if is_unknown(kind) {
+            let message = format!(
+                "\"{kind}\" is unknown, so both directions are limited; write Ingress or Egress"
+            );
             reading.refuse("spec.policyTypes".to_owned(), message);
         }
     }
-    let has = |kind: &str| types.iter().flatten().any(|it| it == kind);
+    let has = |kind: &str| {
+        types
+            .iter()
+            .flatten()
+            .any(|it| it == kind || is_unknown(it))
+    };
     let limits_ingress = types.is_none() || has("Ingress");
-    let limits_egress = has("Egress") || types.is_none() && spec.egress.is_some();
+    let has_egress_rules = spec.egress.as_ref().is_some_and(|it| !it.is_empty());
+    let limits_egress = has("Egress") || types.is_none() && has_egress_rules;
     let ingress = spec.ingress.unwrap_or_default().into_iter();
     let ingress = ingress.map(|rule| (rule.from, rule.ports));
     let egress = spec.egress.unwrap_or_default().into_iter();

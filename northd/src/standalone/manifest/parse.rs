@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::{Manifest, Parsed};
+use super::{Manifest, Parsed, policy};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::{ClusterPolicy, ForeignKind, Object, PolicyKind};
 use crate::standalone::yaml::{self, Document, Fault, Json};
@@ -80,7 +80,14 @@ fn parse_document(
         "Node" => Object::Node(read(path, at, &json)?),
         "Service" => Object::Service(read(path, at, &json)?),
         "EndpointSlice" => Object::EndpointSlice(read(path, at, &json)?),
-        "NetworkPolicy" => Object::NetworkPolicy(read(path, at, &json)?),
+        "NetworkPolicy" => {
+            let WithSpec { metadata, spec } = read(path, at, &json)?;
+            let read = json.read().and_then(|it| policy::complete(it, &spec));
+            Object::NetworkPolicy(Box::new(read.unwrap_or_else(|fault| {
+                parsed.problems.push(*diagnostic(path, at, fault));
+                policy::closed(metadata, &spec)
+            })))
+        }
         "ClusterNetworkPolicy" | "AdminNetworkPolicy" | "BaselineAdminNetworkPolicy" => {
             let WithSpec { metadata, spec } = read(path, at, &json)?;
             let kind = PolicyKind::from_name(&reference.kind).unwrap_or(PolicyKind::Cluster);

@@ -317,3 +317,40 @@ fn an_unknown_annotation_is_reported_and_the_object_is_used() {
         ]
     );
 }
+
+#[test]
+fn a_network_policy_with_a_typing_error_is_reported_and_allows_nothing() {
+    use crate::index::{Config, Index, NbRow};
+    for (rest, field, denials) in [
+        (
+            "ingress: [{form: [{podSelector: {}}]}]",
+            "spec.ingress[0].form",
+            2,
+        ),
+        (
+            "policyTypes: [Ingress], ingress: [{ports: [{endPort: x}]}]",
+            "endPort",
+            1,
+        ),
+        ("policyTypes: [ingress]", "spec.policyTypes", 2),
+    ] {
+        let text = format!(
+            "kind: NetworkPolicy\nmetadata: {{name: p}}\nspec: {{podSelector: {{}}, {rest}}}\n"
+        );
+        let mut manifests = Manifests::default();
+        manifests.update(&files(&[("a.yaml", &text)]));
+        let (objects, mut problems) = manifests.objects();
+        let mut index = Index::new(Config::default()).unwrap();
+        objects.into_iter().for_each(|it| index.apply(it.value));
+        problems.extend(index.translate().reported);
+        assert!(
+            problems.iter().any(|it| it.field.contains(field)),
+            "{problems:?}"
+        );
+        let actions = index.rows().values().filter_map(|row| match row {
+            NbRow::Acl(row) => Some(row.action.as_str()),
+            _ => None,
+        });
+        assert_eq!(actions.collect::<Vec<_>>(), vec!["drop"; denials], "{rest}");
+    }
+}
