@@ -260,7 +260,7 @@ pub async fn fragmented_datagrams_reach_a_service() -> anyhow::Result<()> {
             let has_affinity = round >= targets.len();
             if round == targets.len() {
                 lab.nbctl("set Load_Balancer log options:affinity_timeout=600").await?;
-                lab.flows_are_as_computed().await?;
+                super::policies::settle(lab).await?;
             }
             let own: IpAddr = match target.is_ipv4() {
                 true => std::net::Ipv4Addr::UNSPECIFIED.into(),
@@ -281,7 +281,7 @@ pub async fn fragmented_datagrams_reach_a_service() -> anyhow::Result<()> {
                 }
                 socket.send(long.as_bytes()).await?;
                 let length = timeout(scaled(PATIENCE), socket.recv(&mut buffer)).await;
-                let length = length.with_context(|| format!("{target}: no answer"))??;
+                let length = length.with_context(|| format!("{target}: no answer to port {port}"))??;
                 let text = std::str::from_utf8(&buffer[..length])?;
                 let (name, payload) = text.split_once(' ').context("no name")?;
                 ensure!(payload == long, "{target}: truncated to {} bytes", payload.len());
