@@ -1009,6 +1009,8 @@ spec:
         image: ghcr.io/weft-net/setup:v0.1.0
         name: health
         resources:
+          limits:
+            memory: 256Mi
           requests:
             cpu: 1m
             memory: 2Mi

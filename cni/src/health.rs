@@ -146,7 +146,7 @@ const OK: &str = "200 OK";
 const LENGTH_MAX: u64 = 8192;
 const HEADERS_MAX: usize = 64;
 /// Time limit for a whole connection.
-const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time limit for the check through the switch. Most load balancers wait five seconds.
 const SWITCH_TIMEOUT: Duration = Duration::from_secs(4);
 

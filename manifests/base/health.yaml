@@ -36,6 +36,8 @@ spec:
             failureThreshold: 1000000
           resources:
             requests: {cpu: 1m, memory: 2Mi}
+            # Each connection is a process of about 1 MiB. A flood must not take the memory of the node.
+            limits: {memory: 256Mi}
           securityContext:
             runAsNonRoot: true
             runAsUser: 65532

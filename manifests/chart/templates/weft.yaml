@@ -987,6 +987,8 @@ spec:
         image: {{ .Values.images.setup | quote }}
         name: health
         resources:
+          limits:
+            memory: 256Mi
           requests:
             cpu: 1m
             memory: 2Mi
