@@ -121,7 +121,7 @@ fn base(folder: &Path) -> Result<String> {
 }
 
 /// Size limit of a program in an image, in bytes.
-const SIZE_MAX: u64 = 20_000_000;
+const SIZE_MAX: u64 = 30_000_000;
 const DEBIAN: &str = "debian:stable-slim";
 /// The packages that weft-openvswitch.Dockerfile would install.
 const PACKAGES: &str = "openvswitch-switch,nftables,iproute2,ethtool,kmod";
