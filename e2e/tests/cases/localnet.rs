@@ -368,6 +368,8 @@ pub async fn a_physical_network_connects_its_nodes_with_and_without_a_vlan() -> 
             "the host received a frame of z"
         );
         routers_stay_inside(&segment, [x, y, v, w], &host0).await?;
+        // A pod may still probe a neighbour while its patch port is removed.
+        lab.expect("on bridge br-eth1 while processing arp,");
         without(lab, &["flat", "vlan"], &["r1"]).await?;
         nothing_is_connected(&segment).await
     })
