@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_expr::{Action, Expr, Operand, PortSymbol, Relation, Symbol, parse_match};
+use weft_expr::{Action, Expr, Operand, PortOperand, PortSymbol, Relation, Symbol, parse_match};
 use weft_schema::{keys, nb};
 
 use crate::cell::{self, Contribution, Reader};
@@ -74,7 +74,7 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_cases: bool) -> Option<Arc<Ac
         };
         reader.diagnose(diagnostic(&row, format!("{error}; {closed}")));
         match denies {
-            true => vec![everything(&owners, side)],
+            true => vec![everything(reader, &owners, side)],
             false => Vec::new(),
         }
     });
@@ -311,8 +311,8 @@ fn routers(reader: &mut Reader<'_>, owners: &[PortSet]) -> Vec<Operand> {
     macs.into_iter().map(Operand::from).collect()
 }
 
-/// A rule that matches everything.
-fn everything(owners: &[PortSet], side: Side) -> Part {
+/// A rule that matches all packets of its owners' ports.
+fn everything(reader: &mut Reader<'_>, owners: &[PortSet], side: Side) -> Part {
     let term = |owner: &PortSet| NewTerm {
         ports: match owner {
             PortSet::Group(_) => vec![owner.clone()],
@@ -321,10 +321,25 @@ fn everything(owners: &[PortSet], side: Side) -> Part {
         sender: None,
         rest: Rest::Plain(Vec::new()),
     };
+    let symbol = match side {
+        Side::Received => PortSymbol::Outport,
+        _ => PortSymbol::Inport,
+    };
+    let matches = owners.iter().filter_map(|owner| {
+        let PortSet::Group(group) = owner else {
+            return Some(Expr::True);
+        };
+        let name = reader.read(cell::PortGroupRow(*group))?.name.as_str();
+        Some(Expr::Port {
+            symbol,
+            negated: false,
+            operands: vec![PortOperand::Group(name.into())],
+        })
+    });
     Part {
         side,
         residence: None,
-        matches: Expr::True,
+        matches: Expr::any(matches),
         terms: owners.iter().map(term).collect(),
     }
 }
