@@ -21,20 +21,25 @@ pub struct Diagnostic {
     pub message: String,
 }
 
+impl Diagnostic {
+    /// The table, and the name or else the UUID of the row.
+    #[must_use]
+    pub fn object(&self) -> String {
+        match self.name.is_empty() {
+            // The message is about several rows.
+            true if self.uuid.is_nil() => self.table.to_owned(),
+            true => format!("{} {}", self.table, self.uuid),
+            false => format!("{} {}", self.table, self.name),
+        }
+    }
+}
+
 impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Diagnostic {
-            table,
-            uuid,
-            name,
-            column,
-            message,
-        } = self;
-        match name.is_empty() {
-            // The message is about several rows.
-            true if uuid.is_nil() => write!(f, "{table} {column}: {message}"),
-            true => write!(f, "{table} {uuid} {column}: {message}"),
-            false => write!(f, "{table} {name} ({uuid}) {column}: {message}"),
+        f.write_str(&self.object())?;
+        if !self.name.is_empty() {
+            write!(f, " ({})", self.uuid)?;
         }
+        write!(f, " {}: {}", self.column, self.message)
     }
 }

@@ -46,6 +46,13 @@ impl Compiler {
         Some(self.subject(unit))
     }
 
+    /// Like [`Compiler::subject_of_flow`], in constant time. `None` also if several switches share the flow.
+    #[must_use]
+    pub fn only_subject_of_flow(&self, node: &NodeName, key: &EncodedKey) -> Option<Subject> {
+        let unit = self.desired(node)?.contributor(key)?;
+        (!matches!(unit, Unit::BalancerSet(_))).then(|| self.subject(unit))
+    }
+
     /// The row behind a group.
     #[must_use]
     pub fn subject_of_group(&self, id: u32) -> Option<Subject> {

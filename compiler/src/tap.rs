@@ -1,9 +1,11 @@
 //! Taps: temporary flows that copy packets to the controller, for `weft capture`, `weft drops --sample` and `weft doctor`.
 //!
-//! Each function returns flows that treat a packet exactly as the pipeline does without them. The controller puts the action that
+//! Each function returns flows that treat all packets but probes as the pipeline does without them. The controller puts the action that
 //! copies in front, and adds cookie and timeout.
 //!
 //! Must not: return the key of a compiled flow, or repeat actions that depend on rows. Rows may change while a tap exists.
+
+mod syn_probe;
 
 use openflow_rs::{Action, Field, Flow, Match, NO_BUFFER, PacketOut, PortNo, Subfield};
 
@@ -14,6 +16,8 @@ use crate::node::NodeName;
 use crate::pipeline::register::{FLAGS, OFPORT, STEP, TAPPED, access};
 use crate::pipeline::table::{self, TableId};
 use crate::unit::draft::{physical_flow, tunnel_to};
+
+pub use syn_probe::SynProbe;
 
 /// Returns flows for the packets from and to an OpenFlow port. `transport_port`: only TCP, UDP and SCTP from or to this port.
 #[must_use]
