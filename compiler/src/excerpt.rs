@@ -1,28 +1,42 @@
-//! Traces in a compiler that keeps no logical flows: writes those of the nodes on a packet's path again.
+//! Traces in a compiler that keeps no logical flows: writes those that a packet may match again.
 //!
 //! ```text
-//!  nodes = {sender's} ─▶ units placed there ─▶ their logical flows ─▶ interpret ─▶ tunnels to other nodes? add them, repeat
+//!  interpreter: a packet in a stage ─▶ index.rs, and the ACLs of its ports ─▶ units ─▶ their logical flows
 //! ```
 //!
-//! ACLs are added in the same way, by the ports on the path.
-//!
-//! Invariant: the result equals that of [`interpret`] on the complete [`View`].
+//! Invariants: the result equals that of [`interpret`](crate::interpret::interpret) on the complete [`View`]. The work is proportional to
+//! the path.
 //! Must not: change a cell.
 
+mod index;
+
+use std::borrow::Cow;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
 
-use weft_expr::Packet;
+use weft_expr::{Constant, Packet, Pipeline, PortSymbol, Sets};
 
-use crate::cell::{self, Key, Value};
-use crate::compilation::unit::{PlacedUnit, Unit};
+use crate::cell;
+use crate::compilation::unit::Unit;
 use crate::compiler::Compiler;
-use crate::interpret::{Event, Outcome, interpret};
-use crate::logical_flow::{DatapathRef, LogicalFlow};
+use crate::interpret::{Connections, CtState, Network, Outcome, Outlet, interpret_among};
+use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner};
 use crate::model::PortSet;
 use crate::node::NodeName;
-use crate::unit;
+use crate::pipeline::Stage;
+use crate::unit::{self, is_on};
 use crate::view::View;
+
+pub(crate) use index::{Clue, UnitIndex};
+
+/// The part of a compiler's network that traces have needed so far.
+pub struct Excerpt<'a> {
+    compiler: RefCell<&'a mut Compiler>,
+    written: RefCell<BTreeMap<Unit, Rc<[LogicalFlow]>>>,
+    states: &'a [CtState],
+}
 
 impl Compiler {
     /// Returns a view of the topology alone, without flows. Takes constant time.
@@ -31,8 +45,17 @@ impl Compiler {
         View::new(self, Vec::new())
     }
 
-    /// Sends `packet` into `port` of `datapath` on `node`, as [`interpret`] does. Works without
+    /// Returns a network for [`interpret`](crate::interpret::interpret) that works without
     /// [`Options::keeps_logical_flows`](crate::Options::keeps_logical_flows). All inputs must have been compiled.
+    pub fn excerpt(&mut self) -> Excerpt<'_> {
+        Excerpt {
+            compiler: RefCell::new(self),
+            written: RefCell::default(),
+            states: &[],
+        }
+    }
+
+    /// Sends `packet` into `port` of `datapath` on `node`, in an [`Excerpt`].
     pub fn trace(
         &mut self,
         node: &NodeName,
@@ -40,41 +63,29 @@ impl Compiler {
         port: &str,
         packet: &Packet,
     ) -> Outcome {
-        let (mut unwritten, datapaths) = self.survey();
-        let mut written: BTreeMap<Unit, Vec<LogicalFlow>> = BTreeMap::new();
-        let mut nodes = BTreeSet::from([node.clone()]);
-        let mut acls = self.acls_about(port);
-        loop {
-            let is_needed = |(_, placed): &mut Candidate| {
-                placed.parts.iter().any(|it| has_any(&it.nodes, &nodes))
-            };
-            let placed = unwritten.extract_if(.., is_needed).map(|(unit, _)| unit);
-            for unit in placed.chain(acls) {
-                let flows = unit::logical_flows(self.engine_mut(), &unit);
-                written.insert(unit, flows.unwrap_or_default());
-            }
-            let view = View::new(self, written.values().flatten().collect());
-            let view = view.with_datapaths(datapaths.clone());
-            let outcome = interpret(&view, node, datapath, port, packet);
-            let before = nodes.len();
-            nodes.extend(outcome.trace.iter().filter_map(|event| match event {
-                Event::Tunnelled { to, .. } => Some(to.clone()),
-                _ => None,
-            }));
-            let ports = outcome.trace.iter().filter_map(|event| match event {
-                Event::Entered { port, .. } => Some(&**port),
-                _ => None,
-            });
-            let ports: BTreeSet<&str> = ports.collect();
-            acls = ports
-                .into_iter()
-                .flat_map(|port| self.acls_about(port))
-                .collect();
-            acls.retain(|acl| !written.contains_key(acl));
-            if nodes.len() == before && acls.is_empty() {
-                return outcome;
-            }
+        self.trace_as(node, datapath, port, packet, &[])
+    }
+
+    /// Like [`Compiler::trace`]. Connection tracking reports the first of `states` at the sender, and the last at the receiver.
+    pub fn trace_as(
+        &mut self,
+        node: &NodeName,
+        datapath: DatapathRef,
+        port: &str,
+        packet: &Packet,
+        states: &[CtState],
+    ) -> Outcome {
+        let mut excerpt = self.excerpt();
+        let send = |excerpt: &Excerpt<'_>, known| {
+            interpret_among(excerpt, node, datapath, port, packet, known)
+        };
+        let mut known = Connections::default();
+        // An established connection has the translations of its first packet.
+        if states.first().is_some_and(|it| it.is_established()) {
+            known = send(&excerpt, known).connections;
         }
+        excerpt.states = states;
+        send(&excerpt, known)
     }
 
     /// Returns the ACLs that may judge packets of a switch port. Its node may have thousands of others.
@@ -100,37 +111,132 @@ impl Compiler {
             .flat_map(|set| engine.all(cell::AclsAbout(set)));
         acls.copied().map(Unit::Acl).collect()
     }
+}
 
-    /// Returns all units but ACLs, and all datapaths. It is one pass, because a large network has millions of cells.
-    fn survey(&self) -> (Vec<Candidate>, Vec<(Arc<str>, DatapathRef)>) {
-        let (mut units, mut datapaths) = (Vec::new(), Vec::new());
-        for cell in self.engine().values() {
-            match cell {
-                (Key::PlacedUnit(Unit::Acl(_)), _) => {}
-                (Key::PlacedUnit(unit), Value::PlacedUnit(placed)) => {
-                    units.push((unit.clone(), Arc::clone(placed)));
-                }
-                (_, Value::SwitchRow(row)) => {
-                    datapaths.push((row.name.as_str().into(), DatapathRef::switch(row.uuid)));
-                }
-                (_, Value::RouterRow(row)) => {
-                    datapaths.push((row.name.as_str().into(), DatapathRef::router(row.uuid)));
-                }
-                _ => {}
-            }
+impl Excerpt<'_> {
+    /// Returns the number of units whose flows were written again.
+    #[must_use]
+    pub fn units_written(&self) -> usize {
+        self.written.borrow().len()
+    }
+
+    fn flows_of(&self, unit: Unit) -> Rc<[LogicalFlow]> {
+        let mut compiler = self.compiler.borrow_mut();
+        let write = |unit: &Unit| {
+            unit::logical_flows(compiler.engine_mut(), unit)
+                .unwrap_or_default()
+                .into()
+        };
+        Rc::clone(
+            self.written
+                .borrow_mut()
+                .entry(unit)
+                .or_insert_with_key(write),
+        )
+    }
+
+    fn read<T>(&self, read: impl FnOnce(View<'_>) -> T) -> T {
+        read(self.compiler.borrow().topology())
+    }
+}
+
+impl Network for Excerpt<'_> {
+    /// Empty, because flows are only written for a packet.
+    fn flows(&self, _: &NodeName, _: DatapathRef, _: Stage) -> Vec<&LogicalFlow> {
+        Vec::new()
+    }
+
+    fn matching(
+        &self,
+        node: &NodeName,
+        datapath: DatapathRef,
+        stage: Stage,
+        packet: &Packet,
+    ) -> Vec<Cow<'_, LogicalFlow>> {
+        let compiler = self.compiler.borrow();
+        let mut units = compiler
+            .engine()
+            .program()
+            .units
+            .look_up(node, datapath, stage, packet);
+        for symbol in PortSymbol::ALL {
+            units.extend(compiler.acls_about(packet.port(*symbol)));
         }
-        datapaths.sort();
-        (units, datapaths)
+        drop(compiler);
+        let datapaths = [Datapath::One(datapath), Datapath::Every(datapath.kind)];
+        let applies = |flow: &&LogicalFlow| {
+            flow.stage == stage
+                && datapaths.contains(&flow.datapath)
+                && is_on(&flow.scope, node, self.compiler.borrow().engine())
+                && flow.matches.holds(packet, self)
+        };
+        let mut matching = Vec::new();
+        for unit in units {
+            matching.extend(
+                self.flows_of(unit)
+                    .iter()
+                    .filter(applies)
+                    .cloned()
+                    .map(Cow::Owned),
+            );
+        }
+        matching
+    }
+
+    fn given_state(&self, pipeline: Pipeline) -> Option<CtState> {
+        match pipeline {
+            Pipeline::Ingress => self.states.first().copied(),
+            Pipeline::Egress => self.states.last().copied(),
+        }
+    }
+
+    fn sets(&self) -> &dyn Sets {
+        self
+    }
+
+    fn datapath(&self, name: &str) -> Option<DatapathRef> {
+        self.read(|view| view.datapath(name))
+    }
+
+    fn switch_with(&self, name: &str, port: &str) -> Option<DatapathRef> {
+        self.read(|view| view.switch_with(name, port))
+    }
+
+    fn datapath_name(&self, datapath: DatapathRef) -> Arc<str> {
+        self.read(|view| view.datapath_name(datapath))
+    }
+
+    fn outlet(&self, datapath: DatapathRef, port: &str) -> Option<Outlet> {
+        self.read(|view| view.outlet(datapath, port))
+    }
+
+    fn ports(&self, datapath: DatapathRef) -> Vec<Arc<str>> {
+        self.read(|view| view.ports(datapath))
+    }
+
+    fn uplink(&self, datapath: DatapathRef, node: &NodeName) -> Option<Arc<str>> {
+        self.read(|view| view.uplink(datapath, node))
+    }
+
+    fn residence(&self, datapath: DatapathRef) -> Option<NodeName> {
+        self.read(|view| view.residence(datapath))
+    }
+
+    fn unknown_ports(&self, datapath: DatapathRef) -> Vec<Arc<str>> {
+        self.read(|view| view.unknown_ports(datapath))
+    }
+
+    fn rule(&self, owner: Owner) -> Option<Arc<str>> {
+        self.read(|view| view.rule(owner))
     }
 }
 
-/// Returns whether two sets share a node. Searches in the larger one.
-fn has_any(sorted: &[NodeName], nodes: &BTreeSet<NodeName>) -> bool {
-    match sorted.len() < nodes.len() {
-        true => sorted.iter().any(|node| nodes.contains(node)),
-        false => nodes.iter().any(|node| sorted.binary_search(node).is_ok()),
+impl Sets for Excerpt<'_> {
+    fn address_set(&self, name: &str, width: u8) -> Option<Vec<Constant>> {
+        self.read(|view| view.address_set(name, width))
+    }
+
+    fn port_group(&self, name: &str) -> Option<Vec<Arc<str>>> {
+        self.read(|view| view.port_group(name))
     }
 }
-
-/// A unit with its OpenFlow flows.
-type Candidate = (Unit, Arc<PlacedUnit>);

@@ -19,13 +19,14 @@ mod network;
 mod probe;
 mod trace;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use weft_expr::{Action, Applied, Backend, Field, NatSide, Packet, Pipeline, PortSymbol, Symbol};
 
-pub use self::connections::Connections;
+pub use self::connections::{Connections, CtState};
 pub use self::network::{Delivery, Network, Outcome, Outlet};
 pub use self::probe::{NotAProbe, Probe};
 pub use self::trace::{Event, Trace};
@@ -153,14 +154,14 @@ impl Run<'_> {
         };
         let branch = trace.branch(Event::Matched {
             stage,
-            flow: flow.clone(),
+            flow: (*flow).clone(),
             rule: flow.owner.and_then(|owner| network.rule(owner)),
         });
         if is_ambiguous {
             branch.leaf(Event::Ambiguous);
         }
         self.depth = self.depth.saturating_add(1);
-        self.run(at, flow, packet, branch);
+        self.run(at, &flow, packet, branch);
         self.depth = self.depth.saturating_sub(1);
     }
 
@@ -170,22 +171,17 @@ impl Run<'_> {
         at: &Place,
         stage: Stage,
         packet: &Packet,
-    ) -> Option<(&'b LogicalFlow, bool)> {
-        let sets = network.sets();
-        let applies = |flow: &&LogicalFlow| {
-            flow.matches.holds(packet, sets)
-                && Action::prerequisites(&flow.actions).holds(packet, sets)
-        };
-        let candidates = network.flows(&at.node, at.datapath, stage);
-        let matching: Vec<&LogicalFlow> = candidates.into_iter().filter(applies).collect();
-        let highest = matching.iter().map(|flow| flow.priority).max()?;
-        let best = matching.into_iter().filter(|flow| flow.priority == highest);
-        let mut best: Vec<&LogicalFlow> = best.collect();
+    ) -> Option<(Cow<'b, LogicalFlow>, bool)> {
+        let mut best = network.matching(&at.node, at.datapath, stage, packet);
+        best.retain(|flow| Action::prerequisites(&flow.actions).holds(packet, network.sets()));
+        let highest = best.iter().map(|flow| flow.priority).max()?;
+        best.retain(|flow| flow.priority == highest);
         best.sort_by(|one, other| {
             (&one.matches, &one.actions).cmp(&(&other.matches, &other.actions))
         });
-        let first = *best.first()?;
-        Some((first, best.iter().any(|flow| flow.actions != first.actions)))
+        let first = best.swap_remove(0);
+        let is_ambiguous = best.iter().any(|flow| flow.actions != first.actions);
+        Some((first, is_ambiguous))
     }
 
     fn run(&mut self, at: &Place, flow: &LogicalFlow, packet: &Packet, trace: &mut Trace) {
@@ -259,15 +255,16 @@ impl Run<'_> {
                     self.stage(at, stage, &packet, branch);
                 }
             }
-            Action::CtLb => {
-                let zone = zone(here, packet);
-                for packet in self.outcome.connections.track(zone, packet) {
-                    self.follow(at, here, &packet, trace);
-                }
-            }
-            Action::CtNext => {
-                let zone = zone(here, packet);
-                for packet in self.outcome.connections.look_up(zone, packet) {
+            Action::CtLb | Action::CtNext => {
+                let (zone, connections) = (zone(here, packet), &self.outcome.connections);
+                let packets = match action {
+                    Action::CtLb => connections.track(zone, packet),
+                    _ => connections.look_up(zone, packet),
+                };
+                for mut packet in packets {
+                    if let Some(state) = network.given_state(here.pipeline()) {
+                        state.impose(&mut packet);
+                    }
                     self.follow(at, here, &packet, trace);
                 }
             }
@@ -305,8 +302,8 @@ impl Run<'_> {
             Action::Forward { node } => {
                 self.forward(at, &NodeName::from(node.clone()), packet, trace)
             }
-            Action::Deliver { datapath, .. } | Action::Locate { datapath, .. } => {
-                let Some(datapath) = network.datapath(datapath) else {
+            Action::Deliver { datapath, port } | Action::Locate { datapath, port } => {
+                let Some(datapath) = network.switch_with(datapath, port) else {
                     trace.leaf(Event::Dropped(format!("there is no datapath {datapath:?}")));
                     return;
                 };
@@ -316,7 +313,7 @@ impl Run<'_> {
                 };
                 let mut packet = bare_on_node(packet);
                 match action {
-                    Action::Deliver { port, .. } => {
+                    Action::Deliver { .. } => {
                         packet.set_port(PortSymbol::Outport, port.clone());
                         self.output(&at, &packet, trace);
                     }

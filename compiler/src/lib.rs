@@ -44,6 +44,7 @@ pub use compilation::{
 };
 pub use compiler::Compiler;
 pub use diagnostic::Diagnostic;
+pub use excerpt::Excerpt;
 pub use input::{Input, Options};
 pub use logical_flow::LogicalFlow;
 pub use node::{Binding, Node, NodeName, Ofport};

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::IpAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_expr::{Constant, Sets};
@@ -29,8 +29,6 @@ pub struct View<'a> {
     /// Sorted by datapath, pipeline, stage, priority (highest first) and match.
     flows: Vec<&'a LogicalFlow>,
     by_stage: BTreeMap<(Datapath, Stage), ByScope<'a>>,
-    /// The result of [`View::datapaths`], once it was needed.
-    datapaths: OnceLock<Vec<(Arc<str>, DatapathRef)>>,
 }
 
 type ByScope<'a> = BTreeMap<&'a Scope, Vec<&'a LogicalFlow>>;
@@ -78,14 +76,7 @@ impl<'a> View<'a> {
             compiler,
             flows,
             by_stage,
-            datapaths: OnceLock::new(),
         }
-    }
-
-    /// Saves the search for datapaths if the caller knows them.
-    pub(crate) fn with_datapaths(mut self, sorted: Vec<(Arc<str>, DatapathRef)>) -> View<'a> {
-        self.datapaths = sorted.into();
-        self
     }
 
     /// Every logical flow, in the order of a listing.
@@ -248,9 +239,14 @@ impl Network for View<'_> {
     }
 
     fn datapath(&self, name: &str) -> Option<DatapathRef> {
-        let mut all = self.datapaths.get_or_init(|| self.datapaths()).iter();
+        let mut all = self.datapaths().into_iter();
         all.find(|(known, _)| &**known == name)
-            .map(|(_, datapath)| *datapath)
+            .map(|(_, datapath)| datapath)
+    }
+
+    fn switch_with(&self, _name: &str, port: &str) -> Option<DatapathRef> {
+        let port = self.first(cell::SwitchPortsNamed(Arc::from(port)))?;
+        self.first(cell::SwitchesOf(port)).map(DatapathRef::switch)
     }
 
     fn datapath_name(&self, datapath: DatapathRef) -> Arc<str> {

@@ -15,6 +15,7 @@ use super::{Emission, Holding, Key, Value};
 use crate::cell;
 use crate::compilation::unit::{PlacedUnit, Unit};
 use crate::engine::Consequence;
+use crate::excerpt::UnitIndex;
 use crate::input::Options;
 use crate::key_table::KeyTable;
 use crate::lowering::CONJUNCTIONS_MAX;
@@ -35,6 +36,7 @@ pub(crate) struct Context {
     term_numbers: KeyTable,
     /// By router.
     locations: FxHashMap<Uuid, Locations>,
+    pub(crate) units: UnitIndex,
     /// Units that are placed differently since this was last taken.
     pub(crate) replaced: Vec<Replaced>,
     /// Number of units that were compiled since this was last taken.
@@ -84,6 +86,7 @@ impl Context {
             conjunction_numbers: KeyTable::new(CONJUNCTIONS_MAX),
             term_numbers: KeyTable::new(CONJUNCTIONS_MAX),
             locations: FxHashMap::default(),
+            units: UnitIndex::default(),
             replaced: Vec::new(),
             units_compiled: 0,
             flows_encoded: 0,
@@ -139,8 +142,15 @@ impl Context {
         }
     }
 
-    /// Records a unit that is placed differently.
+    /// Records a unit that is compiled or placed differently.
     pub(crate) fn replace(&mut self, key: &Key, old: Option<&Value>, new: Option<&Value>) {
+        if let Key::CompiledUnit(unit) = key {
+            let [old, new] = [old, new].map(|it| {
+                it.and_then(cell::CompiledUnit::held)
+                    .map_or(&[][..], |it| &it.clues)
+            });
+            self.units.replace(unit, old, new);
+        }
         if let Key::PlacedUnit(unit) = key {
             self.replaced.push(Replaced {
                 unit: unit.clone(),

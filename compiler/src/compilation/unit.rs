@@ -8,6 +8,7 @@ use ipnet::IpNet;
 use uuid::Uuid;
 
 use super::{CompiledFlow, CompiledGroup};
+use crate::excerpt::Clue;
 use crate::logical_flow::{LogicalFlow, Scope};
 use crate::lowering::Conjunction;
 use crate::model::AddressSet;
@@ -61,6 +62,8 @@ pub enum Unit {
 pub(crate) struct CompiledUnit {
     /// Empty unless [`Options::keeps_logical_flows`](crate::Options::keeps_logical_flows).
     pub(crate) logical: Vec<LogicalFlow>,
+    /// Sorted. Traces find the unit by them.
+    pub(crate) clues: Box<[Clue]>,
     pub(crate) flows: Vec<(Scope, Arc<CompiledFlow>)>,
     /// Flows that belong to a conjunctive match: the index in `flows`, and the match.
     pub(crate) conjunctions: Vec<(usize, Conjunction)>,
@@ -71,6 +74,7 @@ impl PartialEq for CompiledUnit {
     /// Compares flows and groups by address in memory, which is cheap. Unchanged ones keep their address.
     fn eq(&self, other: &CompiledUnit) -> bool {
         self.logical == other.logical
+            && self.clues == other.clues
             && self.conjunctions == other.conjunctions
             && self.flows.len() == other.flows.len()
             && self.groups.len() == other.groups.len()

@@ -221,6 +221,46 @@ impl Connections {
     }
 }
 
+/// A result of connection tracking. Its text is that of `ovn-trace --ct`: `est,rpl`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct CtState(u128);
+
+impl CtState {
+    pub(crate) fn is_established(self) -> bool {
+        self.0 & ESTABLISHED != 0
+    }
+
+    /// Replaces the state of a packet. Its translations stay.
+    pub(super) fn impose(self, packet: &mut Packet) {
+        packet.set(
+            Symbol::CtState,
+            packet.get(Symbol::CtState) & (SNAT | DNAT) | self.0,
+        );
+    }
+}
+
+impl std::str::FromStr for CtState {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<CtState, String> {
+        let mut bits = TRACKED;
+        for word in text.split([',', ' ']).filter(|it| !it.is_empty()) {
+            let bit = FLAGS.iter().position(|flag| *flag == word);
+            bits |= 1
+                << bit
+                    .ok_or_else(|| format!("unknown flag {word:?}; write {}", FLAGS.join(", ")))?;
+        }
+        // A switch reports a reply as established, unless it is related.
+        if bits & (REPLY | RELATED) == REPLY {
+            bits |= ESTABLISHED;
+        }
+        match bits & NEW != 0 && bits & ESTABLISHED != 0 {
+            true => Err("new excludes est and rpl".to_owned()),
+            false => Ok(CtState(bits)),
+        }
+    }
+}
+
 /// The fields that contain a packet's addresses and ports.
 struct Headers {
     is_ip4: bool,
@@ -281,9 +321,12 @@ impl Headers {
 
 /// The bit of `ct_mark` for a denied connection.
 const BLOCKED: u128 = 1;
+/// Names of the bits of `ct_state`, the lowest first.
+const FLAGS: [&str; 8] = ["new", "est", "rel", "rpl", "inv", "trk", "snat", "dnat"];
 /// Bits of `ct_state` (ovs-fields(7)).
 const NEW: u128 = 1;
 const ESTABLISHED: u128 = 1 << 1;
+const RELATED: u128 = 1 << 2;
 const REPLY: u128 = 1 << 3;
 const TRACKED: u128 = 1 << 5;
 const SNAT: u128 = 1 << 6;

@@ -2,12 +2,13 @@
 //!
 //! Must not: run a flow.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use weft_expr::{Packet, Sets};
+use weft_expr::{Packet, Pipeline, Sets};
 
-use super::{Connections, Trace};
+use super::{Connections, CtState, Trace};
 use crate::logical_flow::{DatapathRef, LogicalFlow, Owner};
 use crate::node::NodeName;
 use crate::pipeline::Stage;
@@ -16,7 +17,29 @@ use crate::pipeline::Stage;
 pub trait Network {
     /// Flows of a datapath's stage on `node`, in any order. Includes those that apply to every datapath of its kind.
     fn flows(&self, node: &NodeName, datapath: DatapathRef, stage: Stage) -> Vec<&LogicalFlow>;
-    /// The switch or router with this name, as used by `deliver`. `None` if there is none.
+    /// The flows of a stage that match a packet.
+    fn matching(
+        &self,
+        node: &NodeName,
+        datapath: DatapathRef,
+        stage: Stage,
+        packet: &Packet,
+    ) -> Vec<Cow<'_, LogicalFlow>> {
+        let flows = self.flows(node, datapath, stage).into_iter();
+        flows
+            .filter(|flow| flow.matches.holds(packet, self.sets()))
+            .map(Cow::Borrowed)
+            .collect()
+    }
+    /// The state that connection tracking reports in a pipeline. `None`: it follows from earlier packets.
+    fn given_state(&self, _pipeline: Pipeline) -> Option<CtState> {
+        None
+    }
+    /// The switch that `deliver` names, with its port. Several switches may have the name.
+    fn switch_with(&self, name: &str, _port: &str) -> Option<DatapathRef> {
+        self.datapath(name)
+    }
+    /// The switch or router with this name. `None` if there is none.
     fn datapath(&self, name: &str) -> Option<DatapathRef>;
     /// Name of a switch or router.
     fn datapath_name(&self, datapath: DatapathRef) -> Arc<str>;

@@ -180,6 +180,11 @@ impl Draft {
             name: self.name,
             unit: CompiledUnit::default(),
         };
+        let index = &mut reader.program_mut().units;
+        let mut clues = Vec::from_iter(self.flows.iter().map(|(flow, _)| index.clue_of(flow)));
+        clues.sort_unstable();
+        clues.dedup();
+        finish.unit.clues = clues.into();
         for (flow, target) in self.flows {
             finish.logical(reader, flow, &target);
         }

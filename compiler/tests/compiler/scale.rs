@@ -1,6 +1,8 @@
 //! Limits for the work of a change, and for the flows of a node, in a small cluster.
 
+use weft_compiler::interpret::interpret;
 use weft_compiler::{Compiler, Options};
+use weft_expr::{Mac, Packet, Symbol};
 
 use crate::network::{Network, node_name};
 
@@ -234,4 +236,38 @@ fn a_new_block_compiles_no_other_one_and_changes_only_the_node_of_its_pod() {
     network.port(network.switch_named("ns0"), "new", &addresses, 1, 999);
     let attached = crate::policies::follow(&mut compiler, &before, &network);
     assert!(attached.changed.keys().eq([&node_name(1)]));
+}
+
+#[test]
+fn a_trace_among_thousands_of_units_writes_only_those_on_its_path() {
+    let located = (
+        cluster(Families::Ipv4),
+        "ns0_pod1-0",
+        block(0, 1) + 1,
+        block(7, 9) + 1,
+    );
+    let switched = (by_hand(), "ls0-0", 0x0a00_0002, 0x0a00_0709);
+    for (network, port, from, to) in [located, switched] {
+        let options = Options {
+            keeps_logical_flows: false,
+            ..Options::default()
+        };
+        let (mut compiler, compilation) = network.compile_with(options);
+        let mut packet = Packet::new();
+        packet.set(Symbol::EthSrc, mac(from).parse::<Mac>().unwrap());
+        packet.set(Symbol::EthDst, mac(100 << 24).parse::<Mac>().unwrap());
+        packet.set(Symbol::EthType, 0x800u16);
+        packet.set(Symbol::IpTtl, 64u8);
+        packet.set(Symbol::Ip4Src, from as u128);
+        packet.set(Symbol::Ip4Dst, to as u128);
+        let (switch, _) = compiler.topology().find_port(port).unwrap();
+        let excerpt = compiler.excerpt();
+        let outcome = interpret(&excerpt, &node_name(1), switch, port, &packet);
+        assert_eq!(outcome.deliveries.len(), 1, "{}", outcome.trace);
+        let (written, all) = (
+            excerpt.units_written(),
+            compilation.statistics.units_compiled,
+        );
+        assert!(written <= 40 && all > 2_000, "{written} of {all}");
+    }
 }
