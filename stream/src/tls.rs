@@ -65,6 +65,7 @@ pub struct TlsClient {
     name: Option<PeerName>,
     /// Listeners that this client uses, and so keeps open.
     listeners: Arc<Mutex<Vec<Arc<Callers>>>>,
+    peer_expiry: Arc<Mutex<Option<i64>>>,
 }
 
 struct Inner {
@@ -114,6 +115,7 @@ impl Tls {
         TlsClient {
             tls: self.clone(),
             name: None,
+            peer_expiry: Arc::default(),
             listeners: Arc::default(),
         }
     }
@@ -124,6 +126,7 @@ impl Tls {
         TlsClient {
             tls: self.clone(),
             name: Some(name),
+            peer_expiry: Arc::default(),
             listeners: Arc::default(),
         }
     }
@@ -202,11 +205,28 @@ impl TlsClient {
         }
     }
 
+    /// Expiry of the certificate that the peer has shown last, to this client or a clone. In seconds since the Unix epoch.
+    #[must_use]
+    pub fn peer_expiry(&self) -> Option<i64> {
+        *self
+            .peer_expiry
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn note_expiry(&self, stream: &Secured) {
+        *self
+            .peer_expiry
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = stream.peer_expiry();
+    }
+
     /// Waits until this peer dials this process at `passive`. Cancel-safe.
     pub(crate) async fn await_call(&self, passive: &Passive) -> io::Result<Box<Secured>> {
         let listener = self.listener(passive).await?;
         let call = listener.next(self.name.clone()).await;
-        call.map_err(io::Error::other)
+        call.inspect(|it| self.note_expiry(it))
+            .map_err(io::Error::other)
     }
 
     /// Returns the listener at `passive`, which peers share, and opens it if there is none.
@@ -242,7 +262,11 @@ impl TlsClient {
         let connector = TlsConnector::from(Arc::clone(config));
         let own_certificate = Arc::clone(&loaded.own_certificate);
         match connector.connect(name, stream).await {
-            Ok(stream) => Ok(Secured::new(TlsStream::Client(stream), own_certificate)),
+            Ok(stream) => {
+                let stream = Secured::new(TlsStream::Client(stream), own_certificate);
+                self.note_expiry(&stream);
+                Ok(stream)
+            }
             Err(error) => Err(TlsFailure::from_handshake(error, &own_certificate)),
         }
     }

@@ -49,6 +49,13 @@ impl Secured {
         self.stream.get_ref().0.peer_addr()
     }
 
+    /// Returns the expiry of the peer's certificate, in seconds since the Unix epoch.
+    pub(super) fn peer_expiry(&self) -> Option<i64> {
+        let shown = self.stream.get_ref().1.peer_certificates()?.first()?;
+        let (_, certificate) = x509_parser::parse_x509_certificate(shown).ok()?;
+        Some(certificate.validity().not_after.timestamp())
+    }
+
     /// Returns whether the peer's certificate contains this name.
     pub(crate) fn has_name(&self, name: &PeerName) -> bool {
         self.verify(name.server_name()).is_ok()
