@@ -103,12 +103,24 @@ pub struct Ended {
 /// # Errors
 /// If namespaces cannot be created; the message has the requirement.
 pub fn run_inside(arguments: impl IntoIterator<Item = OsString>) -> anyhow::Result<Ended> {
+    run_inside_with(arguments, &[], |_| {})
+}
+
+/// Like [`run_inside`], with further environment variables. `on_start` gets the [`host_pid`], and may start threads.
+///
+/// # Errors
+/// As [`run_inside`].
+pub fn run_inside_with(
+    arguments: impl IntoIterator<Item = OsString>,
+    variables: &[(&str, &str)],
+    on_start: impl FnOnce(u32),
+) -> anyhow::Result<Ended> {
     check_privileges()?;
     // Blocked before any thread starts, so that only the thread `signals` receives them.
     let signals = passed_signals();
     signals.thread_block()?;
     let mut command = Command::new(own_program()?);
-    command.args(arguments);
+    command.args(arguments).envs(variables.iter().copied());
     if !io::stdout().is_terminal() {
         command.stdout(Stdio::piped());
     }
@@ -129,6 +141,7 @@ pub fn run_inside(arguments: impl IntoIterator<Item = OsString>) -> anyhow::Resu
             Ok((status?, has_written))
         })?;
     if let Ok(init) = init.recv() {
+        on_start(init);
         let init = Pid::from_raw(i32::try_from(init)?);
         thread::Builder::new()
             .name("signals".to_owned())
