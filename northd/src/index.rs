@@ -96,6 +96,7 @@ pub use protocol::Protocol;
 pub use record::{Note, Record};
 pub use row::{NbRow, RowDelta};
 pub use services::{INGRESS, LOAD_BALANCER_CLASS};
+pub use services::{Listener, Unserved};
 pub(crate) use services::{has_recorded_addresses, read_addresses, status_with};
 
 /// What [`Index::translate`] found.

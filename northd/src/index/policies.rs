@@ -161,6 +161,15 @@ impl Policies {
         self.entries.keys()
     }
 
+    /// Name, protocol and number of a pod's named ports.
+    pub(crate) fn named_ports(
+        &self,
+        pod: &PodId,
+    ) -> impl Iterator<Item = (&str, super::protocol::Protocol, u16)> {
+        let ports = self.groups.ports_of(pod).iter();
+        ports.filter_map(|it| Some((&*it.name, it.protocol, *it.numbers.first()?)))
+    }
+
     /// Notes that a pod came or changed.
     pub(crate) fn observe_pod(&mut self, id: &PodId, pod: &Pod) {
         if self.groups.set_ports(id, NamedPort::of(pod)) {

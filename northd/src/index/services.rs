@@ -19,6 +19,7 @@ mod claim;
 mod draft;
 mod endpoint;
 mod ingress;
+mod listeners;
 mod reach;
 mod rows;
 mod slice;
@@ -35,6 +36,7 @@ use k8s_openapi::api::discovery::v1 as discovery;
 use self::assign::Assigned;
 use self::backend::Backend;
 use self::claim::Claims;
+use self::listeners::Headless;
 use self::slice::Slices;
 use self::spec::{Family, Spec};
 use self::status::Status;
@@ -48,6 +50,7 @@ use crate::diagnostic::{Diagnostic, ObjectRef};
 
 pub use self::ingress::{INGRESS, LOAD_BALANCER_CLASS};
 pub(crate) use self::ingress::{has_recorded_addresses, read as read_addresses, status_with};
+pub use self::listeners::{Listener, Unserved};
 pub(crate) use self::rows::{GroupId, ServiceRows};
 
 /// Services, and what their endpoints come from.
@@ -56,6 +59,7 @@ pub(crate) struct Services {
     settings: Arc<Settings>,
     entries: BTreeMap<ServiceId, Entry>,
     slices: Slices,
+    headless: BTreeMap<ServiceId, Headless>,
     /// Pods as endpoints. Empty if endpoints come from EndpointSlices.
     backends: BTreeMap<PodId, Backend>,
     /// Services by their selector of pods.
@@ -91,6 +95,7 @@ impl Services {
             settings,
             entries: BTreeMap::new(),
             slices: Slices::default(),
+            headless: BTreeMap::new(),
             backends: BTreeMap::new(),
             selecting: BTreeMap::new(),
             claims: Claims::default(),
@@ -111,6 +116,10 @@ impl Services {
         let id = ServiceId::new(namespace_of(metadata), name);
         let reference = ObjectRef::service(&id.namespace, name);
         let (spec, problems) = spec::read(&reference, service, &self.families(), &self.settings);
+        match Headless::of(service) {
+            Some(headless) => self.headless.insert(id.clone(), headless),
+            None => self.headless.remove(&id),
+        };
         let status = Status::of(service);
         match self.entries.get_mut(&id) {
             Some(entry) => {
@@ -148,6 +157,7 @@ impl Services {
         self.waiting.remove(id);
         self.has_released = true;
         self.entries.remove(id);
+        self.headless.remove(id);
         problems.set(Subject::Service(id.clone()), Vec::new());
     }
 

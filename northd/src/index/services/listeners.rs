@@ -1,0 +1,229 @@
+//! Resolves the receivers of traces that no row names: named ports, headless Services, and Services as outside clients reach them.
+//!
+//! Must not: change the index.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use weft_schema::service::NODE_PORTS;
+
+use crate::index::Index;
+use crate::index::id::{PodId, ServiceId};
+use crate::index::protocol::{Protocol, port_number};
+
+/// A place to which a client sends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Listener {
+    /// `pod/shop/db-0`, `svc/shop/db`, or an address.
+    pub name: String,
+    /// `tcp`, `udp` or `sctp`, and the port. `None`: any.
+    pub port: Option<(&'static str, u16)>,
+}
+
+/// Why an object has no listener: a sentence, and the remedy.
+pub type Unserved = (String, String);
+
+/// A Service that DNS resolves to its pods.
+#[derive(Debug)]
+pub(super) struct Headless {
+    selector: BTreeMap<String, String>,
+    ports: Vec<core::ServicePort>,
+}
+
+impl Headless {
+    /// `None` for other Services, and for those without a selector.
+    pub(super) fn of(service: &core::Service) -> Option<Headless> {
+        let spec = service
+            .spec
+            .as_ref()
+            .filter(|it| it.cluster_ip.as_deref() == Some("None"))?;
+        Some(Headless {
+            selector: spec.selector.clone().filter(|it| !it.is_empty())?,
+            ports: spec.ports.clone().unwrap_or_default(),
+        })
+    }
+}
+
+impl Index {
+    /// Resolves a Service, with the name or number of a port. `None` if it has neither a virtual address nor a selector.
+    #[must_use]
+    pub fn listeners_of_service(
+        &self,
+        namespace: &str,
+        name: &str,
+        port: Option<&str>,
+        is_outside: bool,
+    ) -> Option<Result<Vec<Listener>, Unserved>> {
+        let (id, title) = (
+            ServiceId::new(namespace, name),
+            format!("Service {namespace}/{name}"),
+        );
+        if let Some(headless) = self.services.headless.get(&id) {
+            return Some(self.behind(headless, (namespace, &title), port));
+        }
+        let entry = self.services.entries.get(&id)?;
+        let spec = entry.spec.as_ref()?;
+        let ports = spec
+            .ports
+            .iter()
+            .filter(|it| port.is_none_or(|port| it.name == port || port.parse() == Ok(it.port)));
+        let ports = Vec::from_iter(ports);
+        if ports.is_empty() {
+            return Some(Err(no_port(
+                &title,
+                port,
+                spec.ports.iter().map(|it| (&*it.name, it.port)),
+            )));
+        }
+        let mut listeners = Vec::new();
+        for port in ports {
+            let at = |name, number| Listener {
+                name,
+                port: Some((port.protocol.name(), number)),
+            };
+            if !is_outside {
+                listeners.push(at(format!("svc/{namespace}/{name}"), port.port));
+                continue;
+            }
+            let external = spec
+                .external
+                .iter()
+                .map(|it| &it.at.address)
+                .chain(&entry.assigned.pool);
+            listeners.extend(external.map(|it| at(it.to_string(), port.port)));
+            let node_port = match port.node_port {
+                super::spec::NodePort::This(number) => Some(number),
+                _ => entry
+                    .assigned
+                    .node_ports
+                    .get(&(port.protocol, port.port))
+                    .copied(),
+            };
+            for address in [IpAddr::V4(NODE_PORTS.0), NODE_PORTS.1.into()] {
+                listeners.extend(node_port.map(|number| at(address.to_string(), number)));
+            }
+        }
+        let remedy = "Give it the type NodePort or LoadBalancer.".to_owned();
+        Some(match listeners.is_empty() {
+            true => Err((
+                format!("{title} has no address for clients outside the cluster."),
+                remedy,
+            )),
+            false => Ok(listeners),
+        })
+    }
+
+    /// Resolves the name of a container port. `None` if there is no such pod.
+    #[must_use]
+    pub fn listeners_of_pod(
+        &self,
+        namespace: &str,
+        name: &str,
+        port: &str,
+    ) -> Option<Result<Vec<Listener>, Unserved>> {
+        let id = PodId::new(namespace, name);
+        self.labels.of_pod(&id)?;
+        let ports = || self.policies.named_ports(&id);
+        let listeners = Vec::from_iter(ports().filter(|it| it.0 == port).map(
+            |(_, protocol, number)| Listener {
+                name: format!("pod/{namespace}/{name}"),
+                port: Some((protocol.name(), number)),
+            },
+        ));
+        Some(match listeners.is_empty() {
+            true => Err(no_port(
+                &format!("Pod {namespace}/{name}"),
+                Some(port),
+                ports().map(|it| (it.0, it.2)),
+            )),
+            false => Ok(listeners),
+        })
+    }
+
+    /// Nothing translates the ports of a headless Service. So a number stays, and a name stands for the target port, as in SRV records.
+    fn behind(
+        &self,
+        service: &Headless,
+        (namespace, title): (&str, &str),
+        port: Option<&str>,
+    ) -> Result<Vec<Listener>, Unserved> {
+        let number = port.and_then(|it| it.parse::<u16>().ok());
+        let declared = service.ports.iter().find(|it| {
+            port.is_none() || it.name.as_deref() == port || number.map(i32::from) == Some(it.port)
+        });
+        if let (None, None, Some(_)) = (declared, number, port) {
+            let ports = service.ports.iter().filter_map(|it| {
+                Some((
+                    it.name.as_deref().unwrap_or_default(),
+                    port_number(it.port)?,
+                ))
+            });
+            return Err(no_port(title, port, ports));
+        }
+        let protocol = declared
+            .and_then(|it| Protocol::read(it.protocol.as_deref()))
+            .unwrap_or(Protocol::Tcp);
+        let pods = self.labels.pods_in(namespace);
+        let pods = pods.filter(|(_, labels)| {
+            service
+                .selector
+                .iter()
+                .all(|it| labels.get(it.0) == Some(it.1))
+        });
+        let mut listeners = Vec::new();
+        for pod in BTreeSet::from_iter(pods.map(|it| it.0)) {
+            let number = match (number, declared.and_then(|it| it.target_port.as_ref())) {
+                (None, Some(IntOrString::String(target))) => {
+                    listeners.extend(
+                        self.listeners_of_pod(namespace, pod, target)
+                            .and_then(Result::ok)
+                            .unwrap_or_default(),
+                    );
+                    continue;
+                }
+                (None, Some(IntOrString::Int(target))) => port_number(*target),
+                _ => number.or_else(|| port_number(declared?.port)),
+            };
+            let (name, port) = (
+                format!("pod/{namespace}/{pod}"),
+                number.map(|it| (protocol.name(), it)),
+            );
+            listeners.push(Listener { name, port });
+        }
+        if listeners.is_empty() {
+            let selector = Vec::from_iter(
+                service
+                    .selector
+                    .iter()
+                    .map(|(key, value)| format!("{key}={value}")),
+            )
+            .join(",");
+            let reason = format!(
+                "It selects {selector}. No pod in {namespace} has that and the target port."
+            );
+            return Err((format!("{title} has no endpoints."), reason));
+        }
+        Ok(listeners)
+    }
+}
+
+fn no_port<'a>(
+    title: &str,
+    wanted: Option<&str>,
+    ports: impl Iterator<Item = (&'a str, u16)>,
+) -> Unserved {
+    let ports = Vec::from_iter(ports.map(|(name, number)| match name {
+        "" => number.to_string(),
+        _ => format!("{name} ({number})"),
+    }));
+    let remedy = match ports.is_empty() {
+        true => "It names no ports; write a number.".to_owned(),
+        false => format!("Its ports: {}.", ports.join(", ")),
+    };
+    (
+        format!("{title} has no port {}.", wanted.unwrap_or_default()),
+        remedy,
+    )
+}
