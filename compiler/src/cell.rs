@@ -124,8 +124,6 @@ macro_rules! table {
     relation AddressSetsNamed(name: Arc<str>) -> Uuid;
     /// Groups of switch ports with a name.
     relation PortGroupsNamed(name: Arc<str>) -> Uuid;
-    /// Contains a group if labels alone decide about its members.
-    relation SelectedByLabel(group: Uuid) -> Uuid;
     /// Limits for reports with a name.
     relation MetersNamed(name: Arc<str>) -> Uuid;
     /// Groups that a switch port is in.
@@ -172,7 +170,7 @@ macro_rules! table {
     /// Warns that a type of switch ports is not supported.
     computed UnservedType(kind: Arc<str>) -> () = switch_port::unserved_type;
     /// A switch port, parsed from its row.
-    computed ParsedSwitchPort(port: Uuid) -> Arc<model::ParsedSwitchPort> = switch_port::parse;
+    computed ParsedSwitchPort(port: Uuid) -> model::ParsedSwitchPort = switch_port::parse;
     /// A router port, parsed from its row.
     computed ParsedRouterPort(port: Uuid) -> Arc<model::ParsedRouterPort> = router_port::parse;
     /// An address translation.
@@ -360,6 +358,8 @@ macro_rules! table {
     relation UnidentifiedOf(group: Uuid) -> Uuid;
     /// Ports of a group with an identity.
     relation PortsOfGroupWith(group: Uuid, identity: model::Identity) -> Uuid;
+    /// True if labels alone decide about the members of a group.
+    computed SelectedByLabel(group: Uuid) -> bool = identity::is_by_label;
     /// True if an identity can stand for its ports in a group.
     computed StandsFor(group: Uuid, identity: model::Identity) -> bool = identity::stands_for;
     /// True if all ports of a group have an identity.

@@ -20,11 +20,11 @@
 //!
 //! Must not: know any key, or import anything of the program that it runs.
 
+mod cell_set;
 mod cells;
 mod index;
 mod members;
 mod reader;
-mod readers;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -32,9 +32,9 @@ use std::hash::Hash;
 
 use rustc_hash::FxHashMap;
 
+use cell_set::CellSet;
 use cells::Cells;
-use index::Index;
-use readers::Readers;
+use index::{Index, KeyHash};
 
 pub(crate) use members::Members;
 pub(crate) use reader::Reader;
@@ -157,8 +157,8 @@ struct Cell<P: Program> {
     /// `None` for a free slot.
     key: Option<P::Key>,
     content: Content<P::Value, P::Member>,
-    reads: Box<[CellId]>,
-    readers: Readers,
+    reads: CellSet,
+    readers: CellSet,
     /// Sorted.
     emitted: Box<[Emitted<P>]>,
     demand: u32,
@@ -289,8 +289,8 @@ impl<P: Program> Engine<P> {
         let mut reader = Reader::new(self, id, key, None);
         let result = read(&mut reader);
         let (reads, ..) = reader.finish();
-        let recorded = std::mem::replace(&mut self.cell_mut(id).reads, reads.into());
-        self.replace_reads(id, recorded.into_vec());
+        let recorded = std::mem::replace(&mut self.cell_mut(id).reads, reads);
+        self.replace_reads(id, recorded);
         Some(result)
     }
 
@@ -373,12 +373,11 @@ impl<P: Program> Engine<P> {
     }
 
     /// Replaces the recorded reads of a cell, and unregisters it from cells that it no longer reads. [`Reader`] has registered it with the new ones.
-    fn replace_reads(&mut self, id: CellId, mut reads: Vec<CellId>) {
-        reads.sort_unstable();
+    fn replace_reads(&mut self, id: CellId, reads: CellSet) {
         let old = std::mem::take(&mut self.cell_mut(id).reads);
-        let is_gone = |read: &CellId| reads.binary_search(read).is_err();
-        let gone: Vec<CellId> = old.into_iter().filter(is_gone).collect();
-        self.cell_mut(id).reads = reads.as_slice().into();
+        let is_gone = |read: &CellId| !reads.contains(*read);
+        let gone: Vec<CellId> = old.iter().filter(is_gone).collect();
+        self.cell_mut(id).reads = reads;
         for gone in gone {
             self.cell_mut(gone).readers.remove(id);
             self.drop_if_dead(gone);
@@ -450,10 +449,17 @@ impl<P: Program> Engine<P> {
 
     fn emit_member(&mut self, id: CellId, member: P::Member, is_added: bool) {
         let now = self.now;
-        let touched = self.touched_members.entry(id).or_default();
-        let Content::Members(members) = &mut self.cells[id].content else {
+        let cell = &mut self.cells[id];
+        let Content::Members(members) = &mut cell.content else {
             unreachable!("members are emitted into relations only");
         };
+        // Most relations are filled before their first reader comes. No cell has to learn about that.
+        if is_added && !cell.is_queued && cell.readers.is_empty() {
+            let (count, since) = (0, now);
+            members.get_or_insert(member, Tally { count, since }).count += 1;
+            return;
+        }
+        let touched = self.touched_members.entry(id).or_default();
         let was = members.get(&member).map(|tally| tally.since);
         // A member that is removed and added again within one run keeps its age, which decides about precedence.
         let since = touched.get_or_insert(member.clone(), was).unwrap_or(now);
@@ -487,9 +493,9 @@ impl<P: Program> Engine<P> {
     }
 
     fn wake_readers(&mut self, id: CellId) {
-        for reader in self.cell(id).readers.to_vec() {
-            self.queue(reader);
-        }
+        let readers = std::mem::take(&mut self.cell_mut(id).readers);
+        readers.iter().for_each(|reader| self.queue(reader));
+        self.cell_mut(id).readers = readers;
     }
 
     fn queue(&mut self, id: CellId) {
@@ -504,7 +510,8 @@ impl<P: Program> Engine<P> {
 
     /// Returns the cell under a key. If there is none, creates it, and queues it if it is computed.
     fn intern(&mut self, key: P::Key) -> CellId {
-        if let Some(id) = self.index.find(&self.cells, &key) {
+        let hash = KeyHash::of(&key);
+        if let Some(id) = self.index.find_by(&self.cells, hash, &key) {
             return id;
         }
         let kind = P::kind(&key);
@@ -514,8 +521,8 @@ impl<P: Program> Engine<P> {
                 Kind::Input | Kind::Computed => Content::Absent,
             },
             key: Some(key),
-            reads: Box::default(),
-            readers: Readers::new(),
+            reads: CellSet::default(),
+            readers: CellSet::default(),
             emitted: Box::default(),
             demand: 0,
             is_queued: false,
@@ -527,7 +534,7 @@ impl<P: Program> Engine<P> {
             }
             None => self.cells.push(cell),
         };
-        self.index.insert(&self.cells, id);
+        self.index.insert(hash, id);
         if kind == Kind::Computed {
             self.queue(id);
         }
@@ -574,7 +581,7 @@ impl<P: Program> Engine<P> {
             self.program.replaced(&key, Some(value), None);
         }
         self.replace_diagnostics(id, Vec::new());
-        for read in reads {
+        for read in reads.iter() {
             self.cell_mut(read).readers.remove(id);
             self.drop_if_dead(read);
         }

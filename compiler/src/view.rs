@@ -154,7 +154,7 @@ impl<'a> View<'a> {
     pub fn find_port(&self, name: &str) -> Option<(DatapathRef, Outlet)> {
         let port = self.first(cell::SwitchPortsNamed(Arc::from(name)))?;
         let parsed = self.get(cell::ParsedSwitchPort(port))?;
-        let switch = DatapathRef::switch(parsed.switch);
+        let switch = DatapathRef::switch(parsed.claimed.switch);
         self.outlet(switch, name).map(|outlet| (switch, outlet))
     }
 
@@ -169,7 +169,7 @@ impl<'a> View<'a> {
     fn switch_outlet(&self, switch: Uuid, name: &str) -> Option<Outlet> {
         let port = self.first(cell::SwitchPortsNamed(Arc::from(name)))?;
         let parsed = self.get(cell::ParsedSwitchPort(port))?;
-        if parsed.switch != switch {
+        if parsed.claimed.switch != switch {
             return None;
         }
         let read = self.get(cell::SwitchPort(port));
@@ -274,7 +274,7 @@ impl Network for View<'_> {
             DatapathKind::Switch => self
                 .switch_ports(datapath.uuid)
                 .filter_map(|port| self.get(cell::ParsedSwitchPort(port)))
-                .map(|port| port.name.clone())
+                .map(|port| port.claimed.name.clone())
                 .collect(),
             DatapathKind::Router => {
                 let ports = self

@@ -61,18 +61,23 @@ pub(crate) enum Obstacle {
     PhysicalNetwork,
 }
 
+macro_rules! stored {
+    ($type:ty) => { $type };
+    ($type:ty, $box:ident) => { $box<$type> };
+}
+
 macro_rules! members {
-    ($($name:ident($type:ty),)+) => {
+    ($($name:ident($type:ty) $(in $box:ident)?,)+) => {
         /// A member of a relation.
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
         pub(crate) enum Member {
-            $($name($type),)+
+            $($name(stored!($type $(, $box)?)),)+
         }
 
         $(
             impl From<$type> for Member {
                 fn from(member: $type) -> Member {
-                    Member::$name(member)
+                    Member::$name(member.into())
                 }
             }
 
@@ -88,18 +93,19 @@ macro_rules! members {
     };
 }
 
+// Large members are in a box, so that the others take three words.
 members! {
     Row(Uuid),
     Node(NodeName),
     Network(IpNet),
     Address(IpAddr),
-    Connected(ConnectedNetwork),
-    Joined(Joined),
+    Connected(ConnectedNetwork) in Box,
+    Joined(Joined) in Box,
     Claim(Claim),
     Holder(Holder),
     Obstacle(Obstacle),
     PortSet(PortSet),
-    Sender(Sender),
+    Sender(Sender) in Box,
     Recognition(Recognition),
 }
 

@@ -1,53 +1,106 @@
 //! Finds the cell under a key. It stores only the cells' numbers and hashes, because the keys are in the cells, and a copy of each would take much memory.
 //!
+//! In a large network, most of a look-up's time is spent waiting for memory. So keys that differ only in their variant are neighbours in the table: a
+//! computation reads several cells about the same row.
+//!
 //! Must not: hold a key.
 
-use std::hash::{BuildHasher, Hash};
+use std::hash::{Hash, Hasher};
 
 use hashbrown::HashTable;
-use rustc_hash::FxBuildHasher;
+use rustc_hash::FxHasher;
 
 use super::cells::Cells;
 use super::{Cell, CellId, Program};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(super) struct Index(HashTable<(CellId, u32)>);
+pub(super) struct Index(HashTable<(CellId, KeyHash)>);
 
 impl Index {
     /// The cell under a key.
     pub(super) fn find<P: Program>(&self, cells: &Cells<Cell<P>>, key: &P::Key) -> Option<CellId> {
-        let hash = hash(key);
-        let has_key =
-            |(id, known): &(CellId, u32)| *known == hash && cells[*id].key.as_ref() == Some(key);
-        self.0.find(spread(hash), has_key).map(|(id, _)| *id)
+        self.find_by(cells, KeyHash::of(key), key)
+    }
+
+    /// The cell under a key with this hash.
+    pub(super) fn find_by<P: Program>(
+        &self,
+        cells: &Cells<Cell<P>>,
+        hash: KeyHash,
+        key: &P::Key,
+    ) -> Option<CellId> {
+        let has_key = |(id, known): &(CellId, KeyHash)| {
+            *known == hash && cells[*id].key.as_ref() == Some(key)
+        };
+        self.0.find(hash.spread(), has_key).map(|(id, _)| *id)
     }
 
     /// Adds a cell. Its key must be new.
-    pub(super) fn insert<P: Program>(&mut self, cells: &Cells<Cell<P>>, id: CellId) {
-        let hash = cells[id].key.as_ref().map_or(0, hash);
+    pub(super) fn insert(&mut self, hash: KeyHash, id: CellId) {
         // With its own copy of the hashes, the table grows without reading every cell.
         self.0
-            .insert_unique(spread(hash), (id, hash), |(_, hash)| spread(*hash));
+            .insert_unique(hash.spread(), (id, hash), |(_, hash)| hash.spread());
     }
 
     /// Removes the cell that had this key.
     pub(super) fn remove(&mut self, key: &impl Hash, id: CellId) {
-        if let Ok(entry) = self
-            .0
-            .find_entry(spread(hash(key)), |(known, _)| *known == id)
-        {
+        let hash = KeyHash::of(key).spread();
+        if let Ok(entry) = self.0.find_entry(hash, |(known, _)| *known == id) {
             entry.remove();
         }
     }
 }
 
-fn hash(key: &impl Hash) -> u32 {
-    let [a, b, c, d, ..] = FxBuildHasher.hash_one(key).to_le_bytes();
-    u32::from_le_bytes([a, b, c, d])
+/// The hash of a key. Its variants count only in the highest 7 bits, by which the table tells neighbours apart.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(super) struct KeyHash(u32);
+
+impl KeyHash {
+    pub(super) fn of(key: &impl Hash) -> KeyHash {
+        let mut hasher = KeyHasher::default();
+        key.hash(&mut hasher);
+        let [a, b, c, d, ..] = hasher.finish().to_le_bytes();
+        KeyHash(u32::from_le_bytes([a, b, c, d]))
+    }
+
+    /// The table uses both the lowest and the highest bits of a hash.
+    fn spread(self) -> u64 {
+        u64::from(self.0) << 32 | u64::from(self.0)
+    }
 }
 
-/// The table uses both the lowest and the highest bits of a hash.
-fn spread(hash: u32) -> u64 {
-    u64::from(hash) << 32 | u64::from(hash)
+#[derive(Default)]
+struct KeyHasher {
+    fields: FxHasher,
+    variants: u64,
+}
+
+impl Hasher for KeyHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        self.fields.write(bytes);
+    }
+
+    /// A derived `Hash` writes variants in this way.
+    fn write_isize(&mut self, variant: isize) {
+        let variant = variant.unsigned_abs() as u64;
+        self.variants = self.variants.wrapping_mul(29).wrapping_add(variant);
+    }
+
+    fn finish(&self) -> u64 {
+        self.fields.finish() ^ (self.variants << 25)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_with_the_same_fields_are_neighbours() {
+        let [one, sibling, other] = [Ok(7_u64), Err(7_u64), Ok(8)].map(|it| KeyHash::of(&it).0);
+        assert_ne!(one, sibling);
+        assert_eq!(one << 7, sibling << 7);
+        assert_ne!(one << 7, other << 7);
+    }
 }

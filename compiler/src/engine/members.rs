@@ -1,4 +1,4 @@
-//! A sorted map from members to values: a vector while it is small, and a tree once it is large.
+//! A sorted map from members to values: a single entry, a vector while it is small, and a tree once it is large.
 //!
 //! Most relations have one member. The smallest B-tree reserves space for eleven, which is too much for a hundred thousand relations.
 //!
@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 /// See the [module](self).
 #[derive(Clone, Debug)]
 pub(crate) enum Members<M, V> {
+    One((M, V)),
     /// Sorted, each member once.
     Few(Vec<(M, V)>),
     Many(BTreeMap<M, V>),
@@ -26,6 +27,7 @@ impl<M, V> Members<M, V> {
 impl<M: Ord, V> Members<M, V> {
     pub(crate) fn get(&self, member: &M) -> Option<&V> {
         match self {
+            Members::One((one, value)) => (one == member).then_some(value),
             Members::Few(few) => find(few, member)
                 .ok()
                 .and_then(|at| few.get(at))
@@ -40,6 +42,18 @@ impl<M: Ord, V> Members<M, V> {
 
     /// Returns the value of a member. Adds the member with this value if it is missing.
     pub(crate) fn get_or_insert(&mut self, member: M, value: V) -> &mut V {
+        if matches!(self, Members::Few(few) if few.is_empty()) {
+            *self = Members::One((member, value));
+            let Members::One((_, value)) = self else {
+                unreachable!("it was just assigned");
+            };
+            return value;
+        }
+        if matches!(self, Members::One((one, _)) if *one != member) {
+            let mut few = Vec::with_capacity(2);
+            few.extend(self.take_one());
+            *self = Members::Few(few);
+        }
         if let Members::Few(few) = self
             && few.len() >= FEW
             && find(few, &member).is_err()
@@ -47,6 +61,7 @@ impl<M: Ord, V> Members<M, V> {
             *self = Members::Many(std::mem::take(few).into_iter().collect());
         }
         match self {
+            Members::One((_, value)) => value,
             Members::Few(few) => {
                 let at = find(few, &member).unwrap_or_else(|at| {
                     // Most relations do not grow, so no more space is reserved.
@@ -62,20 +77,28 @@ impl<M: Ord, V> Members<M, V> {
 
     pub(crate) fn remove(&mut self, member: &M) -> Option<V> {
         match self {
+            Members::One((one, _)) if one != member => None,
+            Members::One(_) => self.take_one().map(|(_, value)| value),
             Members::Few(few) => find(few, member).ok().map(|at| few.remove(at).1),
             Members::Many(many) => many.remove(member),
         }
     }
 
+    /// Empties the map. Returns its entry if it had the form `One`.
+    fn take_one(&mut self) -> Option<(M, V)> {
+        match std::mem::take(self) {
+            Members::One(one) => Some(one),
+            Members::Few(_) | Members::Many(_) => None,
+        }
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&M, &V)> {
         let (few, many) = match self {
-            Members::Few(few) => (Some(few), None),
-            Members::Many(many) => (None, Some(many)),
+            Members::One(one) => (std::slice::from_ref(one), None),
+            Members::Few(few) => (&few[..], None),
+            Members::Many(many) => (&[][..], Some(many)),
         };
-        let few = few
-            .into_iter()
-            .flatten()
-            .map(|(member, value)| (member, value));
+        let few = few.iter().map(|(member, value)| (member, value));
         few.chain(many.into_iter().flatten())
     }
 
@@ -87,6 +110,7 @@ impl<M: Ord, V> Members<M, V> {
     /// The lowest member.
     pub(crate) fn first(&self) -> Option<&M> {
         match self {
+            Members::One((one, _)) => Some(one),
             Members::Few(few) => few.first().map(|(member, _)| member),
             Members::Many(many) => many.first_key_value().map(|(member, _)| member),
         }
@@ -94,6 +118,7 @@ impl<M: Ord, V> Members<M, V> {
 
     pub(crate) fn len(&self) -> usize {
         match self {
+            Members::One(_) => 1,
             Members::Few(few) => few.len(),
             Members::Many(many) => many.len(),
         }

@@ -2,9 +2,7 @@
 //!
 //! Must not: return a value without recording the read.
 
-use rustc_hash::FxHashSet;
-
-use super::{CellId, Emission, EmissionOf, Engine, Members, Program, Tally};
+use super::{CellId, CellSet, Emission, EmissionOf, Engine, Members, Program, Tally};
 
 /// Access to other cells for one computation of one cell.
 pub(crate) struct Reader<'a, P: Program> {
@@ -13,9 +11,7 @@ pub(crate) struct Reader<'a, P: Program> {
     id: CellId,
     level: usize,
     old: Option<&'a P::Value>,
-    reads: Vec<CellId>,
-    /// The same cells as in `reads`, once they are too many for a linear search.
-    seen: FxHashSet<CellId>,
+    reads: CellSet,
     emitted: Vec<EmissionOf<P>>,
     diagnostics: Vec<P::Diagnostic>,
 }
@@ -32,14 +28,13 @@ impl<'a, P: Program> Reader<'a, P> {
             id,
             level: P::level(key),
             old,
-            reads: Vec::new(),
-            seen: FxHashSet::default(),
+            reads: CellSet::default(),
             emitted: Vec::new(),
             diagnostics: Vec::new(),
         }
     }
 
-    pub(super) fn finish(self) -> (Vec<CellId>, Vec<EmissionOf<P>>, Vec<P::Diagnostic>) {
+    pub(super) fn finish(self) -> (CellSet, Vec<EmissionOf<P>>, Vec<P::Diagnostic>) {
         (self.reads, self.emitted, self.diagnostics)
     }
 
@@ -77,22 +72,11 @@ impl<'a, P: Program> Reader<'a, P> {
             self.level
         );
         let id = self.engine.current(key);
-        if self.is_first_read(id) {
-            self.reads.push(id);
+        if self.reads.insert(id) {
             // Recorded at once, so that the cell is not dropped while it is in use.
             self.engine.cell_mut(id).readers.insert(self.id);
         }
         id
-    }
-
-    fn is_first_read(&mut self, id: CellId) -> bool {
-        if self.reads.len() < FEW {
-            return !self.reads.contains(&id);
-        }
-        if self.seen.is_empty() {
-            self.seen.extend(&self.reads);
-        }
-        self.seen.insert(id)
     }
 
     /// Emits something for as long as the cell has the value that is being computed.
@@ -112,6 +96,3 @@ impl<'a, P: Program> Reader<'a, P> {
         self.diagnostics.push(diagnostic);
     }
 }
-
-/// Maximum number of reads that are searched linearly.
-const FEW: usize = 24;

@@ -46,7 +46,7 @@ pub(crate) fn parse(text: &str, complain: &mut dyn FnMut(String)) -> Result<Addr
         Some("dynamic") => Ok(Address::Dynamic),
         Some(mac) => {
             let mac = parse_mac(mac)?;
-            let mut addresses = Vec::new();
+            let mut addresses = Vec::with_capacity(words.clone().count());
             for word in words {
                 if word == "dynamic" {
                     return Ok(Address::Dynamic);
@@ -78,7 +78,7 @@ pub(crate) fn parse_security(text: &str) -> Result<Security, String> {
     let mac = words.next().ok_or(r#"an empty entry; write "MAC [IP]…""#)?;
     let mut security = Security {
         mac: parse_mac(mac)?,
-        networks: Vec::new(),
+        networks: Vec::with_capacity(words.clone().count()),
         broadcasts: Vec::new(),
     };
     for word in words {

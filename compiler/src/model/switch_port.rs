@@ -69,24 +69,11 @@ impl ProbeOptions {
 /// A port of a switch, parsed from its row.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct ParsedSwitchPort {
-    pub(crate) name: Arc<str>,
-    pub(crate) switch: Uuid,
     pub(crate) kind: PortKind,
-    pub(crate) nest: Option<Nest>,
-    pub(crate) localnet: Option<Localnet>,
-    pub(crate) addresses: Vec<(Mac, Vec<IpAddr>)>,
     /// True if an element of `addresses` is a MAC and nothing else.
     pub(crate) has_bare_mac: bool,
-    pub(crate) takes_unknown: bool,
-    pub(crate) security: Vec<Security>,
-    /// True for the port of a node's host.
-    pub(crate) is_host: bool,
-    /// How this host is probed. `None` if it is not.
-    pub(crate) probes: Option<Arc<ProbeOptions>>,
-    /// The only networks that it communicates with. `None` means no limit.
-    pub(crate) peers: Option<Vec<IpNet>>,
-    /// Those of `peers` that it only answers.
-    pub(crate) askers: Vec<IpNet>,
+    /// The port as it is if no other one disputes its addresses.
+    pub(crate) claimed: Arc<SwitchPort>,
 }
 
 /// Kind of a switch port.

@@ -56,9 +56,17 @@ pub(crate) fn sent(reader: &mut Reader<'_>, port: Uuid, switch: Uuid) -> Option<
     (reader.first(cell::SwitchesWith(identity)) == Some(switch)).then_some(identity)
 }
 
+/// Returns true if labels alone decide about the members of a group.
+pub(crate) fn is_by_label(reader: &mut Reader<'_>, group: Uuid) -> bool {
+    let ids = reader
+        .read(cell::PortGroupRow(group))
+        .map(|it| &it.external_ids);
+    ids.is_some_and(|it| it.contains_key(keys::SELECTOR) && !it.contains_key(keys::PORT))
+}
+
 /// Returns true if all ports with an identity are in a group, and future ones will be too.
 pub(crate) fn stands_for(reader: &mut Reader<'_>, group: Uuid, identity: Identity) -> bool {
-    !reader.is_empty(cell::SelectedByLabel(group))
+    reader.is(cell::SelectedByLabel(group))
         && reader.count(cell::SwitchesWith(identity)) == 1
         && reader.count(cell::PortsOfGroupWith(group, identity))
             == reader.count(cell::PortsWith(identity))

@@ -2,6 +2,8 @@
 //!
 //! Must not: choose among the listing rows; the engine's order of precedence does.
 
+use std::fmt::Display;
+
 use uuid::Uuid;
 
 use crate::cell::{self, Reader, Relation};
@@ -12,7 +14,7 @@ pub(super) fn listed_twice(
     reader: &mut Reader<'_>,
     listers: impl Relation<Member = Uuid> + Clone,
     column: &'static str,
-    what: &str,
+    what: &dyn Display,
 ) {
     if reader.count(listers.clone()) < 2 {
         return;

@@ -16,11 +16,12 @@ use crate::model::{Link, NextHop, ParsedSwitchPort};
 use crate::node::NodeName;
 
 /// Records a port with `unknown`, with a MAC that has no address, or with port security for more addresses than it lists.
-pub(super) fn of_port(reader: &mut Reader<'_>, uuid: Uuid, port: &ParsedSwitchPort) {
+pub(super) fn of_port(reader: &mut Reader<'_>, uuid: Uuid, parsed: &ParsedSwitchPort) {
+    let port = &parsed.claimed;
     let listed = || port.addresses.iter().flat_map(|(_, ips)| ips);
     let is_listed = |network: &IpNet| listed().any(|ip| IpNet::from(*ip) == *network);
     let mut allowed = port.security.iter().flat_map(|entry| &entry.networks);
-    if port.takes_unknown || port.has_bare_mac || !allowed.all(is_listed) {
+    if port.takes_unknown || parsed.has_bare_mac || !allowed.all(is_listed) {
         reader.put(cell::Obstacles(port.switch), Obstacle::UnknownAddresses);
         record(reader, port.switch, uuid);
     }

@@ -43,6 +43,7 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
         reader.put(cell::NodesOfUnknown(switch), node.clone());
         reader.put(cell::UnknownPortsAt(switch, node.clone()), port);
     }
+    reader.demand(cell::PlacedUnit(Unit::Port(port)));
     let groups = Unit::Groups(switch, node.clone());
     reader.demand(cell::PlacedUnit(groups));
     // A MAC that contains an address which the port does not have would attract packets to that address.

@@ -64,7 +64,10 @@ pub(crate) fn difference(
             .cloned()
             .collect()
     };
-    let (mut added, mut removed) = (without(&after, &before), without(&before, &after));
+    let (mut added, mut removed) = match before.is_empty() {
+        true => (after, before),
+        false => (without(&after, &before), without(&before, &after)),
+    };
     added.extend(
         new_set
             .difference(&old_set)
@@ -242,11 +245,16 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                     cell::SwitchPortsNamed(Arc::from(row.name.as_str())),
                     row.uuid,
                 ),
-                Emission::demand(cell::SwitchPort(row.uuid)),
                 Emission::demand(cell::ParsedSwitchPort(row.uuid)),
-                Emission::demand(cell::Place(row.uuid)),
-                Emission::demand(cell::PlacedUnit(Unit::Port(row.uuid))),
             ];
+            if row.kind != "router" {
+                all.push(Emission::demand(cell::SwitchPort(row.uuid)));
+                all.push(Emission::demand(cell::Place(row.uuid)));
+                // A pod has no flows before it has a place, which demands them.
+                if !row.external_ids.contains_key(keys::OWNER) {
+                    all.push(Emission::demand(cell::PlacedUnit(Unit::Port(row.uuid))));
+                }
+            }
             if row.external_ids.contains_key(keys::IDENTITY) {
                 all.push(Emission::demand(cell::Identified(row.uuid)));
             }
@@ -305,12 +313,7 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
         }
         Value::PortGroupRow(row) => {
             let key = cell::PortGroupsNamed(Arc::from(row.name.as_str()));
-            let mut all = vec![Emission::member(key, row.uuid)];
-            let has = |key| row.external_ids.contains_key(key);
-            if has(keys::SELECTOR) && !has(keys::PORT) {
-                all.push(Emission::member(cell::SelectedByLabel(row.uuid), row.uuid));
-            }
-            all
+            vec![Emission::member(key, row.uuid)]
         }
         Value::MeterRow(row) => {
             let key = cell::MetersNamed(Arc::from(row.name.as_str()));

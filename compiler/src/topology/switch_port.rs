@@ -5,6 +5,7 @@
 //!
 //! Must not: read bindings.
 
+use std::fmt::Display;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -36,7 +37,7 @@ pub(crate) fn diagnostic(
 }
 
 /// Parses a row, and claims its MACs and addresses.
-pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedSwitchPort>> {
+pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchPort> {
     let row = reader.read(cell::SwitchPortRow(port)).cloned()?;
     let switch = reader.first(cell::SwitchesOf(port))?;
     let name: Arc<str> = Arc::from(row.name.as_str());
@@ -46,8 +47,12 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedSwi
         reader.diagnose(diagnostic(&row, "name", message));
         return None;
     }
-    let what = format!("port {name:?}");
-    listed_twice(reader, cell::SwitchesOf(port), "ports", &what);
+    listed_twice(
+        reader,
+        cell::SwitchesOf(port),
+        "ports",
+        &format_args!("port {name:?}"),
+    );
     if row.enabled == Some(false) {
         return None;
     }
@@ -77,14 +82,12 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedSwi
             reader.diagnose(diagnostic(&row, "parent_name", message));
         }
     }
-    let mut parsed = ParsedSwitchPort {
+    let mut parsed = SwitchPort {
         name,
         switch,
-        kind,
         nest,
         localnet,
         addresses: Vec::new(),
-        has_bare_mac: false,
         takes_unknown: false,
         security: Vec::new(),
         is_host: keys::is_true(&row.options, keys::HOST),
@@ -92,8 +95,9 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedSwi
         peers: networks(reader, &row, keys::PEERS),
         askers: networks(reader, &row, keys::ASKERS).unwrap_or_default(),
     };
+    let mut has_bare_mac = false;
     if kind != PortKind::Router {
-        read_addresses(reader, &row, &mut parsed);
+        has_bare_mac = read_addresses(reader, &row, &mut parsed);
         read_security(reader, &row, &mut parsed);
         for (mac, ips) in &parsed.addresses {
             reader.put(cell::MacClaims(switch, *mac), Claim::SwitchPort(port));
@@ -102,7 +106,11 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedSwi
             }
         }
     }
-    Some(Arc::new(parsed))
+    Some(ParsedSwitchPort {
+        kind,
+        has_bare_mac,
+        claimed: Arc::new(parsed),
+    })
 }
 
 fn kind(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<PortKind> {
@@ -224,16 +232,19 @@ fn check_peer(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) {
     reader.diagnose(diagnostic(row, "options", message));
 }
 
+/// Returns true if an element is a MAC and nothing else.
 fn read_addresses(
     reader: &mut Reader<'_>,
     row: &nb::LogicalSwitchPort,
-    parsed: &mut ParsedSwitchPort,
-) {
+    parsed: &mut SwitchPort,
+) -> bool {
+    let mut has_bare_mac = false;
+    parsed.addresses.reserve_exact(row.addresses.len());
     for text in &row.addresses {
         let mut complain = |message| reader.diagnose(diagnostic(row, "addresses", message));
         match address::parse(text, &mut complain) {
             Ok(Address::Known(mac, ips)) => {
-                parsed.has_bare_mac |= text.split_whitespace().count() == 1;
+                has_bare_mac |= text.split_whitespace().count() == 1;
                 add(&mut parsed.addresses, mac, ips);
             }
             Ok(Address::Unknown) => parsed.takes_unknown = true,
@@ -241,7 +252,7 @@ fn read_addresses(
                 let handed_out = row.dynamic_addresses.as_deref();
                 let handed_out = handed_out.map(|text| address::parse(text, &mut |_| {}));
                 if let Some(Ok(Address::Known(mac, ips))) = handed_out {
-                    parsed.has_bare_mac |= ips.is_empty();
+                    has_bare_mac |= ips.is_empty();
                     add(&mut parsed.addresses, mac, ips);
                 }
             }
@@ -258,6 +269,7 @@ fn read_addresses(
         ips.dedup();
     }
     parsed.addresses.sort();
+    has_bare_mac
 }
 
 fn add(addresses: &mut Vec<(Mac, Vec<IpAddr>)>, mac: Mac, ips: Vec<IpAddr>) {
@@ -301,11 +313,8 @@ fn probes(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<Arc<Pr
     parsed.map(Arc::new)
 }
 
-fn read_security(
-    reader: &mut Reader<'_>,
-    row: &nb::LogicalSwitchPort,
-    parsed: &mut ParsedSwitchPort,
-) {
+fn read_security(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort, parsed: &mut SwitchPort) {
+    parsed.security.reserve_exact(row.port_security.len());
     for text in &row.port_security {
         match address::parse_security(text) {
             Ok(security) => parsed.security.push(security),
@@ -325,8 +334,9 @@ fn read_security(
 
 /// Keeps the addresses that the port owns.
 pub(crate) fn judge(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<SwitchPort>> {
-    let parsed = reader.read(cell::ParsedSwitchPort(port)).cloned()?;
-    if parsed.kind == PortKind::Router {
+    let read = reader.read(cell::ParsedSwitchPort(port)).cloned()?;
+    let parsed = &read.claimed;
+    if read.kind == PortKind::Router {
         return None;
     }
     if let Some(nest) = &parsed.nest
@@ -348,7 +358,7 @@ pub(crate) fn judge(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<SwitchPor
             cell::MacClaims(parsed.switch, *mac),
             port,
             "addresses",
-            &mac.to_string(),
+            mac,
         ) {
             continue;
         }
@@ -359,7 +369,7 @@ pub(crate) fn judge(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<SwitchPor
                 cell::AddressClaims(parsed.switch, *ip),
                 port,
                 "addresses",
-                &ip.to_string(),
+                ip,
             ) {
                 kept.push(*ip);
             }
@@ -370,21 +380,13 @@ pub(crate) fn judge(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<SwitchPor
         reader.put(cell::Obstacles(parsed.switch), Obstacle::PhysicalNetwork);
         reader.put(cell::LocalnetsOf(parsed.switch), port);
     } else {
-        neighbour::of_port(reader, port, &parsed);
+        neighbour::of_port(reader, port, &read);
     }
-    Some(Arc::new(SwitchPort {
-        name: Arc::clone(&parsed.name),
-        switch: parsed.switch,
-        nest: parsed.nest.clone(),
-        localnet: parsed.localnet,
-        addresses,
-        takes_unknown: parsed.takes_unknown,
-        security: parsed.security.clone(),
-        is_host: parsed.is_host,
-        probes: parsed.probes.clone(),
-        peers: parsed.peers.clone(),
-        askers: parsed.askers.clone(),
-    }))
+    let mut judged = read.claimed;
+    if addresses != judged.addresses {
+        Arc::make_mut(&mut judged).addresses = addresses;
+    }
+    Some(judged)
 }
 
 /// Returns true if the port's claim takes precedence. Otherwise reports the port.
@@ -393,7 +395,7 @@ fn holds(
     claims: impl Relation<Member = Claim>,
     port: Uuid,
     column: &'static str,
-    what: &str,
+    what: &dyn Display,
 ) -> bool {
     let Some(claim) = reader.first(claims).filter(|claim| claim.port() != port) else {
         return true;
@@ -404,7 +406,7 @@ fn holds(
             .map(|port| format!("router port {:?}", port.name)),
         Claim::SwitchPort(holder) => reader
             .read(cell::ParsedSwitchPort(holder))
-            .map(|port| format!("port {:?}", port.name)),
+            .map(|port| format!("port {:?}", port.claimed.name)),
     };
     let message = format!(
         "{what} already belongs to {} and is ignored here; change one of the two",

@@ -39,11 +39,11 @@ pub(crate) fn is_placed(reader: &mut Reader<'_>, group: Uuid) -> bool {
 
 /// Adds the addresses of a port to the sets of its groups.
 pub(crate) fn set_member(reader: &mut Reader<'_>, port: Uuid) {
-    let Some(switch_port) = reader.read(cell::SwitchPort(port)).cloned() else {
-        return;
-    };
     for group in reader.members(cell::GroupsOfPort(port)) {
         for recognition in reader.members(cell::UsesOf(group)) {
+            let Some(switch_port) = reader.read(cell::SwitchPort(port)).cloned() else {
+                return;
+            };
             for (_, ip) in switch_port.ips() {
                 let (address, is_ipv4) = (IpNet::from(ip), ip.is_ipv4());
                 let set = AddressSet::Group { group, is_ipv4 };

@@ -1,0 +1,123 @@
+//! A set of cells, such as those that read a cell: an array while there are few, and a hash set once there are many.
+//!
+//! Both cases are common: one cell with ten thousand readers, and ten thousand cells with one reader each.
+//!
+//! Must not: take more than two words, because every cell has two sets.
+
+use rustc_hash::FxHashSet;
+
+use super::CellId;
+
+/// See the [module](self). The number before an array is that of its entries in use.
+#[derive(Debug)]
+pub(super) enum CellSet {
+    Few(u8, [CellId; 3]),
+    Several(u8, Box<[CellId; SEVERAL]>),
+    Many(Box<FxHashSet<CellId>>),
+}
+
+impl Default for CellSet {
+    fn default() -> CellSet {
+        CellSet::Few(0, [0; 3])
+    }
+}
+
+impl CellSet {
+    /// Adds a cell. Returns true if it is new.
+    pub(super) fn insert(&mut self, cell: CellId) -> bool {
+        let (len, array) = match self {
+            CellSet::Few(len, few) => (len, &mut few[..]),
+            CellSet::Several(len, several) => (len, &mut several[..]),
+            CellSet::Many(many) => return many.insert(cell),
+        };
+        let used = usize::from(*len);
+        if array[..used].contains(&cell) {
+            return false;
+        }
+        if used < array.len() {
+            array[used] = cell;
+            *len += 1;
+        } else if used < SEVERAL {
+            let mut several = Box::new([cell; SEVERAL]);
+            several[..used].copy_from_slice(array);
+            *self = CellSet::Several(*len + 1, several);
+        } else {
+            *self = CellSet::Many(Box::new(array.iter().copied().chain([cell]).collect()));
+        }
+        true
+    }
+
+    pub(super) fn remove(&mut self, cell: CellId) {
+        let (len, array) = match self {
+            CellSet::Few(len, few) => (len, &mut few[..]),
+            CellSet::Several(len, several) => (len, &mut several[..]),
+            CellSet::Many(many) => {
+                many.remove(&cell);
+                return;
+            }
+        };
+        if let Some(at) = array[..usize::from(*len)].iter().position(|it| *it == cell) {
+            *len -= 1;
+            array[at] = array[usize::from(*len)];
+        }
+    }
+
+    pub(super) fn contains(&self, cell: CellId) -> bool {
+        let (array, many) = self.parts();
+        array.contains(&cell) || many.is_some_and(|it| it.contains(&cell))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        let (array, many) = self.parts();
+        array.is_empty() && many.is_none_or(FxHashSet::is_empty)
+    }
+
+    /// The cells, in no particular order.
+    pub(super) fn iter(&self) -> impl Iterator<Item = CellId> {
+        let (array, many) = self.parts();
+        array.iter().chain(many.into_iter().flatten()).copied()
+    }
+
+    fn parts(&self) -> (&[CellId], Option<&FxHashSet<CellId>>) {
+        match self {
+            CellSet::Few(len, few) => (&few[..usize::from(*len)], None),
+            CellSet::Several(len, several) => (&several[..usize::from(*len)], None),
+            CellSet::Many(many) => (&[], Some(many)),
+        }
+    }
+}
+
+/// With the allocator's header, this many fill 64 bytes.
+const SEVERAL: usize = 14;
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn it_does_what_a_set_does(steps in proptest::collection::vec((0..40u32, 0..3u8), 0..200)) {
+            let (mut readers, mut model) = (CellSet::default(), BTreeSet::new());
+            for (number, step) in steps {
+                match step {
+                    0 => {
+                        readers.remove(number);
+                        model.remove(&number);
+                    }
+                    _ => {
+                        prop_assert_eq!(readers.insert(number), model.insert(number));
+                    }
+                }
+                prop_assert_eq!(readers.contains(number), model.contains(&number));
+                let mut all: Vec<CellId> = readers.iter().collect();
+                all.sort_unstable();
+                prop_assert!(all.iter().eq(&model));
+                prop_assert_eq!(readers.is_empty(), model.is_empty());
+            }
+        }
+    }
+}
