@@ -16,7 +16,7 @@ impl<T: Table> RowId<T> {
     /// Returns the UUID v5 of table `T` and `key`. `key` must be unique in its table.
     #[must_use]
     pub fn derived(key: &str) -> Self {
-        let name = format!("{}\0{key}", T::NAME);
+        let name = [T::NAME, "\0", key].concat();
         Self(Uuid::new_v5(&NAMESPACE, name.as_bytes()), PhantomData)
     }
 }

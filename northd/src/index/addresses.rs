@@ -18,7 +18,7 @@ mod pool;
 mod space;
 mod subnet;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -45,20 +45,20 @@ pub(crate) struct Addresses {
     settings: Arc<Settings>,
     /// By router.
     domains: BTreeMap<Arc<str>, Domain>,
-    networks: BTreeMap<NetworkId, Space>,
+    networks: HashMap<NetworkId, Space>,
     /// Assignments that pods had before a restart.
     records: BTreeMap<PortId, Record>,
     /// Identities that ports had before a restart, by UUID of the port.
     identities: BTreeMap<Uuid, String>,
-    /// Ports that may need another address.
-    suspects: BTreeSet<PortId>,
+    /// Ports that may need another address, some more than once.
+    suspects: Vec<PortId>,
     /// Ports that have no address, or not the one that their pod asks for. They are tried again when an address was released.
     waiting: BTreeSet<PortId>,
     has_released: bool,
     /// Ports with an assignment that may differ from the stored one.
     unstored: BTreeSet<PortId>,
     /// Ports that got or lost their address since [`Addresses::take_touched`].
-    touched: BTreeSet<PortId>,
+    touched: Vec<PortId>,
 }
 
 /// The address of a port, for its row.
@@ -90,14 +90,14 @@ impl Addresses {
         Self {
             settings,
             domains: BTreeMap::new(),
-            networks: BTreeMap::new(),
+            networks: HashMap::new(),
             records: BTreeMap::new(),
             identities: BTreeMap::new(),
-            suspects: BTreeSet::new(),
+            suspects: Vec::new(),
             waiting: BTreeSet::new(),
             has_released: false,
             unstored: BTreeSet::new(),
-            touched: BTreeSet::new(),
+            touched: Vec::new(),
         }
     }
 
@@ -119,7 +119,7 @@ impl Addresses {
     /// Includes a port in the next [`Addresses::take_touched`], if it has a row.
     pub(crate) fn touch(&mut self, port: PortId) {
         if self.has_row(&port) {
-            self.touched.insert(port);
+            self.touched.push(port);
         }
     }
 
@@ -171,7 +171,7 @@ impl Addresses {
                 interface,
             };
             self.release(&port);
-            self.suspects.insert(port);
+            self.suspects.push(port);
         }
         if let Some(space) = self.networks.remove(network)
             && let Some(domain) = self.domains.get_mut(&space.spec.router)
@@ -200,7 +200,6 @@ impl Addresses {
     pub(crate) fn remove(&mut self, port: &PortId) {
         self.release(port);
         self.waiting.remove(port);
-        self.suspects.remove(port);
     }
 
     fn release(&mut self, port: &PortId) {
@@ -212,7 +211,7 @@ impl Addresses {
         };
         if space.release(domain, &port.interface) {
             self.has_released = true;
-            self.touched.insert(port.clone());
+            self.touched.push(port.clone());
         }
     }
 
@@ -239,7 +238,7 @@ impl Addresses {
                 notes.push(Note::of_pod(&port.interface, uid, value));
             } else if !held.is_stored {
                 held.is_stored = true;
-                self.touched.insert(port);
+                self.touched.push(port);
             }
         }
         notes
@@ -284,7 +283,14 @@ impl Addresses {
 
     /// Returns whether a port has a row.
     pub(crate) fn has_row(&self, port: &PortId) -> bool {
-        self.held(port).is_some_and(|held| held.is_stored)
+        self.row_of(port).is_some()
+    }
+
+    /// UUID of a port's row, if it has one.
+    pub(crate) fn row_of(&self, port: &PortId) -> Option<Uuid> {
+        self.held(port)
+            .filter(|held| held.is_stored)
+            .map(|held| held.port)
     }
 
     /// UUIDs of the ports of pods on a network.
@@ -311,7 +317,7 @@ impl Addresses {
 
     /// Ports that got or lost their address since the last call.
     pub(crate) fn take_touched(&mut self) -> BTreeSet<PortId> {
-        std::mem::take(&mut self.touched)
+        BTreeSet::from_iter(std::mem::take(&mut self.touched))
     }
 
     /// Networks that got or lost a gateway since the last call.

@@ -48,7 +48,7 @@ pub(crate) struct PolicyId {
 }
 
 /// A network that pods have interfaces on: a logical switch.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum NetworkId {
     /// The network of the first interfaces of a namespace's pods.
     Namespace(Arc<str>),
@@ -238,6 +238,9 @@ impl PortId {
 
 impl Ord for NetworkId {
     fn cmp(&self, other: &Self) -> Ordering {
+        if let (Self::Namespace(a), Self::Namespace(b)) = (self, other) {
+            return a.cmp(b);
+        }
         let ((a, rest_of_a), (b, rest_of_b)) = (self.parts(), other.parts());
         compare((a, rest_of_a.is_some()), (b, rest_of_b.is_some()))
             .then_with(|| rest_of_a.cmp(&rest_of_b))

@@ -16,7 +16,7 @@
 mod namespace;
 mod selector;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use self::namespace::Namespace;
@@ -32,11 +32,11 @@ pub(crate) struct SelectorId(u64);
 #[derive(Debug, Default)]
 pub(crate) struct Labels {
     /// Labels of the namespaces that have an object.
-    declared: BTreeMap<Arc<str>, LabelSet>,
+    declared: HashMap<Arc<str>, LabelSet>,
     /// Namespaces that have an object, pods, or a selector of their own.
-    namespaces: BTreeMap<Arc<str>, Namespace>,
+    namespaces: HashMap<Arc<str>, Namespace>,
     selections: BTreeMap<SelectorId, Selection>,
-    ids: BTreeMap<PodSelector, SelectorId>,
+    ids: HashMap<PodSelector, SelectorId>,
     /// Selectors that choose their namespaces by label.
     across: BTreeSet<SelectorId>,
     next_id: u64,
@@ -47,8 +47,16 @@ pub(crate) struct Labels {
 struct Selection {
     selector: PodSelector,
     users: usize,
+    text: Box<str>,
+    /// Namespaces that it covers, if it chooses them by label.
+    chosen: BTreeSet<Arc<str>>,
+}
+
+impl Selection {
     /// Namespaces that it covers.
-    namespaces: BTreeSet<Arc<str>>,
+    fn namespaces(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.selector.namespace().into_iter().chain(&self.chosen)
+    }
 }
 
 impl Labels {
@@ -61,15 +69,15 @@ impl Labels {
         if namespace.labels_of(&pod.name) == Some(labels) {
             return;
         }
-        let before = namespace.selectors_of(&pod.name);
+        let before = namespace.selectors_of(&pod.name).unwrap_or(NONE).clone();
         namespace.remove(&pod.name);
         let selections = &self.selections;
         namespace.insert(&pod.name, labels, |id| {
             let selection = selections.get(id);
             selection.is_some_and(|it| it.selector.pods.matches(labels))
         });
-        let now = namespace.selectors_of(&pod.name);
-        for id in before.symmetric_difference(&now) {
+        let now = namespace.selectors_of(&pod.name).unwrap_or(NONE);
+        for id in before.symmetric_difference(now) {
             self.changes.entry(*id).or_default().insert(pod.clone());
         }
     }
@@ -78,8 +86,8 @@ impl Labels {
         let Some(namespace) = self.namespaces.get_mut(&pod.namespace) else {
             return;
         };
-        for id in namespace.selectors_of(&pod.name) {
-            self.changes.entry(id).or_default().insert(pod.clone());
+        for id in namespace.selectors_of(&pod.name).unwrap_or(NONE) {
+            self.changes.entry(*id).or_default().insert(pod.clone());
         }
         namespace.remove(&pod.name);
         self.remove_namespace_if_unused(&pod.namespace);
@@ -107,9 +115,10 @@ impl Labels {
         self.namespaces.get(&pod.namespace)?.labels_of(&pod.name)
     }
 
-    /// Every pod.
+    /// Every pod, ascending.
     pub(crate) fn pods(&self) -> impl Iterator<Item = PodId> {
-        self.namespaces.iter().flat_map(|(name, namespace)| {
+        let sorted: BTreeMap<_, _> = self.namespaces.iter().collect();
+        sorted.into_iter().flat_map(|(name, namespace)| {
             namespace.pods().map(|pod| PodId {
                 namespace: Arc::clone(name),
                 name: Arc::clone(pod),
@@ -139,7 +148,8 @@ impl Labels {
         let mut selection = Selection {
             selector: selector.clone(),
             users: 1,
-            namespaces: BTreeSet::new(),
+            text: selector.to_string().into(),
+            chosen: BTreeSet::new(),
         };
         let covered: Vec<Arc<str>> = match selector.namespace() {
             Some(namespace) => vec![Arc::clone(namespace)],
@@ -152,7 +162,10 @@ impl Labels {
         for name in covered {
             if let Some(namespace) = self.namespaces.get_mut(&name) {
                 namespace.attach(id, &selector.pods);
-                selection.namespaces.insert(name);
+                match selector.namespace() {
+                    Some(_) => namespace.own_selectors = namespace.own_selectors.saturating_add(1),
+                    None => _ = selection.chosen.insert(name),
+                }
             }
         }
         if selector.namespace().is_none() {
@@ -177,9 +190,12 @@ impl Labels {
         self.ids.remove(&selection.selector);
         self.across.remove(&id);
         self.changes.remove(&id);
-        for name in &selection.namespaces {
+        for name in selection.namespaces() {
             if let Some(namespace) = self.namespaces.get_mut(name) {
                 namespace.detach(id, &selection.selector.pods);
+                if selection.selector.namespace().is_some() {
+                    namespace.own_selectors = namespace.own_selectors.saturating_sub(1);
+                }
             }
             self.remove_namespace_if_unused(name);
         }
@@ -188,7 +204,7 @@ impl Labels {
     /// The pods that a selector matches.
     pub(crate) fn members(&self, id: SelectorId) -> BTreeSet<PodId> {
         let selection = self.selections.get(&id).into_iter();
-        let namespaces = selection.flat_map(|it| it.namespaces.iter().map(move |name| (it, name)));
+        let namespaces = selection.flat_map(|it| it.namespaces().map(move |name| (it, name)));
         let members = namespaces.filter_map(|(selection, name)| {
             let namespace = self.namespaces.get(name)?;
             let pods = namespace.members(id, &selection.selector.pods);
@@ -201,15 +217,17 @@ impl Labels {
     }
 
     /// The text of a selector. Equal selectors have the same text.
-    pub(crate) fn text(&self, id: SelectorId) -> String {
+    pub(crate) fn text(&self, id: SelectorId) -> &str {
         let selection = self.selections.get(&id);
-        selection.map_or_else(String::new, |it| it.selector.to_string())
+        selection.map_or("", |it| &it.text)
     }
 
     /// The selectors that match a pod.
-    pub(crate) fn selectors_of(&self, pod: &PodId) -> BTreeSet<SelectorId> {
+    pub(crate) fn selectors_of(&self, pod: &PodId) -> &BTreeSet<SelectorId> {
         let namespace = self.namespaces.get(&pod.namespace);
-        namespace.map_or_else(BTreeSet::new, |it| it.selectors_of(&pod.name))
+        namespace
+            .and_then(|it| it.selectors_of(&pod.name))
+            .unwrap_or(NONE)
     }
 
     /// Pods that each selector has begun or ceased to match since the last call. A pod may be included although it matches as before. Pods that a new
@@ -236,25 +254,23 @@ impl Labels {
     }
 
     fn remove_namespace_if_unused(&mut self, name: &Arc<str>) {
-        let has_pods = self.namespaces.get(name).is_none_or(Namespace::has_pods);
-        if has_pods || self.declared.contains_key(name) {
-            return;
-        }
-        let first = PodSelector::within(name, LabelSelector::default());
-        let first = self.ids.range(first..).next();
-        if first.is_some_and(|(selector, _)| selector.namespace() == Some(name)) {
+        let is_used = |it: &Namespace| it.has_pods() || it.own_selectors > 0;
+        if self.namespaces.get(name).is_none_or(is_used) || self.declared.contains_key(name) {
             return;
         }
         self.namespaces.remove(name);
         for id in &self.across {
             if let Some(selection) = self.selections.get_mut(id) {
-                selection.namespaces.remove(name);
+                selection.chosen.remove(name);
             }
         }
     }
 
     /// Compares a namespace's labels with the selectors that may cover several namespaces.
     fn cover(&mut self, name: &Arc<str>) {
+        if self.across.is_empty() {
+            return;
+        }
         let labels = self.labels_of(name);
         let Some(namespace) = self.namespaces.get_mut(name) else {
             return;
@@ -265,13 +281,13 @@ impl Labels {
             };
             let selector = &selection.selector;
             let covers = selector.covers(name, &labels);
-            let pods = match (selection.namespaces.contains(name), covers) {
+            let pods = match (selection.chosen.contains(name), covers) {
                 (false, true) => {
-                    selection.namespaces.insert(Arc::clone(name));
+                    selection.chosen.insert(Arc::clone(name));
                     namespace.attach(*id, &selector.pods)
                 }
                 (true, false) => {
-                    selection.namespaces.remove(name);
+                    selection.chosen.remove(name);
                     namespace.detach(*id, &selector.pods)
                 }
                 _ => continue,
@@ -285,6 +301,7 @@ impl Labels {
     }
 }
 
+const NONE: &BTreeSet<SelectorId> = &BTreeSet::new();
 /// The label that the API server adds to every namespace. Its value is the namespace's name.
 const NAME_LABEL: &str = "kubernetes.io/metadata.name";
 

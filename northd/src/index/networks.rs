@@ -8,7 +8,7 @@
 
 mod check;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use ipnet::IpNet;
@@ -27,7 +27,7 @@ use crate::diagnostic::Diagnostic;
 #[derive(Debug)]
 pub(crate) struct Networks {
     settings: Arc<Settings>,
-    entries: BTreeMap<NetworkId, Entry>,
+    entries: HashMap<NetworkId, Entry>,
     /// Networks that exist, by router.
     on_router: BTreeMap<Arc<str>, BTreeSet<NetworkId>>,
     /// Networks with changes of their object or pods.
@@ -56,7 +56,7 @@ impl Networks {
     pub(crate) fn new(settings: Arc<Settings>) -> Self {
         Self {
             settings,
-            entries: BTreeMap::new(),
+            entries: HashMap::new(),
             on_router: BTreeMap::new(),
             suspects: BTreeSet::new(),
         }
@@ -87,10 +87,10 @@ impl Networks {
         }
     }
 
-    /// Networks that have an object.
+    /// Networks that have an object, ascending.
     pub(crate) fn declared(&self) -> impl Iterator<Item = &NetworkId> {
         let declared = self.entries.iter().filter(|(_, it)| it.declared.is_some());
-        declared.map(|(network, _)| network)
+        BTreeSet::from_iter(declared.map(|(network, _)| network)).into_iter()
     }
 
     pub(crate) fn is_declared(&self, network: &NetworkId) -> bool {

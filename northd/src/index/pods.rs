@@ -17,7 +17,7 @@ mod options;
 mod secondary;
 mod status;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use self::secondary::{Secondary, Selected};
@@ -35,7 +35,8 @@ pub(crate) use self::interface::{Interface, InterfaceSpec, Request};
 #[derive(Debug)]
 pub(crate) struct Pods {
     settings: Arc<Settings>,
-    interfaces: BTreeMap<NetworkId, BTreeMap<InterfaceId, Interface>>,
+    /// In boxes, because even the smallest tree has room for eleven.
+    interfaces: HashMap<NetworkId, BTreeMap<InterfaceId, Box<Interface>>>,
     /// The network of each secondary interface, by the interface's name.
     secondary: BTreeMap<PodId, BTreeMap<Arc<str>, NetworkId>>,
     selections: BTreeMap<PodId, status::Selections>,
@@ -64,7 +65,7 @@ impl Pods {
     pub(crate) fn new(settings: Arc<Settings>) -> Self {
         Self {
             settings,
-            interfaces: BTreeMap::new(),
+            interfaces: HashMap::new(),
             secondary: BTreeMap::new(),
             selections: BTreeMap::new(),
             tenants: BTreeSet::new(),
@@ -196,7 +197,10 @@ impl Pods {
     }
 
     pub(crate) fn interface(&self, port: &PortId) -> Option<&Interface> {
-        self.interfaces.get(&port.network)?.get(&port.interface)
+        self.interfaces
+            .get(&port.network)?
+            .get(&port.interface)
+            .map(Box::as_ref)
     }
 
     /// The interfaces on a network.
@@ -204,10 +208,11 @@ impl Pods {
         &'a self,
         network: &NetworkId,
     ) -> impl Iterator<Item = (&'a InterfaceId, &'a Interface)> + use<'a> {
-        self.interfaces.get(network).into_iter().flatten()
+        let interfaces = self.interfaces.get(network).into_iter().flatten();
+        interfaces.map(|(id, interface)| (id, &**interface))
     }
 
-    /// The ports on any of these nodes.
+    /// The ports on any of these nodes, in no particular order.
     pub(crate) fn on_nodes(&self, nodes: &BTreeSet<Arc<str>>) -> impl Iterator<Item = PortId> {
         self.interfaces.iter().flat_map(|(network, interfaces)| {
             let on_nodes = interfaces
@@ -369,7 +374,7 @@ impl Pods {
                     request,
                     stored,
                 };
-                interfaces.insert(port.interface.clone(), interface);
+                interfaces.insert(port.interface.clone(), Box::new(interface));
             }
         }
         self.changes.requests.insert(port);

@@ -43,15 +43,15 @@ use crate::diagnostic::{Diagnostic, ObjectRef};
 /// Policies, and the groups of pods that they select.
 #[derive(Debug, Default)]
 pub(crate) struct Policies {
-    entries: BTreeMap<PolicyId, Entry>,
+    entries: BTreeMap<PolicyId, Box<Entry>>,
     groups: Groups,
     naming: Naming,
     /// Pods with other named ports than before.
     renamed: BTreeSet<PodId>,
-    /// Policies to look at again.
-    suspects: BTreeSet<PolicyId>,
-    /// ACL rows that may have changed.
-    changed: BTreeMap<Uuid, Option<NbRow>>,
+    /// Policies to look at again, some more than once.
+    suspects: Vec<PolicyId>,
+    /// ACL rows that may have changed, in the order of their changes.
+    changed: Vec<(Uuid, Option<NbRow>)>,
     /// Routers that have networks. Policies of administrators apply to all of them.
     routers: BTreeSet<Arc<str>>,
 }
@@ -61,11 +61,21 @@ pub(crate) struct Policies {
 struct Entry {
     spec: Spec,
     problems: Vec<Diagnostic>,
-    /// The selectors that it uses.
-    selectors: BTreeMap<PodSelector, SelectorId>,
+    selectors: Selectors,
     /// The groups that it uses, each with its ACLs about the members.
     groups: Box<[(GroupKey, Vec<Uuid>)]>,
     acls: Box<[Uuid]>,
+}
+
+/// The selectors that a policy uses, sorted.
+#[derive(Debug)]
+struct Selectors(Box<[(PodSelector, SelectorId)]>);
+
+impl Selectors {
+    fn get(&self, selector: &PodSelector) -> Option<&SelectorId> {
+        let at = self.0.binary_search_by(|(it, _)| it.cmp(selector)).ok()?;
+        self.0.get(at).map(|(_, id)| id)
+    }
 }
 
 impl Policies {
@@ -99,15 +109,15 @@ impl Policies {
         {
             if entry.problems != problems {
                 entry.problems = problems;
-                self.suspects.insert(id);
+                self.suspects.push(id);
             }
             return;
         }
         let selectors = spec.selectors();
-        let selectors: BTreeMap<_, _> = selectors
+        let selectors = selectors
             .into_iter()
-            .map(|selector| (selector.clone(), labels.select(selector)))
-            .collect();
+            .map(|it| (it.clone(), labels.select(it)));
+        let selectors = Selectors(selectors.collect());
         let (groups, acls) = match self.entries.remove(&id) {
             Some(before) => {
                 self.release(&id, before.selectors, labels);
@@ -127,15 +137,14 @@ impl Policies {
             groups,
             acls,
         };
-        self.entries.insert(id.clone(), entry);
-        self.suspects.insert(id);
+        self.entries.insert(id.clone(), Box::new(entry));
+        self.suspects.push(id);
     }
 
     pub(crate) fn remove(&mut self, id: &PolicyId, labels: &mut Labels, problems: &mut Problems) {
         let Some(entry) = self.entries.remove(id) else {
             return;
         };
-        self.suspects.remove(id);
         self.groups
             .replace(&entry.groups.into_iter().collect(), &BTreeMap::new());
         let gone = entry.acls.into_iter().map(|acl| (acl, None));
@@ -144,13 +153,8 @@ impl Policies {
         problems.set(Subject::Policy(id.clone()), Vec::new());
     }
 
-    fn release(
-        &mut self,
-        id: &PolicyId,
-        selectors: BTreeMap<PodSelector, SelectorId>,
-        labels: &mut Labels,
-    ) {
-        for selector in selectors.into_values() {
+    fn release(&mut self, id: &PolicyId, selectors: Selectors, labels: &mut Labels) {
+        for (_, selector) in selectors.0 {
             self.naming.remove(selector, id);
             labels.release(selector);
         }
@@ -227,7 +231,7 @@ impl Policies {
         let labels = cluster.labels;
         let renamed = std::mem::take(&mut self.renamed);
         let renamed = renamed.iter().flat_map(|pod| {
-            let selectors = labels.selectors_of(pod).into_iter();
+            let selectors = labels.selectors_of(pod).iter().copied();
             selectors.map(move |selector| (selector, pod))
         });
         let selected = selected.iter();
@@ -239,26 +243,26 @@ impl Policies {
                 .extend(affected.into_iter().flatten().cloned());
             self.groups.update(selector, pod, cluster);
         }
-        for port in ports {
+        // New groups get their members at the end.
+        let has_groups = !self.groups.is_empty();
+        for port in ports.iter().filter(|_| has_groups) {
             let pod = &port.interface.pod;
             for selector in cluster.labels.selectors_of(pod) {
-                self.groups.update(selector, pod, cluster);
+                self.groups.update(*selector, pod, cluster);
             }
         }
-        for id in std::mem::take(&mut self.suspects) {
-            self.draft(&id, cluster);
-            if let Some(entry) = self.entries.get(&id) {
-                problems.set(Subject::Policy(id), entry.problems.clone());
-            }
+        for id in BTreeSet::from_iter(std::mem::take(&mut self.suspects)) {
+            self.draft(&id, cluster, problems);
         }
         self.groups.fill(cluster);
     }
 
-    /// Makes the rows of a policy again.
-    fn draft(&mut self, id: &PolicyId, cluster: &Cluster<'_>) {
+    /// Makes the rows of a policy again, and reports its problems.
+    fn draft(&mut self, id: &PolicyId, cluster: &Cluster<'_>, problems: &mut Problems) {
         let Some(entry) = self.entries.get_mut(id) else {
             return;
         };
+        problems.set(Subject::Policy(id.clone()), entry.problems.clone());
         let mut groups: BTreeMap<GroupKey, Vec<Uuid>> = BTreeMap::new();
         let mut acls = BTreeMap::new();
         let routers = match id.kind {
@@ -286,8 +290,8 @@ impl Policies {
         entry.groups = groups.into_iter().collect();
     }
 
-    /// The rows that have changed since the last call.
-    pub(crate) fn take_rows(&mut self, labels: &Labels) -> BTreeMap<Uuid, Option<NbRow>> {
+    /// The rows that have changed since the last call. The last entry for a UUID counts.
+    pub(crate) fn take_rows(&mut self, labels: &Labels) -> Vec<(Uuid, Option<NbRow>)> {
         let mut rows = std::mem::take(&mut self.changed);
         rows.extend(self.groups.take_rows(labels));
         rows

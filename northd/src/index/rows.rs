@@ -32,6 +32,8 @@ pub(crate) struct Rows {
 pub(crate) struct Touched {
     /// Rows of hosts and Services, complete already; `None` for those that are gone.
     pub(crate) rows: BTreeMap<Uuid, Option<NbRow>>,
+    /// Rows of policies. The last entry for a UUID counts.
+    pub(crate) of_policies: Vec<(Uuid, Option<NbRow>)>,
     pub(crate) groups: Vec<(GroupId, Option<NbRow>)>,
     pub(crate) ports: BTreeSet<PortId>,
     pub(crate) switches: BTreeSet<NetworkId>,
@@ -86,8 +88,10 @@ impl Rows {
                     .routers
                     .extend(spec.map(|it| Arc::clone(&it.router)));
             }
-            let uuid = port.interface.port_uuid();
             let row = pod::port(&port, cluster, dns);
+            let uuid = row
+                .as_ref()
+                .map_or_else(|| port.interface.port_uuid(), NbRow::uuid);
             // A switch lists its ports, so it changes only if they come or go.
             if self.has_port(uuid, &port.network) != row.is_some() {
                 touched.switches.insert(port.network);
@@ -124,7 +128,9 @@ impl Rows {
             let row = network::router(router, routes, cluster);
             new.insert(network::router_id(router), row);
         }
-        self.replace(new)
+        let mut all = touched.of_policies;
+        all.extend(new);
+        self.replace(all)
     }
 
     /// Returns whether a pod's port exists and is on this network.
@@ -136,8 +142,11 @@ impl Rows {
         known.is_some_and(|known| *known == network.to_string())
     }
 
-    fn replace(&mut self, new: BTreeMap<Uuid, Option<NbRow>>) -> Vec<RowDelta> {
-        let mut changes = Vec::new();
+    fn replace(&mut self, mut new: Vec<(Uuid, Option<NbRow>)>) -> Vec<RowDelta> {
+        new.reverse();
+        new.sort_by_key(|(uuid, _)| uuid.as_u128());
+        new.dedup_by_key(|(uuid, _)| *uuid);
+        let mut changes = Vec::with_capacity(new.len());
         for (uuid, new) in new {
             let old = match &new {
                 Some(row) => self.rows.insert(uuid, row.clone()),
@@ -155,10 +164,11 @@ impl Rows {
 pub(crate) fn owned<'a>(
     ids: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> BTreeMap<String, String> {
-    ids.into_iter()
-        .chain([(keys::OWNER, keys::OWNER_NORTHD)])
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .collect()
+    let ids = ids.into_iter().chain([(keys::OWNER, keys::OWNER_NORTHD)]);
+    // `collect` would sort a copy first.
+    let mut owned = BTreeMap::new();
+    owned.extend(ids.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    owned
 }
 
 /// UUID of a switch's port to its router. It follows from a name that ends with an underscore, which no name of a pod's port does.

@@ -205,7 +205,9 @@ impl Services {
     pub(crate) fn suspect_nodes(&mut self, nodes: &BTreeSet<Arc<str>>, labels: &Labels) {
         let backends = self.backends.iter();
         let on_nodes = backends.filter(|(_, backend)| nodes.contains(&backend.node));
-        let selectors = on_nodes.flat_map(|(pod, _)| labels.selectors_of(pod));
+        let selectors = on_nodes
+            .flat_map(|(pod, _)| labels.selectors_of(pod))
+            .copied();
         self.suspect_selectors(selectors.collect::<BTreeSet<_>>());
         let services: Vec<ServiceId> = self.slices.on_nodes(nodes).collect();
         self.suspect(services);
@@ -257,7 +259,9 @@ impl Services {
     }
 
     fn suspect_pod(&mut self, pod: &PodId, labels: &Labels) {
-        self.suspect_selectors(labels.selectors_of(pod));
+        if !self.entries.is_empty() {
+            self.suspect_selectors(labels.selectors_of(pod).iter().copied());
+        }
     }
 
     fn suspect(&mut self, services: impl IntoIterator<Item = ServiceId>) {

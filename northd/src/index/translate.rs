@@ -39,17 +39,13 @@ impl Index {
         self.networks.suspect(pods.networks);
         self.addresses.suspect(pods.requests);
         self.addresses.suspect_stored(pods.stored);
-        let first_ports = pods.secondary.iter().map(PortId::first);
-        touched.ports.extend(first_ports);
 
         let networks = self
             .networks
             .translate(&self.pods, &mut self.addresses, &mut self.problems);
         touched.routers.extend(networks.routers);
-        touched.switches.extend(networks.networks.iter().cloned());
-        touched
-            .router_ports
-            .extend(networks.networks.iter().cloned());
+        touched.switches.clone_from(&networks.networks);
+        touched.router_ports.clone_from(&networks.networks);
 
         for (port, result) in self.addresses.assign(&self.pods, &self.hosts, &self.labels) {
             let problem = match result {
@@ -62,7 +58,10 @@ impl Index {
         }
         let mut notes = self.addresses.take_notes(&self.pods);
         notes.extend(self.hosts.take_notes());
-        touched.ports.extend(self.addresses.take_touched());
+        touched.ports = self.addresses.take_touched();
+        touched
+            .ports
+            .extend(pods.secondary.iter().map(PortId::first));
         touched
             .router_ports
             .extend(self.addresses.take_touched_networks());
@@ -151,7 +150,7 @@ impl Index {
         let of_services = self.services.rows_mut();
         touched.rows = of_services.take_changed();
         touched.rows.extend(of_hosts);
-        touched.rows.extend(self.policies.take_rows(&self.labels));
+        touched.of_policies = self.policies.take_rows(&self.labels);
         touched.groups = of_services.take_groups();
         let cluster = cluster!(self);
         let services = &self.services;

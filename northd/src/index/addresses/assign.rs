@@ -8,6 +8,7 @@
 //!
 //! Must not: take an address from a port that may keep it.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -31,7 +32,7 @@ impl Addresses {
         hosts: &Hosts,
         labels: &Labels,
     ) -> Vec<(PortId, Result<(), Unassigned>)> {
-        let mut suspects = std::mem::take(&mut self.suspects);
+        let mut suspects = BTreeSet::from_iter(std::mem::take(&mut self.suspects));
         if std::mem::take(&mut self.has_released) {
             suspects.append(&mut self.waiting);
         }
@@ -146,9 +147,9 @@ impl Addresses {
         };
         space.insert(port.interface.clone(), held);
         match self.settings.records {
-            Records::Rows => self.touched.insert(port.clone()),
-            Records::Annotations | Records::Others => self.unstored.insert(port.clone()),
-        };
+            Records::Rows => self.touched.push(port.clone()),
+            Records::Annotations | Records::Others => _ = self.unstored.insert(port.clone()),
+        }
         self.check_request(port, interface)
     }
 

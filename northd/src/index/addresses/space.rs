@@ -200,17 +200,18 @@ impl Space {
         request: &Request,
         settings: &Settings,
     ) -> Result<Place, Diagnostic> {
-        let (whole, more) = settings.describe_space(&self.spec.router);
         if request.addresses.is_empty() {
             return domain
                 .take(&self.id, &request.node)
                 .map(Place::from)
                 .map_err(|_| {
+                    let (whole, more) = settings.describe_space(&self.spec.router);
                     let message = format!("no free address: {whole} is used up; {more}");
                     interface.problem("", message)
                 });
         }
         let refuse = |message| interface.problem(annotations::field(ADDRESSES), message);
+        let (whole, _) = settings.describe_space(&self.spec.router);
         let addressing = domain.addressing();
         let index = |address| addressing.index(address);
         let index = common_index(request, addressing, index, &whole).map_err(refuse)?;

@@ -14,9 +14,11 @@ use super::selector::{Anchor, LabelSelector, LabelSet};
 pub(super) struct Namespace {
     pods: BTreeMap<Arc<str>, Arc<LabelSet>>,
     groups: BTreeMap<Arc<LabelSet>, Group>,
-    /// Groups by key and value of each of their labels.
-    by_label: BTreeMap<String, BTreeMap<String, BTreeSet<Arc<LabelSet>>>>,
-    selectors: BTreeMap<Anchor, BTreeSet<SelectorId>>,
+    /// Groups under each anchor of their labels.
+    by_anchor: BTreeSet<(Anchor, Arc<LabelSet>)>,
+    selectors: BTreeSet<(Anchor, SelectorId)>,
+    /// Number of selectors that are about this namespace alone.
+    pub(super) own_selectors: usize,
 }
 
 /// Pods with equal labels.
@@ -45,9 +47,9 @@ impl Namespace {
     }
 
     /// Selectors that match a pod.
-    pub(super) fn selectors_of(&self, pod: &str) -> BTreeSet<SelectorId> {
+    pub(super) fn selectors_of(&self, pod: &str) -> Option<&BTreeSet<SelectorId>> {
         let group = self.pods.get(pod).and_then(|it| self.groups.get(it));
-        group.map(|it| it.selectors.clone()).unwrap_or_default()
+        group.map(|it| &it.selectors)
     }
 
     /// Adds a pod that is not there yet. `matches` compares a selector with the pod's labels.
@@ -60,18 +62,16 @@ impl Namespace {
         let known = self.groups.get_key_value(labels);
         let labels = known.map_or_else(|| Arc::new(labels.clone()), |(it, _)| Arc::clone(it));
         if !self.groups.contains_key(&labels) {
-            let candidates = Anchor::of(&labels).filter_map(|it| self.selectors.get(&it));
-            let selectors = candidates.flatten().filter(|it| matches(it)).copied();
+            let under = |it| (it, SelectorId(0))..=(it, SelectorId(u64::MAX));
+            let candidates = Anchor::of(&labels).flat_map(|it| self.selectors.range(under(it)));
+            let selectors = candidates.map(|(_, id)| *id).filter(matches);
             let group = Group {
                 pods: BTreeSet::new(),
                 selectors: selectors.collect(),
             };
             self.groups.insert(Arc::clone(&labels), group);
-            for (key, value) in &*labels {
-                let by_value = self.by_label.entry(key.clone()).or_default();
-                let groups = by_value.entry(value.clone()).or_default();
-                groups.insert(Arc::clone(&labels));
-            }
+            self.by_anchor
+                .extend(Anchor::of(&labels).map(|it| (it, Arc::clone(&labels))));
         }
         if let Some(group) = self.groups.get_mut(&labels) {
             group.pods.insert(Arc::clone(pod));
@@ -91,26 +91,15 @@ impl Namespace {
             return;
         }
         self.groups.remove(&labels);
-        for (key, value) in &*labels {
-            let Some(by_value) = self.by_label.get_mut(key) else {
-                continue;
-            };
-            if let Some(groups) = by_value.get_mut(value) {
-                groups.remove(&labels);
-                if groups.is_empty() {
-                    by_value.remove(value);
-                }
-            }
-            if by_value.is_empty() {
-                self.by_label.remove(key);
-            }
+        for anchor in Anchor::of(&labels) {
+            self.by_anchor.remove(&(anchor, Arc::clone(&labels)));
         }
     }
 
     /// Adds a selector. Returns the pods that it matches.
     pub(super) fn attach(&mut self, id: SelectorId, selector: &LabelSelector) -> Vec<Arc<str>> {
         for anchor in selector.anchors() {
-            self.selectors.entry(anchor).or_default().insert(id);
+            self.selectors.insert((anchor, id));
         }
         let mut pods = Vec::new();
         for labels in self.candidates(selector) {
@@ -127,12 +116,7 @@ impl Namespace {
     /// Removes a selector. Returns the pods that it matched.
     pub(super) fn detach(&mut self, id: SelectorId, selector: &LabelSelector) -> Vec<Arc<str>> {
         for anchor in selector.anchors() {
-            if let Some(selectors) = self.selectors.get_mut(&anchor) {
-                selectors.remove(&id);
-                if selectors.is_empty() {
-                    self.selectors.remove(&anchor);
-                }
-            }
+            self.selectors.remove(&(anchor, id));
         }
         let mut pods = Vec::new();
         for labels in self.candidates(selector) {
@@ -160,18 +144,9 @@ impl Namespace {
 
     /// Labels of the groups that have one of the selector's anchors.
     fn candidates(&self, selector: &LabelSelector) -> Vec<Arc<LabelSet>> {
-        let with = |anchor: Anchor| -> Vec<Arc<LabelSet>> {
-            match anchor {
-                Anchor::None => self.groups.keys().cloned().collect(),
-                Anchor::Key(key) => {
-                    let by_value = self.by_label.get(&key).into_iter().flatten();
-                    by_value.flat_map(|(_, groups)| groups).cloned().collect()
-                }
-                Anchor::Label(key, value) => {
-                    let groups = self.by_label.get(&key).and_then(|it| it.get(&value));
-                    groups.into_iter().flatten().cloned().collect()
-                }
-            }
+        let with = |anchor: Anchor| {
+            let groups = self.by_anchor.range((anchor, Arc::default())..);
+            groups.map_while(move |(it, labels)| (*it == anchor).then(|| Arc::clone(labels)))
         };
         selector.anchors().into_iter().flat_map(with).collect()
     }

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
@@ -12,14 +13,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
 pub(crate) type LabelSet = BTreeMap<String, String>;
 
 /// Conditions on the labels of one object; all of them must hold. Without any, every object matches.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct LabelSelector {
     /// Sorted, each once. Copies of a selector share them.
     requirements: Arc<[Requirement]>,
 }
 
 /// A condition on the label of one key.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Requirement {
     /// The label exists and has one of these values.
     In(String, Values),
@@ -35,26 +36,23 @@ enum Requirement {
 type Values = Box<[String]>;
 
 /// Pods of one namespace or of many, by label.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct PodSelector {
     pub(super) namespaces: Namespaces,
     pub(super) pods: LabelSelector,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Namespaces {
     One(Arc<str>),
     Matching(LabelSelector),
 }
 
 /// A key by which selectors are found from labels, and labels from selectors. Only objects with one of a selector's anchors can match it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Anchor {
-    /// The selector requires no label.
-    None,
-    Key(String),
-    Label(String, String),
-}
+///
+/// It is a hash of a label or of its key. A collision only adds a candidate, which is then compared with the selector.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Anchor(u64);
 
 impl LabelSelector {
     /// Selects objects that have all of these labels, like `matchLabels`.
@@ -73,6 +71,9 @@ impl LabelSelector {
     /// An expression cannot be used: its path below the selector, and the reason.
     pub(crate) fn read(selector: &meta::LabelSelector) -> Result<Self, (String, String)> {
         let labels = Self::all_of(selector.match_labels.as_ref().unwrap_or(&LabelSet::new()));
+        if selector.match_expressions.is_none() {
+            return Ok(labels);
+        }
         let mut read: BTreeSet<Requirement> = labels.requirements.iter().cloned().collect();
         for (number, expression) in selector.match_expressions.iter().flatten().enumerate() {
             let key = expression.key.clone();
@@ -115,13 +116,13 @@ impl LabelSelector {
     pub(super) fn anchors(&self) -> Vec<Anchor> {
         let anchors = self.requirements.iter().find_map(|it| match it {
             Requirement::In(key, values) => {
-                let label = |value: &String| Anchor::Label(key.clone(), value.clone());
+                let label = |value: &String| Anchor::new(key, Some(value));
                 Some(values.iter().map(label).collect())
             }
-            Requirement::Exists(key) => Some(vec![Anchor::Key(key.clone())]),
+            Requirement::Exists(key) => Some(vec![Anchor::new(key, None)]),
             Requirement::NotIn(..) | Requirement::DoesNotExist(_) => None,
         });
-        anchors.unwrap_or_else(|| vec![Anchor::None])
+        anchors.unwrap_or_else(|| vec![Anchor::NONE])
     }
 }
 
@@ -235,14 +236,19 @@ fn plain(text: &str) -> String {
 }
 
 impl Anchor {
+    /// The anchor of selectors that require no label.
+    const NONE: Self = Self(0);
+
+    fn new(key: &str, value: Option<&str>) -> Self {
+        let mut hasher = DefaultHasher::new();
+        (key, value).hash(&mut hasher);
+        Self(hasher.finish())
+    }
+
     /// The anchors of an object with these labels.
     pub(super) fn of(labels: &LabelSet) -> impl Iterator<Item = Self> + '_ {
-        let of_label = |(key, value): (&String, &String)| {
-            [
-                Self::Key(key.clone()),
-                Self::Label(key.clone(), value.clone()),
-            ]
-        };
-        std::iter::once(Self::None).chain(labels.iter().flat_map(of_label))
+        let of_label =
+            |(key, value): (&String, &String)| [Self::new(key, None), Self::new(key, Some(value))];
+        std::iter::once(Self::NONE).chain(labels.iter().flat_map(of_label))
     }
 }

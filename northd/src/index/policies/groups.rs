@@ -24,7 +24,7 @@ pub(super) struct GroupKey {
     pub(super) selector: SelectorId,
     pub(super) router: Arc<str>,
     /// Only pods in which the name stands for exactly these numbers. `None` for all.
-    pub(super) port: Option<NamedPort>,
+    pub(super) port: Option<Arc<NamedPort>>,
 }
 
 /// A name of ports, and the numbers that it stands for in a pod. Several containers of a pod may use the same name.
@@ -88,6 +88,10 @@ struct Group {
 }
 
 impl Groups {
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
     /// Replaces the named ports of a pod. Returns whether they have changed.
     pub(super) fn set_ports(&mut self, pod: &PodId, ports: Vec<NamedPort>) -> bool {
         let before = match ports.is_empty() {
@@ -189,7 +193,7 @@ impl Groups {
             let uuid = id_of(&key, labels);
             group.uuid = Some(uuid);
             let mut external_ids = owned([
-                (keys::SELECTOR, &*labels.text(key.selector)),
+                (keys::SELECTOR, labels.text(key.selector)),
                 (keys::ROUTER, &*key.router),
             ]);
             if let Some(port) = &key.port {
@@ -234,12 +238,10 @@ fn id_of(key: &GroupKey, labels: &Labels) -> Uuid {
 /// The port of a pod on a router, if it has one.
 fn port_on(pod: &PodId, router: &Arc<str>, cluster: &Cluster<'_>) -> Option<Uuid> {
     let ports = [cluster.pods.serving_port(pod), PortId::first(pod)];
-    let is_there = |port: &&PortId| {
-        let spec = cluster.networks.spec(&port.network);
-        spec.is_some_and(|spec| spec.router == *router) && cluster.addresses.has_row(port)
-    };
-    let port = ports.iter().find(is_there);
-    port.map(|port| port.interface.port_uuid())
+    ports.iter().find_map(|port| {
+        let is_there = cluster.networks.spec(&port.network)?.router == *router;
+        cluster.addresses.row_of(port).filter(|_| is_there)
+    })
 }
 
 /// The ports that a pod can have in groups.

@@ -25,10 +25,10 @@ use ipnet::IpNet;
 use weft_schema::tier::{ADMIN, BASELINE, NAMESPACED};
 use weft_schema::{RowId, keys, nb};
 
-use super::Entry;
 use super::groups::{GroupKey, NamedPort, name_of};
 use super::naming::Naming;
 use super::spec::{Action, Peer, Port, Rank, Rule};
+use super::{Entry, Selectors};
 use crate::index::cluster::Cluster;
 use crate::index::id::PolicyId;
 use crate::index::labels::{PodSelector, SelectorId};
@@ -97,7 +97,7 @@ pub(super) fn draft(
 
 struct Drafting<'a, 'c> {
     id: &'a PolicyId,
-    selectors: &'a BTreeMap<PodSelector, SelectorId>,
+    selectors: &'a Selectors,
     /// The pods that the policy is about.
     selector: SelectorId,
     router: &'a Arc<str>,
@@ -112,7 +112,7 @@ impl Drafting<'_, '_> {
         GroupKey {
             selector,
             router: Arc::clone(self.router),
-            port,
+            port: port.map(Arc::new),
         }
     }
 
@@ -333,26 +333,26 @@ impl Drafting<'_, '_> {
             name,
         } = self.id;
         let policy = match kind {
-            PolicyKind::Network => format!("np:{namespace}/{name}"),
+            PolicyKind::Network => ["np:", namespace, "/", name].concat(),
             PolicyKind::Cluster => format!("cnp:{name}"),
             PolicyKind::Admin => format!("anp:{name}"),
             PolicyKind::Baseline => format!("banp:{name}"),
         };
-        let mut external_ids = owned([(keys::POLICY, &*format!("{}/{name}", kind.name()))]);
+        let mut external_ids = owned([(keys::POLICY, &*[kind.name(), name].join("/"))]);
         if *kind == PolicyKind::Network {
             external_ids.insert(keys::NAMESPACE.to_owned(), namespace.to_string());
         }
-        let rule = format!(":{way}{number}");
+        let rule = [":", way, number].concat();
         let options = match self.direction {
             Direction::Ingress => BTreeMap::new(),
             Direction::Egress => [("apply-after-lb".to_owned(), "true".to_owned())].into(),
         };
         let row = nb::Acl {
-            uuid: RowId::<nb::Acl>::derived(&format!("{policy}{rule} {}", self.router)).uuid(),
+            uuid: RowId::<nb::Acl>::derived(&[&policy, &rule, " ", self.router].concat()).uuid(),
             name: Some(shortened(&policy, &rule)),
             priority: verdict.priority,
             direction: direction.to_owned(),
-            match_expression: format!("{port} == @{group} && {matches}"),
+            match_expression: [port, " == @", &group, " && ", matches].concat(),
             action: verdict.action.name().to_owned(),
             tier: verdict.tier.into(),
             options,
@@ -411,6 +411,9 @@ fn ports_text(ports: &[Port]) -> String {
 /// The name of an ACL, which has at most 63 characters.
 fn shortened(policy: &str, rule: &str) -> String {
     let length = NAME_MAX.saturating_sub(rule.len());
+    if policy.len() < length {
+        return [policy, rule].concat();
+    }
     let kept: String = policy.chars().take(length).collect();
     let name: String = format!("{kept}{rule}");
     name.chars().take(NAME_MAX).collect()

@@ -134,15 +134,16 @@ pub(super) fn read(id: &PolicyId, policy: &networking::NetworkPolicy) -> (Spec, 
         id,
         problems: Vec::new(),
     };
-    let spec = policy.spec.clone().unwrap_or_default();
-    let written = spec.pod_selector.unwrap_or_default();
+    let (empty, all) = Default::default();
+    let spec = policy.spec.as_ref().unwrap_or(&empty);
+    let written = spec.pod_selector.as_ref().unwrap_or(&all);
     // If the pods are unknown, all pods of the namespace are protected.
-    let selected = reading.selector(&written, "spec.podSelector");
+    let selected = reading.selector(written, "spec.podSelector");
     let is_known = selected.is_some();
     let pods = PodSelector::within(&id.namespace, selected.unwrap_or_default());
-    let types = spec.policy_types.filter(|types| !types.is_empty());
+    let types = spec.policy_types.as_ref().filter(|types| !types.is_empty());
     let is_unknown = |kind: &str| !matches!(kind, "Ingress" | "Egress");
-    for kind in types.iter().flatten() {
+    for kind in types.into_iter().flatten() {
         if is_unknown(kind) {
             let message = format!(
                 "\"{kind}\" is unknown, so both directions are limited; write Ingress or Egress"
@@ -152,17 +153,17 @@ pub(super) fn read(id: &PolicyId, policy: &networking::NetworkPolicy) -> (Spec, 
     }
     let has = |kind: &str| {
         types
-            .iter()
+            .into_iter()
             .flatten()
             .any(|it| it == kind || is_unknown(it))
     };
     let limits_ingress = types.is_none() || has("Ingress");
     let has_egress_rules = spec.egress.as_ref().is_some_and(|it| !it.is_empty());
     let limits_egress = has("Egress") || types.is_none() && has_egress_rules;
-    let ingress = spec.ingress.unwrap_or_default().into_iter();
-    let ingress = ingress.map(|rule| (rule.from, rule.ports));
-    let egress = spec.egress.unwrap_or_default().into_iter();
-    let egress = egress.map(|rule| (rule.to, rule.ports));
+    let ingress = spec.ingress.iter().flatten();
+    let ingress = ingress.map(|rule| (rule.from.as_deref(), rule.ports.as_deref()));
+    let egress = spec.egress.iter().flatten();
+    let egress = egress.map(|rule| (rule.to.as_deref(), rule.ports.as_deref()));
     let mut ingress: Vec<Rule> = reading.rules(("ingress", "from"), ingress);
     let mut egress: Vec<Rule> = reading.rules(("egress", "to"), egress);
     if !is_known {
@@ -185,9 +186,9 @@ pub(super) struct Reading<'a> {
 }
 
 /// Peers and ports of a rule.
-type Parts = (
-    Option<Vec<networking::NetworkPolicyPeer>>,
-    Option<Vec<networking::NetworkPolicyPort>>,
+type Parts<'a> = (
+    Option<&'a [networking::NetworkPolicyPeer]>,
+    Option<&'a [networking::NetworkPolicyPort]>,
 );
 
 impl Reading<'_> {
@@ -196,15 +197,15 @@ impl Reading<'_> {
             .push(Diagnostic::new(self.id.reference(), field, message));
     }
 
-    fn rules(
+    fn rules<'p>(
         &mut self,
         (direction, side): (&str, &str),
-        rules: impl Iterator<Item = Parts>,
+        rules: impl Iterator<Item = Parts<'p>>,
     ) -> Vec<Rule> {
         let mut read = Vec::new();
         for (number, (peers, ports)) in rules.enumerate() {
             let field = format!("spec.{direction}[{number}]");
-            let count = peers.as_ref().map_or(0, Vec::len);
+            let count = peers.map_or(0, <[_]>::len);
             if count > PEERS_MAX {
                 let message = format!(
                     "has {count} entries, so the rule allows nothing; write at most {PEERS_MAX}, and divide the rule"
@@ -216,16 +217,14 @@ impl Reading<'_> {
             let peers = peers.filter(|peers| !peers.is_empty()).map(|peers| {
                 let peers = peers.iter().enumerate();
                 let peers = peers.map(|(at, peer)| (format!("{field}.{side}[{at}]"), peer));
-                peers
-                    .filter_map(|(field, peer)| self.peer(&field, peer))
-                    .collect()
+                Box::<[_]>::from_iter(peers.filter_map(|(field, peer)| self.peer(&field, peer)))
+                    .into()
             });
             let ports = ports.filter(|ports| !ports.is_empty()).map(|ports| {
                 let ports = ports.iter().enumerate();
                 let ports = ports.map(|(at, port)| (format!("{field}.ports[{at}]"), port));
-                ports
-                    .filter_map(|(field, port)| self.port(&field, port))
-                    .collect()
+                Box::<[_]>::from_iter(ports.filter_map(|(field, port)| self.port(&field, port)))
+                    .into()
             });
             let action = Action::Allow;
             read.push(Rule {
@@ -234,6 +233,7 @@ impl Reading<'_> {
                 ports,
             });
         }
+        read.shrink_to_fit();
         read
     }
 
