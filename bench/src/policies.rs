@@ -15,7 +15,7 @@ use crate::compile::OPTIONS;
 use crate::process;
 use crate::report::{Report, milliseconds};
 
-/// Workloads of each namespace. Each has its own label.
+/// Pods of each namespace in [`small_namespace`], and workloads in [`chain`].
 const APPS: u32 = 4;
 /// Policies of each namespace.
 const POLICIES: u32 = 3;
@@ -37,7 +37,7 @@ pub fn from_scratch(policies: u32, rounds: u32, report: &mut Report) -> Result<(
     let mut to_rows = std::time::Duration::ZERO;
     // Objects arrive one by one, as from a watch. Otherwise the index would reuse their memory unnoticed.
     for namespace in 0..namespaces {
-        let objects = objects(namespace, APPS, |_| namespace * APPS / ON_NODE)?;
+        let objects = small_namespace(namespace)?;
         let begin = Instant::now();
         objects.into_iter().for_each(|object| index.apply(object));
         to_rows += begin.elapsed();
@@ -57,20 +57,43 @@ pub fn from_scratch(policies: u32, rounds: u32, report: &mut Report) -> Result<(
     let grown = resident()?.saturating_sub(before);
     report.line(
         "memory",
-        format_args!("{grown} MiB, {for_rows} of them for the rows"),
+        format_args!("{grown} MiB, {for_rows} of them for northd and its rows"),
     )?;
     // The pods join namespaces that are on the node already.
     let near = namespaces.min(ON_NODE / APPS);
     let mut times = Vec::new();
     for round in 0..rounds {
-        let new = pod(round % near, APPS + round / near, 0)?;
+        let new = pod(round % near, APPS + round / near, round % 2, 0)?;
         let begin = Instant::now();
         index.apply(new);
         let compilation = node.compile(index.translate().changes)?;
         times.push(begin.elapsed());
         ensure!(!compilation.changed.is_empty(), "the pod has no flows");
     }
-    report.times("one pod more, to flows", times)
+    report.times("one pod more, to flows", times)?;
+    // No translation can take less than its result does.
+    let (before, begin) = (resident()?, Instant::now());
+    let copies: Vec<NbRow> = index.rows().values().map(copy).collect();
+    let (time, size) = (
+        milliseconds(begin.elapsed()),
+        resident()?.saturating_sub(before),
+    );
+    report.line(
+        "a copy of the rows alone",
+        format_args!("{time}, {size} MiB, {} rows", copies.len()),
+    )
+}
+
+/// Copies a row with all its content.
+fn copy(row: &NbRow) -> NbRow {
+    match row {
+        NbRow::LogicalSwitch(row) => (**row).clone().into(),
+        NbRow::LogicalSwitchPort(row) => (**row).clone().into(),
+        NbRow::LogicalRouterPort(row) => (**row).clone().into(),
+        NbRow::PortGroup(row) => (**row).clone().into(),
+        NbRow::Acl(row) => (**row).clone().into(),
+        few => few.clone(),
+    }
 }
 
 /// Counts the flows of a node whose pods accept workloads on other nodes, with identities and without.
@@ -81,7 +104,7 @@ pub fn peers(report: &mut Report) -> Result<()> {
     let pods = APPS * REPLICAS;
     let mut index = index(pods)?;
     for namespace in 0..ON_NODE {
-        let objects = objects(namespace, pods, |number| number)?;
+        let objects = chain(namespace, pods)?;
         objects.into_iter().for_each(|object| index.apply(object));
     }
     let mut changes = index.translate().changes;
@@ -111,38 +134,56 @@ fn read<T: serde::de::DeserializeOwned>(value: Value) -> Result<T> {
     Ok(serde_json::from_value(value)?)
 }
 
-fn pod(namespace: u32, number: u32, node: u32) -> Result<Object> {
+fn pod(namespace: u32, number: u32, app: u32, node: u32) -> Result<Object> {
     let pod: k8s_openapi::api::core::v1::Pod = read(json!({
         "metadata": {
             "namespace": format!("ns{namespace}"),
             "name": format!("pod{number}"),
             "uid": format!("{namespace}-{number}"),
-            "labels": {"app": format!("app{}", number % APPS)},
+            "labels": {"app": format!("app{app}")},
         },
         "spec": {"nodeName": format!("n{node}"), "containers": []},
     }))?;
     Ok(pod.into())
 }
 
-/// A namespace with its pods and policies. Each workload but the last accepts the next one.
-fn objects(namespace: u32, pods: u32, node_of: impl Fn(u32) -> u32) -> Result<Vec<Object>> {
+/// A namespace as in Antrea's published measurement: two workloads with two pods each. Each accepts itself, and a third policy denies the rest.
+fn small_namespace(namespace: u32) -> Result<Vec<Object>> {
+    let node = namespace * APPS / ON_NODE;
+    let pods = (0..APPS).map(|number| pod(namespace, number, number % 2, node));
+    let specs = [json!({"podSelector": {}}), accepts(0, 0), accepts(1, 1)];
+    objects(namespace, pods, specs)
+}
+
+/// A namespace with each pod on another node. Each workload but the last accepts the next one.
+fn chain(namespace: u32, pods: u32) -> Result<Vec<Object>> {
+    let pods = (0..pods).map(|number| pod(namespace, number, number % APPS, number));
+    objects(
+        namespace,
+        pods,
+        (0..POLICIES).map(|app| accepts(app, app + 1)),
+    )
+}
+
+/// The specification of a policy by which one workload accepts another.
+fn accepts(server: u32, client: u32) -> Value {
+    let app = |number: u32| json!({"matchLabels": {"app": format!("app{number}")}});
+    let rule = json!({"from": [{"podSelector": app(client)}], "ports": [{"port": 80}]});
+    json!({"podSelector": app(server), "ingress": [rule]})
+}
+
+fn objects(
+    namespace: u32,
+    pods: impl Iterator<Item = Result<Object>>,
+    specs: impl IntoIterator<Item = Value>,
+) -> Result<Vec<Object>> {
     let name = format!("ns{namespace}");
-    let mut objects = vec![Object::Namespace(read(
-        json!({"metadata": {"name": name}}),
-    )?)];
-    for number in 0..pods {
-        objects.push(pod(namespace, number, node_of(number))?);
-    }
-    for number in 0..POLICIES {
-        let app = |number: u32| json!({"matchLabels": {"app": format!("app{number}")}});
-        let from = json!([{"podSelector": app(number + 1)}]);
-        let rule = json!({"from": from, "ports": [{"port": 80}]});
-        objects.push(Object::NetworkPolicy(read(json!({
-            "metadata": {"namespace": name, "name": format!("policy{number}")},
-            "spec": {"podSelector": app(number), "ingress": [rule]},
-        }))?));
-    }
-    Ok(objects)
+    let first = read(json!({"metadata": {"name": name}})).map(Object::Namespace);
+    let policies = specs.into_iter().enumerate().map(|(number, spec)| {
+        let metadata = json!({"namespace": name, "name": format!("policy{number}")});
+        read(json!({"metadata": metadata, "spec": spec})).map(Object::NetworkPolicy)
+    });
+    std::iter::once(first).chain(pods).chain(policies).collect()
 }
 
 /// A compiler that knows all rows, and one node with its pods.
