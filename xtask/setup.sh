@@ -131,6 +131,7 @@ case $jobs in *" fabric "*)
 esac
 case $jobs in *" test "*)
     want ovn-nbctl ovn-common
+    want ovn-northd ovn-central
     want tcpdump tcpdump
     want zsh zsh
     want fish fish

@@ -446,7 +446,7 @@ pub(crate) struct Demo {
     #[arg(long)]
     pub(crate) json: bool,
 
-    /// Keep the cluster running until Ctrl-C
+    /// Keep the cluster running until Ctrl-C, and serve its page
     #[arg(long)]
     pub(crate) keep: bool,
 }

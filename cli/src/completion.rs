@@ -20,7 +20,8 @@ use crate::{
     nb,
     nbctl::{
         self,
-        rows::{Need, Record, Rows},
+        need::{Need, Selection},
+        rows::{Record, Rows},
     },
     terminal,
 };
@@ -86,7 +87,7 @@ pub(crate) fn complete(request: Request) -> Result<()> {
         let is_internal = command.get_name().starts_with('_');
         command
             .hide(is_internal)
-            .mut_args(|argument| offer_names(argument, &words))
+            .mut_args(|argument| offer_names(argument, &words, &current.to_string_lossy()))
     });
     if words
         .get(1)
@@ -121,7 +122,7 @@ pub(crate) fn complete(request: Request) -> Result<()> {
     Ok(terminal::write_stdout(&text)?)
 }
 
-fn offer_names(argument: clap::Arg, words: &[OsString]) -> clap::Arg {
+fn offer_names(argument: clap::Arg, words: &[OsString], current: &str) -> clap::Arg {
     let kinds = argument
         .get_value_names()
         .and_then(<[_]>::first)
@@ -145,8 +146,13 @@ fn offer_names(argument: clap::Arg, words: &[OsString]) -> clap::Arg {
         return argument;
     }
     let words = words.to_vec();
+    // After `shop/`, the rows of all other pods need not be read.
+    let namespace = current
+        .split_once('/')
+        .filter(|it| kinds.starts_with("POD") && it.0 != "node");
+    let namespace = namespace.map(|it| it.0.to_owned());
     argument.add(ArgValueCandidates::new(move || {
-        let names = tokio::time::timeout(PATIENCE, names(&words, &sources));
+        let names = tokio::time::timeout(PATIENCE, names(&words, &sources, namespace.as_deref()));
         let names = tokio::runtime::Handle::current()
             .block_on(names)
             .ok()
@@ -200,12 +206,19 @@ fn object(row: Record<'_>, key: &str) -> Option<String> {
     ))
 }
 
-async fn names(words: &[OsString], sources: &[Source]) -> Option<BTreeSet<String>> {
+async fn names(
+    words: &[OsString],
+    sources: &[Source],
+    namespace: Option<&str>,
+) -> Option<BTreeSet<String>> {
     let connection = nb::connect_now(&database(words)?).ok()?;
     let mut trouble = connection.trouble();
     let mut names = BTreeSet::new();
     for (table, column, name) in sources {
-        let needs = Need::list(&format!("{table}:{column}"), None);
+        let mut needs = Need::list(&format!("{table}:{column}"), None);
+        for (need, namespace) in needs.iter_mut().zip(namespace) {
+            need.selection = Selection::InNamespace(namespace.to_owned());
+        }
         let rows = tokio::select! {
             rows = Rows::read(&connection, &needs) => rows.ok()?,
             // The prompt must not wait for retries.

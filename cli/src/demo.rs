@@ -18,6 +18,7 @@ mod policies;
 mod process;
 mod progress;
 mod report;
+mod rows;
 mod services;
 mod stages;
 mod way;
@@ -36,13 +37,15 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use weft_fabric::{
-    node::check_open_vswitch,
+    node::{RUN, check_open_vswitch},
     sandbox::{self, Ended},
 };
 
 use crate::{
     arguments::Demo,
-    in_one_line, shutdown,
+    in_one_line,
+    inspect::ui,
+    shutdown,
     terminal::{self, write_stderr},
 };
 use progress::Progress;
@@ -103,7 +106,24 @@ fn outside(arguments: &Demo, given: Vec<OsString>) -> Result<Ended> {
     }
     // Held until the sandbox has ended.
     let _only_one = only_one("weft-demo")?;
-    sandbox::run_inside(given.into_iter().skip(1))
+    let words = given.into_iter().skip(1);
+    let warn = |error: anyhow::Error| {
+        write_stderr(&format!("weft demo: no page: {}\n", in_one_line(&error)))
+    };
+    // This process serves the page, because no browser reaches the network of the sandbox.
+    let Some((address, serve)) = arguments
+        .keep
+        .then(ui::of_demo)
+        .and_then(|it| it.map_err(warn).ok())
+    else {
+        return sandbox::run_inside(words);
+    };
+    sandbox::run_inside_with(words, &[(PAGE, &address)], |pid| {
+        // The thread ends with the process.
+        std::thread::spawn(move || {
+            serve(format!("/proc/{pid}/root{RUN}/status.sock").into()).map_err(warn)
+        });
+    })
 }
 
 /// Binds an abstract socket, which only one process of a network namespace can do. The kernel releases it when the process
@@ -164,6 +184,8 @@ fn inside(arguments: Demo) -> ExitCode {
     }
 }
 
+/// Variable with the address of the page. It contains the key, and other users can read arguments.
+const PAGE: &str = "WEFT_DEMO_PAGE";
 /// 128 + SIGINT, as in shells.
 const INTERRUPTED: u8 = 130;
 

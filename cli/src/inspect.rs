@@ -8,7 +8,7 @@
 
 mod exam;
 mod replicas;
-mod ui;
+pub(crate) mod ui;
 
 use std::ffi::OsString;
 use std::io::IsTerminal as _;
@@ -20,7 +20,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result};
 use weft_inspect::document::Layout;
 use weft_inspect::query::{self, Form, Name, Packet};
-use weft_inspect::{Answer, Exit, Query, Snapshot};
+use weft_inspect::{Answer, Exit, Query, Snapshot, page};
 use weft_ovsdb::Remote;
 
 use crate::arguments::DEFAULT_CONNECT;
@@ -92,12 +92,17 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
     };
     // Without `--check`, `weft status` fails only if it gets no answer.
     let is_report = matches!(command, Inspect::Status(it) if !it.check);
-    let answer = match snapshot {
-        Ok(snapshot) => Answer::new(&query, &snapshot, now_ms()),
+    let (answer, snapshot) = match snapshot {
+        Ok(snapshot) => (Answer::new(&query, &snapshot, now_ms()), snapshot),
         Err(error) if is_report => return Err(error),
-        Err(error) => Answer::unknown(&in_one_line(&error)),
+        Err(error) => (Answer::unknown(&in_one_line(&error)), Snapshot::default()),
     };
-    print(&answer, common)?;
+    match command {
+        Inspect::Trace(it) if it.svg && answer.exit != Exit::Usage => {
+            terminal::write_stdout(&page::picture(&answer, &snapshot))?
+        }
+        _ => print(&answer, common)?,
+    }
     Ok(if is_report { Exit::Fine } else { answer.exit })
 }
 
@@ -205,7 +210,7 @@ impl Trace {
         let mut forms = Vec::from_iter(forms.iter().filter(|it| it.0 || self.all).map(|it| it.1));
         let last = self.to.as_ref().unwrap_or(&self.from);
         let packet = if last.contains("==") {
-            forms.extend(forms.is_empty().then_some(Form::Detailed));
+            forms.extend((forms.is_empty() && !self.svg).then_some(Form::Detailed));
             Packet::Microflow {
                 datapath: self.to.is_some().then(|| self.from.clone()),
                 text: last.clone(),
@@ -218,7 +223,13 @@ impl Trace {
                 is_ipv4: self.family.map(|family| family == Family::Ipv4),
             }
         };
-        query::Trace { packet, forms }
+        query::Trace {
+            forms,
+            states: self.ct.clone(),
+            via: self.via.clone(),
+            sends: self.send,
+            ..packet.into()
+        }
     }
 }
 

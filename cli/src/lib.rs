@@ -27,7 +27,6 @@ mod nbctl;
 mod network;
 mod pki;
 mod run;
-mod show;
 mod shutdown;
 mod status;
 #[cfg_attr(
@@ -169,15 +168,6 @@ fn refuse(error: &clap::Error, given: &[OsString]) -> ExitCode {
 
 /// Returns the line that reports an invalid value, or `None` for any other error.
 fn bad_value(error: &clap::Error) -> Option<String> {
-    // An option of ovn-trace, for which clap would suggest an unrelated one.
-    if error
-        .get(ContextKind::InvalidArg)
-        .is_some_and(|it| it.to_string() == "--ct")
-    {
-        return Some(
-            "--ct is not served: a trace follows the first packet of a new connection".to_owned(),
-        );
-    }
     if !matches!(
         error.kind(),
         ErrorKind::ValueValidation | ErrorKind::InvalidValue

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use weft_ovsdb::{Access, ConnectOptions, Connection, Remote};
 use weft_replica::{Northbound, NorthboundConfig};
 use weft_schema::nb;
@@ -35,11 +35,23 @@ pub(crate) fn connect(remote: Remote, certificates: &Certificates) -> Result<Con
 
 /// A connection for a command at a prompt, which fails soon if the server does not answer.
 pub(crate) fn connect_now(database: &arguments::Database) -> Result<Connection> {
+    connect_now_to(&database.db, &database.certificates)
+}
+
+/// Like [`connect_now`].
+pub(crate) fn connect_now_to(remote: &Remote, certificates: &Certificates) -> Result<Connection> {
     let options = ConnectOptions {
         request_timeout: Duration::from_secs(5),
         ..ConnectOptions::default()
     };
-    connect_with(database.db.clone(), &database.certificates, options)
+    connect_with(remote.clone(), certificates, options)
+}
+
+/// Adds the database's address to an error.
+pub(crate) fn with_hint<T>(remote: &Remote, outcome: Result<T>) -> Result<T> {
+    outcome.with_context(|| {
+        format!("cannot read {remote}: start weft run there, or name another database with --db")
+    })
 }
 
 fn connect_with(

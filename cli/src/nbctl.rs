@@ -1,7 +1,7 @@
 //! The read-only commands of `ovn-nbctl`, with its names, options and output.
 //!
 //! ```text
-//! arguments ─▶ calls ─▶ one transaction for the columns that they need ─▶ rows ─▶ lines of each call
+//! arguments ─▶ calls ─▶ one transaction for the rows and columns that they need ─▶ rows ─▶ lines of each call
 //! ```
 //!
 //! `commands.rs` is the table of all commands. Unlike `ovn-nbctl`, weft escapes control characters in every line.
@@ -11,6 +11,7 @@
 mod arguments;
 mod commands;
 mod lists;
+pub(crate) mod need;
 mod records;
 mod routers;
 pub(crate) mod rows;
@@ -21,13 +22,19 @@ mod value;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use weft_ovsdb::{Connection, MonitorTable};
+use clap::{FromArgMatches as _, Subcommand as _};
+use weft_ovsdb::{Connection, MonitorTable, Remote};
 use weft_untrusted::printable;
 
-use crate::{nb, show::with_hint, terminal};
+use crate::{
+    arguments::Certificates,
+    nb::{self, with_hint},
+    terminal,
+};
 use arguments::Call;
 pub(crate) use arguments::{Invocation, command_first};
-use rows::{Need, Rows};
+use need::Need;
+use rows::Rows;
 
 /// Runs the commands. Prints nothing if one of them fails.
 pub(crate) async fn run(invocation: Invocation) -> Result<()> {
@@ -43,6 +50,23 @@ pub(crate) async fn run(invocation: Invocation) -> Result<()> {
     Ok(terminal::write_stdout(&text?)?)
 }
 
+/// Returns the output of `list` for these tables.
+pub(crate) async fn list(
+    remote: &Remote,
+    certificates: &Certificates,
+    tables: &[&str],
+) -> Result<String> {
+    let words = tables
+        .iter()
+        .flat_map(|table| ["--", "list", table])
+        .skip(1);
+    let words = command_first(["weft"].into_iter().chain(words).map(Into::into).collect());
+    let parser = Invocation::augment_subcommands(clap::Command::new("weft"));
+    let mut invocation = Invocation::from_arg_matches(&parser.try_get_matches_from(words)?)?;
+    invocation.shared.database.db = remote.clone();
+    answer(&nb::connect_now_to(remote, certificates)?, &invocation).await
+}
+
 async fn answer(connection: &Connection, invocation: &Invocation) -> Result<String> {
     let remote = &invocation.shared.database.db;
     let schema = with_hint(remote, connection.schema().await.map_err(Into::into))?;
@@ -50,6 +74,7 @@ async fn answer(connection: &Connection, invocation: &Invocation) -> Result<Stri
     for call in &invocation.calls {
         needs.extend(match call.command.reads {
             commands::NAMED_TABLE => records::needs(&schema, call)?,
+            reads if call.option("all").is_some() => Need::list(reads, None),
             reads => Need::list(reads, call.operands.first()),
         });
     }

@@ -30,8 +30,7 @@ use weft_schema::{
 
 use crate::{
     arguments::{Database, LflowList},
-    nb,
-    show::with_hint,
+    nb::{self, with_hint},
     terminal,
 };
 
@@ -186,5 +185,5 @@ async fn rows(connection: &Connection) -> Result<Vec<Change>> {
 const UNNAMED_NODE: &str = "its node";
 /// OpenFlow port of localnet ports. Logical flows do not contain it.
 const PLUG_OFPORT: u16 = 64_000;
-/// The nodes' tunnel addresses follow this one, which is reserved for documentation (RFC 5737). They must differ, but appear in no output.
-const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 0);
+/// The nodes' tunnel addresses follow this one, which is reserved (RFC 1112), so no trace names them. They must differ, but appear in no output.
+const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(240, 0, 0, 0);

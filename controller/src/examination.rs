@@ -7,7 +7,9 @@
 //! Must not: trust the limits of a query, or judge facts.
 
 mod flows;
+mod listeners;
 mod samples;
+mod traffic;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -41,6 +43,10 @@ pub(crate) enum Job {
     /// Catches dropped packets for this many seconds.
     Sample(u16, Vec<Flow>),
     Capture(u64, Step, Capture),
+    /// Asks whether programs listen, each on the named socket.
+    Listeners(Vec<(String, tap::SynProbe)>),
+    /// Reads the traffic from these nodes, each with its tunnel address.
+    Traffic(Vec<(String, std::net::IpAddr)>),
     /// Sends probes, each to the named node, and returns those that have arrived from others.
     Probe {
         id: u64,
@@ -60,6 +66,8 @@ impl Visit {
         };
         let result = match job {
             Job::Compare(compiled) => switch.compare(compiled).await,
+            Job::Listeners(probes) => switch.find_listeners(&probes).await,
+            Job::Traffic(senders) => switch.read_traffic(&senders).await,
             Job::Sample(seconds, flows) => {
                 switch.sample(seconds.min(SAMPLE_SECONDS_MAX), flows).await
             }

@@ -92,6 +92,7 @@ pub(crate) struct NodeTasks {
     pub(crate) instructions: Arc<Mailbox<Instructions>>,
     pub(crate) traffic: Arc<Mailbox<TrafficRequests>>,
     pub(crate) orders: Arc<Mailbox<Orders>>,
+    pub(crate) tls: Option<TlsClient>,
     cancel: CancellationToken,
     tasks: JoinSet<()>,
 }
@@ -158,6 +159,7 @@ impl NodeTasks {
             instructions,
             traffic,
             orders,
+            tls,
             cancel,
             tasks,
         }

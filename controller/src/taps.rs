@@ -45,6 +45,8 @@ pub(crate) enum Place {
     Port(u16),
     Drops,
     Probes,
+    /// Answers to TCP probes.
+    Answers,
 }
 
 #[derive(Debug, Default)]

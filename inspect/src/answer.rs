@@ -18,6 +18,7 @@ use crate::query::Query;
 use crate::snapshot::{Failure, Snapshot};
 use crate::words::list;
 
+pub(crate) use nodes::last_heard;
 pub(crate) use trace::judge;
 
 /// The answer to a query.

@@ -7,6 +7,7 @@
 mod fabric;
 mod names;
 mod pod;
+mod titles;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -38,6 +39,10 @@ pub(crate) struct Directory {
     /// The same rows as `ports`, by name.
     by_name: FxHashMap<Box<str>, Arc<LogicalSwitchPort>>,
     pub(crate) bindings: FxHashMap<Arc<str>, Binding>,
+    /// Tunnel addresses.
+    pub(crate) node_addresses: BTreeMap<String, IpAddr>,
+    /// Descriptions of the rows of all other tables.
+    pub(crate) titles: FxHashMap<Uuid, String>,
 }
 
 impl Directory {
@@ -60,6 +65,10 @@ impl Directory {
                 Some((ChangeKind::Pod, format!("{title} detached from {node}")))
             }
             Input::Node(name, node) => {
+                match node {
+                    Some(node) => self.node_addresses.insert(name.to_string(), node.encap_ip),
+                    None => self.node_addresses.remove(name.as_str()),
+                };
                 let verb = if node.is_some() { "set up" } else { "removed" };
                 Some((ChangeKind::Node, format!("tunnels to node {name} {verb}")))
             }
@@ -68,8 +77,10 @@ impl Directory {
     }
 
     fn apply_row(&mut self, change: &Change) -> Option<(ChangeKind, String)> {
+        let has_new_settings = self.has_new_settings(change);
         let network = |noun: &str, name: &str, verb: &str| {
-            (verb != CHANGED).then(|| (ChangeKind::Network, format!("{noun} {name} {verb}")))
+            (verb != CHANGED || has_new_settings)
+                .then(|| (ChangeKind::Network, format!("{noun} {name} {verb}")))
         };
         match change {
             Change::LogicalSwitchPort(uuid, row) => self.apply_port(*uuid, row.as_ref()),
@@ -108,11 +119,7 @@ impl Directory {
                 let name = row.external_ids.get(keys::SELECTOR).unwrap_or(&row.name);
                 (verb == CHANGED).then(|| (ChangeKind::Policy, format!("port group {name} {verb}")))
             }
-            _ if ["NB_Global", "Load_Balancer_Group"].contains(&change.table()) => None,
-            _ => {
-                let text = format!("{} {} {CHANGED}", change.table(), change.uuid());
-                Some((ChangeKind::Network, text))
-            }
+            _ => self.apply_other(change),
         }
     }
 

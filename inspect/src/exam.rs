@@ -31,6 +31,8 @@ pub enum Exam {
     Doctor(u64, Step),
     /// The pods behind the ports and addresses of these samples.
     Identify(Vec<Sample>),
+    /// Tunnel traffic from these nodes, as they and a few others have counted it.
+    Traffic(Vec<String>),
 }
 
 /// A step of an examination that lasts.
@@ -101,10 +103,29 @@ pub struct Examined {
     pub heard: BTreeSet<(String, String, bool)>,
     /// Versions of Open vSwitch, by node.
     pub switches: BTreeMap<String, String>,
+    /// Expiry of the certificate that each node has shown, in seconds since the Unix epoch.
+    pub expiries: BTreeMap<String, i64>,
+    /// Sockets that have answered a probe, and whether a program listens there.
+    pub listening: BTreeMap<String, bool>,
+    /// Tunnels that have carried packets.
+    pub traffic: Vec<TunnelTraffic>,
     /// The replicas that have answered.
     pub replicas: Vec<Replica>,
     /// Lower bound of the largest difference between a replica's clock and that of the command, in milliseconds.
     pub skew_ms: u64,
+}
+
+/// The packets from one node to another, since the receiver has had its flows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TunnelTraffic {
+    /// The sender.
+    pub from: String,
+    /// The receiver.
+    pub to: String,
+    /// Their total size.
+    pub bytes: u64,
+    /// Time since the last one, in milliseconds.
+    pub idle_ms: u64,
 }
 
 /// A flow or a group.
@@ -145,6 +166,8 @@ pub struct Sample {
     pub count: usize,
     /// Protocol, addresses and ports.
     pub packet: String,
+    /// `tcp:PORT` or `udp:PORT`, for a trace of such a packet.
+    pub probe: Option<String>,
     /// The sender.
     pub from: End,
     /// The receiver.
@@ -202,6 +225,9 @@ impl Examined {
         self.probed.extend(other.probed);
         self.heard.extend(other.heard);
         self.switches.extend(other.switches);
+        self.expiries.extend(other.expiries);
+        self.listening.extend(other.listening);
+        self.traffic.extend(other.traffic);
         self.replicas.extend(other.replicas);
     }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 use weft_compiler::{Compilation, Compiler, Diagnostic, Input, NodeName};
 
 use crate::directory::{Directory, name_of};
+use crate::exam::{Exam, Step};
 use crate::metrics::Totals;
 use crate::query::Query;
 use crate::snapshot::{
@@ -255,12 +256,18 @@ impl Observer {
             },
             (Query::Trace(request), Some(compiler)) => {
                 trace::run(&self.directory, compiler, request, &mut snapshot);
+                let paths = snapshot.trace.iter().flat_map(|it| &it.paths);
+                let passed = BTreeSet::from_iter(paths.flat_map(|it| &it.nodes));
+                snapshot.nodes.retain(|name, _| passed.contains(name));
             }
             (Query::Exam(exam), _) => match self.prepare(exam) {
                 Ok(facts) => {
                     match &facts.node {
                         Some(node) => snapshot.nodes.retain(|name, _| name == node),
-                        None => self.count_pods(&mut snapshot),
+                        None if matches!(exam, Exam::Doctor(_, Step::Open)) => {
+                            self.count_pods(&mut snapshot)
+                        }
+                        None => {}
                     }
                     snapshot.exam = facts;
                 }
@@ -319,25 +326,15 @@ impl Observer {
 
     fn add_problems(&self, snapshot: &mut Snapshot) {
         for diagnostic in &self.diagnostics {
-            let Diagnostic {
-                table,
-                uuid,
-                name,
-                column,
-                message,
-            } = diagnostic;
+            let Diagnostic { uuid, name, .. } = diagnostic;
             let is_wanted = snapshot.subjects.as_ref().is_none_or(|subjects| {
                 let port = self.directory.ports.get(uuid);
                 subjects.contains(&port.map_or_else(|| name.clone(), |port| name_of(port)))
             });
             if is_wanted {
                 snapshot.add_problem(ProblemKind::Other, || Problem {
-                    object: match name.is_empty() {
-                        true if uuid.is_nil() => (*table).to_owned(),
-                        true => format!("{table} {uuid}"),
-                        false => format!("{table} {name}"),
-                    },
-                    message: format!("{column}: {message}"),
+                    object: diagnostic.object(),
+                    message: format!("{}: {}", diagnostic.column, diagnostic.message),
                 });
             }
         }

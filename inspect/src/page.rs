@@ -5,10 +5,12 @@
 //!
 //! Must not: grow with the cluster, or change anything.
 
+mod arcs;
 mod details;
 mod overview;
 mod parts;
 mod path;
+mod picture;
 mod reach;
 
 use std::collections::BTreeMap;
@@ -17,6 +19,7 @@ use maud::{DOCTYPE, Markup, html};
 
 use crate::{Answer, Query, Snapshot};
 use parts::headline;
+pub use picture::picture;
 
 /// The files that pages refer to: path, media type and content.
 pub const FILES: [(&str, &str, &str); 2] = [

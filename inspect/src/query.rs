@@ -70,7 +70,48 @@ pub struct Trace {
     pub packet: Packet,
     /// Listings to add to the verdict.
     pub forms: Vec<Form>,
+    /// States that connection tracking reports, as `ovn-trace --ct` takes them: at the sender, then at the receiver.
+    #[serde(default)]
+    pub states: Vec<String>,
+    /// The node at which the packets of an outside sender arrive.
+    #[serde(default)]
+    pub via: Option<String>,
+    /// True if each receiver is asked whether a program listens.
+    #[serde(default)]
+    pub sends: bool,
+    /// The answer to an [`Unresolved`] receiver. An error is a sentence and its remedy.
+    #[serde(skip)]
+    pub resolved: Option<Result<Vec<Receiver>, (String, String)>>,
 }
+
+impl From<Packet> for Trace {
+    fn from(packet: Packet) -> Trace {
+        Trace {
+            packet,
+            forms: Vec::new(),
+            states: Vec::new(),
+            via: None,
+            sends: false,
+            resolved: None,
+        }
+    }
+}
+
+/// A receiver that only Kubernetes objects describe. The replica resolves it, and repeats the query.
+#[derive(Clone, Debug)]
+pub struct Unresolved {
+    /// `shop/db`.
+    pub object: String,
+    /// False if the user has written `pod/`.
+    pub may_be_service: bool,
+    /// A name or a number.
+    pub port: Option<String>,
+    /// True if the sender is outside the cluster.
+    pub is_outside: bool,
+}
+
+/// A name or an address, with a protocol and a port.
+pub type Receiver = (String, Option<(&'static str, u16)>);
 
 /// The packet of a trace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

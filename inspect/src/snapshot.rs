@@ -8,10 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use weft_compiler::pipeline::meter::Punt;
+use weft_compiler::tap::SynProbe;
 
 use crate::exam::Examined;
 use crate::fabric::Fabric;
 use crate::metrics::Totals;
+use crate::query::Unresolved;
 
 /// See the [module](self). Parts that the query does not need are empty.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -56,6 +58,9 @@ pub struct Snapshot {
     /// The objects that the query is about (`shop/web-0`). `None`: all.
     #[serde(skip)]
     pub subjects: Option<BTreeSet<String>>,
+    /// The receiver of a trace that has failed for lack of objects.
+    #[serde(skip)]
+    pub unresolved: Option<Unresolved>,
     /// Figures that only metrics need.
     #[serde(skip)]
     pub totals: Totals,
@@ -253,6 +258,8 @@ pub struct Traced {
     pub paths: Vec<Path>,
     /// The requested forms of ovn-trace(8).
     pub listing: String,
+    /// Sentences about how the request was understood.
+    pub notes: Vec<String>,
 }
 
 /// One way that a packet may take.
@@ -281,6 +288,11 @@ pub struct Path {
     pub unattached_port: Option<String>,
     /// The end for scripts: `delivered to PORT on NODE with TTL 63`, or a line that starts with `dropped`.
     pub result: String,
+    /// With `--send`: the receiver's address and port, a key of [`Examined::listening`].
+    pub socket: Option<String>,
+    /// The probe for that socket.
+    #[serde(skip)]
+    pub probe: Option<SynProbe>,
 }
 
 /// Why a query has no result.

@@ -1,27 +1,25 @@
 //! Traces a packet through the logical flows.
 //!
 //! ```text
-//!  names or microflow ─packet.rs─▶ Sending ─compiler─▶ tree of events ─┬─paths.rs───▶ where each copy ends, and why
+//!  names or microflow ─ends.rs───▶ Sending ─compiler─▶ tree of events ─┬─paths.rs───▶ where each copy ends, and why
 //!                                                                      └─listing.rs─▶ the forms of ovn-trace
 //! ```
 //!
 //! Must not: interpret flows itself, or know the state of nodes.
 
+mod ends;
 mod listing;
 mod packet;
 mod paths;
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
-
-use weft_compiler::interpret::Outlet;
+use weft_compiler::interpret::{CtState, Outlet};
 use weft_compiler::logical_flow::DatapathRef;
 use weft_compiler::{Compiler, NodeName};
 use weft_expr::Packet;
 use weft_schema::keys;
 use weft_schema::nb::LogicalSwitchPort;
 
-use crate::directory::{Directory, Named, balancer_name, ips_of, name_of};
+use crate::directory::{Directory, Named, name_of};
 use crate::query;
 use crate::snapshot::{Failure, Path, Snapshot, Traced};
 
@@ -35,6 +33,8 @@ struct Sending<'a> {
     packet: Packet,
     /// True if the packet is a ping only because the request names no port.
     is_ping_by_default: bool,
+    /// The client outside the cluster whose packet the host `from` forwards.
+    client: Option<std::net::IpAddr>,
 }
 
 /// Why no packet is traced.
@@ -66,33 +66,8 @@ pub(crate) fn run(
     request: &query::Trace,
     snapshot: &mut Snapshot,
 ) {
-    let subjects = snapshot.subjects.get_or_insert_default();
-    let traced = match prepare(directory, compiler, &request.packet, subjects) {
-        Ok(sending) => {
-            let Sending {
-                from,
-                switch,
-                node,
-                packet,
-                ..
-            } = &sending;
-            let outcome = compiler.trace(node, *switch, &from.name, packet);
-            let mut paths = paths::of(directory, &sending, &outcome);
-            if sending.is_ping_by_default {
-                for path in paths
-                    .iter_mut()
-                    .filter(|it| !it.is_delivered && !it.is_open)
-                {
-                    path.notes
-                        .push("This traced a ping. For TCP, add :PORT to the receiver.".to_owned());
-                }
-            }
-            Traced {
-                packet: listing::microflow(&from.name, packet),
-                paths,
-                listing: listing::of(&request.forms, packet, &outcome),
-            }
-        }
+    let traced = match follow(directory, compiler, request, snapshot) {
+        Ok(traced) => traced,
         Err(Unsent::Impossible(end, remedy)) => only(dropped(end, remedy)),
         Err(Unsent::Unattached { port, end, remedy }) => only(Path {
             unattached_port: Some(port),
@@ -133,73 +108,66 @@ fn dropped(end: String, remedy: String) -> Path {
     }
 }
 
-fn prepare<'a>(
-    directory: &'a Directory,
-    compiler: &Compiler,
-    request: &query::Packet,
-    subjects: &mut BTreeSet<String>,
-) -> Result<Sending<'a>, Unsent> {
-    match request {
-        query::Packet::Between {
-            from,
-            to,
-            probe,
-            is_ipv4,
-        } => {
-            let typed = from.text.parse::<IpAddr>().ok();
-            let is_ipv4 = is_ipv4.or(typed.map(|it| it.is_ipv4()));
-            let from = directory.find_port(from)?;
-            let (mut to, port) = packet::receiver(directory, to)?;
-            let probe = packet::probe(probe.as_deref(), port)?;
-            subjects.insert(name_of(from));
-            match &mut to {
-                Named::Port(port) => {
-                    *port = directory.port_towards(port, &ips_of(from)).unwrap_or(port);
-                    subjects.insert(name_of(port));
-                    locate(compiler, port)?;
-                }
-                Named::Service(rows) => subjects.extend(rows.first().map(|it| balancer_name(it))),
-                Named::Address(_) => {}
+fn follow(
+    directory: &Directory,
+    compiler: &mut Compiler,
+    request: &query::Trace,
+    snapshot: &mut Snapshot,
+) -> Result<Traced, Unsent> {
+    let states: Result<Vec<CtState>, _> = request.states.iter().map(|it| it.parse()).collect();
+    let states = states.map_err(|error| Failure::from(format!("--ct: {error}.")))?;
+    let mut ends = ends::Ends {
+        directory,
+        compiler,
+        request,
+        snapshot,
+        notes: Vec::new(),
+    };
+    let sendings = ends.sendings()?;
+    let mut traced = Traced {
+        notes: ends.notes,
+        ..Traced::default()
+    };
+    for sending in &sendings {
+        let (from, packet) = (&sending.from.name, &sending.packet);
+        let outcome = compiler.trace_as(&sending.node, sending.switch, from, packet, &states);
+        let mut paths = paths::of(directory, sending, &outcome);
+        for path in &mut paths {
+            if sending.is_ping_by_default && !path.is_delivered && !path.is_open {
+                path.notes
+                    .push("This traced a ping. For TCP, add :PORT to the receiver.".to_owned());
             }
-            let target = packet::target(from, &to, (probe, port), is_ipv4)?;
-            let from = directory.port_towards(from, &[target.0]).unwrap_or(from);
-            let (switch, node) = locate(compiler, from)?;
-            let packet = packet::first_packet(directory, (from, switch), typed, target)?;
-            Ok(Sending {
-                from,
-                switch,
-                node,
-                to: Some(to),
-                is_ping_by_default: probe.is_none() && target.2 == 0,
-                packet,
-            })
         }
-        query::Packet::Microflow { datapath, text } => {
-            let (inport, packet) = packet::of_microflow(text, &compiler.topology())?;
-            let from = directory.find_port(&inport)?;
-            subjects.insert(name_of(from));
-            let (switch, node) = locate(compiler, from)?;
-            let name = directory
-                .switches
-                .get(&switch.uuid)
-                .map_or("", |it| &it.name);
-            let is_other = |given: &&String| *given != name && given.parse() != Ok(switch.uuid);
-            if let Some(given) = datapath.as_ref().filter(is_other) {
-                let message = format!(
-                    "Port {} is on the switch {name}, not on {given}.",
-                    from.name
-                );
-                return Err(Failure::from(message).into());
-            }
-            Ok(Sending {
-                from,
-                switch,
-                node,
-                to: None,
-                is_ping_by_default: false,
-                packet,
-            })
+        traced.paths.extend(paths);
+        match traced.packet.is_empty() {
+            true => traced.packet = listing::microflow(from, packet),
+            false => traced.listing += &listing::heading(&request.forms, from, packet),
         }
+        traced.listing += &listing::of(directory, &request.forms, packet, &outcome);
+    }
+    if request.sends {
+        choose_sockets(&mut traced);
+    }
+    Ok(traced)
+}
+
+/// Marks the paths whose receivers are probed.
+fn choose_sockets(traced: &mut Traced) {
+    let probed = traced
+        .paths
+        .iter_mut()
+        .filter_map(|it| Some((it.probe.as_ref()?, &mut it.socket)));
+    for (probe, socket) in probed.take(PROBED_MAX) {
+        *socket = Some(std::net::SocketAddr::new(probe.address, probe.port).to_string());
+    }
+    if traced
+        .paths
+        .iter()
+        .any(|it| it.is_delivered && it.socket.is_none())
+    {
+        traced.notes.push(format!(
+            "Not every receiver was asked: --send probes TCP ports of up to {PROBED_MAX} pods."
+        ));
     }
 }
 
@@ -241,3 +209,5 @@ fn locate(
     };
     Ok((switch, node.ok_or_else(unattached)?))
 }
+
+const PROBED_MAX: usize = 20;

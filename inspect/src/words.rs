@@ -38,3 +38,11 @@ pub(crate) fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
         more => format!("{first} and {more} more"),
     }
 }
+
+/// `512 bytes`, `34 kB`, `7 GB`.
+pub(crate) fn size(bytes: u64) -> String {
+    let units = [(12, "TB"), (9, "GB"), (6, "MB"), (3, "kB")].into_iter();
+    let mut sizes = units.map(|(digits, unit)| (bytes / 10u64.pow(digits), unit));
+    let (number, unit) = sizes.find(|it| it.0 >= 2).unwrap_or((bytes, "bytes"));
+    format!("{number} {unit}")
+}

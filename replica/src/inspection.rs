@@ -96,10 +96,24 @@ impl Parts {
         });
     }
 
+    /// Asks once more if the receiver of a trace needs northd's objects.
+    async fn ask_controller(&self, query: Query) -> Option<Snapshot> {
+        let controller = self.controller.as_ref()?;
+        let mut snapshot = controller.ask(query.clone()).await?;
+        if let (Query::Trace(mut trace), Some(name), Some(northd)) =
+            (query, snapshot.unresolved.take(), &self.northd)
+        {
+            trace.resolved = objects::resolve(northd, name).await;
+            if trace.resolved.is_some() {
+                return controller.ask(Query::Trace(trace)).await;
+            }
+        }
+        Some(snapshot)
+    }
+
     async fn ask(self, query: Query) -> Snapshot {
         let is_about_replicas = matches!(query, Query::Exam(Exam::Doctor(_, Step::Open)));
-        let snapshot = async { self.controller.as_ref()?.ask(query).await };
-        let Some(mut snapshot) = snapshot.await else {
+        let Some(mut snapshot) = self.ask_controller(query).await else {
             return Snapshot::blind("the controller is starting, or waits for the API server");
         };
         if is_about_replicas {

@@ -136,6 +136,10 @@ pub(crate) struct Bundle {
     #[arg(long, value_name = "NODE")]
     pub(crate) node: Vec<String>,
 
+    /// Include the rows of the northbound database, about 1 kB for each pod
+    #[arg(long)]
+    pub(crate) rows: bool,
+
     #[command(flatten)]
     pub(crate) common: Common,
 }

@@ -18,6 +18,8 @@ pub(crate) enum Inspect {
   weft trace shop/web-0 shop/db:5432        a Service or a pod, with a port
   weft trace -n shop web-0 svc/dns --probe udp:53 --family ipv6
   weft trace node/n1 shop/web-0:8080        as the kubelet's probe
+  weft trace 203.0.113.9 shop/web:http      from outside, to a named port
+  weft trace shop/web-0 shop/db --send      also asks whether a program listens
   weft trace shop/web-0 192.0.2.7:443 --detailed
   weft trace --minimal 'inport == \"a1\" && eth.dst == ff:ff:ff:ff:ff:ff'
 
@@ -90,11 +92,11 @@ pub(crate) struct Common {
 /// Options of `weft trace`.
 #[derive(Args, Debug)]
 pub(crate) struct Trace {
-    /// Sender: a pod (namespace/name), node/NAME or a logical switch port. Or a microflow, or its switch
+    /// Sender: a pod (namespace/name), node/NAME, a logical switch port or an address. Or a microflow, or its switch
     #[arg(value_name = "FROM")]
     pub(crate) from: String,
 
-    /// Receiver: a Service, a pod, node/NAME, a logical switch port or an address, each with an optional :PORT. Or a microflow
+    /// Receiver: a Service, a pod, node/NAME, a logical switch port or an address, each with an optional :PORT or :NAME. Or a microflow
     #[arg(value_name = "TO")]
     pub(crate) to: Option<String>,
 
@@ -109,6 +111,22 @@ pub(crate) struct Trace {
     /// Address family [default: ipv4 if both ends have it]
     #[arg(long, value_enum)]
     pub(crate) family: Option<Family>,
+
+    /// Node at which the packets of an outside sender arrive [default: the receiver's, or the first]
+    #[arg(long, value_name = "NODE")]
+    pub(crate) via: Option<String>,
+
+    /// Send a TCP SYN to each receiving pod, to see whether a program listens
+    #[arg(long)]
+    pub(crate) send: bool,
+
+    /// State of a microflow's connection, like ovn-trace: new, est, rel, rpl, inv. Repeat it for another state at the receiver [default: new]
+    #[arg(long, value_name = "FLAGS")]
+    pub(crate) ct: Vec<String>,
+
+    /// Print the answer as an SVG picture
+    #[arg(long, conflicts_with_all = ["json", "detailed", "summary", "minimal", "all"])]
+    pub(crate) svg: bool,
 
     /// List stages, flows and actions, like ovn-trace; the default for a microflow
     #[arg(long)]
@@ -188,7 +206,7 @@ pub(crate) struct Pod {
 #[derive(Args, Debug)]
 pub(crate) struct Ui {
     /// Port on 127.0.0.1; 0 takes a free one
-    #[arg(long, value_name = "NUMBER", default_value_t = 9338)]
+    #[arg(long, value_name = "NUMBER", default_value_t = UI_PORT)]
     pub(crate) port: u16,
 
     #[command(flatten)]
@@ -214,3 +232,6 @@ pub(super) fn listen_address(text: &str) -> Result<SocketAddr, String> {
     let parsed = text.rsplit_once(':').and_then(parse);
     parsed.ok_or_else(|| "not an address with a port; write 127.0.0.1:9476, for example".to_owned())
 }
+
+/// The same port everywhere, so that colleagues can share links.
+pub(crate) const UI_PORT: u16 = 9338;

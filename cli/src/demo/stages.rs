@@ -41,7 +41,7 @@ use super::{
     report::{Pair, Pod as PodRow, Report},
     services, way,
 };
-use crate::{arguments::Demo, show::snapshot, terminal::Tone};
+use crate::{arguments::Demo, terminal::Tone};
 
 /// How the run ended.
 #[derive(Debug)]
@@ -308,7 +308,7 @@ impl Stages {
 
     async fn topology(&self) -> Result<()> {
         let weft = self.weft.as_ref().context("weft run has not started")?;
-        let text = show(&snapshot(weft.northbound()).await?);
+        let text = show(&super::rows::read(weft.northbound()).await?);
         self.progress.heading("weft show");
         self.progress.text(&text);
         Ok(())
@@ -577,7 +577,7 @@ impl Stages {
         ));
         let weft = std::env::current_exe()?;
         let trace = reached.map(|pair| format!("trace {} {}", pair.from, pair.to));
-        for command in ["status"].into_iter().chain(trace.as_deref()).chain(["ui"]) {
+        for command in ["status"].into_iter().chain(trace.as_deref()) {
             progress.line(format_args!(
                 "  {} {command} --socket {inside}{RUN}/status.sock",
                 weft.display()
@@ -592,6 +592,9 @@ impl Stages {
             "  edit, add or remove a file in {directory}: the network follows"
         ));
         progress.line(format_args!("  less {inside}{RUN}/weft.log"));
+        if let Ok(address) = std::env::var(super::PAGE) {
+            progress.line(format_args!("  in a browser: {address}"));
+        }
         self.follow().await
     }
 

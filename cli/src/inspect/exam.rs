@@ -104,12 +104,26 @@ async fn doctor(source: &Source, cancel: &CancellationToken) -> Result<Answer> {
     });
     all.exam.skew_ms = skews.max().unwrap_or(0);
     let rounds = async {
-        for _ in 0..PROBE_ROUNDS {
+        let lost = Vec::from_iter(
+            all.nodes
+                .iter()
+                .filter(|it| it.1.trouble.is_some())
+                .map(|it| it.0.clone())
+                .take(LOST_MAX),
+        );
+        if !lost.is_empty() {
+            all.exam.traffic = source
+                .ask(&Query::Exam(Exam::Traffic(lost)))
+                .await?
+                .exam
+                .traffic;
+        }
+        for round in 0..PROBE_ROUNDS {
             add_step(&mut all, source.ask(&query(Step::Poll)).await?);
             if all.exam.broken_tunnels().next().is_none() {
                 break;
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL.min(Duration::from_millis(10 << round))).await;
         }
         anyhow::Ok(())
     };
@@ -133,5 +147,7 @@ fn new_id() -> u64 {
 /// Time between polls.
 const POLL: Duration = Duration::from_millis(200);
 /// Number of probes that a tunnel must lose. The first ones may be lost while its next hop is resolved.
-const PROBE_ROUNDS: usize = 10;
+const PROBE_ROUNDS: usize = 14;
+/// Number of unreachable nodes that neighbours are asked about.
+const LOST_MAX: usize = 10;
 const INTERRUPTED: &str = "the command was interrupted";

@@ -90,6 +90,14 @@ impl Replicas {
         output(self.kubectl().args(words.split(' '))).await
     }
 
+    /// Runs weft in one replica with these words, and returns its output.
+    pub(super) async fn weft_output(&self, words: &str) -> Result<String> {
+        let names = self.names().await?;
+        let name = names.first().context("no replica of weft runs")?;
+        self.kubectl_output(&format!("exec {name} --container weft -- /weft {words}"))
+            .await
+    }
+
     async fn connect(&self) -> Result<Relays> {
         let mut processes = Vec::new();
         for name in self.names().await? {

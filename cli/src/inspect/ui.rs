@@ -54,13 +54,35 @@ pub(super) async fn run(port: u16, controllers: Controllers) -> Result<()> {
         listener.with_context(|| format!("cannot listen on port {port}; choose another --port"))?;
     let access = Access::new(listener.local_addr()?.port());
     terminal::write_stdout(&format!("{}   until Ctrl-C\n", access.url()))?;
+    let served = serve(listener, &access, &controllers);
+    cancel.run_until_cancelled(served).await.unwrap_or(Ok(()))
+}
+
+/// Opens a port for the page of the demo. Returns the address, and a function that serves the controller with a status socket.
+#[cfg(feature = "demo")]
+pub(crate) fn of_demo() -> Result<(String, impl FnOnce(PathBuf) -> Result<()> + Send)> {
+    let ports = [crate::arguments::inspect::UI_PORT, 0];
+    let addresses = ports.map(|port| std::net::SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
+    let listener = std::net::TcpListener::bind(&addresses[..])?;
+    listener.set_nonblocking(true)?;
+    let access = Access::new(listener.local_addr()?.port());
+    Ok((access.url(), move |socket| {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        runtime.block_on(async {
+            serve(listener.try_into()?, &access, &Controllers::Here(socket)).await
+        })
+    }))
+}
+
+async fn serve(listener: TcpListener, access: &Access, controllers: &Controllers) -> Result<()> {
     let mut clients = FuturesUnordered::new();
     loop {
         tokio::select! {
-            () = cancel.cancelled() => return Ok(()),
             Some(()) = clients.next() => {}
             accepted = listener.accept(), if clients.len() < CLIENTS => {
-                clients.push(converse(accepted?.0, &access, &controllers));
+                clients.push(converse(accepted?.0, access, controllers));
             }
         }
     }

@@ -40,15 +40,15 @@ macro_rules! commands {
 
 pub(super) const COMMANDS: &[Command] = commands! {
     "show [SWITCH|ROUTER]", "Print the logical switches and routers with their ports, like ovn-nbctl show",
-        "Logical_Switch Logical_Switch_Port Logical_Router Logical_Router_Port Gateway_Chassis NAT" => Lines(lists::show);
+        "?Logical_Switch ?Logical_Router >Logical_Switch_Port:name,type,parent_name,tag,addresses,options,external_ids >Logical_Router_Port >Gateway_Chassis >NAT" => Lines(lists::show);
     "ls-list", "List the logical switches",
         "Logical_Switch:name" => Lines(|rows, _| Ok(lists::titles(rows.all(SWITCH.table))));
     "lr-list", "List the logical routers",
         "Logical_Router:name" => Lines(|rows, _| Ok(lists::titles(rows.all(ROUTER.table))));
     "lsp-list SWITCH", "List the ports of a logical switch",
-        "=Logical_Switch:name,ports Logical_Switch_Port:name" => Lines(|rows, call| Ok(lists::titles(rows.named(SWITCH, call.subject())?.follow("ports"))));
+        "=Logical_Switch:name,ports >Logical_Switch_Port:name" => Lines(|rows, call| Ok(lists::titles(rows.named(SWITCH, call.subject())?.follow("ports"))));
     "lrp-list ROUTER", "List the ports of a logical router",
-        "=Logical_Router:name,ports Logical_Router_Port:name" => Lines(|rows, call| Ok(lists::titles(rows.named(ROUTER, call.subject())?.follow("ports"))));
+        "=Logical_Router:name,ports >Logical_Router_Port:name" => Lines(|rows, call| Ok(lists::titles(rows.named(ROUTER, call.subject())?.follow("ports"))));
     "lsp-get-parent SWITCH_PORT", "Print the parent of a nested port",
         "=Logical_Switch_Port" => Lines(|rows, call| Ok(rows.named(PORT, call.subject())?.texts("parent_name")));
     "lsp-get-tag SWITCH_PORT", "Print the VLAN tag of a port",
@@ -70,17 +70,17 @@ pub(super) const COMMANDS: &[Command] = commands! {
     "lsp-get-dhcpv6-options SWITCH_PORT", "Print the DHCPv6 row of a port",
         "=Logical_Switch_Port DHCP_Options:cidr" => Lines(|rows, call| switches::dhcp(rows, call, "dhcpv6_options"));
     "lsp-get-ls SWITCH_PORT", "Print the switch of a port",
-        "=Logical_Switch_Port:name Logical_Switch:name,ports" => Lines(switches::of_port);
+        "=Logical_Switch_Port:name <Logical_Switch:name,ports" => Lines(switches::of_port);
     "lsp-hc-list SWITCH_PORT", "List the health checks of a port",
         "=Logical_Switch_Port Logical_Switch_Port_Health_Check" => Lines(switches::health_checks);
     "acl-list --type --all SWITCH|PORT_GROUP", "List the ACLs of a switch or port group",
-        "Logical_Switch:name,acls,ports Port_Group:name,acls,ports ACL Network_Function_Group:name" => Lines(switches::acls);
+        "?Logical_Switch:name,acls,ports ?Port_Group:name,acls,ports >ACL Network_Function_Group:name" => Lines(switches::acls);
     "pg-get-ports PORT_GROUP", "List the ports of a port group",
-        "=Port_Group Logical_Switch_Port:name" => Lines(switches::ports_of_group);
+        "=Port_Group >Logical_Switch_Port:name" => Lines(switches::ports_of_group);
     "qos-list SWITCH", "List the QoS rules of a switch",
         "=Logical_Switch:name,qos_rules QoS" => Lines(switches::qos);
     "fwd-group-list [SWITCH]", "List the forwarding groups",
-        "Logical_Switch:name,ports Logical_Switch_Port:name Forwarding_Group" => Lines(switches::forwarding_groups);
+        "Forwarding_Group =Logical_Switch:name +Logical_Switch:name,ports +Logical_Switch_Port:name" => Lines(switches::forwarding_groups);
     "lrp-get-enabled ROUTER_PORT", "Print whether a router port is enabled",
         "=Logical_Router_Port" => Lines(|rows, call| Ok(lists::enabled(rows.named(ROUTER_PORT, call.subject())?)));
     "lrp-get-redirect-type ROUTER_PORT", "Print the redirect type of a router port",
@@ -100,9 +100,9 @@ pub(super) const COMMANDS: &[Command] = commands! {
     "lb-list [LOAD_BALANCER]", "List the load balancers",
         "=Load_Balancer" => Lines(lists::load_balancers);
     "ls-lb-list SWITCH", "List the load balancers of a switch",
-        "=Logical_Switch Load_Balancer Load_Balancer_Group" => Lines(|rows, call| Ok(lists::load_balancers_of(rows.named(SWITCH, call.subject())?)));
+        "=Logical_Switch >Load_Balancer >Load_Balancer_Group" => Lines(|rows, call| Ok(lists::load_balancers_of(rows.named(SWITCH, call.subject())?)));
     "lr-lb-list ROUTER", "List the load balancers of a router",
-        "=Logical_Router Load_Balancer Load_Balancer_Group" => Lines(|rows, call| Ok(lists::load_balancers_of(rows.named(ROUTER, call.subject())?)));
+        "=Logical_Router >Load_Balancer >Load_Balancer_Group" => Lines(|rows, call| Ok(lists::load_balancers_of(rows.named(ROUTER, call.subject())?)));
     "meter-list", "List the meters",
         "Meter Meter_Band" => Lines(lists::meters);
     "mirror-list", "List the mirrors",
@@ -114,7 +114,7 @@ pub(super) const COMMANDS: &[Command] = commands! {
     "dhcp-options-get-options UUID", "Print a row of DHCP options",
         "DHCP_Options" => Lines(lists::dhcp_options);
     "nf-list", "List the network functions",
-        "Network_Function Logical_Switch_Port:name" => Lines(lists::network_functions);
+        "Network_Function +Logical_Switch_Port:name" => Lines(lists::network_functions);
     "nfg-list [GROUP]", "List all groups of network functions",
         "Network_Function_Group" => Lines(|rows, _| Ok(lists::titles(rows.all("Network_Function_Group"))));
     "get-connection", "Print the listeners that the database names",

@@ -5,9 +5,10 @@
 use std::{cmp::Ordering, fmt, sync::Arc};
 
 use anyhow::{Context, Result, bail, ensure};
-use weft_ovsdb::{Atom, BaseType, ColumnType, DatabaseSchema, Datum, TableSchema};
+use weft_ovsdb::{Atom, BaseType, ColumnType, DatabaseSchema, Datum, Function, TableSchema};
 
-use super::rows::{DHCP, Need, PORT, Record, Rows, nearest};
+use super::need::{Need, Selection};
+use super::rows::{DHCP, PORT, Record, Rows, nearest};
 use super::{Call, Lines, table::Table, value};
 
 /// The error of a `wait-until` that has to wait.
@@ -26,19 +27,26 @@ pub(super) fn needs(schema: &DatabaseSchema, call: &Call) -> Result<Vec<Need>> {
     let mut need = Need {
         table: name.into(),
         columns: None,
-        name: None,
+        selection: Selection::All,
     };
     match (call.command.name(), operands) {
         ("find", _) | ("list", []) => {
             let printed = columns(table, call)?.into_iter().map(|(name, _)| name);
-            let compared = conditions(table, operands)?
+            let conditions = conditions(table, operands)?;
+            let implied = Vec::from_iter(conditions.iter().filter_map(Condition::implied));
+            if !implied.is_empty() {
+                need.selection = Selection::Meeting(implied);
+            }
+            let compared = conditions
                 .into_iter()
                 .map(|condition| condition.field.column);
             need.columns = Some(printed.chain(compared).map(Arc::from).collect());
         }
         _ if name == DHCP.table => return Ok(Need::list("DHCP_Options Logical_Switch_Port", None)),
-        ("list", [record]) | ("get" | "wait-until", [record, ..]) => {
-            need.name = table.column("name").map(|_| record.clone());
+        ("list", [record]) | ("get" | "wait-until", [record, ..])
+            if table.column("name").is_some() =>
+        {
+            need.selection = Selection::Record(record.clone());
         }
         _ => {}
     }
@@ -314,6 +322,24 @@ impl Condition {
             operator,
             value,
         })
+    }
+
+    /// A condition for the server that follows from this one. A row without the column must not meet it.
+    fn implied(&self) -> Option<weft_ovsdb::Condition> {
+        let atom = self
+            .value
+            .as_atom()
+            .filter(|_| ["=", "{=}", "{>=}"].contains(&self.operator.0))?;
+        let value = match &self.field.key {
+            Some(key) => Datum::from_iter([(key.clone(), atom.clone())]),
+            None if self.value == self.field.kind.default_datum() => return None,
+            None => self.value.clone(),
+        };
+        Some(weft_ovsdb::Condition::new(
+            self.field.column.as_str(),
+            Function::Includes,
+            value,
+        ))
     }
 
     fn holds(&self, record: Record<'_>) -> bool {

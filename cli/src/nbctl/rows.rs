@@ -6,19 +6,11 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use anyhow::{Result, anyhow, bail};
 use uuid::Uuid;
-use weft_ovsdb::{Condition, Connection, DatabaseSchema, Datum, Operation, OperationResult, Row};
+use weft_ovsdb::{Connection, DatabaseSchema, Datum, Row};
 use weft_schema::nb::client_order;
 
+use super::need::{self, Need};
 use super::value;
-
-/// A part of a table to read.
-pub(crate) struct Need {
-    pub(super) table: Arc<str>,
-    /// `None` means all.
-    pub(super) columns: Option<Vec<Arc<str>>>,
-    /// If there are rows with this name, the others are not needed.
-    pub(super) name: Option<String>,
-}
 
 /// See the [module](self).
 pub(crate) struct Rows {
@@ -44,68 +36,26 @@ pub(super) struct Kind {
     list: &'static str,
 }
 
-impl Need {
-    /// Parses words of the form `[=]TABLE[:COLUMN,...]`. With `=`, only the rows with the name `subject` are needed.
-    pub(crate) fn list(text: &str, subject: Option<&String>) -> Vec<Need> {
-        let need = |word: &str| {
-            let mut parts = word.trim_start_matches('=').split(':');
-            Need {
-                table: parts.next().unwrap_or_default().into(),
-                columns: parts
-                    .next()
-                    .map(|columns| columns.split(',').map(Arc::from).collect()),
-                name: subject.filter(|_| word.starts_with('=')).cloned(),
-            }
-        };
-        text.split_whitespace().map(need).collect()
-    }
-
-    fn select(&self, schema: &DatabaseSchema, name: Option<&String>) -> Operation {
-        let mut columns = self.columns.clone();
-        if let (Some(columns), Some(table)) = (&mut columns, schema.table(&self.table)) {
-            columns.retain(|column| table.column(column).is_some());
-            columns.sort();
-            columns.dedup();
-        }
-        let condition = name.map(|name| {
-            value::uuid(name).map_or_else(|| Condition::equal("name", name), Condition::uuid)
-        });
-        Operation::Select {
-            table: self.table.clone(),
-            conditions: condition.into_iter().collect(),
-            columns,
-        }
-    }
-}
-
 impl Rows {
     pub(crate) async fn read(connection: &Connection, needs: &[Need]) -> Result<Rows> {
         let schema = connection.schema().await?;
-        let needs = needs
-            .iter()
-            .filter(|need| schema.table(&need.table).is_some());
-        let by_name = needs
-            .clone()
-            .map(|need| need.select(&schema, need.name.as_ref()));
-        let mut results = connection.transact(by_name.collect()).await?;
-        let is_missing = |(need, result): (&Need, &OperationResult)| {
-            need.name.is_some() && matches!(result, OperationResult::Rows(rows) if rows.is_empty())
-        };
-        if needs.clone().zip(&results).any(is_missing) {
-            let all = needs.clone().map(|need| need.select(&schema, None));
-            results = connection.transact(all.collect()).await?;
-        }
+        let needs = Vec::from_iter(
+            needs
+                .iter()
+                .filter(|need| schema.table(&need.table).is_some()),
+        );
         let mut tables: BTreeMap<_, BTreeMap<_, Row>> = BTreeMap::new();
-        for (need, result) in needs.zip(results) {
-            let OperationResult::Rows(rows) = result else {
-                bail!(
-                    "the server answered a select from {} without rows",
-                    need.table
-                );
-            };
+        for (need, rows) in needs
+            .iter()
+            .zip(need::read(connection, &schema, &needs).await?)
+        {
             let table = tables.entry(need.table.clone()).or_default();
             for (uuid, row) in rows {
                 let merged = table.entry(uuid).or_default();
+                if merged.is_empty() {
+                    *merged = row;
+                    continue;
+                }
                 for (column, datum) in row.iter() {
                     merged.set(column.clone(), datum.clone());
                 }

@@ -3,6 +3,7 @@
 //! `rows.txt` fills the database, and `commands.txt` has the command lines to compare.
 
 mod completion;
+mod trace;
 
 use std::process::{Output, Stdio};
 

@@ -88,7 +88,10 @@ impl Compiled {
     /// A group belongs to the object of a flow that uses it.
     fn compare_groups(&self, found: Vec<Group>) -> Vec<Entry> {
         let mut objects = BTreeMap::new();
-        for (flow, object) in &self.flows {
+        let is_wanted = |object: &Option<String>| {
+            object.is_some() && (self.object.is_none() || *object == self.object)
+        };
+        for (flow, object) in self.flows.iter().filter(|it| is_wanted(&it.1)) {
             for action in flow.flow().actions {
                 if let (Action::Group(id), Some(object)) = (action, object) {
                     objects.insert(id, object);

@@ -53,6 +53,11 @@ fn read(node: &str, packet: &PacketIn2) -> Sample {
         reason,
         count: 0,
         packet: describe(&packet.packet),
+        probe: match fields.get(Symbol::IpProto) {
+            6 => Some(format!("tcp:{}", fields.get(Symbol::TcpDst))),
+            17 => Some(format!("udp:{}", fields.get(Symbol::UdpDst))),
+            _ => None,
+        },
         from: End {
             ofport: port(Field::InPort),
             address: address(Symbol::Ip4Src, Symbol::Ip6Src).filter(|_| is_checked),

@@ -3,7 +3,7 @@
 //! Must not: wait for a switch.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use weft_compiler::NodeName;
 use weft_inspect::Snapshot;
@@ -18,6 +18,10 @@ impl Main {
     pub(super) fn plan(&self, exam: &Exam, snapshot: &mut Snapshot) -> Vec<Visit> {
         snapshot.exam.mtu = self.cluster.pod_mtu();
         let mut nodes = Vec::from_iter(snapshot.nodes.iter().filter(|it| it.1.has_switch));
+        // A node that is known to be silent would delay the answer about all others.
+        if snapshot.exam.node.is_none() {
+            nodes.retain(|it| it.1.trouble.is_none());
+        }
         if matches!(
             exam,
             Exam::Drops {
@@ -35,6 +39,17 @@ impl Main {
                 .failed
                 .extend(skipped.map(|it| (it.0.clone(), reason.clone())));
         }
+        if let Exam::Traffic(senders) = exam {
+            nodes.sort_by_key(|it| !senders.iter().take(SAMPLED_MAX).any(|name| name == it.0));
+            nodes.truncate(SAMPLED_MAX);
+        }
+        if let Exam::Doctor(_, Step::Open) = exam {
+            let expiries = self
+                .nodes
+                .iter()
+                .filter_map(|(name, it)| Some((name.to_string(), it.tls.as_ref()?.peer_expiry()?)));
+            snapshot.exam.expiries = expiries.collect();
+        }
         let ring = Vec::from_iter(self.nodes.keys());
         let visits = nodes.into_iter().filter_map(|(name, _)| {
             let node = NodeName::from(name.as_str());
@@ -42,6 +57,37 @@ impl Main {
                 job: self.job(exam, &node, &ring, snapshot)?,
                 orders: self.nodes.get(&node)?.orders.clone(),
                 node: name.clone(),
+            })
+        });
+        visits.collect()
+    }
+
+    /// Returns a visit for each node of this controller with a socket that a trace asks about.
+    pub(super) fn plan_probes(&self, snapshot: &Snapshot) -> Vec<Visit> {
+        let mut by_node = BTreeMap::<_, Vec<_>>::new();
+        for path in snapshot.trace.iter().flat_map(|it| &it.paths) {
+            if let (Some(node), Some(socket), Some(probe)) =
+                (path.nodes.last(), &path.socket, &path.probe)
+            {
+                by_node
+                    .entry(node)
+                    .or_default()
+                    .push((socket.clone(), probe.clone()));
+            }
+        }
+        let visits = by_node.into_iter().filter_map(|(node, probes)| {
+            snapshot
+                .nodes
+                .get(node)
+                .filter(|it| it.has_switch && it.trouble.is_none())?;
+            Some(Visit {
+                node: node.clone(),
+                orders: self
+                    .nodes
+                    .get(&NodeName::from(node.as_str()))?
+                    .orders
+                    .clone(),
+                job: Job::Listeners(probes),
             })
         });
         visits.collect()
@@ -57,13 +103,24 @@ impl Main {
         let compiler = self.compiler.as_deref();
         Some(match exam {
             Exam::Identify(_) => return None,
+            Exam::Traffic(senders) => {
+                let senders = senders.iter().take(SAMPLED_MAX);
+                Job::Traffic(
+                    senders
+                        .filter_map(|it| Some((it.clone(), self.observer.address_of(it)?)))
+                        .collect(),
+                )
+            }
             Exam::Drops { sample, .. } => Job::Sample(
                 (*sample)?,
                 compiler?.drop_taps(node, &MISSES.map(|it| it.0), &DENIALS),
             ),
             Exam::Flows(selection) => {
                 let state = compiler?.desired(node)?;
-                let title = |key| self.observer.title(&compiler?.subject_of_flow(node, key)?);
+                let title = |key| {
+                    self.observer
+                        .title(&compiler?.only_subject_of_flow(node, key)?)
+                };
                 Job::Compare(Compiled {
                     flows: state
                         .flows()

@@ -57,9 +57,10 @@ impl Main {
             pod.mtu = Some(self.cluster.pod_mtu()).filter(|mtu| *mtu != 0);
         }
         let exam = exam.filter(|_| snapshot.is_ready && snapshot.failure.is_none());
-        let visits = exam
-            .map(|exam| self.plan(&exam, &mut snapshot))
-            .unwrap_or_default();
+        let visits = match exam {
+            Some(exam) => self.plan(&exam, &mut snapshot),
+            None => self.plan_probes(&snapshot),
+        };
         let _caller_is_gone = reply.send(Reply {
             visits,
             ..self.ask_switches(snapshot)

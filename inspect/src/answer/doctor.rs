@@ -37,6 +37,7 @@ pub(super) fn answer(snapshot: &Snapshot, now_ms: u64) -> Answer {
         "tunnels": exam.tunnels().count(),
         "broken_tunnels": Vec::from_iter(exam.broken_tunnels()),
         "switches": exam.switches,
+        "node_certificates": exam.expiries,
         "replicas": exam.replicas,
     });
     Answer {
@@ -83,6 +84,11 @@ fn tunnels(exam: &Examined) -> Vec<Finding> {
 
 fn certificates(exam: &Examined, now_ms: u64) -> Finding {
     let expiries = exam.replicas.iter().flat_map(|it| &it.expiries);
+    let of_nodes = exam
+        .expiries
+        .iter()
+        .map(|(node, time)| (format!("node {node}"), time));
+    let expiries = of_nodes.chain(expiries.map(|(authority, time)| (authority.clone(), time)));
     let Some((authority, expiry)) = expiries.min_by_key(|it| it.1) else {
         return Finding::new(Level::Fine, "Certificates: none are in use.");
     };

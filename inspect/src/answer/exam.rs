@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{Answer, doctor};
 use crate::document::{Block, Finding, Level};
-use crate::exam::{CAPTURE_RATE, Drift, End, Exam, Sample};
+use crate::exam::{CAPTURE_RATE, Drift, End, Exam, Flows, Sample};
 use crate::snapshot::{DropReason, Snapshot};
 use crate::words::{count, list};
 
@@ -22,8 +22,10 @@ pub(super) fn answer(exam: &Exam, snapshot: &Snapshot, now_ms: u64) -> Answer {
         } => samples(snapshot, *seconds),
         Exam::Doctor(..) => doctor::answer(snapshot, now_ms),
         _ if !snapshot.exam.covers(node) => Answer::unknown(&excuse(snapshot, node)),
-        Exam::Flows(_) => flows(snapshot, node),
-        Exam::Capture(..) | Exam::Identify(_) => Answer::of(Vec::new(), json!({})),
+        Exam::Flows(selection) => flows(snapshot, node, selection),
+        Exam::Capture(..) | Exam::Identify(_) | Exam::Traffic(_) => {
+            Answer::of(Vec::new(), json!({}))
+        }
     }
 }
 
@@ -222,12 +224,15 @@ fn remedy(sample: &Sample) -> String {
         }
         DropReason::FalseSource => format!("For its addresses, run: weft pod {from}"),
         DropReason::Policy | DropReason::UnknownDestination => {
-            format!("For the cause, run with the packet's port: weft trace {from} {to}")
+            let probe = String::from_iter(sample.probe.iter().map(|it| format!(" --probe {it}")));
+            let is_ipv6 = sample.to.address.is_some_and(|it| it.is_ipv6());
+            let family = if is_ipv6 { " --family ipv6" } else { "" };
+            format!("For the cause, run: weft trace {from} {to}{probe}{family}")
         }
     }
 }
 
-fn flows(snapshot: &Snapshot, node: &str) -> Answer {
+fn flows(snapshot: &Snapshot, node: &str, selection: &Flows) -> Answer {
     let entries = &snapshot.exam.entries;
     let of = snapshot
         .exam
@@ -236,6 +241,9 @@ fn flows(snapshot: &Snapshot, node: &str) -> Answer {
         .map(|it| format!(" for {it}"))
         .unwrap_or_default();
     let finding = match entries.iter().filter(|it| it.drift.is_some()).count() {
+        0 if entries.is_empty() && !selection.is_drift_only => {
+            Finding::new(Level::Fine, format!("{node} needs no flows{of}."))
+        }
         0 => Finding::new(Level::Fine, format!("{node} has the compiled flows{of}.")),
         differences => {
             let mut details = snapshot

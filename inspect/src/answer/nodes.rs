@@ -149,10 +149,28 @@ pub(super) fn problems(snapshot: &Snapshot) -> Vec<Finding> {
             node.predicate(),
             count(node.pods, "pod")
         );
-        Finding::new(Level::Problem, summary).with(node.details())
+        Finding::new(Level::Problem, summary)
+            .with(node.details())
+            .with(last_heard(snapshot, name))
     });
     findings.collect()
 }
 
+/// For an unreachable node: a sentence about its last packet to a neighbour. It may forward without the controller.
+pub(crate) fn last_heard(snapshot: &Snapshot, name: &str) -> Option<String> {
+    let node = snapshot.nodes.get(name).filter(|it| it.trouble.is_some())?;
+    let traffic = snapshot.exam.traffic.iter().filter(|it| it.from == name);
+    let last = traffic.min_by_key(|it| it.idle_ms)?;
+    let (to, idle) = (&last.to, duration(last.idle_ms));
+    Some(
+        match last.idle_ms.saturating_add(COUNTED_MS) < node.state_ms {
+            true => format!("It has forwarded since: {to} received a packet from it {idle} ago."),
+            false => format!("Its last packet to a neighbour ({to}) was {idle} ago."),
+        },
+    )
+}
+
+/// Delay with which a switch counts packets.
+const COUNTED_MS: u64 = 2_000;
 /// Time that a node may take for a change.
 const BEHIND_MS: u64 = 5_000;

@@ -35,7 +35,7 @@ pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
         (None, [(only, _)]) => findings.push(only.clone()),
         (None, _) => {
             let summary = format!("Delivered on all {} paths: to {receivers}.", good.len());
-            let notes = BTreeSet::from_iter(good.iter().flat_map(|it| &it.1.notes));
+            let notes = BTreeSet::from_iter(good.iter().flat_map(|it| &it.0.details));
             findings.push(Finding::new(Level::Fine, summary).with(notes));
         }
         (Some((worst, _)), _) => {
@@ -46,6 +46,11 @@ pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
             );
             findings.insert(0, Finding::new(worst.level, summary));
         }
+    }
+    if let Some(first) = findings.first_mut() {
+        first
+            .details
+            .extend(traced.notes.iter().take(SHOWN).cloned());
     }
     let facts =
         json!({ "packet": traced.packet, "paths": traced.paths, "listing": traced.listing });
@@ -117,7 +122,7 @@ pub(crate) fn judge(path: &Path, snapshot: &Snapshot) -> Finding {
             || node.state() == State::Elsewhere && !snapshot.gaps.is_empty()
     });
     let Some((name, node)) = doubtful else {
-        return Finding::new(Level::Fine, &path.end).with(&path.notes);
+        return arrival(path, snapshot);
     };
     let receiver = path.hops.last().map_or("", String::as_str);
     Finding::new(
@@ -128,6 +133,28 @@ pub(crate) fn judge(path: &Path, snapshot: &Snapshot) -> Finding {
         "With its flows in place, the packet would reach {receiver}."
     )])
     .with(node.details())
+}
+
+/// The verdict about a path that delivers, with the answer to `--send`.
+fn arrival(path: &Path, snapshot: &Snapshot) -> Finding {
+    let delivered = Finding::new(Level::Fine, &path.end).with(&path.notes);
+    let (Some(socket), Some(receiver), Some(node)) =
+        (&path.socket, path.hops.last(), path.nodes.last())
+    else {
+        return delivered;
+    };
+    let unknown = |reason: &str| {
+        Finding::new(Level::Unknown, format!("Not known: {reason}.")).with([&path.end])
+    };
+    match snapshot.exam.listening.get(socket) {
+        Some(true) => delivered.with([format!("A program listens on {socket}.")]),
+        Some(false) => Finding::new(Level::Problem, format!("Refused by {receiver}: no program listens on {socket}."))
+            .with(["The network delivers the packet. Check the port, and that the program does not listen on localhost alone."]),
+        None if snapshot.is_offline => unknown("--send needs a controller"),
+        None if snapshot.exam.covers(node) => unknown(&format!("{receiver} has not answered a probe of {socket}"))
+            .with(["A firewall in the pod may drop it, or the program accepts no more connections."]),
+        None => unknown(&super::exam::excuse(snapshot, node)),
+    }
 }
 
 fn nodes_of(path: &Path, snapshot: &Snapshot) -> String {

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use weft_schema::nb::{LoadBalancer, LogicalSwitchPort};
 use weft_schema::{keys, service};
 
-use super::{Directory, balancer_name, ips_of, name_of, service_of};
+use super::{Directory, addresses_of, balancer_name, name_of, service_of};
 use crate::query::Name;
 use crate::snapshot::Failure;
 use crate::words::list;
@@ -22,12 +22,21 @@ pub(crate) enum Named<'a> {
 }
 
 impl Name {
-    /// Reads the DNS name of a Service: `web.shop.svc`, with or without the cluster's domain.
+    /// Reads `web.shop.svc`, or `db-0.db.shop.svc` for a pod of a StatefulSet, with or without the cluster's domain.
     fn in_dns(&self) -> Option<Name> {
-        let [name, namespace, "svc", ..] = Vec::from_iter(self.text.split('.'))[..] else {
-            return None;
+        let text = match Vec::from_iter(self.text.split('.'))[..] {
+            [name, namespace, "svc", ..] => format!("svc/{namespace}/{name}"),
+            [name, _, namespace, "svc", ..] => format!("pod/{namespace}/{name}"),
+            _ => return None,
         };
-        Some(Name::new(&format!("svc/{namespace}/{name}"), namespace))
+        Some(Name::new(&text, &self.namespace))
+    }
+
+    /// `namespace/name`, and whether that may be a Service.
+    pub(crate) fn object(&self) -> (String, bool) {
+        let name = self.in_dns().unwrap_or_else(|| self.clone());
+        let [_, object] = name.qualified(&[&POD[..], &SERVICE[..]].concat());
+        (object, !POD.iter().any(|kind| name.text.starts_with(kind)))
     }
 
     /// `namespace/name`, without a kind. The text alone is tried first, because a namespace may be named `service`.
@@ -47,10 +56,17 @@ impl Directory {
             let unknown = || self.unknown(name, "pod or port", Vec::new());
             return self.port_named(name).ok_or_else(unknown);
         };
+        let none = || format!("No pod or port has the address {address}.").into();
+        self.port_with(address)?.ok_or_else(none)
+    }
+
+    /// The port with an address. Fails if there are several.
+    pub(crate) fn port_with(&self, address: IpAddr) -> Result<Option<&LogicalSwitchPort>, Failure> {
         let ports = self.ports.values();
-        match Vec::from_iter(ports.filter(|port| ips_of(port).contains(&address)))[..] {
-            [port] => Ok(port),
-            [] => Err(format!("No pod or port has the address {address}.").into()),
+        match Vec::from_iter(ports.filter(|port| addresses_of(port).any(|it| it.1 == address)))[..]
+        {
+            [port] => Ok(Some(port)),
+            [] => Ok(None),
             ref several => {
                 let names = list(BTreeSet::from_iter(several.iter().map(|it| name_of(it))));
                 Err(format!("Several networks use {address}; name one of {names}.").into())
@@ -93,7 +109,7 @@ impl Directory {
     }
 
     /// For a pod with several ports, returns the one with the default route.
-    fn port_named(&self, name: &Name) -> Option<&LogicalSwitchPort> {
+    pub(crate) fn port_named(&self, name: &Name) -> Option<&LogicalSwitchPort> {
         let of_pod = |pod: &String| {
             let first = self.port(&pod.replacen('/', "_", 1))?;
             // A port with `weft-peers` has no default route. The pod's first secondary interface has it.
@@ -129,7 +145,7 @@ impl Directory {
                 Some((_, last)) => ((short, last), last),
                 None => ((&*name.text, &*known), &*known),
             };
-            let edits = (typed.0.len().abs_diff(typed.1.len()) <= EDITS)
+            let edits = may_be_near(typed.0.as_bytes(), typed.1.as_bytes())
                 .then(|| strsim::osa_distance(typed.0, typed.1))
                 .filter(|edits| *edits <= EDITS);
             // The pods of a Deployment start with its name.
@@ -144,6 +160,21 @@ impl Directory {
             unknown: Some(wanted),
         }
     }
+}
+
+/// Rules out most names faster than their distance does: each letter that is not near its place takes an edit.
+fn may_be_near(typed: &[u8], known: &[u8]) -> bool {
+    let around = |at: usize| {
+        known
+            .iter()
+            .take(at + EDITS + 1)
+            .skip(at.saturating_sub(EDITS))
+    };
+    let mut missing = typed
+        .iter()
+        .enumerate()
+        .filter(|(at, letter)| around(*at).all(|it| it != *letter));
+    typed.len().abs_diff(known.len()) <= EDITS && missing.nth(EDITS).is_none()
 }
 
 const POD: [&str; 2] = ["pod/", "pods/"];

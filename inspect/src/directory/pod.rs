@@ -14,7 +14,6 @@ use crate::snapshot::Pod;
 impl Directory {
     pub(crate) fn describe(&self, port: &LogicalSwitchPort) -> Pod {
         let binding = self.bindings.get(port.name.as_str());
-        let requested = || port.options.get(keys::REQUESTED_CHASSIS).cloned();
         let switch = self
             .switches
             .values()
@@ -29,7 +28,7 @@ impl Directory {
         Pod {
             name: name_of(port),
             port: port.name.clone(),
-            node: binding.map(|it| it.node.to_string()).or_else(requested),
+            node: self.node_of(port),
             ofport: binding.map(|it| it.ofport.get()),
             addresses: ips_of(port).iter().map(ToString::to_string).collect(),
             routed_to: switch.map(|it| self.routed_to(it)).unwrap_or_default(),
@@ -39,6 +38,15 @@ impl Directory {
             serves: self.served_by(port),
             ..Pod::default()
         }
+    }
+
+    /// The node that a port is on, or else the one that it requests.
+    pub(crate) fn node_of(&self, port: &LogicalSwitchPort) -> Option<String> {
+        let bound = self
+            .bindings
+            .get(port.name.as_str())
+            .map(|it| it.node.to_string());
+        bound.or_else(|| port.options.get(keys::REQUESTED_CHASSIS).cloned())
     }
 
     fn routed_to(&self, switch: &LogicalSwitch) -> BTreeSet<String> {

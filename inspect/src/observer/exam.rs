@@ -22,11 +22,18 @@ impl Observer {
         let (rows, uuid) = (&self.directory, &owner.uuid);
         let title = (rows.ports.get(uuid).map(|it| title_of(it)))
             .or_else(|| rows.balancers.get(uuid).map(|it| balancer_title(it)))
-            .or_else(|| rows.acls.get(uuid).map(|it| policy_of(it)));
+            .or_else(|| rows.acls.get(uuid).map(|it| policy_of(it)))
+            .or_else(|| rows.titles.get(uuid).cloned());
         Some(title.unwrap_or_else(|| match name.is_empty() {
             true => subject.to_string(),
             false => format!("{} {name}", owner.table),
         }))
+    }
+
+    /// Returns the tunnel address of a node.
+    #[must_use]
+    pub fn address_of(&self, node: &str) -> Option<IpAddr> {
+        self.directory.node_addresses.get(node).copied()
     }
 
     /// Returns the facts that need no switch.
@@ -41,7 +48,7 @@ impl Observer {
                 }
                 facts.node = Some(capture.node.clone());
             }
-            Exam::Doctor(..) => {}
+            Exam::Doctor(..) | Exam::Traffic(_) => {}
             Exam::Identify(samples) => facts.samples = self.identify(samples.clone()),
         }
         match facts.node.as_deref() {
@@ -64,10 +71,7 @@ impl Observer {
         if let Some(name) = &flows.pod {
             let port = self.directory.find_port(name)?;
             facts.object = Some(title_of(port));
-            facts.node = facts
-                .node
-                .take()
-                .or_else(|| self.directory.describe(port).node);
+            facts.node = facts.node.take().or_else(|| self.directory.node_of(port));
         }
         if let Some(name) = &flows.service {
             facts.object = Some(balancer_title(self.directory.find_service(name)?));

@@ -2,17 +2,19 @@
 //!
 //! Must not: judge differently than the commands.
 
-use maud::html;
+use maud::{Markup, html};
 
 use super::parts::{
-    definitions, fields, findings, headline, link, mark, path_form, table, text, title,
+    definitions, fields, findings, headline, link, mark, path_form, table, text, title, url,
 };
 use super::{Content, Request, Source};
 use crate::Query;
+use crate::answer::last_heard;
 use crate::document::{Finding, Level};
+use crate::exam::Exam;
 use crate::query::Name;
 use crate::snapshot::{DropReason, LISTED};
-use crate::words::{count, duration, list};
+use crate::words::{count, duration, list, size};
 
 pub(super) async fn pod(request: &Request<'_, impl Source>, name: &str) -> Content {
     let (answer, snapshot) = request
@@ -22,14 +24,41 @@ pub(super) async fn pod(request: &Request<'_, impl Source>, name: &str) -> Conte
         (headline(&answer))
         @for nearest in snapshot.failure.iter().flat_map(|it| &it.nearest) { p { (link("/pod", nearest)) } }
         @if let Some(pod) = &snapshot.pod {
-            (fields(&answer))
-            dl {
-                @if let Some(node) = &pod.node { dt { "node" } dd { (link("/node", node)) } }
-                @if let Some(ofport) = pod.ofport { dt { "OpenFlow port" } dd { (ofport) } }
+            .split {
+                section {
+                    (fields(&answer))
+                    dl {
+                        @if let Some(node) = &pod.node { dt { "node" } dd { (link("/node", node)) } }
+                        @if let Some(ofport) = pod.ofport { dt { "OpenFlow port" } dd { (ofport) } }
+                    }
+                }
+                section {
+                    h2 { "Does its packet arrive?" }
+                    (path_form(&pod.name, ""))
+                    (chips("Paths to its Services", pod.serves.keys(), "/path", &pod.name))
+                    @if let Some((namespace, _)) = pod.name.split_once('/') {
+                        (chips("Reachability from its namespace", pod.routed_to.iter(), "/reach", namespace))
+                    }
+                }
             }
-            (path_form(&pod.name, ""))
         }
     })
+}
+
+/// Links to a page about `from` and each of the first names.
+fn chips<'a>(
+    heading: &str,
+    names: impl Iterator<Item = &'a String>,
+    path: &str,
+    from: &str,
+) -> Markup {
+    let names = Vec::from_iter(names.take(12));
+    html! {
+        @if !names.is_empty() {
+            h2 { (heading) }
+            p.chips { @for to in names { a.pod href=(url(path, &[("from", from), ("to", to)])) { "→ " (text(to)) } } }
+        }
+    }
 }
 
 pub(super) async fn pods(request: &Request<'_, impl Source>) -> Content {
@@ -115,20 +144,43 @@ pub(super) async fn node(request: &Request<'_, impl Source>, name: &str) -> Cont
         figures.push((
             "tunnels",
             format!(
-                "{} bytes out, {} in",
-                tunnel.sent_bytes, tunnel.received_bytes
+                "{} out, {} in",
+                size(tunnel.sent_bytes),
+                size(tunnel.received_bytes)
             ),
         ));
         figures.push(("dropped packets", list(dropped)));
     }
     let listed = pod_list(request, "", name).await?;
+    let mut heard = request
+        .source
+        .ask(&Query::Exam(Exam::Traffic(vec![name.to_owned()])))
+        .await?;
+    heard
+        .exam
+        .traffic
+        .sort_by_key(|it| std::cmp::Reverse(it.bytes));
+    let verdict = Finding::new(node.level(), format!("Node {name} {}.", node.predicate()));
     Ok(html! {
-        (title(&Finding::new(node.level(), format!("Node {name} {}.", node.predicate())).with(node.details())))
+        (title(&verdict.with(node.details()).with(last_heard(&heard, name))))
         .split {
             section {
                 @if node.is_kept {
                     h2 { "Its switch" @if !node.has_switch { ", at the last contact" } }
                     (definitions(&figures))
+                }
+                @if !heard.exam.traffic.is_empty() {
+                    h2 { "Its traffic, as neighbours count it" }
+                    table.list {
+                        tr { @for heading in ["to", "size", "last packet"] { th scope="col" { (heading) } } }
+                        @for it in heard.exam.traffic.iter().take(10) {
+                            tr {
+                                td { (link("/node", &it.to)) }
+                                td { (size(it.bytes)) }
+                                td { @if it.idle_ms < 2_000 { "now" } @else { (duration(it.idle_ms)) " ago" } }
+                            }
+                        }
+                    }
                 }
                 h2 { "Latest changes" }
                 (table(&changes, None))

@@ -5,14 +5,15 @@
 use maud::{Markup, html};
 
 use super::parts::{findings, link, mark, table, text, title, url};
-use super::{Content, Request, Source};
+use super::{Content, Request, Source, arcs};
 use crate::document::{Finding, Level};
+use crate::exam::Exam;
 use crate::fabric::{Cell, Column, Fabric};
 use crate::words::{count, list};
-use crate::{Query, Snapshot};
+use crate::{Answer, Query, Snapshot};
 
 pub(super) async fn page(request: &Request<'_, impl Source>) -> Content {
-    let (status, snapshot) = request.answer(Query::Status).await?;
+    let mut snapshot = request.source.ask(&Query::Status).await?;
     let (changes, _) = request.answer(Query::Changes(7, String::new())).await?;
     let is_small = snapshot.nodes.len() <= COLUMNS;
     let alone = snapshot
@@ -23,10 +24,16 @@ pub(super) async fn page(request: &Request<'_, impl Source>) -> Content {
         .empty_services
         .keys()
         .filter_map(|it| Some(it.split_once('/')?.0.to_owned()));
-    let query = Query::Fabric(
-        alone.map(|it| it.0.clone()).take(COLUMNS).collect(),
-        first.collect(),
-    );
+    let alone = Vec::from_iter(alone.map(|it| it.0.clone()).take(COLUMNS));
+    let query = Query::Fabric(alone.clone(), first.collect());
+    if !alone.is_empty() {
+        snapshot.exam = request
+            .source
+            .ask(&Query::Exam(Exam::Traffic(alone)))
+            .await?
+            .exam;
+    }
+    let status = Answer::new(&Query::Status, &snapshot, request.now_ms);
     let fabric = request.source.ask(&query).await?.fabric;
     let all = status.findings();
     let total = all.first().map(|total| &total.summary);
@@ -80,9 +87,10 @@ fn grid(fabric: &Fabric, snapshot: &Snapshot) -> Markup {
                 .filter_map(|it| it.strip_prefix(switch)?.strip_prefix('/')),
         )
     };
+    let arcs = arcs::row(&fabric.columns, &snapshot.exam.traffic);
     html! {
         table.fabric {
-            thead { tr {
+            thead { @if let Some(arcs) = &arcs { (arcs) } tr {
                 td {}
                 @for column in &fabric.columns {
                     th scope="col" {
@@ -119,7 +127,11 @@ fn grid(fabric: &Fabric, snapshot: &Snapshot) -> Markup {
                 tbody { tr { th scope="row" { (fabric.folded) " more" } (cells("", &fabric.rest)) } }
             }
         }
-        p.legend { span.pod { "connected" } span.pod.off { "not attached, or its node is in doubt" } }
+        p.legend {
+            @if arcs.is_some() { small.arc { "traffic" } small.arc.idle { "idle for 30 s" } }
+            span.pod { "connected" }
+            span.pod.off { "not attached, or its node is in doubt" }
+        }
     }
 }
 

@@ -20,14 +20,15 @@ pub(super) fn query(from: &str, to: &str, forms: &[Form]) -> Query {
     let mut namespaces = named.filter(|it| !["node", "pod", "svc"].contains(it));
     let namespace = namespaces.next().unwrap_or("default");
     let (from, to) = (Name::new(from, namespace), Name::new(to, namespace));
+    let packet = Packet::Between {
+        from,
+        to,
+        probe: None,
+        is_ipv4: None,
+    };
     Query::Trace(Trace {
-        packet: Packet::Between {
-            from,
-            to,
-            probe: None,
-            is_ipv4: None,
-        },
         forms: forms.to_vec(),
+        ..packet.into()
     })
 }
 

@@ -89,7 +89,11 @@ async fn of_pods(request: &Request<'_, impl Source>, from: &str, to: &str, port:
                 @if let Some(verdict) = answer.findings().first() {
                     a href=(url("/path", &[("from", &sender.port), ("to", &target)])) {
                         (mark(verdict.level))
-                        @if verdict.level == Level::Fine { "arrives" } @else { (text(&verdict.summary)) }
+                        @match verdict.summary.split_once(": ") {
+                            _ if verdict.level == Level::Fine => "arrives",
+                            Some((end, cause)) => { (text(end)) ": " small { (text(cause)) } }
+                            None => (text(&verdict.summary)),
+                        }
                     }
                 }
             });

@@ -4,24 +4,50 @@
 
 use weft_compiler::LogicalFlow;
 use weft_compiler::interpret::{Event, Outcome, Trace};
-use weft_expr::{Action, Expr, NoSets, Packet, Pipeline, Symbol, inport};
+use weft_compiler::pipeline::{FLOOD, UNKNOWN};
+use weft_expr::{Action, Expr, NoSets, Packet, Pipeline, PortSymbol, Symbol, inport};
 use weft_untrusted::printable;
 
+use crate::directory::Directory;
 use crate::query::Form;
 
 /// Returns the listings in these forms. If there are several, each has a banner.
-pub(super) fn of(forms: &[Form], sent: &Packet, outcome: &Outcome) -> String {
-    let mut out = Listing::default();
+pub(super) fn of(
+    directory: &Directory,
+    forms: &[Form],
+    sent: &Packet,
+    outcome: &Outcome,
+) -> String {
+    let mut out = Listing {
+        directory,
+        text: String::new(),
+    };
     for form in forms {
         if forms.len() > 1 {
             out.line(0, &format!("# {form:?} trace."));
         }
         match form {
             Form::Minimal => out.minimal(sent, outcome),
-            _ => out.events(*form, &outcome.trace, 0),
+            _ => out.events(
+                &outcome.trace,
+                Place {
+                    form: *form,
+                    depth: 0,
+                    datapath: "",
+                    inport: "",
+                },
+            ),
         }
     }
-    out.0
+    out.text
+}
+
+/// Returns the comment before the listings of a further packet.
+pub(super) fn heading(forms: &[Form], port: &str, packet: &Packet) -> String {
+    match forms {
+        [] => String::new(),
+        _ => format!("\n# {}\n", printable(microflow(port, packet), usize::MAX)),
+    }
 }
 
 /// Returns the microflow that describes a packet.
@@ -38,57 +64,73 @@ fn headers(packet: &Packet) -> impl Iterator<Item = (Symbol, u128)> {
     values.filter(|(symbol, value)| symbol.is(*value).holds(packet, &NoSets))
 }
 
-#[derive(Default)]
-struct Listing(String);
+struct Listing<'a> {
+    directory: &'a Directory,
+    text: String,
+}
 
-impl Listing {
+/// The position of an event in the listing, and of its packet in the network.
+#[derive(Clone, Copy)]
+struct Place<'a> {
+    form: Form,
+    depth: usize,
+    datapath: &'a str,
+    inport: &'a str,
+}
+
+impl Listing<'_> {
     fn line(&mut self, depth: usize, text: &str) {
-        self.0 += &"    ".repeat(depth);
-        self.0 += &printable(text, usize::MAX);
-        self.0.push('\n');
+        self.text += &"    ".repeat(depth);
+        self.text += &printable(text, usize::MAX);
+        self.text.push('\n');
     }
 
-    fn events(&mut self, form: Form, trace: &Trace, depth: usize) {
+    fn events<'a>(&mut self, trace: &'a Trace, outer: Place<'a>) {
         for (event, below) in &trace.events {
-            let is_block = form == Form::Summary && matches!(event, Event::Entered { .. });
-            self.event(form, event, depth);
-            self.events(form, below, depth + usize::from(is_block));
-            if is_block {
-                self.line(depth, "};");
+            let mut at = outer;
+            self.event(event, at);
+            let Some(title) = enter(event, &mut at) else {
+                self.events(below, at);
+                continue;
+            };
+            if at.form == Form::Summary {
+                self.line(at.depth, &format!("{title} {{"));
+                self.events(
+                    below,
+                    Place {
+                        depth: at.depth + 1,
+                        ..at
+                    },
+                );
+                self.line(at.depth, "};");
+            } else {
+                self.line(0, "");
+                self.line(at.depth, &title);
+                self.line(at.depth, &"-".repeat(title.chars().count()));
+                // Only the copies of a multicast are indented.
+                at.depth += usize::from(matches!(event, Event::Matched { .. }));
+                self.events(below, at);
             }
         }
     }
 
-    fn event(&mut self, form: Form, event: &Event, depth: usize) {
-        let is_detailed = form == Form::Detailed;
-        let inner = depth + usize::from(is_detailed);
+    fn event(&mut self, event: &Event, at: Place<'_>) {
+        let is_detailed = at.form == Form::Detailed;
+        let inner = at.depth + usize::from(is_detailed);
+        let end = if is_detailed { "" } else { ";" };
         let comment = match event {
-            Event::Entered {
-                datapath,
-                pipeline,
-                port,
-                ..
-            } => {
-                let side = if *pipeline == Pipeline::Ingress {
-                    "inport"
-                } else {
-                    "outport"
-                };
-                let title = format!("{}(dp={datapath:?}, {side}={port:?})", pipeline.name());
-                if !is_detailed {
-                    return self.line(depth, &format!("{title} {{"));
-                }
-                self.line(0, "");
-                self.line(0, &title);
-                return self.line(0, &"-".repeat(title.chars().count()));
-            }
+            Event::Entered { .. } => return,
             Event::Matched { flow, .. } if is_trivial(flow) => return,
             Event::Matched { stage, flow, rule } => {
                 if is_detailed {
-                    let (number, priority) = (stage.number(), flow.priority);
+                    let (number, priority, cookie) =
+                        (stage.number(), flow.priority, flow.cookie().get());
                     self.line(
-                        0,
-                        &format!("{number:2}. {stage}: {}, priority {priority}", flow.matches),
+                        at.depth,
+                        &format!(
+                            "{number:2}. {stage}: {}, priority {priority}, uuid {cookie:08x}",
+                            flow.matches
+                        ),
                     );
                 }
                 for action in flow.actions.chunks(1) {
@@ -99,7 +141,7 @@ impl Listing {
             }
             Event::Missed(stage) if is_detailed => {
                 return self.line(
-                    0,
+                    at.depth,
                     &format!("{:2}. {stage}: no match (implicit drop)", stage.number()),
                 );
             }
@@ -111,15 +153,23 @@ impl Listing {
             Event::Balanced { backend, choices } => format!("endpoint {backend}, one of {choices}"),
             Event::Made(with) => format!("the controller answers: {}", with.name()),
             Event::Tunnelled { from, to } => format!("tunnel from {from} to {to}"),
-            Event::Delivered { node, port } => format!("output to {port:?} on {node}"),
+            Event::Delivered { port, .. } => {
+                let kind = self.directory.port(port).map_or("", |it| &it.kind);
+                format!("output to {port:?}, type {kind:?}")
+            }
         };
-        self.line(inner, &format!("/* {comment} */"));
+        self.line(inner, &format!("/* {comment} */{end}"));
     }
 
     fn minimal(&mut self, sent: &Packet, outcome: &Outcome) {
         for delivery in &outcome.deliveries {
-            let changed = headers(&delivery.packet).filter(|it| sent.get(it.0) != it.1);
-            let actions = Vec::from_iter(changed.map(|(symbol, value)| match symbol {
+            let mut changed =
+                Vec::from_iter(headers(&delivery.packet).filter(|it| sent.get(it.0) != it.1));
+            // An answer takes its destination from the source before it overwrites that.
+            if delivery.packet.get(Symbol::ArpOp) != sent.get(Symbol::ArpOp) {
+                changed.sort_by_key(|it| it.0 != Symbol::EthDst);
+            }
+            let actions = Vec::from_iter(changed.into_iter().map(|(symbol, value)| match symbol {
                 Symbol::IpTtl if value + 1 == sent.get(symbol) => Action::DecrementTtl,
                 _ => symbol.set(value),
             }));
@@ -139,11 +189,45 @@ impl Listing {
     }
 }
 
+/// Moves on by an event. Returns the title of the block that it starts, if any.
+fn enter<'a>(event: &'a Event, at: &mut Place<'a>) -> Option<String> {
+    match event {
+        Event::Entered {
+            datapath,
+            pipeline: Pipeline::Ingress,
+            port,
+            ..
+        } => {
+            (at.datapath, at.inport) = (datapath, port);
+            Some(format!("ingress(dp={datapath:?}, inport={port:?})"))
+        }
+        Event::Entered { datapath, port, .. } => Some(format!(
+            "egress(dp={datapath:?}, inport={:?}, outport={port:?})",
+            at.inport
+        )),
+        Event::Matched { flow, .. } => flow.actions.iter().find_map(|action| {
+            match action {
+                Action::AssignPort {
+                    destination: PortSymbol::Outport,
+                    name,
+                } if [FLOOD, UNKNOWN].contains(&&**name) => {
+                    return Some(format!("multicast(dp={:?}, mcgroup={name:?})", at.datapath));
+                }
+                // These skip the ingress pipeline of the switch, so the packet has no `inport` there.
+                Action::Locate { .. } | Action::Deliver { .. } => at.inport = "",
+                _ => {}
+            }
+            None
+        }),
+        _ => None,
+    }
+}
+
 /// Returns whether a flow only passes every packet to a later stage.
 fn is_trivial(flow: &LogicalFlow) -> bool {
     flow.matches == Expr::True && matches!(flow.actions[..], [Action::Next { .. }])
 }
 
 /// Fields of packets, in the order in which a router changes them.
-const HEADERS: &str = "ip.ttl eth.src eth.dst vlan.tci ip4.src ip4.dst ip6.src ip6.dst ip.proto ip.dscp arp.op arp.sha arp.spa arp.tha arp.tpa \
+const HEADERS: &str = "ip.ttl eth.src eth.dst vlan.tci ip4.src ip4.dst ip6.src ip6.dst ip.proto ip.dscp arp.op arp.tha arp.sha arp.tpa arp.spa \
     icmp4.type icmp4.code icmp6.type icmp6.code nd.target nd.sll nd.tll tcp.src tcp.dst tcp.flags udp.src udp.dst sctp.src sctp.dst";

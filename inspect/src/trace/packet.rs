@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::num::NonZeroU16;
 
 use ipnet::IpNet;
 use weft_compiler::interpret::Probe;
@@ -24,37 +23,20 @@ use crate::words::list;
 /// A destination address, with the name of the protocol and the port. ICMP has port 0.
 pub(super) type Target<'a> = (IpAddr, &'a str, u16);
 
-/// Reads `RECEIVER[:PORT]`.
-pub(super) fn receiver<'a>(
-    directory: &'a Directory,
-    to: &Name,
-) -> Result<(Named<'a>, Option<u16>), Failure> {
-    if let Some((address, port)) = socket_of(&to.text).filter(|it| it.1 != Some(0)) {
-        return Ok((Named::Address(address), port));
-    }
-    if to.text.is_empty() {
-        return Err("The receiver is missing; name one, such as shop/db:5432."
-            .to_owned()
-            .into());
-    }
-    let parts = to.text.rsplit_once(':');
-    let Some((text, port)) = parts.filter(|_| directory.port(&to.text).is_none()) else {
-        return Ok((directory.find_receiver(to, None)?, None));
-    };
-    let invalid = |_| format!("{port:?} is not a port; write a number from 1 to 65535.");
-    let port = Some(port.parse::<NonZeroU16>().map_err(invalid)?.get());
-    let name = Name::new(text, &to.namespace);
-    Ok((directory.find_receiver(&name, port)?, port))
-}
+/// The protocol and the port, as far as the request has them.
+pub(super) type Transport = (Option<&'static str>, Option<u16>);
 
 /// Reads the probe, which must agree with the receiver's port.
-pub(super) fn probe(text: Option<&str>, port: Option<u16>) -> Result<Option<Probe>, Failure> {
+pub(super) fn transport(text: Option<&str>, port: Option<u16>) -> Result<Transport, Failure> {
     let probe = text.map(str::parse::<Probe>).transpose();
     match (probe.map_err(|error| error.to_string())?, port) {
         (Some(probe), Some(port)) if probe.port() != Some(port) => {
             Err(format!("--probe {probe} contradicts the port {port}; leave one out.").into())
         }
-        (probe, _) => Ok(probe),
+        (probe, _) => Ok((
+            probe.map(Probe::protocol),
+            probe.and_then(Probe::port).or(port),
+        )),
     }
 }
 
@@ -62,11 +44,11 @@ pub(super) fn probe(text: Option<&str>, port: Option<u16>) -> Result<Option<Prob
 pub(super) fn target<'a>(
     from: &LogicalSwitchPort,
     to: &Named<'a>,
-    (probe, port): (Option<Probe>, Option<u16>),
+    (wanted, port): Transport,
     is_ipv4: Option<bool>,
 ) -> Result<Target<'a>, Unsent> {
-    let direct = probe.or(port.map(Probe::Tcp)).unwrap_or(Probe::Icmp);
-    let at = |address| (address, direct.protocol(), direct.port().unwrap_or(0));
+    let direct = wanted.unwrap_or(if port.is_some() { "tcp" } else { "icmp" });
+    let at = |address| (address, direct, port.unwrap_or(0));
     let (name, targets): (String, Vec<Target<'a>>) = match to {
         Named::Address(address) => return Ok(at(*address)),
         Named::Port(row) => (name_of(row), ips_of(row).into_iter().map(at).collect()),
@@ -77,14 +59,14 @@ pub(super) fn target<'a>(
                 .unwrap_or_default();
             let all = Vec::from_iter(rows.iter().flat_map(|row| virtual_addresses(row, at)));
             let is_wanted = |(_, protocol, number): &Target<'_>| {
-                probe.is_none_or(|it| it.protocol() == *protocol)
-                    && direct.port().is_none_or(|it| it == *number)
+                wanted.is_none_or(|it| it == *protocol) && port.is_none_or(|it| it == *number)
             };
             if !all.iter().any(is_wanted) {
                 let ports = BTreeSet::from_iter(all.iter().map(|it| format!("{}:{}", it.1, it.2)));
+                let port = port.map(|it| format!(":{it}")).unwrap_or_default();
                 let remedy = format!("Its ports: {}.", list(ports));
                 return Err(Unsent::Impossible(
-                    format!("{name} does not serve {direct}."),
+                    format!("{name} does not serve {direct}{port}."),
                     remedy,
                 ));
             }

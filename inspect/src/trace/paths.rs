@@ -10,6 +10,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use weft_compiler::LogicalFlow;
 use weft_compiler::interpret::{Event, Outcome, Trace};
 use weft_compiler::pipeline::{DatapathKind, Stage};
+use weft_compiler::tap::SynProbe;
 use weft_expr::{Backend, Packet, Pipeline, Replacement, Symbol};
 use weft_schema::nb::{Acl, LoadBalancer};
 use weft_schema::{keys, tier};
@@ -26,7 +27,9 @@ pub(super) fn of(directory: &Directory, sending: &Sending<'_>, outcome: &Outcome
     let path = Path {
         nodes: vec![sending.node.to_string()],
         hosts: host_of(sending.from).into_iter().cloned().collect(),
-        hops: vec![format!("{} on {}", name_of(sending.from), sending.node)],
+        hops: (sending.client.iter().map(ToString::to_string))
+            .chain([format!("{} on {}", name_of(sending.from), sending.node)])
+            .collect(),
         result: "dropped".to_owned(),
         ..Path::default()
     };
@@ -197,6 +200,9 @@ impl<'a> Walk<'a> {
             .map_or(0, |packet| packet.get(Symbol::IpTtl));
         path.result = format!("delivered to {port} on {node} with TTL {ttl}");
         path.is_delivered = true;
+        if is_own && host.is_none() && row.is_some_and(|it| it.parent_name.is_none()) {
+            path.probe = self.probe(port, at.endpoint.and_then(|it| it.port));
+        }
         path.hosts.extend(host.cloned());
         path.hops.push(name);
         path
@@ -224,6 +230,18 @@ impl<'a> Walk<'a> {
         }
     }
 
+    /// A pod may be several endpoints, each with another `number`.
+    fn probe(&self, port: &str, number: Option<u16>) -> Option<SynProbe> {
+        let ofport = self.directory.bindings.get(port)?.ofport.get();
+        let deliveries = self
+            .outcome
+            .deliveries
+            .iter()
+            .filter(|it| &*it.port == port);
+        let mut probes = deliveries.filter_map(|it| SynProbe::like(&it.packet, ofport));
+        probes.find(|it| number.is_none_or(|number| it.port == number))
+    }
+
     fn packet_at(&self, port: &str) -> Option<&Packet> {
         let mut deliveries = self.outcome.deliveries.iter();
         deliveries.find(|it| &*it.port == port).map(|it| &it.packet)
@@ -243,8 +261,11 @@ impl<'a> Walk<'a> {
             } else {
                 "gets an ICMP error"
             };
-            path.notes
-                .push(format!("{} {sees}.", name_of(self.sending.from)));
+            let sender = self
+                .sending
+                .client
+                .map_or_else(|| name_of(self.sending.from), |it| it.to_string());
+            path.notes.push(format!("{sender} {sees}."));
             let icmp = |kind: Symbol, code: Symbol| {
                 format!(
                     "ICMP error type {} code {}",

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use uuid::Uuid;
 use weft_compiler::{Compilation, Input};
+use weft_inspect::exam::TunnelTraffic;
 use weft_inspect::page::{Source, render};
 use weft_inspect::{Observer, Query, Snapshot};
 use weft_schema::keys;
@@ -19,6 +20,14 @@ impl Source for Network {
     async fn ask(&self, query: &Query) -> Result<Snapshot, String> {
         let mut snapshot = self.0.answer(query, None, 0);
         snapshot.nodes.get_mut(&name(7)).unwrap().trouble = Some(HOSTILE.to_owned());
+        snapshot.nodes.get_mut(&name(8)).unwrap().flows_refused = 1;
+        snapshot.nodes.get_mut(&name(7)).unwrap().state_ms = 60_000;
+        snapshot.exam.traffic.push(TunnelTraffic {
+            from: name(7),
+            to: name(8),
+            bytes: 34_000,
+            idle_ms: 5_000,
+        });
         Ok(snapshot)
     }
 }
@@ -67,9 +76,11 @@ fn pages_of_a_thousand_nodes_stay_small_and_show_names_as_text() {
     let network = Network(observer);
     let parameters = format!("name={0}&from={0}&q={0}", name(7));
     for (path, part) in [
-        ("/", "999 nodes"),
+        ("/", "998 nodes"),
+        ("/", "8: 34 kB</title>"),
+        ("/node", "It has forwarded since"),
         ("/", "190 more"),
-        ("/nodes", "999 of 1000"),
+        ("/nodes", "998 of 1000"),
         ("/node", "unreachable"),
         ("/find", "Not known"),
         ("/pod", "unreachable"),

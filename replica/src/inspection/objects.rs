@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use weft_inspect::Snapshot;
+use weft_inspect::query::{Receiver, Unresolved};
 use weft_inspect::snapshot::{Problem, ProblemKind};
-use weft_northd::index::Index;
+use weft_northd::index::{Index, Unserved};
 use weft_northd::inquiry::Inquiry;
 use weft_northd::{Diagnostic, ObjectRef};
 
@@ -17,22 +18,58 @@ pub(super) async fn add(northd: &mpsc::Sender<Inquiry>, snapshot: &mut Snapshot)
     }
     // The nodes are most of a snapshot, and northd does not need a copy of them.
     let nodes = std::mem::take(&mut snapshot.nodes);
-    let (mut copy, (reply, replied)) = (snapshot.clone(), oneshot::channel());
-    let inquiry: Inquiry = Box::new(move |index, problems| {
+    let mut copy = snapshot.clone();
+    let completed = inquire(northd, move |index, problems| {
         complete(&mut copy, index, problems);
-        let _caller_is_gone = reply.send(copy);
+        copy
     });
-    let completed = async {
-        northd.send(inquiry).await.ok()?;
-        replied.await.ok()
-    };
-    match tokio::time::timeout(TIMEOUT, completed).await {
-        Ok(Some(completed)) => *snapshot = completed,
-        _ => snapshot
+    match completed.await {
+        Some(completed) => *snapshot = completed,
+        None => snapshot
             .gaps
             .push("Problems of objects are missing, because northd is busy.".to_owned()),
     }
     snapshot.nodes = nodes;
+}
+
+/// Resolves the receiver of a trace. `None` if no object describes it.
+pub(super) async fn resolve(
+    northd: &mpsc::Sender<Inquiry>,
+    wanted: Unresolved,
+) -> Option<Result<Vec<Receiver>, Unserved>> {
+    let listeners = inquire(northd, move |index, _| {
+        let ((namespace, name), port) = (wanted.object.split_once('/')?, wanted.port.as_deref());
+        let of_service = index.listeners_of_service(namespace, name, port, wanted.is_outside);
+        let of_pod = || {
+            index.listeners_of_pod(
+                namespace,
+                name,
+                port.filter(|it| it.parse::<u16>().is_err())?,
+            )
+        };
+        of_service.filter(|_| wanted.may_be_service).or_else(of_pod)
+    });
+    Some(
+        listeners
+            .await??
+            .map(|all| all.into_iter().map(|it| (it.name, it.port)).collect()),
+    )
+}
+
+/// `None` if northd is busy.
+async fn inquire<T: Send + 'static>(
+    northd: &mpsc::Sender<Inquiry>,
+    read: impl FnOnce(&Index, &[Diagnostic]) -> T + Send + 'static,
+) -> Option<T> {
+    let (reply, replied) = oneshot::channel();
+    let inquiry: Inquiry = Box::new(move |index, problems| {
+        let _caller_is_gone = reply.send(read(index, problems));
+    });
+    let answer = async {
+        northd.send(inquiry).await.ok()?;
+        replied.await.ok()
+    };
+    tokio::time::timeout(TIMEOUT, answer).await.ok()?
 }
 
 fn complete(snapshot: &mut Snapshot, index: &Index, problems: &[Diagnostic]) {
@@ -47,8 +84,9 @@ fn complete(snapshot: &mut Snapshot, index: &Index, problems: &[Diagnostic]) {
         && let Some((namespace, name)) = failure.unknown.as_ref().and_then(|it| it.split_once('/'))
         && index.is_headless(namespace, name)
     {
-        failure.message =
-            format!("Service {namespace}/{name} has no virtual address; name one of its pods.");
+        failure.message = format!(
+            "Service {namespace}/{name} has no virtual address that weft serves; name a pod or an address."
+        );
     }
     snapshot.totals.addresses = index.address_usage();
     for diagnostic in problems {

@@ -15,10 +15,13 @@ use flate2::{Compression, write::GzEncoder};
 use weft_inspect::document::Layout;
 use weft_inspect::exam::{Exam, Flows};
 use weft_inspect::{Answer, Exit, Query};
+use weft_ovsdb::Remote;
+use weft_schema::nb::Change;
 
 use super::{INTERRUPTED, Source, doctor, now_ms};
 use crate::arguments::exam::Bundle;
-use crate::{in_one_line, shutdown};
+use crate::arguments::inspect::Target;
+use crate::{in_one_line, nbctl, shutdown};
 
 pub(super) async fn run(source: &Source, arguments: &Bundle) -> Result<Answer> {
     let path = arguments.output.display().to_string();
@@ -35,6 +38,12 @@ pub(super) async fn run(source: &Source, arguments: &Bundle) -> Result<Answer> {
     if let Some(unknown_node) = collected.context(INTERRUPTED)? {
         return Ok(unknown_node);
     }
+    if arguments.rows {
+        let rows = cancel
+            .run_until_cancelled(rows(source, &arguments.common.target))
+            .await;
+        parts.add("northbound.txt", rows.context(INTERRUPTED)?);
+    }
     if let ([], [first, ..]) = (&parts.files[..], &parts.gaps[..]) {
         return Ok(Answer::unknown(first));
     }
@@ -50,6 +59,23 @@ pub(super) async fn run(source: &Source, arguments: &Bundle) -> Result<Answer> {
         Ok(()) => Answer::of_bundle(&path, archive.len(), &names, &parts.gaps),
         Err(error) => Answer::usage(&format!("{path}: {error}.")),
     })
+}
+
+/// Lists the tables that weft compiles.
+async fn rows(source: &Source, target: &Target) -> Result<String> {
+    let socket = match source {
+        Source::Here(socket) => socket,
+        Source::Cluster(replicas) => {
+            let lists = Vec::from_iter(Change::TABLES.iter().map(|table| format!("list {table}")));
+            return replicas.weft_output(&lists.join(" -- ")).await;
+        }
+    };
+    // With `--socket` alone, the default database may be that of another controller.
+    let remote = match target.socket.is_some() && !target.names_other_database() {
+        true => Remote::Unix(socket.with_file_name("nb.sock")),
+        false => target.database.db.clone(),
+    };
+    nbctl::list(&remote, &target.database.certificates, Change::TABLES).await
 }
 
 #[derive(Default)]
@@ -81,7 +107,7 @@ impl Parts {
             snapshot
                 .iter()
                 .flat_map(|it| &it.nodes)
-                .filter(|it| it.1.has_switch),
+                .filter(|it| it.1.has_switch && it.1.trouble.is_none()),
         );
         known.sort_by_key(|(_, it)| Reverse((it.flows_refused, it.behind_ms, it.drops_per_minute)));
         let chosen = Vec::from_iter(known.iter().take(NODES).map(|it| it.0.clone()));
@@ -133,7 +159,7 @@ impl Parts {
     }
 
     fn archive(&self) -> io::Result<Vec<u8>> {
-        let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
+        let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
         for (name, text) in &self.files {
             let mut header = tar::Header::new_gnu();
             header.set_size(text.len() as u64);

@@ -4,6 +4,7 @@
 
 use std::io::{self, IsTerminal as _};
 use std::os::fd::AsFd as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -66,6 +67,7 @@ pub(super) async fn run(source: &Source, arguments: &Capture) -> Result<Answer> 
     let end = Instant::now() + Duration::from_secs(seconds.into());
     // Returns the reply with which the capture has failed.
     let polls = async {
+        sink.start().await.context("--write")?;
         while Instant::now() < end && !sink.is_full {
             let poll = async {
                 tokio::time::sleep(POLL).await;
@@ -124,14 +126,19 @@ impl Sink<'_> {
                 File::options()
                     .write(true)
                     .create(true)
-                    .truncate(true)
+                    .truncate(false)
                     .mode(0o600)
                     .open(path)
                     .await?
             }
             _ => File::from_std(io::stdout().as_fd().try_clone_to_owned()?.into()),
         };
-        let mut sink = Sink {
+        if arguments.write.is_some() && file.as_fd().is_terminal() {
+            return Err(io::Error::other(
+                "this is a terminal; name a file, or use a pipe",
+            ));
+        }
+        Ok(Sink {
             arguments,
             file,
             listed: Vec::new(),
@@ -139,16 +146,21 @@ impl Sink<'_> {
             bytes: 0,
             missed: 0,
             is_full: false,
-        };
-        if arguments.write.is_some() {
-            if sink.file.as_fd().is_terminal() {
-                return Err(io::Error::other(
-                    "this is a terminal; name a file, or use a pipe",
-                ));
-            }
-            sink.write(&pcapng::header()).await?;
+        })
+    }
+
+    /// Replaces the content of the file. A capture that cannot start leaves an earlier one in place.
+    async fn start(&mut self) -> io::Result<()> {
+        if self.arguments.write.is_none() {
+            return Ok(());
         }
-        Ok(sink)
+        if !self.arguments.writes_to_stdout() && self.file.metadata().await?.is_file() {
+            self.file
+                .set_permissions(std::fs::Permissions::from_mode(0o600))
+                .await?;
+            self.file.set_len(0).await?;
+        }
+        self.write(&pcapng::header()).await
     }
 
     async fn take(&mut self, snapshot: &Snapshot) -> Result<()> {

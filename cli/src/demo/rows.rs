@@ -4,19 +4,12 @@
 //!
 //! Must not: write to the database.
 
-use anyhow::{Context, Result, bail};
-use weft_ovsdb::{Connection, Operation, OperationResult, Remote};
+use anyhow::{Result, bail};
+use weft_ovsdb::{Connection, Operation, OperationResult};
 use weft_schema::nb::Shown;
 
-/// Adds the database's address to an error.
-pub(crate) fn with_hint<T>(remote: &Remote, outcome: Result<T>) -> Result<T> {
-    outcome.with_context(|| {
-        format!("cannot read {remote}: start weft run there, or name another database with --db")
-    })
-}
-
 /// Reads the rows in one transaction.
-pub(crate) async fn snapshot(connection: &Connection) -> Result<Shown> {
+pub(super) async fn read(connection: &Connection) -> Result<Shown> {
     let operations = Shown::TABLES
         .iter()
         .map(|table| Operation::Select {

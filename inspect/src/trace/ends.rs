@@ -1,0 +1,363 @@
+//! From the names in a request to its packets: one, or one for each pod of a headless Service.
+//!
+//! Must not: assume a node or an address without a note that says so.
+
+use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU16;
+
+use weft_compiler::Compiler;
+use weft_expr::Symbol;
+use weft_schema::nb::LogicalSwitchPort;
+use weft_schema::service::{NODE_PORTS, host_port};
+
+use super::packet::{self, Transport};
+use super::{Sending, Unsent, locate};
+use crate::directory::{
+    Directory, Named, balancer_name, host_of, ips_of, name_of, service_of, socket_of,
+};
+use crate::query::{self, Name, Receiver, Unresolved};
+use crate::snapshot::{Failure, LISTED, Snapshot};
+use crate::words::count;
+
+pub(super) struct Ends<'a, 'b> {
+    pub(super) directory: &'a Directory,
+    pub(super) compiler: &'b Compiler,
+    pub(super) request: &'b query::Trace,
+    pub(super) snapshot: &'b mut Snapshot,
+    pub(super) notes: Vec<String>,
+}
+
+#[derive(Clone, Copy)]
+enum Sender<'a> {
+    /// A port, and the address by which the user has named it.
+    Port(&'a LogicalSwitchPort, Option<IpAddr>),
+    Outside(IpAddr),
+}
+
+impl<'a> Ends<'a, '_> {
+    pub(super) fn sendings(&mut self) -> Result<Vec<Sending<'a>>, Unsent> {
+        let (from, to, probe, is_ipv4) = match &self.request.packet {
+            query::Packet::Between {
+                from,
+                to,
+                probe,
+                is_ipv4,
+            } => (from, to, probe.as_deref(), *is_ipv4),
+            query::Packet::Microflow { datapath, text } => {
+                return Ok(vec![self.of_microflow(datapath.as_deref(), text)?]);
+            }
+        };
+        if !self.request.states.is_empty() {
+            return Err(wrong(
+                "--ct needs a microflow. The first line of --minimal has this packet as one.",
+            ));
+        }
+        let is_ipv4 = is_ipv4.or(from.text.parse().ok().map(|it: IpAddr| it.is_ipv4()));
+        let sender = self.sender(from)?;
+        let receivers = match self.request.resolved.clone() {
+            None => vec![self.receiver(to, probe, matches!(sender, Sender::Outside(_)))?],
+            Some(Ok(resolved)) => self.choose(resolved, probe, is_ipv4)?,
+            Some(Err((end, remedy))) => return Err(Unsent::Impossible(end, remedy)),
+        };
+        receivers
+            .into_iter()
+            .map(|it| self.between(sender, it, is_ipv4))
+            .collect()
+    }
+
+    fn sender(&self, from: &Name) -> Result<Sender<'a>, Unsent> {
+        let sender = match from.text.parse() {
+            Err(_) => Sender::Port(self.directory.find_port(from)?, None),
+            Ok(address) => match (self.directory.port_with(address)?, self.host_with(address)) {
+                (Some(port), _) => Sender::Port(port, Some(address)),
+                (None, Some(host)) => Sender::Port(host, None),
+                (None, None) => return Ok(Sender::Outside(address)),
+            },
+        };
+        match self.request.via {
+            None => Ok(sender),
+            Some(_) => Err(wrong(VIA_NEEDS_CLIENT)),
+        }
+    }
+
+    /// Reads `RECEIVER[:PORT]`. If the rows are not sufficient, fails and asks for objects.
+    fn receiver(
+        &mut self,
+        to: &Name,
+        probe: Option<&str>,
+        is_outside: bool,
+    ) -> Result<(Named<'a>, Transport), Unsent> {
+        if let Some((address, port)) = socket_of(&to.text).filter(|it| it.1 != Some(0)) {
+            return Ok((Named::Address(address), packet::transport(probe, port)?));
+        }
+        if to.text.is_empty() {
+            return Err(wrong(
+                "The receiver is missing; name one, such as shop/db:5432.",
+            ));
+        }
+        let parts = to
+            .text
+            .rsplit_once(':')
+            .filter(|_| self.directory.port(&to.text).is_none());
+        let (name, port) = (
+            Name::new(parts.map_or(&to.text, |it| it.0), &to.namespace),
+            parts.map(|it| it.1),
+        );
+        let number = port.and_then(|it| it.parse().ok()).map(NonZeroU16::get);
+        let transport = packet::transport(probe, number)?;
+        let invalid = |port: &str| {
+            wrong(&format!(
+                "{port:?} is not a port; write a number from 1 to 65535."
+            ))
+        };
+        let failure = match (
+            self.directory.find_receiver(&name, number),
+            port.filter(|_| number.is_none()),
+        ) {
+            (_, Some(port)) if !port.contains(char::is_alphabetic) => return Err(invalid(port)),
+            (Err(failure), _) => failure.into(),
+            (Ok(_), Some(port)) => invalid(port),
+            (Ok(Named::Service(rows)), _)
+                if is_outside && rows.iter().any(|it| service_of(it).is_some()) =>
+            {
+                wrong(
+                    "For a sender outside the cluster, name an external address or node/NAME:PORT.",
+                )
+            }
+            (Ok(named), None) => return Ok((named, transport)),
+        };
+        let (object, may_be_service) = name.object();
+        let port = port
+            .map(str::to_owned)
+            .or(transport.1.map(|it| it.to_string()));
+        self.snapshot.unresolved = Some(Unresolved {
+            object,
+            may_be_service,
+            port,
+            is_outside,
+        });
+        Err(failure)
+    }
+
+    /// Returns all attached pods among resolved receivers, or else the first receiver that fits.
+    fn choose(
+        &mut self,
+        resolved: Vec<Receiver>,
+        probe: Option<&str>,
+        is_ipv4: Option<bool>,
+    ) -> Result<Vec<(Named<'a>, Transport)>, Unsent> {
+        let (all, given, mut pods) = (resolved.len(), packet::transport(probe, None)?, Vec::new());
+        for (text, port) in resolved {
+            let (name, transport) = (Name::new(&text, ""), port.unzip());
+            if text.starts_with("pod/") {
+                let is_traced = |it: &&LogicalSwitchPort| {
+                    all == 1 || self.directory.bindings.contains_key(it.name.as_str())
+                };
+                let pod = self.directory.port_named(&name).filter(is_traced);
+                pods.extend(pod.map(|it| {
+                    (
+                        Named::Port(it),
+                        if probe.is_some() { given } else { transport },
+                    )
+                }));
+            } else if given.0.is_none() || given.0 == transport.0 {
+                match text.parse::<IpAddr>() {
+                    Ok(address) if is_ipv4 == Some(address.is_ipv6()) => {}
+                    Ok(address) => return Ok(vec![(Named::Address(address), transport)]),
+                    Err(_) => {
+                        return Ok(vec![(
+                            self.directory.find_receiver(&name, transport.1)?,
+                            transport,
+                        )]);
+                    }
+                }
+            }
+        }
+        if pods.is_empty() {
+            let end =
+                "The receiver has no attached pod, and no address for this family and protocol.";
+            return Err(Unsent::Impossible(
+                end.to_owned(),
+                "For refused pods, run: weft status".to_owned(),
+            ));
+        }
+        pods.truncate(LISTED);
+        if all > 1 {
+            self.notes.push(format!(
+                "The Service is headless, and selects {}. This traced {}, ready or not.",
+                count(all, "pod"),
+                pods.len()
+            ));
+        }
+        Ok(pods)
+    }
+
+    fn between(
+        &mut self,
+        sender: Sender<'a>,
+        (mut to, transport): (Named<'a>, Transport),
+        is_ipv4: Option<bool>,
+    ) -> Result<Sending<'a>, Unsent> {
+        let directory = self.directory;
+        let (from, typed, client) = match sender {
+            Sender::Port(port, typed) => (port, typed, None),
+            Sender::Outside(client) => (
+                self.entrance(client, &mut to, transport.1)?,
+                Some(client),
+                Some(client),
+            ),
+        };
+        let subjects = self.snapshot.subjects.get_or_insert_default();
+        subjects.insert(name_of(from));
+        match &mut to {
+            Named::Port(port) => {
+                *port = directory.port_towards(port, &ips_of(from)).unwrap_or(port);
+                subjects.insert(name_of(port));
+                locate(self.compiler, port)?;
+            }
+            Named::Service(rows) => subjects.extend(rows.first().map(|it| balancer_name(it))),
+            Named::Address(_) => {}
+        }
+        let target = packet::target(from, &to, transport, is_ipv4)?;
+        let from = directory.port_towards(from, &[target.0]).unwrap_or(from);
+        let (switch, node) = locate(self.compiler, from)?;
+        let mut packet = packet::first_packet(directory, (from, switch), typed, target)?;
+        if let Some(client) = client {
+            packet.set(
+                if client.is_ipv4() {
+                    Symbol::Ip4Src
+                } else {
+                    Symbol::Ip6Src
+                },
+                client,
+            );
+            let at = match target {
+                (address, _, port) if address == node_ports(client) => format!("node port {port}"),
+                (address, _, 0) => address.to_string(),
+                (address, _, port) => SocketAddr::new(address, port).to_string(),
+            };
+            self.notes.push(format!("No pod has {client}. This assumes an outside client whose packets for {at} reach {node}; --via names another node."));
+        }
+        let is_ping_by_default = transport.0.is_none() && target.2 == 0;
+        Ok(Sending {
+            from,
+            switch,
+            node,
+            to: Some(to),
+            packet,
+            is_ping_by_default,
+            client,
+        })
+    }
+
+    /// Returns the host that forwards a client's packet. If the receiver is a node, replaces it by the address of node ports.
+    fn entrance(
+        &self,
+        client: IpAddr,
+        to: &mut Named<'a>,
+        port: Option<u16>,
+    ) -> Result<&'a LogicalSwitchPort, Unsent> {
+        let directory = self.directory;
+        let receiver = match to {
+            Named::Port(port) => Some(*port),
+            Named::Address(address) => self.host_with(*address),
+            Named::Service(_) => None,
+        };
+        if let Some(host) = receiver.filter(|it| host_of(it).is_some()) {
+            let vip = SocketAddr::new(node_ports(client), port.unwrap_or(0)).to_string();
+            if !directory
+                .balancers
+                .values()
+                .any(|it| it.vips.contains_key(&vip))
+            {
+                let end = format!("Not known: no Service has this port of {}.", name_of(host));
+                return Err(Unsent::Open(
+                    end,
+                    "A program of the node may have it.".to_owned(),
+                ));
+            }
+            *to = Named::Address(node_ports(client));
+            return Ok(host);
+        }
+        let mut hosts = Vec::from_iter(
+            directory
+                .node_addresses
+                .keys()
+                .filter_map(|node| Some((node, directory.port(&host_port(node))?))),
+        );
+        let wanted = self
+            .request
+            .via
+            .clone()
+            .or_else(|| directory.node_of(receiver?));
+        hosts.sort_by_cached_key(|(node, host)| match &wanted {
+            Some(wanted) => strsim::osa_distance(node, &weft_untrusted::printable(wanted, 300)),
+            None => usize::from(!directory.bindings.contains_key(host.name.as_str())),
+        });
+        match (hosts.first(), &self.request.via) {
+            (None, _) => Err(wrong(&format!(
+                "No pod or port has the address {client}, and no host forwards for outside clients. For a physical network, write a microflow."
+            ))),
+            (Some((node, _)), Some(via)) if *node != via => Err(Unsent::Failure(Failure {
+                nearest: hosts.iter().take(3).map(|it| it.0.clone()).collect(),
+                ..format!("No node is named {via}.").into()
+            })),
+            (Some((_, host)), _) => Ok(host),
+        }
+    }
+
+    /// The host of the node with this tunnel address.
+    fn host_with(&self, address: IpAddr) -> Option<&'a LogicalSwitchPort> {
+        let mut nodes = self.directory.node_addresses.iter();
+        self.directory
+            .port(&host_port(nodes.find(|it| *it.1 == address)?.0))
+    }
+
+    fn of_microflow(&mut self, datapath: Option<&str>, text: &str) -> Result<Sending<'a>, Unsent> {
+        if self.request.via.is_some() {
+            return Err(wrong(VIA_NEEDS_CLIENT));
+        }
+        let (inport, packet) = packet::of_microflow(text, &self.compiler.topology())?;
+        let from = self.directory.find_port(&inport)?;
+        self.snapshot
+            .subjects
+            .get_or_insert_default()
+            .insert(name_of(from));
+        let (switch, node) = locate(self.compiler, from)?;
+        let name = self
+            .directory
+            .switches
+            .get(&switch.uuid)
+            .map_or("", |it| &it.name);
+        if let Some(given) = datapath.filter(|it| *it != name && it.parse() != Ok(switch.uuid)) {
+            return Err(wrong(&format!(
+                "Port {} is on the switch {name}, not on {given}.",
+                from.name
+            )));
+        }
+        Ok(Sending {
+            from,
+            switch,
+            node,
+            to: None,
+            packet,
+            is_ping_by_default: false,
+            client: None,
+        })
+    }
+}
+
+/// The address to which a host sends a client's packets for node ports.
+fn node_ports(client: IpAddr) -> IpAddr {
+    match client {
+        IpAddr::V4(_) => NODE_PORTS.0.into(),
+        IpAddr::V6(_) => NODE_PORTS.1.into(),
+    }
+}
+
+fn wrong(sentence: &str) -> Unsent {
+    Unsent::Failure(sentence.to_owned().into())
+}
+
+const VIA_NEEDS_CLIENT: &str =
+    "--via needs a sender outside the cluster: an address that no pod has.";
