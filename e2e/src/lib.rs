@@ -1,12 +1,14 @@
 //! Tools for tests on real switches, in addition to the fabric itself (`weft-fabric`).
 //!
 //! - [`audit`]: what the switches hold equals a compilation from scratch, and nothing is left behind.
+//! - [`browser`]: a headless Chromium.
 //! - [`steady`]: a stream of packets that counts the lost ones.
 //! - [`stand_in`]: a node without a network, for tests that need Open vSwitch but no packets.
 //!
 //! The cases themselves are in `e2e/tests/`. Must not: be linked into the product.
 
 pub mod audit;
+pub mod browser;
 pub mod ginkgo;
 pub mod stand_in;
 pub mod steady;

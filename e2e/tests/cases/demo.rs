@@ -173,6 +173,7 @@ pub async fn a_kept_demo_can_be_inspected_with_the_printed_commands_and_follows_
         fs::write(folder.path().join(name).with_extension("yaml"), text)?;
     }
     let path = folder.path().to_str().context("a path of text")?;
+    super::inspect::enable_loopback().await?;
     let mut demo = Command::from(weft(&["demo", "--keep", "--nodes=1", "--manifests", path]));
     let mut demo = demo
         .stdin(Stdio::null())
@@ -194,6 +195,7 @@ pub async fn a_kept_demo_can_be_inspected_with_the_printed_commands_and_follows_
         if begin == " status " {
             let others = [
                 (" doctor ", "Nodes: 1 of 1"),
+                (" doctor --json ", "\"node_certificates\":{\"n1\":"),
                 (" flows --pod a ", "pod default/a"),
                 (" capture a --seconds 1 ", "Captured"),
             ];
@@ -218,6 +220,7 @@ pub async fn a_kept_demo_can_be_inspected_with_the_printed_commands_and_follows_
         &format!("a file in {path}: the network follows"),
     )
     .await?;
+    has_a_page(&line_with(&mut lines, "in a browser").await?).await?;
     fs::write(folder.path().join("c.yaml"), pod("c"))?;
     line_with(&mut lines, "+ default/c on n1").await?;
     fs::write(
@@ -286,4 +289,26 @@ async fn demo(arguments: &[&str]) -> anyhow::Result<Output> {
         tokio::task::spawn_blocking(move || command.stdin(std::process::Stdio::null()).output())
             .await??,
     )
+}
+
+/// The printed address shows the demo's pods, and nothing without its key.
+async fn has_a_page(line: &str) -> anyhow::Result<()> {
+    let (_, url) = line.split_once("http://").context("an address")?;
+    let (address, key) = url.split_at(url.find('/').context("a path")?);
+    let get = async |path, cookie: &str| {
+        super::inspect::get(
+            address,
+            path,
+            &format!("Host: {address}\r\nCookie: {cookie}"),
+        )
+        .await
+    };
+    ensure!(get("/", "").await?.starts_with("HTTP/1.1 403"));
+    let admitted = get(key, "").await?;
+    let cookie = admitted
+        .lines()
+        .find_map(|it| it.strip_prefix("set-cookie: "));
+    let page = get("/", cookie.context("a cookie")?).await?;
+    ensure!(page.contains("default/a"), "{page}");
+    Ok(())
 }

@@ -12,6 +12,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
 use weft_fabric::node::Node;
 use weft_fabric::patience::scaled;
+use weft_fabric::pod::Pod;
 use weft_fabric::probe::{Family, Probe, reach};
 use weft_fabric::switch;
 
@@ -27,7 +28,15 @@ pub async fn a_capture_copies_packets_and_leaves_nothing_behind() -> Result<()> 
         let (node, address) = (db.node(), lab::address(&db, Family::Ipv4)?);
         let file = node.directory().join("db.pcapng").display().to_string();
         let filtered = capture(&format!("shop/db-0 --port 80 --json -w {file}")).await?;
-        answers("capture shop/db-0", 3, &["another command examines"]).await?;
+        let earlier = format!("{file}.earlier");
+        std::fs::write(&earlier, "kept")?;
+        answers(
+            &format!("capture shop/db-0 -w {earlier}"),
+            3,
+            &["another command examines"],
+        )
+        .await?;
+        ensure!(std::fs::read(earlier)? == b"kept");
         answers("flows n2 --drift", 0, &["✓"]).await?;
         // The session reads the switch again, and must leave the capture alone.
         node.ofctl(&["add-flow", "%", "table=200,actions=drop"])
@@ -89,6 +98,7 @@ pub async fn a_capture_copies_packets_and_leaves_nothing_behind() -> Result<()> 
             text.contains(" in  tcp [") && text.contains("✓ Captured 2 packets"),
             "{text}"
         );
+        is_read_from_a_pipe(&web, &other).await?;
         answers("capture shop/wbe-0", 2, &["Nearest: shop/web-0"]).await?;
 
         // Without command and controller, the switch ends the short capture. The next controller ends the long one.
@@ -132,6 +142,8 @@ pub async fn drops_and_flows_name_their_pods() -> Result<()> {
             for (command, status, parts) in [
                 ("drops n1 --sample --seconds 1", 1, &["from shop/web-0: source address", "arp 10.9.9.9"][..]),
                 ("drops --sample --seconds 1", 1, &["denied by a policy", "shop/web-0  shop/db-0", "icmp"]),
+                ("drops n2 --sample --seconds 1", 1, &["run: weft trace shop/web-0 shop/db-0\n"]),
+                ("flows n1 --pod blue/a", 0, &["n1 needs no flows for pod blue/a"]),
                 ("drops n3", 2, &["Nearest: n1, n2"]),
                 ("flows --pod shop/web-0", 0, &["✓ n1", "classify", "pod shop/web-0", "packets", "in_port="]),
                 ("flows n1 -n shop --service web", 0, &["ls_in_lb", "Service shop/web", "10.96.0.80", "group_id="]),
@@ -199,7 +211,7 @@ pub async fn the_doctor_finds_narrow_and_closed_tunnels_and_a_bundle_has_its_rep
         std::fs::set_permissions(&kubectl, std::fs::Permissions::from_mode(0o755))?;
         let archive = folder.join("bundle.tar.gz").display().to_string();
         for words in [
-            &["bundle", "-o", &archive][..],
+            &["bundle", "--rows", "-o", &archive][..],
             &["capture", "shop/web-0", "--seconds", "1"],
         ] {
             let mut plugin = Command::from(weft(words));
@@ -214,6 +226,7 @@ pub async fn the_doctor_finds_narrow_and_closed_tunnels_and_a_bundle_has_its_rep
             ("doctor.txt", "Tunnels: "),
             ("status.json", "Replica lost has not answered"),
             ("flows-n2.txt", "pod shop/db-0"),
+            ("northbound.txt", "shop_db-0"),
             ("logs.txt", "a line"),
             ("about.txt", "events.txt is missing"),
         ] {
@@ -225,7 +238,16 @@ pub async fn the_doctor_finds_narrow_and_closed_tunnels_and_a_bundle_has_its_rep
         answers(&format!("bundle -o {archive}"), 2, &["exists"]).await?;
 
         node.stop_vswitchd().await?;
-        answers("doctor", 1, &["✗ Node n2", "? Not known: tunnels of n2"]).await?;
+        answers(
+            "doctor",
+            1,
+            &[
+                "✗ Node n2",
+                "last packet to a neighbour (n1)",
+                "? Not known: tunnels of n2",
+            ],
+        )
+        .await?;
         for command in [
             "flows n2",
             "drops n2",
@@ -238,6 +260,37 @@ pub async fn the_doctor_finds_narrow_and_closed_tunnels_and_a_bundle_has_its_rep
         answers("flows n2 --drift", 0, &["✓"]).await
     })
     .await
+}
+
+/// tcpdump reads `-w -` while it is written. When tcpdump ends, the capture ends too.
+async fn is_read_from_a_pipe(from: &Pod, to: &Pod) -> Result<()> {
+    let mut writer = capture(&format!("{} -w - --seconds 3600", to.name())).await?;
+    let pipe: Stdio = writer.stdout.take().context("stdout")?.try_into()?;
+    let reader = Command::new("tcpdump")
+        .args(["-n", "-c", "1", "-r", "-", "icmp"])
+        .stdin(pipe)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()?;
+    eventually(async || {
+        must_reach(from, to, Family::Ipv4).await?;
+        writer.try_wait()?.context("the capture goes on")
+    })
+    .await?;
+    let (written, read) = (
+        writer.wait_with_output().await?,
+        reader.wait_with_output().await?,
+    );
+    ensure!(
+        String::from_utf8_lossy(&read.stdout).contains("ICMP echo"),
+        "{read:?}"
+    );
+    ensure!(
+        written.status.success() && String::from_utf8_lossy(&written.stderr).contains("✓ Captured"),
+        "{written:?}"
+    );
+    ensure!(!is_tapped(to.node()).await?);
+    Ok(())
 }
 
 /// Starts `weft capture`, and waits until it captures. It is killed when dropped.
@@ -278,7 +331,7 @@ async fn is_tapped(node: &Node) -> Result<bool> {
 const KUBECTL: &str = r#"#!/bin/sh
 case "$3 $4" in
 "get pods") printf 'here,\nlost,\n' ;;
-"exec here") until [ "$1" = __query ]; do shift; done; exec "$PROGRAM" "$@" ;;
+"exec here") until [ "$1" = /weft ]; do shift; done; shift; exec "$PROGRAM" "$@" ;;
 logs*) echo "a line" ;;
 *) exit 1 ;;
 esac

@@ -180,6 +180,7 @@ pub async fn services_are_reached_from_hosts_and_outside_and_see_the_right_clien
         let near_n1 = service("near-n1", "n1", host(1), 7, "Local");
         let all = [&to_a, &to_b, &to_n1, &to_n2, &near_a, &near_b, &near_n1];
         expose(lab, &all).await?;
+        traces_follow_outside_clients().await?;
         for before in ["", "the switch was killed", "the set-up ran again"] {
             match before {
                 "" => {}
@@ -248,6 +249,33 @@ pub async fn services_are_reached_from_hosts_and_outside_and_see_the_right_clien
         Ok(())
     })
     .await
+}
+
+async fn traces_follow_outside_clients() -> anyhow::Result<()> {
+    let by_address = format!("{}:30005", underlay(1, Family::Ipv4));
+    for (to, status, parts) in [
+        (
+            "shop/to-b:t",
+            0,
+            &["Delivered to shop/b", "for 192.0.2.2:80 reach n1"][..],
+        ),
+        (
+            "shop/near-b --via n1",
+            1,
+            &["no endpoint that this node may use"],
+        ),
+        ("shop/near-b --via n2", 0, &["Delivered to shop/b"]),
+        ("shop/near-b --via n3", 2, &["Nearest: n1, n2"]),
+        (
+            "node/n2:30001",
+            0,
+            &["Delivered to shop/a", "node port 30001 reach n2"],
+        ),
+        (&by_address, 0, &["Delivered to shop/a"]),
+    ] {
+        super::inspect::answers(&format!("trace 203.0.113.9 {to}"), status, parts).await?;
+    }
+    Ok(())
 }
 
 pub async fn a_closed_pod_answers_its_host_and_nothing_that_the_host_forwards() -> anyhow::Result<()>

@@ -18,12 +18,12 @@ pub fn shop() -> String {
     let pod = |namespace, name: &str, node| {
         let app = name.split('-').next().unwrap_or(name);
         format!(
-            "kind: Pod\nmetadata: {{name: {name}, namespace: {namespace}, labels: {{app: {app}}}}}\nspec: {{nodeName: {node}, containers: []}}\n"
+            "kind: Pod\nmetadata: {{name: {name}, namespace: {namespace}, labels: {{app: {app}}}}}\nspec: {{nodeName: {node}, containers: [{{name: c, ports: [{{name: http, containerPort: 80}}]}}]}}\n"
         )
     };
     let service = |name, app, address, port| {
         format!(
-            "kind: Service\nmetadata: {{name: {name}, namespace: shop}}\nspec: {{clusterIP: {address}, selector: {{app: {app}}}, ports: [{{port: {port}}}]}}\n"
+            "kind: Service\nmetadata: {{name: {name}, namespace: shop}}\nspec: {{clusterIP: {address}, selector: {{app: {app}}}, ports: [{{name: main, port: {port}}}]}}\n"
         )
     };
     let tenant = |name| [("router", name), ("subnets", "10.0.0.0/24")];
@@ -82,7 +82,15 @@ pub async fn a_trace_names_the_cause_and_agrees_with_real_packets() -> Result<()
             ("trace red/b blue/a", 1, &["blue/a is in another network", "red/a"]),
             ("trace red/b shop/web", 1, &["in another network"]),
             ("trace shop/web-0 shop/nowhere", 1, &["Pod shop/nowhere has no network", REFUSED]),
-            ("trace shop/web-0 shop/all:80", 2, &["has no virtual address"]),
+            ("trace shop/db-0 shop/all:80", 0, &["all 2 paths: to shop/web-0, shop/web-1", "is headless"]),
+            ("trace shop/db-0 all.shop.svc:main --minimal", 0, &["tcp.dst == 80", "shop_web-0", "tcp.dst == 80", "shop_web-1"]),
+            ("trace shop/db-0 web-1.all.shop.svc:80", 0, &["✓ Delivered to shop/web-1"]),
+            ("trace shop/web-0 shop/db:main", 1, &[empty]),
+            ("trace shop/web-0 shop/web:mian", 1, &["has no port mian", "Its ports: main (80)."]),
+            ("trace shop/web-0 shop/db-0:http", 0, &["allowed by NetworkPolicy shop/db"]),
+            ("trace shop/web-0 shop/db-0:sql", 1, &["has no port sql", "http (80)"]),
+            ("trace shop/web-0 shop/web-1:81 --send", 1, &["✗ Refused by shop/web-1: no program listens on", ":81"]),
+            ("trace shop/web-0 shop/web-1 --send", 0, &["Not every receiver was asked"]),
             ("trace shop/wbe-0 shop/web", 2, &["Nearest: shop/web-0"]),
             ("pod web-1", 2, &["Nearest: shop/web-1"]),
             ("pod 10.0.0.2", 2, &["blue/a, red/a"]),
@@ -96,6 +104,13 @@ pub async fn a_trace_names_the_cause_and_agrees_with_real_packets() -> Result<()
         }
         eventually(async || reach(&web, &db, Probe::Tcp(80), Family::Ipv6).await.context("not reached")).await?;
         ensure!(reach(&web, &db, Probe::Icmp, Family::Ipv4).await.is_none());
+        for family in ["ipv4", "ipv6"] {
+            answers(&format!("trace shop/web-0 shop/db-0:80 --send --family {family}"), 0, &["A program listens on"]).await?;
+        }
+        lab.nbctl("lr-add own -- lr-route-add own 10.7.0.0/16 discard").await?;
+        answers("changes 10.7.", 0, &["route to 10.7.0.0/16 via discard added"]).await?;
+        lab.nbctl("lr-del own").await?;
+        answers("changes 10.7.", 0, &["route to 10.7.0.0/16 via discard removed"]).await?;
         lab.write("case", Some(&shop().replace("app: database", "app: db")))?;
         answers("status --check", 0, &["! 1 warning"]).await?;
         answers("changes Service --limit 1", 0, &["Service shop/db changed: 1 endpoint  all after"]).await?;

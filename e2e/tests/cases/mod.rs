@@ -6,7 +6,6 @@ mod affinity;
 mod attach;
 mod bad_input;
 mod basic;
-mod browser;
 mod by_hand;
 mod by_nbctl;
 mod churn;

@@ -6,9 +6,9 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
+use weft_e2e::browser::Browser;
 use weft_fabric::{patience::scaled, probe::Family, switch};
 
-use super::browser::Browser;
 use super::inspect::{PODS, enable_loopback, expect_an_outage, get, shop};
 use super::lab::{self, PATIENCE, weft};
 

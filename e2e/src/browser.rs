@@ -3,6 +3,7 @@
 //! Must not: know weft's pages.
 
 use std::process::Stdio;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -10,21 +11,26 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, ChildStdout, Command};
 use weft_fabric::patience::scaled;
 
-use super::{inspect::eventually, lab::PATIENCE};
-
+/// A browser with one tab. It ends when dropped. Every method fails if Chromium has ended, refuses a call or does not answer.
+#[derive(Debug)]
 pub struct Browser {
     process: Child,
     replies: BufReader<ChildStdout>,
     /// The session of its only tab.
     session: Value,
     calls: u64,
+    _home: tempfile::TempDir,
 }
 
+#[allow(clippy::missing_errors_doc, reason = "the type has them")]
 impl Browser {
+    /// Starts Chromium at an address.
     pub async fn open(url: &str) -> Result<Browser> {
+        let home = tempfile::tempdir()?;
         let mut shell = Command::new("sh");
         shell
             .args(["-c", START])
+            .env("HOME", home.path())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
         let mut process = shell.kill_on_drop(true).spawn()?;
@@ -34,6 +40,7 @@ impl Browser {
             replies,
             session: json!(""),
             calls: 0,
+            _home: home,
         };
         let tab = browser
             .call("Target.createTarget", json!({"url": url}))
@@ -43,6 +50,7 @@ impl Browser {
         Ok(browser)
     }
 
+    /// Calls a method of the protocol, and returns its result.
     pub async fn call(&mut self, method: &str, parameters: Value) -> Result<Value> {
         self.calls += 1;
         let call = json!({"id": self.calls, "sessionId": self.session, "method": method, "params": parameters});
@@ -50,10 +58,8 @@ impl Browser {
         pipe.write_all(format!("{call}\0").as_bytes()).await?;
         loop {
             let mut message = Vec::new();
-            let read = tokio::time::timeout(
-                scaled(PATIENCE * 2),
-                self.replies.read_until(0, &mut message),
-            );
+            let read =
+                tokio::time::timeout(scaled(PATIENCE), self.replies.read_until(0, &mut message));
             read.await
                 .with_context(|| format!("no reply to {call}"))??;
             ensure!(
@@ -68,6 +74,7 @@ impl Browser {
         }
     }
 
+    /// Returns the value of a script, or of its promise.
     pub async fn evaluate(&mut self, script: &str) -> Result<Value> {
         let parameters = json!({"expression": script, "returnByValue": true, "awaitPromise": true});
         let mut result = self.call("Runtime.evaluate", parameters).await?;
@@ -77,17 +84,18 @@ impl Browser {
 
     /// Waits until the page has loaded and shows a text.
     pub async fn shows(&mut self, wanted: &str) -> Result<()> {
-        eventually(async || {
-            let text = self
+        let deadline = Instant::now() + scaled(PATIENCE);
+        let mut ticks = tokio::time::interval(Duration::from_millis(100));
+        loop {
+            ticks.tick().await;
+            match self
                 .evaluate("document.readyState == 'complete' && document.body.innerText")
-                .await?;
-            ensure!(
-                text.as_str().is_some_and(|it| it.contains(wanted)),
-                "no {wanted:?} in {text}"
-            );
-            Ok(())
-        })
-        .await
+                .await
+            {
+                Ok(Value::String(text)) if text.contains(wanted) => return Ok(()),
+                other => ensure!(Instant::now() < deadline, "no {wanted:?} in {other:?}"),
+            }
+        }
     }
 
     /// Clicks the first link with this text.
@@ -110,6 +118,7 @@ impl Browser {
     }
 }
 
+const PATIENCE: Duration = Duration::from_secs(60);
 /// The protocol uses the descriptors 3 and 4. Chromium's own sandbox does not work for root.
-const START: &str = "HOME=/run/browser exec \"$(command -v chromium-headless-shell || command -v google-chrome || command -v chromium)\" \
-    --headless --no-sandbox --disable-gpu --user-data-dir=/run/browser --remote-debugging-pipe 3<&0 4>&1 >&2";
+const START: &str = "exec \"$(command -v chromium-headless-shell || command -v google-chrome || command -v chromium)\" \
+    --headless --no-sandbox --disable-gpu --log-level=3 --user-data-dir=\"$HOME\" --remote-debugging-pipe 3<&0 4>&1 >&2";
