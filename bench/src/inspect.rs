@@ -1,81 +1,73 @@
-//! The answers of commands, a page and a scrape in a very large cluster: from the query to the text, by way of JSON.
+//! Every command, the page and a scrape in a very large cluster. A command is timed from the start of its process to its end.
 //!
-//! Not included: the start of the command's process, kubectl, and northd's part.
+//! One machine cannot run a thousand switches. So the same objects are measured twice:
 //!
-//! Must not: start a process.
+//! | file | cluster | for |
+//! | --- | --- | --- |
+//! | `attached.rs` | compiler and observer with every pod attached, without switches and northd | answers from the controller's memory |
+//! | `running.rs` | `weft run` with one real switch; the other nodes are unreachable | commands that read a switch, northd or the database |
+//!
+//! Must not: time a command that has not printed its answer.
 
-use std::cell::RefCell;
+mod attached;
+mod running;
+
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
-use serde_json::{from_value, json};
-use weft_compiler::pipeline::TUNNEL_OFPORT;
-use weft_compiler::{Binding, Compiler, Input, Node, NodeName, Ofport};
-use weft_inspect::document::Layout;
-use weft_inspect::page::{self, Source};
-use weft_inspect::query::{Name, Packet, Trace};
-use weft_inspect::snapshot::Counters;
-use weft_inspect::{Answer, Exit, Observer, Query, Snapshot, metrics};
-use weft_northd::index::{Config, Index, NbRow, Object};
-use weft_schema::{keys, nb::Change};
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use tokio::process::Command;
 
-use crate::compile::OPTIONS;
 use crate::report::Report;
 
 /// Measures a cluster of this many nodes.
-pub async fn measure(nodes: u16, report: &mut Report) -> Result<()> {
-    let pods = u32::from(nodes) * ON_NODE;
-    report.title(&format!(
-        "answers about {nodes} nodes, {pods} pods and {nodes} Services"
-    ))?;
-    let cluster = Cluster::new(nodes)?;
-    let name = |text| Name::new(text, "ns0");
-    let trace = |to| {
-        let packet = Packet::Between {
-            from: name("pod0"),
-            to: name(to),
-            probe: None,
-            is_ipv4: None,
-        };
-        Query::Trace(Trace {
-            packet,
-            forms: Vec::new(),
-        })
-    };
-    for (title, query) in [
-        ("status", Query::Status),
-        ("nodes", Query::Nodes),
-        ("changes", Query::Changes(20, String::new())),
-        ("pod", Query::Pod(name("pod0"))),
-        ("trace to a pod", trace("ns1/pod99")),
-        ("trace to a Service with 10 endpoints", trace("ns1/web:80")),
-    ] {
-        let command = async || {
-            let answer = Answer::new(
-                &query,
-                &cluster.ask(&query).await.map_err(anyhow::Error::msg)?,
-                0,
-            );
-            let text = answer.text(Layout::default());
-            ensure!(answer.exit == Exit::Fine, "{title}: {text}");
-            Ok(text)
-        };
-        time(title, command, report).await?;
+pub async fn measure(weft: &Path, nodes: u16, report: &mut Report) -> Result<()> {
+    let (weft, nodes) = (&weft.canonicalize()?, usize::from(nodes));
+    let size = format!(
+        "{nodes} nodes, {} pods and {nodes} Services",
+        nodes * ON_NODE
+    );
+    report.title(&format!("commands about {size}, all attached"))?;
+    attached::measure(weft, nodes, report).await?;
+    report.title(&format!("commands about {size}, with one real switch"))?;
+    running::measure(weft, nodes, report).await
+}
+
+/// The program, and the directory with its controller's sockets.
+struct Prompt<'a> {
+    weft: &'a Path,
+    directory: PathBuf,
+}
+
+impl Prompt<'_> {
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(self.weft);
+        command
+            .args(line.split(' '))
+            .current_dir(&self.directory)
+            .kill_on_drop(true);
+        command.env("WEFT_SOCKET", "status.sock").env(
+            "OVN_NB_DB",
+            format!("unix:{}/nb.sock", self.directory.display()),
+        );
+        command
     }
-    time(
-        "overview page",
-        async || page::render("/", "", &cluster, 0).await.context("a page"),
-        report,
-    )
-    .await?;
-    let scrape = async || {
-        Ok(metrics::encode(cluster.observer.answer(
-            &Query::Metrics,
-            None,
-            0,
-        )))
-    };
-    time("scrape", scrape, report).await
+
+    /// Runs a command, which must print `part`. If that is empty, it must succeed.
+    async fn run(&self, line: &str, part: &str) -> Result<String> {
+        let output = self.command(line).output().await?;
+        let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+        ensure!(
+            text.contains(part) && (output.status.success() || !part.is_empty()),
+            "weft {line}: {text}"
+        );
+        Ok(text)
+    }
+
+    async fn time(&self, line: &str, part: &str, report: &mut Report) -> Result<()> {
+        time(line, async || self.run(line, part).await, report).await
+    }
 }
 
 async fn time(
@@ -84,7 +76,7 @@ async fn time(
     report: &mut Report,
 ) -> Result<()> {
     let (mut times, mut bytes) = (Vec::new(), 0);
-    for _ in 0..ROUNDS {
+    while times.len() < ROUNDS && times.iter().sum::<Duration>() < ENOUGH {
         let begin = Instant::now();
         bytes = run().await?.len();
         times.push(begin.elapsed());
@@ -92,110 +84,33 @@ async fn time(
     report.times(&format!("{title}, {} kB", bytes.div_ceil(1000)), times)
 }
 
-struct Cluster {
-    observer: Observer,
-    compiler: RefCell<Compiler>,
-}
-
-impl Source for Cluster {
-    async fn ask(&self, query: &Query) -> Result<Snapshot, String> {
-        let snapshot = self
-            .observer
-            .answer(query, Some(&mut self.compiler.borrow_mut()), 0);
-        let sent = serde_json::to_string(&snapshot).and_then(|line| serde_json::from_str(&line));
-        sent.map_err(|error| error.to_string())
-    }
-}
-
-impl Cluster {
-    fn new(count: u16) -> Result<Cluster> {
-        let nodes = Vec::from_iter((0..count).map(|number| NodeName::from(format!("n{number}"))));
-        let mut inputs = rows(&nodes)?;
-        let mut observer = Observer::default();
-        observer.set_nodes(nodes.iter().map(|node| (node.clone(), true)).collect(), 0);
-        let tunnel_ofport = Ofport::new(TUNNEL_OFPORT).context("the tunnel's port")?;
-        for (node, number) in nodes.into_iter().zip(1u16..) {
-            let [high, low] = number.to_be_bytes();
-            observer.counted(&node, Counters::default(), 0);
-            // No query reads the OpenFlow of a node, and it would take most of the memory.
-            inputs.push(Input::Kept(node.clone(), false));
-            inputs.push(Input::Node(
-                node,
-                Some(Node {
-                    encap_ip: [172, 16, high, low].into(),
-                    tunnel_ofport,
-                }),
-            ));
-        }
-        observer.compiling(&inputs, 0);
-        let mut compiler = Compiler::new(OPTIONS);
-        inputs.into_iter().for_each(|input| compiler.apply(input));
-        observer.compiled(&compiler.compile(), Duration::ZERO);
-        Ok(Cluster {
-            observer,
-            compiler: compiler.into(),
-        })
-    }
-}
-
-/// The rows and bindings of as many namespaces as nodes. Each has a Service, and its pods on 20 nodes.
-fn rows(nodes: &[NodeName]) -> Result<Vec<Input>> {
-    let mut index = Index::new(Config::default())?;
-    index.set_nodes(nodes.iter().map(NodeName::as_str));
-    for first in 0..nodes.len() {
-        let namespace = format!("ns{first}");
-        index.apply(Object::Namespace(from_value(
-            json!({"metadata": {"name": namespace}}),
-        )?));
-        index.apply(Object::Service(from_value(json!({
+/// The objects of a namespace: a Service with 10 endpoints, and pods on 20 nodes. There are as many namespaces as nodes.
+fn objects(number: usize, nodes: usize) -> impl Iterator<Item = Value> {
+    let namespace = format!("ns{number}");
+    let first = [
+        json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}),
+        json!({
+            "apiVersion": "v1", "kind": "Service",
             "metadata": {"namespace": namespace, "name": "web"},
-            "spec": {"selector": {"app": "0"}, "ports": [{"port": 80}]},
-        }))?));
-        for number in 0..ON_NODE as usize {
-            let pod: k8s_openapi::api::core::v1::Pod = from_value(json!({
-                "metadata": {"namespace": namespace, "name": format!("pod{number}"), "labels": {"app": (number / 10).to_string()}},
-                "spec": {"nodeName": nodes[(first + number % 20) % nodes.len()].as_str(), "containers": []},
-            }))?;
-            index.apply(pod.into());
-        }
-    }
-    let (mut inputs, mut ofports) = (Vec::new(), std::collections::BTreeMap::new());
-    for row in index
-        .translate()
-        .changes
-        .into_iter()
-        .filter_map(|change| change.new)
-    {
-        let uuid = row.uuid();
-        let change = match row {
-            NbRow::LogicalSwitchPort(row) => {
-                if let Some(node) = row.options.get(keys::REQUESTED_CHASSIS) {
-                    let last = ofports
-                        .entry(node.clone())
-                        .and_modify(|it| *it += 1)
-                        .or_insert(1);
-                    let ofport = Ofport::new(*last).context("a port number")?;
-                    let binding = Binding {
-                        node: node.as_str().into(),
-                        ofport,
-                        enforced_mtu: None,
-                    };
-                    inputs.push(Input::Binding(row.name.as_str().into(), Some(binding)));
-                }
-                Change::LogicalSwitchPort(uuid, Some(row))
-            }
-            NbRow::LogicalSwitch(row) => Change::LogicalSwitch(uuid, Some(row)),
-            NbRow::LogicalRouter(row) => Change::LogicalRouter(uuid, Some(row)),
-            NbRow::LogicalRouterPort(row) => Change::LogicalRouterPort(uuid, Some(row)),
-            NbRow::LoadBalancer(row) => Change::LoadBalancer(uuid, Some(row)),
-            NbRow::LoadBalancerGroup(row) => Change::LoadBalancerGroup(uuid, Some(row)),
-            _ => continue,
-        };
-        inputs.push(Input::Nb(change));
-    }
-    Ok(inputs)
+            "spec": {"selector": {"app": "0"}, "ports": [{"name": "http", "port": 80}]},
+        }),
+    ];
+    first.into_iter().chain((0..ON_NODE).map(move |pod| {
+        json!({
+            "apiVersion": "v1", "kind": "Pod",
+            "metadata": {"namespace": namespace, "name": format!("pod{pod}"), "uid": format!("{number}-{pod}"), "labels": {"app": (pod / 10).to_string()}},
+            "spec": {"nodeName": format!("n{}", node_of(number, pod, nodes)), "containers": []},
+        })
+    }))
+}
+
+/// The number of a pod's node, from 1.
+fn node_of(namespace: usize, pod: usize, nodes: usize) -> usize {
+    (namespace + pod % 20) % nodes + 1
 }
 
 /// Pods of each node, and of each namespace.
-const ON_NODE: u32 = 100;
+const ON_NODE: usize = 100;
 const ROUNDS: usize = 5;
+/// Time after which a slow command is not repeated.
+const ENOUGH: Duration = Duration::from_secs(2);

@@ -14,6 +14,7 @@ mod cluster;
 mod compile;
 mod connections;
 mod controller;
+mod inputs;
 mod inspect;
 mod ovn;
 mod policies;
@@ -171,7 +172,7 @@ async fn measure(arguments: &Arguments) -> Result<()> {
         })?;
     }
     if wanted(Measurement::Inspect) {
-        inspect::measure(arguments.inspected, &mut report).await?;
+        inspect::measure(&arguments.weft, arguments.inspected, &mut report).await?;
     }
     if wanted(Measurement::AddedPod) {
         added::measure(&arguments.weft, arguments.rounds, &mut report).await?;

@@ -6,12 +6,12 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use weft_compiler::pipeline::TUNNEL_OFPORT;
-use weft_compiler::{Binding, Compilation, Compiler, Input, Node, NodeName, Ofport};
+use weft_compiler::{Compilation, Compiler, NodeName};
 use weft_northd::index::{Config, Index, NbRow, Object, RowDelta};
-use weft_schema::{keys, nb::Change};
+use weft_schema::keys;
 
 use crate::compile::OPTIONS;
+use crate::inputs::Nodes;
 use crate::process;
 use crate::report::{Report, milliseconds};
 
@@ -189,55 +189,22 @@ fn objects(
 /// A compiler that knows all rows, and one node with its pods.
 struct FirstNode {
     compiler: Compiler,
-    ports: u16,
+    nodes: Nodes,
 }
 
 impl FirstNode {
     const NAME: &str = "n0";
 
     fn new() -> Result<Self> {
-        let node = Node {
-            encap_ip: [192, 0, 2, 1].into(),
-            tunnel_ofport: Ofport::new(TUNNEL_OFPORT).context("the tunnel's port")?,
-        };
-        let mut compiler = Compiler::new(OPTIONS);
-        compiler.apply(Input::Node(Self::NAME.into(), Some(node)));
-        Ok(Self { compiler, ports: 0 })
+        let (mut compiler, mut nodes) = (Compiler::new(OPTIONS), Nodes::default());
+        compiler.apply(nodes.add(Self::NAME)?);
+        Ok(Self { compiler, nodes })
     }
 
     fn compile(&mut self, changes: Vec<RowDelta>) -> Result<Compilation> {
-        for row in changes.into_iter().filter_map(|change| change.new) {
-            let uuid = row.uuid();
-            let change = match row {
-                NbRow::LogicalSwitch(row) => Change::LogicalSwitch(uuid, Some(row)),
-                NbRow::LogicalSwitchPort(row) => {
-                    let chassis = row.options.get(keys::REQUESTED_CHASSIS);
-                    if chassis.is_some_and(|name| name == Self::NAME) {
-                        self.bind(&row.name)?;
-                    }
-                    Change::LogicalSwitchPort(uuid, Some(row))
-                }
-                NbRow::LogicalRouter(row) => Change::LogicalRouter(uuid, Some(row)),
-                NbRow::LogicalRouterPort(row) => Change::LogicalRouterPort(uuid, Some(row)),
-                NbRow::PortGroup(row) => Change::PortGroup(uuid, Some(row)),
-                NbRow::Acl(row) => Change::Acl(uuid, Some(row)),
-                _ => continue,
-            };
-            self.compiler.apply(Input::Nb(change));
-        }
+        self.nodes
+            .convert(changes, |input| self.compiler.apply(input))?;
         Ok(self.compiler.compile())
-    }
-
-    fn bind(&mut self, port: &str) -> Result<()> {
-        self.ports += 1;
-        let binding = Binding {
-            node: Self::NAME.into(),
-            ofport: Ofport::new(self.ports).context("a port number")?,
-            enforced_mtu: None,
-        };
-        self.compiler
-            .apply(Input::Binding(port.into(), Some(binding)));
-        Ok(())
     }
 
     fn flows(&self) -> Result<usize> {
