@@ -247,7 +247,14 @@ fn a_trace_among_thousands_of_units_writes_only_those_on_its_path() {
         block(7, 9) + 1,
     );
     let switched = (by_hand(), "ls0-0", 0x0a00_0002, 0x0a00_0709);
-    for (network, port, from, to) in [located, switched] {
+    for (mut network, port, from, to) in [located, switched] {
+        let (vip, endpoint) = (0x0a60_0001, ipv4(to));
+        let services = (vip..vip + 200)
+            .map(|it| network.balancer(&ipv4(it), "tcp", &[(&ipv4(it), &endpoint)]));
+        let services = Vec::from_iter(services);
+        for switch in network.switches.values_mut() {
+            switch.load_balancer.clone_from(&services);
+        }
         let options = Options {
             keeps_logical_flows: false,
             ..Options::default()
@@ -259,7 +266,7 @@ fn a_trace_among_thousands_of_units_writes_only_those_on_its_path() {
         packet.set(Symbol::EthType, 0x800u16);
         packet.set(Symbol::IpTtl, 64u8);
         packet.set(Symbol::Ip4Src, from as u128);
-        packet.set(Symbol::Ip4Dst, to as u128);
+        packet.set(Symbol::Ip4Dst, vip as u128);
         let (switch, _) = compiler.topology().find_port(port).unwrap();
         let excerpt = compiler.excerpt();
         let outcome = interpret(&excerpt, &node_name(1), switch, port, &packet);
