@@ -20,7 +20,7 @@ use super::id::{NetworkId, PortId};
 use super::network_spec::{Declaration, NetworkSpec};
 use super::pods::Pods;
 use super::problems::{Problems, Subject};
-use super::settings::{Settings, display_list};
+use super::settings::{Settings, display_list, overlap};
 use crate::diagnostic::Diagnostic;
 
 /// The networks that exist, and those that objects or pods ask for.
@@ -30,6 +30,10 @@ pub(crate) struct Networks {
     entries: HashMap<NetworkId, Entry>,
     /// Networks that exist, by router.
     on_router: BTreeMap<Arc<str>, BTreeSet<NetworkId>>,
+    /// Their subnets, by router.
+    subnets: BTreeMap<Arc<str>, BTreeMap<IpNet, NetworkId>>,
+    /// Routers that got or lost a subnet in this translation.
+    resized: BTreeSet<Arc<str>>,
     /// Networks with changes of their object or pods.
     suspects: BTreeSet<NetworkId>,
 }
@@ -50,6 +54,8 @@ pub(crate) struct NetworkChanges {
     pub(crate) networks: BTreeSet<NetworkId>,
     /// Routers that got or lost a network.
     pub(crate) routers: BTreeSet<Arc<str>>,
+    /// Routers that got or lost a subnet.
+    pub(crate) resized: BTreeSet<Arc<str>>,
 }
 
 impl Networks {
@@ -58,6 +64,8 @@ impl Networks {
             settings,
             entries: HashMap::new(),
             on_router: BTreeMap::new(),
+            subnets: BTreeMap::new(),
+            resized: BTreeSet::new(),
             suspects: BTreeSet::new(),
         }
     }
@@ -124,11 +132,16 @@ impl Networks {
         self.on_router.get(router).into_iter().flatten()
     }
 
-    /// The subnets of networks on a router.
-    pub(crate) fn subnets_on(&self, router: &str) -> impl Iterator<Item = (&NetworkId, &IpNet)> {
-        let networks = self.on_router(router);
-        let specs = networks.filter_map(|network| Some((network, self.spec(network)?)));
-        specs.flat_map(|(network, spec)| spec.subnets.iter().map(move |it| (network, it)))
+    /// A subnet on a router that overlaps a prefix, and its network.
+    pub(crate) fn overlapping(&self, router: &str, prefix: IpNet) -> Option<(&IpNet, &NetworkId)> {
+        // Subnets do not overlap each other, so only the last one that begins before the prefix ends can.
+        let mut before = self
+            .subnets
+            .get(router)?
+            .range(..=IpNet::from(prefix.broadcast()));
+        before
+            .next_back()
+            .filter(|(subnet, _)| overlap(subnet, &prefix))
     }
 
     /// Removes networks that are no longer wanted, then adds those that are. Networks of running pods are added first, so that no other
@@ -169,6 +182,7 @@ impl Networks {
             diagnostics.extend(self.postponed(network, pods));
             problems.set(Subject::Network(network.clone()), diagnostics);
         }
+        changes.resized = std::mem::take(&mut self.resized);
         changes
     }
 
@@ -222,6 +236,9 @@ impl Networks {
         if let Some(networks) = self.on_router.get_mut(&removed.router) {
             networks.remove(network);
         }
+        for subnet in &removed.subnets {
+            self.resize(&removed.router).remove(&subnet.trunc());
+        }
         Some(removed.router)
     }
 
@@ -252,8 +269,17 @@ impl Networks {
         let router = Arc::clone(&spec.router);
         let networks = self.on_router.entry(Arc::clone(&router)).or_default();
         networks.insert(network.clone());
+        for subnet in &spec.subnets {
+            self.resize(&router).insert(subnet.trunc(), network.clone());
+        }
         self.entries.entry(network.clone()).or_default().spec = Some(spec);
         Ok(Some(router))
+    }
+
+    /// The subnets of a router, to add or remove one.
+    fn resize(&mut self, router: &Arc<str>) -> &mut BTreeMap<IpNet, NetworkId> {
+        self.resized.insert(Arc::clone(router));
+        self.subnets.entry(Arc::clone(router)).or_default()
     }
 
     /// The network that should exist; `None` if nothing asks for one.

@@ -43,6 +43,7 @@ use self::status::Status;
 use super::cluster::Cluster;
 use super::id::{NetworkId, PodId, PortId, ServiceId};
 use super::labels::{LabelSelector, Labels, PodSelector, SelectorId};
+use super::networks::NetworkChanges;
 use super::object::{Pod, namespace_of};
 use super::problems::{Problems, Subject};
 use super::settings::Settings;
@@ -221,26 +222,28 @@ impl Services {
         self.suspects.extend(checked.map(|(id, _)| id.clone()));
     }
 
-    /// Looks again at Services that may be on another router now, and at all others on the same routers.
-    pub(crate) fn suspect_networks(
-        &mut self,
-        networks: &BTreeSet<NetworkId>,
-        cluster: &Cluster<'_>,
-    ) {
-        if networks.is_empty() || self.entries.is_empty() {
-            return;
+    /// Looks again at Services that may be on another router now, and at those on routers with other subnets.
+    pub(crate) fn suspect_networks(&mut self, changes: &NetworkChanges, cluster: &Cluster<'_>) {
+        for network in &changes.networks {
+            if let NetworkId::Namespace(namespace) | NetworkId::Tenant(namespace) = network {
+                self.suspect_namespace(namespace);
+            }
         }
-        let routers = networks.iter().map(|network| match network {
-            NetworkId::Namespace(namespace) => cluster.router_of(namespace),
-            _ => cluster.router_of_network(network),
-        });
-        let routers: BTreeSet<Arc<str>> = routers.collect();
-        let is_affected = |id: &&ServiceId| {
-            networks.contains(&NetworkId::Namespace(Arc::clone(&id.namespace)))
-                || routers.contains(&cluster.router_of(&id.namespace))
-        };
-        let affected = self.entries.keys().filter(is_affected);
-        self.suspects.extend(affected.cloned());
+        if !changes.resized.is_empty() {
+            let is_there =
+                |id: &&ServiceId| changes.resized.contains(&cluster.router_of(&id.namespace));
+            self.suspects
+                .extend(self.entries.keys().filter(is_there).cloned());
+        }
+    }
+
+    fn suspect_namespace(&mut self, namespace: &str) {
+        let services = self
+            .entries
+            .range(ServiceId::new(namespace, "")..)
+            .map(|(id, _)| id);
+        let services = services.take_while(|id| *id.namespace == *namespace);
+        self.suspects.extend(services.cloned());
     }
 
     /// Looks again at Services that select pods with these ports, which got or lost an address.
@@ -250,10 +253,7 @@ impl Services {
             self.suspect_pod(pod, cluster.labels);
             if port.interface.name.is_some() && cluster.pods.is_tenant(&pod.namespace) {
                 // Their EndpointSlices have another address of the pod, and do not change.
-                let first = ServiceId::new(&pod.namespace, "");
-                let services = self.entries.range(first..).map(|(id, _)| id);
-                let services = services.take_while(|id| id.namespace == pod.namespace);
-                self.suspects.extend(services.cloned());
+                self.suspect_namespace(&pod.namespace);
             }
         }
     }

@@ -101,6 +101,18 @@ fn check_refused(objects: Vec<Object>, message: &str, expected_ports: &[&str]) {
     assert_eq!(ports(&index), expected_ports);
 }
 
+/// An index with IPv4 alone that stores addresses in annotations.
+fn leader_of_one_node() -> Index {
+    let config = Config {
+        cluster_cidrs: vec!["10.128.0.0/14".parse().unwrap()],
+        records: Records::Annotations,
+        ..Config::default()
+    };
+    let mut index = Index::new(config).unwrap();
+    index.set_nodes(["n1"]);
+    index
+}
+
 #[test]
 fn a_pod_becomes_a_port_of_its_namespaces_switch_on_the_cluster_router() {
     let mut index = dual();

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use super::addresses::Unassigned;
 use super::cluster::Cluster;
 use super::hosts::POD_CIDRS;
-use super::id::{NetworkId, PodId, PortId};
+use super::id::{PodId, PortId};
 use super::labels::SelectorId;
+use super::networks::NetworkChanges;
 use super::problems::Subject;
 use super::rows::Touched;
 use super::services::GroupId;
@@ -43,7 +44,7 @@ impl Index {
         let networks = self
             .networks
             .translate(&self.pods, &mut self.addresses, &mut self.problems);
-        touched.routers.extend(networks.routers);
+        touched.routers.clone_from(&networks.routers);
         touched.switches.clone_from(&networks.networks);
         touched.router_ports.clone_from(&networks.networks);
 
@@ -67,7 +68,7 @@ impl Index {
             .extend(self.addresses.take_touched_networks());
 
         let selected = self.labels.take_changes();
-        notes.extend(self.translate_services(&selected, &networks.networks, &touched.ports));
+        notes.extend(self.translate_services(&selected, &networks, &touched.ports));
         let cluster = cluster!(self);
         self.policies.translate(
             &selected,
@@ -116,7 +117,7 @@ impl Index {
     fn translate_services(
         &mut self,
         selected: &BTreeMap<SelectorId, BTreeSet<PodId>>,
-        networks: &BTreeSet<NetworkId>,
+        networks: &NetworkChanges,
         ports: &BTreeSet<PortId>,
     ) -> Vec<Note> {
         self.services.suspect_selectors(selected.keys().copied());

@@ -27,8 +27,7 @@ impl Networks {
             if !is_kept && is_on_cluster_router {
                 self.check_routing(subnet)?;
             }
-            let mut others = self.subnets_on(router);
-            if let Some((other, theirs)) = others.find(|(_, theirs)| overlap(theirs, subnet)) {
+            if let Some((theirs, other)) = self.overlapping(router, *subnet) {
                 return Err(format!(
                     "{subnet} overlaps {theirs} of {} on the same router {router}; \
                      choose another subnet, or another router with weft.dev/router",

@@ -46,6 +46,8 @@ impl Services {
         id: &ServiceId,
         cluster: &Cluster<'_>,
     ) -> (Vec<GroupedRow>, Vec<Diagnostic>) {
+        #[cfg(test)]
+        DRAFTS.set(DRAFTS.get() + 1);
         let Some(entry) = self.entries.get(id) else {
             return (Vec::new(), Vec::new());
         };
@@ -253,3 +255,9 @@ fn health_claim(number: u16) -> Claim {
 const PAIRS_MAX: usize = 250_000;
 /// Number of problems that are reported of one EndpointSlice.
 const FAULTS_SHOWN: usize = 10;
+
+#[cfg(test)]
+thread_local! {
+    /// Number of Services that this thread has translated.
+    pub(super) static DRAFTS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}

@@ -21,7 +21,7 @@ impl Cluster<'_> {
     }
 
     /// The router that a network is on, or the cluster's if the network does not exist.
-    pub(super) fn router_of_network(&self, network: &NetworkId) -> Arc<str> {
+    fn router_of_network(&self, network: &NetworkId) -> Arc<str> {
         let spec = self.networks.spec(network);
         Arc::clone(spec.map_or(&self.settings.router, |spec| &spec.router))
     }
@@ -71,8 +71,7 @@ impl Cluster<'_> {
         if let Some(network) = join.find(|network| network.contains(&address)) {
             return Some(format!("the join network {network}"));
         }
-        let mut subnets = self.networks.subnets_on(router);
-        let (network, subnet) = subnets.find(|(_, subnet)| subnet.contains(&address))?;
+        let (subnet, network) = self.networks.overlapping(router, address.into())?;
         Some(format!("{subnet} of namespace {}", network.shown()))
     }
 
@@ -90,10 +89,7 @@ impl Cluster<'_> {
                 .cluster_cidrs
                 .iter()
                 .any(|it| it.contains(&address))
-            || self
-                .networks
-                .subnets_on(router)
-                .any(|(_, it)| it.contains(&address))
+            || self.networks.overlapping(router, address.into()).is_some()
             || is_cluster && is_of_node()
     }
 }

@@ -369,13 +369,7 @@ fn another_replica_assigns_nothing_and_derives_the_same_rows_from_annotations() 
 
 #[test]
 fn a_running_pod_without_an_annotation_keeps_the_address_in_its_status_if_it_can() {
-    let config = Config {
-        cluster_cidrs: vec!["10.128.0.0/14".parse().unwrap()],
-        records: Records::Annotations,
-        ..Config::default()
-    };
-    let mut index = Index::new(config).unwrap();
-    index.set_nodes(["n1"]);
+    let mut index = leader_of_one_node();
     for (name, address) in [
         ("a", None),
         ("b", Some("10.128.7.1")),

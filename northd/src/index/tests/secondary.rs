@@ -193,13 +193,7 @@ fn a_key_without_effect_is_reported_unless_the_network_is_another_plugins() {
 
 #[test]
 fn the_status_is_written_unless_it_has_the_pods_addresses_already() {
-    let config = Config {
-        cluster_cidrs: vec!["10.128.0.0/14".parse().unwrap()],
-        records: Records::Annotations,
-        ..Config::default()
-    };
-    let mut index = Index::new(config).unwrap();
-    index.set_nodes(["n1"]);
+    let mut index = leader_of_one_node();
     index.apply(network("blue", BLUE));
     let web = |status| {
         pod(

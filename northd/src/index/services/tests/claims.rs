@@ -379,6 +379,39 @@ fn three_hundred_ports_or_five_thousand_endpoints_work_and_both_together_are_rep
 }
 
 #[test]
+fn a_namespace_and_its_first_pod_translate_no_service_of_another_unless_it_has_subnets() {
+    let mut index = without_hosts();
+    index.apply(simple("web", json!({"clusterIP": "10.7.0.5"})));
+    apply_pods(&mut index);
+    let served = vips(&index);
+    let namespace = |annotations| {
+        let metadata = json!({"name": "office", "annotations": annotations});
+        object(json!({"kind": "Namespace", "apiVersion": "v1", "metadata": metadata}))
+    };
+    let before = draft::DRAFTS.get();
+    index.apply(namespace(json!({})));
+    index.translate();
+    index.apply(pod(
+        "desk",
+        "n1",
+        json!({"metadata": {"namespace": "office"}}),
+    ));
+    index.translate();
+    index.delete(&crate::ObjectRef::pod("office", "desk"));
+    index.translate();
+    assert_eq!(draft::DRAFTS.get(), before);
+    index.apply(namespace(json!({"weft.dev/subnets": "10.7.0.0/24"})));
+    let reported = index.translate().reported;
+    assert!(
+        format!("{reported:?}").contains("10.7.0.0/24 of namespace office"),
+        "{reported:?}"
+    );
+    index.apply(namespace(json!({})));
+    assert_eq!(index.translate().resolved, reported);
+    assert_eq!(vips(&index), served);
+}
+
+#[test]
 fn an_endpoint_more_changes_one_row_and_a_service_more_changes_its_row_and_the_group() {
     let mut index = with_hosts();
     for number in 0..2000 {
