@@ -33,7 +33,7 @@ struct Sending<'a> {
     packet: Packet,
     /// True if the packet is a ping only because the request names no port.
     is_ping_by_default: bool,
-    /// The client outside the cluster whose packet the host `from` forwards.
+    /// A client outside the cluster. The host `from` forwards its packet.
     client: Option<std::net::IpAddr>,
 }
 
@@ -151,7 +151,7 @@ fn follow(
     Ok(traced)
 }
 
-/// Marks the paths whose receivers are probed.
+/// Marks the paths with a receiver that is probed.
 fn choose_sockets(traced: &mut Traced) {
     let probed = traced
         .paths

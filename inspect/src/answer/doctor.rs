@@ -15,7 +15,7 @@ use crate::words::{count, duration, list};
 
 pub(super) fn answer(snapshot: &Snapshot, now_ms: u64) -> Answer {
     let exam = &snapshot.exam;
-    let mut findings = nodes::problems(snapshot);
+    let mut findings = nodes::folded(nodes::problems(snapshot));
     let unknown = Vec::from_iter(snapshot.nodes.keys().filter(|it| !exam.covers(it)));
     findings.extend(unknown_nodes(snapshot, "tunnels", &unknown));
     if findings.is_empty() {

@@ -156,6 +156,16 @@ pub(super) fn problems(snapshot: &Snapshot) -> Vec<Finding> {
     findings.collect()
 }
 
+/// The first of these problems, and the number of the others.
+pub(super) fn folded(mut problems: Vec<Finding>) -> Vec<Finding> {
+    if let more @ 1.. = problems.len().saturating_sub(SHOWN) {
+        problems.truncate(SHOWN);
+        let summary = format!("{}: weft nodes lists them.", count(more, "more node"));
+        problems.push(Finding::new(Level::Problem, summary));
+    }
+    problems
+}
+
 /// For an unreachable node: a sentence about its last packet to a neighbour. It may forward without the controller.
 pub(crate) fn last_heard(snapshot: &Snapshot, name: &str) -> Option<String> {
     let node = snapshot.nodes.get(name).filter(|it| it.trouble.is_some())?;
@@ -170,6 +180,7 @@ pub(crate) fn last_heard(snapshot: &Snapshot, name: &str) -> Option<String> {
     )
 }
 
+const SHOWN: usize = 10;
 /// Delay with which a switch counts packets.
 const COUNTED_MS: u64 = 2_000;
 /// Time that a node may take for a change.

@@ -31,13 +31,7 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
     let more = |level, all: usize, shown, rest: &str| {
         (all > shown).then(|| Finding::new(level, format!("{} more {rest}.", all - shown)))
     };
-    let more_nodes = more(
-        Level::Problem,
-        of_nodes.len(),
-        NODES_SHOWN,
-        "nodes: weft nodes lists them",
-    );
-    findings.extend(of_nodes.into_iter().take(NODES_SHOWN).chain(more_nodes));
+    findings.extend(nodes::folded(of_nodes));
     findings.extend(snapshot.empty_services.iter().map(|(name, reason)| {
         Finding::new(Level::Problem, format!("Service {name} has no endpoints.")).with(reason)
     }));
@@ -98,5 +92,3 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
     let facts = json!({ "problems": problems, "warnings": refused, "nodes": nodes, "pods": pods, "services": services });
     Answer::of(findings, facts)
 }
-
-const NODES_SHOWN: usize = 10;

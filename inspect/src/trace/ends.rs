@@ -236,7 +236,7 @@ impl<'a> Ends<'a, '_> {
                 (address, _, 0) => address.to_string(),
                 (address, _, port) => SocketAddr::new(address, port).to_string(),
             };
-            self.notes.push(format!("No pod has {client}. This assumes an outside client whose packets for {at} reach {node}; --via names another node."));
+            self.notes.push(format!("No pod has {client}. It counts as an outside client, and its packets for {at} reach {node}; --via names another node."));
         }
         let is_ping_by_default = transport.0.is_none() && target.2 == 0;
         Ok(Sending {

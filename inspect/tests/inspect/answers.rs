@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use weft_compiler::{Binding, Compilation, Input, NodeName, Ofport};
 use weft_inspect::document::Layout;
+use weft_inspect::exam::{Exam, Step};
 use weft_inspect::{Answer, Exit, Observer, Query, Snapshot, metrics};
 
 use crate::HOSTILE;
@@ -187,4 +188,15 @@ fn a_silent_node_is_unreachable_since_its_last_message() {
     observer.set_silence(&node, None, 75_000);
     let closed = &observer.answer(&Query::Nodes, None, 80_000).nodes["n1"];
     assert_eq!(closed.state_ms, 30_000);
+}
+
+#[test]
+fn many_unreachable_nodes_are_folded() {
+    let nodes = (0..40).map(|number| (format!("n{number}"), json!({"trouble": ""})));
+    let snapshot = replica(true, nodes.collect());
+    for query in [Query::Status, Query::Exam(Exam::Doctor(0, Step::Close))] {
+        let text = Answer::new(&query, &snapshot, 0).text(Layout::default());
+        assert_eq!(text.matches("✗ Node").count(), 10, "{text}");
+        assert!(text.contains("30 more nodes"), "{text}");
+    }
 }
