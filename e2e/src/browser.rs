@@ -121,4 +121,4 @@ impl Browser {
 const PATIENCE: Duration = Duration::from_secs(60);
 /// The protocol uses the descriptors 3 and 4. Chromium's own sandbox does not work for root.
 const START: &str = "exec \"$(command -v chromium-headless-shell || command -v google-chrome || command -v chromium)\" \
-    --headless --no-sandbox --disable-gpu --log-level=3 --user-data-dir=\"$HOME\" --remote-debugging-pipe 3<&0 4>&1 >&2";
+    --headless --no-sandbox --disable-gpu --enable-logging=stderr --log-level=3 --user-data-dir=\"$HOME\" --remote-debugging-pipe 3<&0 4>&1 >&2";
