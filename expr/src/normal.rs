@@ -544,7 +544,12 @@ fn factor_product(
     // Addresses of a set by its name take a conjunctive match in any case. One for the whole product is better than one for each of its members.
     let is_set = |reference: &Reference| matches!(reference, Reference::Addresses(..));
     let has_set = |conjunct: &Conjunct| conjunct.references().any(is_set);
-    let is_conjunctive = has_set(&common) && !dimensions.is_empty()
+    // Otherwise each port of a group would get a flow for each member.
+    let has_group = common
+        .references()
+        .any(|it| matches!(it, Reference::Ports(..)));
+    let is_conjunctive = has_group && product > SMALL_PRODUCT
+        || has_set(&common) && !dimensions.is_empty()
         || dimensions.len() > 1 && dimensions.iter().flatten().any(has_set);
     if is_conjunctive || dimensions.len() > 1 && product > sum && product > SMALL_PRODUCT {
         bounded(sum)?;

@@ -234,3 +234,31 @@ fn a_rule_with_too_many_alternatives_is_reported_and_denies_everything() {
     assert!(message.contains("more than 1024 alternatives"), "{message}");
     assert!(message.contains("denies everything"), "{message}");
 }
+
+#[test]
+fn a_long_list_of_networks_takes_its_flows_once_for_all_ports_of_a_node() {
+    let mut network = shop();
+    let ports = [3, 4, 5].map(|ofport| add_api(&mut network, 1, ofport));
+    network.group("web", &ports);
+    let except = Vec::from_iter((0..=249).map(|number| format!("11.{number}.7.1"))).join(", ");
+    let block = format!("(ip4.src == 11.0.0.0/8 && ip4.src != {{{except}}})");
+    for rest in [
+        format!("{block} && ip"),
+        format!("{block} && tcp.dst == 80"),
+        format!("({block} || ip6.src == $api_ip6) && tcp.dst == {{80, 443, 8080}}"),
+    ] {
+        let mut network = network.clone();
+        let rule = network.rule(
+            "to-lport",
+            &format!("outport == @web && {rest}"),
+            "allow-related",
+        );
+        network.list_rule("web", rule);
+        let compiler = network.compile();
+        assert_eq!(compiler.diagnostics().next(), None);
+        assert_eq!(
+            lines_about(&compiler, &node_name(1), "nw_src=11."),
+            250 * 16 + 2
+        );
+    }
+}

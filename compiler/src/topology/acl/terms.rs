@@ -76,9 +76,13 @@ fn of_alternative(
     let factor = |family: &Expr| {
         factor_both(matches, family, &sets).map_err(|error| Unfit::Other(error.to_string()))
     };
-    let mut form = factor(&Expr::True)?;
+    let is_ip_only = needs_ip_address(matches);
+    let mut form = match is_ip_only {
+        true => NormalForm::default(),
+        false => factor(&Expr::True)?,
+    };
     // Alternatives of several families make large products. Each family alone makes small ones.
-    if !form.products.is_empty() || form.conjuncts.iter().any(names_addresses) {
+    if is_ip_only || !form.products.is_empty() || form.conjuncts.iter().any(names_addresses) {
         let is_ip = |conjunct: &Conjunct| {
             let kind = conjunct.field(Field::EthType);
             kind.is_some_and(|kind| [IPV4, IPV6].contains(&kind.value))
@@ -115,10 +119,36 @@ fn of_alternative(
             }
             continue;
         }
-        terms.push(term(reader, &common, &clauses, own)?);
+        match (term(reader, &common, &clauses, own), &clauses[..]) {
+            // A single clause only saves flows.
+            (Err(Unfit::Overlap), [only]) if !keeps_sets => {
+                open.extend(
+                    only.iter()
+                        .filter_map(|it| Some((common.and(it)?, Vec::new()))),
+                );
+            }
+            (term, _) => terms.push(term?),
+        }
     }
     terms.sort_by_cached_key(|term| format!("{term:?}"));
     Ok(terms)
+}
+
+/// Returns true if each alternative of a match compares an IP address.
+fn needs_ip_address(matches: &Expr) -> bool {
+    match matches {
+        Expr::And(members) => members.iter().any(needs_ip_address),
+        Expr::Or(members) => members.iter().all(needs_ip_address),
+        Expr::Compare { part, .. } => is_ip_address(part.symbol()),
+        _ => false,
+    }
+}
+
+const fn is_ip_address(symbol: Symbol) -> bool {
+    matches!(
+        symbol,
+        Symbol::Ip4Src | Symbol::Ip4Dst | Symbol::Ip6Src | Symbol::Ip6Dst
+    )
 }
 
 fn open_terms(form: NormalForm) -> Vec<(Conjunct, Vec<Vec<Conjunct>>)> {
@@ -207,7 +237,10 @@ fn term(
         read.iter().any(|clause| clause.iter().all(implies))
     };
     if !common.iter().all(is_implied) {
-        let (fields, set) = (common, None);
+        // A network or range that a clause divides further would make both test its field.
+        let is_divided = |it: &(Field, Masked)| it.1.mask != it.0.mask() && is_implied(it);
+        let fields = common.iter().copied().filter(|it| !is_divided(it));
+        let (fields, set) = (fields.collect(), None);
         read.push(vec![Alternative { fields, set }]);
     }
     match overlaps(&read) {
@@ -343,11 +376,7 @@ impl Sets for AclSets<'_, '_> {
                 *symbol == self.own && reader.first(cell::PortGroupsNamed(name)).is_some()
             }
             Reference::Addresses(symbol, name) => {
-                let is_ip = matches!(
-                    symbol,
-                    Symbol::Ip4Src | Symbol::Ip4Dst | Symbol::Ip6Src | Symbol::Ip6Dst
-                );
-                self.keeps_sets && is_ip && find_set(&mut reader, name).is_some()
+                self.keeps_sets && is_ip_address(*symbol) && find_set(&mut reader, name).is_some()
             }
         }
     }
