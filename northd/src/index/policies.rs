@@ -15,6 +15,7 @@
 //!
 //! Must not: know flows.
 
+mod budget;
 mod groups;
 mod naming;
 mod of_cluster;
@@ -28,6 +29,7 @@ use std::sync::Arc;
 use k8s_openapi::api::networking::v1 as networking;
 use uuid::Uuid;
 
+use self::budget::{Budget, NAMESPACE_FLOWS};
 use self::groups::{GroupKey, Groups, NamedPort};
 use self::naming::Naming;
 use self::rules::Acl;
@@ -46,6 +48,7 @@ pub(crate) struct Policies {
     entries: BTreeMap<PolicyId, Box<Entry>>,
     groups: Groups,
     naming: Naming,
+    budget: Budget,
     /// Pods with other named ports than before.
     renamed: BTreeSet<PodId>,
     /// Policies to look at again, some more than once.
@@ -60,6 +63,10 @@ pub(crate) struct Policies {
 #[derive(Debug)]
 struct Entry {
     spec: Spec,
+    /// See [`Spec::flows`].
+    flows: usize,
+    /// False if it allows nothing, because its namespace has no flows left.
+    fits: bool,
     problems: Vec<Diagnostic>,
     selectors: Selectors,
     /// The groups that it uses, each with its ACLs about the members.
@@ -120,6 +127,7 @@ impl Policies {
         let selectors = Selectors(selectors.collect());
         let (groups, acls) = match self.entries.remove(&id) {
             Some(before) => {
+                self.budget.replace(&id.namespace, before.flows, 0);
                 self.release(&id, before.selectors, labels);
                 (before.groups, before.acls)
             }
@@ -130,7 +138,11 @@ impl Policies {
                 self.naming.add(*selector, &id, (labels, &self.groups));
             }
         }
+        let flows = spec.flows();
+        self.budget.replace(&id.namespace, 0, flows);
         let entry = Entry {
+            flows,
+            fits: true,
             spec,
             problems,
             selectors,
@@ -147,6 +159,7 @@ impl Policies {
         };
         self.groups
             .replace(&entry.groups.into_iter().collect(), &BTreeMap::new());
+        self.budget.replace(&id.namespace, entry.flows, 0);
         let gone = entry.acls.into_iter().map(|acl| (acl, None));
         self.changed.extend(gone);
         self.release(id, entry.selectors, labels);
@@ -220,11 +233,10 @@ impl Policies {
         }
         for network in networks {
             if let NetworkId::Namespace(namespace) | NetworkId::Tenant(namespace) = network {
-                let first = PolicyId::new(PolicyKind::Network, namespace, "");
-                let policies = self.entries.range(first..).map(|(id, _)| id);
-                let is_there =
-                    |id: &&PolicyId| id.kind == PolicyKind::Network && id.namespace == *namespace;
-                let policies = policies.take_while(is_there);
+                let policies = self
+                    .entries
+                    .range(PolicyId::all_in(namespace))
+                    .map(|(id, _)| id);
                 self.suspects.extend(policies.cloned());
             }
         }
@@ -251,10 +263,29 @@ impl Policies {
                 self.groups.update(*selector, pod, cluster);
             }
         }
+        for namespace in self.budget.take_disputed() {
+            self.share_flows(&namespace);
+        }
         for id in BTreeSet::from_iter(std::mem::take(&mut self.suspects)) {
             self.draft(&id, cluster, problems);
         }
         self.groups.fill(cluster);
+    }
+
+    /// Decides which policies of a namespace fit its limit: the smallest ones.
+    fn share_flows(&mut self, namespace: &str) {
+        let mut policies: Vec<_> = self
+            .entries
+            .range_mut(PolicyId::all_in(namespace))
+            .collect();
+        policies.sort_by_key(|(_, entry)| entry.flows);
+        let mut flows = 0_usize;
+        for (id, entry) in policies {
+            flows = flows.saturating_add(entry.flows);
+            if std::mem::replace(&mut entry.fits, flows <= NAMESPACE_FLOWS) != entry.fits {
+                self.suspects.push(id.clone());
+            }
+        }
     }
 
     /// Makes the rows of a policy again, and reports its problems.
@@ -262,7 +293,15 @@ impl Policies {
         let Some(entry) = self.entries.get_mut(id) else {
             return;
         };
-        problems.set(Subject::Policy(id.clone()), entry.problems.clone());
+        let mut found = entry.problems.clone();
+        if !entry.fits {
+            let message = format!(
+                "needs {} flows on a node, and the policies of a namespace may have {NAMESPACE_FLOWS} together, so this one allows nothing; write fewer rules or exceptions",
+                entry.flows
+            );
+            found.insert(0, Diagnostic::new(id.reference(), "spec", message));
+        }
+        problems.set(Subject::Policy(id.clone()), found);
         let mut groups: BTreeMap<GroupKey, Vec<Uuid>> = BTreeMap::new();
         let mut acls = BTreeMap::new();
         let routers = match id.kind {
@@ -299,6 +338,12 @@ impl Policies {
 }
 
 impl PolicyId {
+    /// The range of all NetworkPolicies of a namespace.
+    fn all_in(namespace: &str) -> std::ops::Range<Self> {
+        let first = |namespace: &str| Self::new(PolicyKind::Network, namespace, "");
+        first(namespace)..first(&[namespace, "\0"].concat())
+    }
+
     pub(crate) fn reference(&self) -> ObjectRef {
         match self.kind {
             PolicyKind::Network => ObjectRef::network_policy(&self.namespace, &self.name),

@@ -42,7 +42,13 @@ pub(crate) struct Changes {
 
 impl Problems {
     /// Replaces the diagnostics of a subject; none if it has no problem.
-    pub(crate) fn set(&mut self, subject: Subject, diagnostics: Vec<Diagnostic>) {
+    pub(crate) fn set(&mut self, subject: Subject, mut diagnostics: Vec<Diagnostic>) {
+        let more = diagnostics.len().saturating_sub(SHOWN);
+        if let Some(last) = diagnostics.get_mut(SHOWN).filter(|_| more > 1) {
+            last.field.clear();
+            last.message = format!("has {more} more problems; correct the others to see them");
+            diagnostics.truncate(SHOWN.saturating_add(1));
+        }
         let before = match diagnostics.is_empty() {
             true => self.current.remove(&subject),
             false => self.current.insert(subject.clone(), diagnostics.clone()),
@@ -113,5 +119,7 @@ impl InterfaceId {
     }
 }
 
+/// Number of problems of one subject that are reported one by one.
+const SHOWN: usize = 32;
 /// Field of a NetworkAttachmentDefinition that holds its configuration.
 pub(crate) const CONFIG: &str = "spec.config";

@@ -81,6 +81,7 @@ pub(super) fn draft(
             acls: &mut acls,
         };
         match entry.spec.rank {
+            Rank::Namespaced if !entry.fits => drafting.deny(),
             Rank::Namespaced => {
                 drafting.deny();
                 let rules = rules.iter().enumerate();

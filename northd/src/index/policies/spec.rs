@@ -11,6 +11,7 @@ use k8s_openapi::api::networking::v1 as networking;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector as Written;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
+use super::budget::RULE_FLOWS;
 use crate::diagnostic::Diagnostic;
 use crate::index::id::PolicyId;
 use crate::index::labels::{LabelSelector, PodSelector};
@@ -227,11 +228,20 @@ impl Reading<'_> {
                     .into()
             });
             let action = Action::Allow;
-            read.push(Rule {
+            let rule = Rule {
                 action,
                 peers,
                 ports,
-            });
+            };
+            match rule.flows() {
+                ..=RULE_FLOWS => read.push(rule),
+                flows => {
+                    let message = format!(
+                        "needs {flows} flows on a node, so the rule allows nothing; the limit is {RULE_FLOWS}: divide the rule, or write fewer exceptions"
+                    );
+                    self.refuse(field, message);
+                }
+            }
         }
         read.shrink_to_fit();
         read
@@ -343,5 +353,5 @@ impl Reading<'_> {
 
 /// Highest number of peers in a rule. The flows of an ACL are limited.
 const PEERS_MAX: usize = 4_000;
-/// Highest number of exceptions in a block. Each takes up to 32 flows.
+/// Highest number of exceptions in a block. Each takes up to a flow for each bit of its prefix.
 const EXCEPTIONS_MAX: usize = 250;

@@ -362,3 +362,39 @@ fn equal_policies_and_restarts_change_no_row() {
     index.apply(policy("p", spec.clone()));
     assert!(index.translate().changes.is_empty());
 }
+
+#[test]
+fn the_largest_policies_allow_nothing_while_their_namespace_asks_for_too_many_flows() {
+    let wide = |name, rules, exceptions| {
+        let except = Vec::from_iter((0..exceptions).map(|it: u8| format!("2001:{it:x}::1/128")));
+        let rule = json!({"from": [{"ipBlock": {"cidr": "::/0", "except": except}}]});
+        policy(name, json!({"ingress": vec![rule; rules]}))
+    };
+    let allowing = |index: &mut Index| {
+        index.translate();
+        let rows = index.rows().values();
+        rows.filter(|row| matches!(row, NbRow::Acl(acl) if acl.action != "drop"))
+            .count()
+    };
+    let mut index = index();
+    // 29 prefixes beside the shared ones, 96 for each exception, and the verdict.
+    index.apply(wide("large", 40, 8));
+    assert_eq!(allowing(&mut index), 40);
+    index.apply(wide("smaller", 30, 8));
+    assert_eq!(allowing(&mut index), 30);
+    let found = messages(&index).join("\n");
+    assert!(
+        found.contains("shop/large") && found.contains("needs 31920 flows"),
+        "{found}"
+    );
+    index.delete(&ObjectRef::network_policy("shop", "smaller"));
+    assert_eq!((allowing(&mut index), messages(&index)), (40, Vec::new()));
+    index.apply(wide("large", 100, 100));
+    assert_eq!(allowing(&mut index), 0);
+    let found = messages(&index);
+    assert!(found[0].contains("the limit is 8000"), "{found:?}");
+    assert!(
+        found.len() == 33 && found[32].contains("68 more problems"),
+        "{found:?}"
+    );
+}

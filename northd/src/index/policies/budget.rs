@@ -1,0 +1,93 @@
+//! Limits for the flows that NetworkPolicies take on a node. Any author of a namespace can write policies, and all namespaces share the nodes.
+//!
+//! Must not: depend on pods, or on the order in which policies arrive.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use ipnet::IpNet;
+
+use super::spec::{Peer, Port, Rule, Spec};
+
+/// The flows that the policies of each namespace ask for.
+#[derive(Debug, Default)]
+pub(super) struct Budget {
+    asked: HashMap<Arc<str>, usize>,
+    /// Namespaces that were above the limit before or after a change.
+    disputed: BTreeSet<Arc<str>>,
+}
+
+impl Budget {
+    /// Replaces the flows of a policy. Those of administrators have no namespace, and no limit.
+    pub(super) fn replace(&mut self, namespace: &Arc<str>, old: usize, new: usize) {
+        let before = self.asked.remove(namespace).unwrap_or(0);
+        let now = before.saturating_sub(old).saturating_add(new);
+        if now > 0 {
+            self.asked.insert(Arc::clone(namespace), now);
+        }
+        if before.max(now) > NAMESPACE_FLOWS && !namespace.is_empty() {
+            self.disputed.insert(Arc::clone(namespace));
+        }
+    }
+
+    /// Namespaces in which other policies may fit than at the last call.
+    pub(super) fn take_disputed(&mut self) -> BTreeSet<Arc<str>> {
+        std::mem::take(&mut self.disputed)
+    }
+}
+
+impl Spec {
+    /// An estimate of its flows on a node, without those for pods.
+    pub(super) fn flows(&self) -> usize {
+        let rules = self.ingress.iter().chain(&self.egress).flatten();
+        let with_copies = |rule: &Rule| {
+            // Each named port has an ACL of its own.
+            let named = rule
+                .ports
+                .iter()
+                .flatten()
+                .filter(|it| matches!(it, Port::Named(..)));
+            rule.flows().saturating_mul(named.count().max(1))
+        };
+        rules.map(with_copies).fold(0, usize::saturating_add)
+    }
+}
+
+impl Rule {
+    /// An estimate of the flows of its ACL.
+    pub(super) fn flows(&self) -> usize {
+        let peers = self.peers.iter().flatten().map(|peer| match peer {
+            Peer::Block(cidr, except) => prefixes(*cidr, except),
+            Peer::Pods(_) | Peer::Nodes(_) => 1,
+        });
+        let ports = self.ports.iter().flatten().map(|port| match port {
+            Port::Range(_, first, last) if first != last => RANGE_FLOWS,
+            _ => 1,
+        });
+        peers.chain(ports).fold(1, usize::saturating_add)
+    }
+}
+
+/// Number of prefixes that cover a network without the exceptions, which lie within it.
+fn prefixes(network: IpNet, except: &[IpNet]) -> usize {
+    match except {
+        [] => 1,
+        [one] => one.prefix_len().saturating_sub(network.prefix_len()).into(),
+        _ if except.contains(&network) => 0,
+        _ => {
+            let halves = network.subnets(network.prefix_len().saturating_add(1));
+            let of_half = |half: IpNet| {
+                let within = except.iter().copied().filter(|it| half.contains(it));
+                prefixes(half, &within.collect::<Vec<_>>())
+            };
+            halves.into_iter().flatten().map(of_half).sum()
+        }
+    }
+}
+
+/// Limit for one rule. The compiler refuses an ACL with more than 8,192.
+pub(super) const RULE_FLOWS: usize = 8_000;
+/// Limit for all NetworkPolicies of a namespace.
+pub(super) const NAMESPACE_FLOWS: usize = 50_000;
+/// A range of ports takes at most this many masks.
+const RANGE_FLOWS: usize = 30;
