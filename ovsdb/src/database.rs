@@ -19,6 +19,7 @@ mod audit;
 mod commit;
 mod condition;
 mod delta;
+mod effort;
 mod journal;
 mod length;
 mod mutation;
@@ -186,14 +187,15 @@ impl Database {
             .expect("table ids are places in the table list")
     }
 
-    /// Rows of a table that match all conditions, and the number of rows that were compared. Index entries of the
+    /// Rows of a table that match all conditions. Index entries of the
     /// `touched` rows may be out of date.
     fn find(
         &self,
         table: usize,
         conditions: &[Condition],
         touched: impl Iterator<Item = Uuid>,
-    ) -> (Vec<Uuid>, usize) {
+        effort: &effort::Effort,
+    ) -> Result<Vec<Uuid>, Refusal> {
         let table = self.table(table);
         let holds = |uuid: &Uuid, stored: &StoredRow| {
             conditions.iter().all(|c| matches(table, *uuid, stored, c))
@@ -206,18 +208,20 @@ impl Database {
                 .map(|_| uuid)
         };
         if let Some(uuid) = condition::uuid_asked_for(conditions) {
-            return (check(uuid).into_iter().collect(), 1);
+            effort.compare(1, conditions)?;
+            return Ok(check(uuid).into_iter().collect());
         }
         if let Some(hit) = table.find_by_index(conditions) {
             let mut candidates: Vec<Uuid> = hit.into_iter().chain(touched).collect();
             candidates.sort_unstable();
             candidates.dedup();
-            let compared = candidates.len();
-            return (candidates.into_iter().filter_map(check).collect(), compared);
+            effort.compare(candidates.len(), conditions)?;
+            return Ok(candidates.into_iter().filter_map(check).collect());
         }
+        effort.compare(table.rows.len(), conditions)?;
         let rows = table.rows.iter();
         let found = rows.filter(|(uuid, stored)| holds(uuid, stored));
-        (found.map(|(uuid, _)| *uuid).collect(), table.rows.len())
+        Ok(found.map(|(uuid, _)| *uuid).collect())
     }
 }
 

@@ -42,7 +42,7 @@ pub(super) fn of_rows(
     })
 }
 
-fn of_datum(datum: &Datum) -> usize {
+pub(super) fn of_datum(datum: &Datum) -> usize {
     match datum {
         Datum::Set(set) => match set.as_slice() {
             [atom] => of_atom(atom),

@@ -2,6 +2,7 @@
 //!
 //! Must not: change a row when any mutation of it fails.
 
+use crate::database::effort::Effort;
 use crate::database::{Refusal, Table};
 use crate::operation::{Mutation, Mutator};
 use crate::row::Row;
@@ -63,11 +64,17 @@ pub(crate) fn check(table: &Table, mutation: &Mutation) -> Result<(), Refusal> {
 }
 
 /// Applies checked mutations to a row; returns the new row.
-pub(crate) fn apply(table: &Table, row: &Row, mutations: &[Mutation]) -> Result<Row, Refusal> {
+pub(crate) fn apply(
+    table: &Table,
+    row: &Row,
+    mutations: &[Mutation],
+    effort: &Effort,
+) -> Result<Row, Refusal> {
     let mut row = row.clone();
     for mutation in mutations {
         let kind = &column(table, mutation)?.kind;
         let value = table.value(&row, &mutation.column);
+        effort.pass_over(value)?;
         let value = match (mutation.mutator, value, &mutation.value) {
             (Mutator::Insert, Datum::Set(set), Datum::Set(more)) => Datum::Set(set.union(more)),
             (Mutator::Insert, Datum::Map(map), Datum::Map(more)) => {

@@ -2,12 +2,12 @@
 //!
 //! Must not: leave a change behind when it is dropped without a commit.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use uuid::Uuid;
 
+use crate::database::effort::Effort;
 use crate::database::{
     Database, Defaults, Delta, RowKey, Rule, StoredRow, Table, condition, length, mutation, next_id,
 };
@@ -72,7 +72,7 @@ pub(crate) struct Refusal {
 pub(crate) struct Context<'a> {
     /// Maximum length of all selected rows as JSON. Beyond it, a `select` is refused.
     pub(crate) answer_bytes_max: usize,
-    /// Maximum number of rows that the operations compare with their conditions. Beyond it, an operation is refused.
+    /// Maximum number of values that the operations compare. Beyond it, an operation is refused.
     pub(crate) compared_max: usize,
     /// Milliseconds since the first attempt.
     pub(crate) elapsed_ms: u64,
@@ -125,10 +125,7 @@ pub(super) struct Transaction<'d> {
     pub(super) comments: Vec<String>,
     /// Length of all selected rows as JSON, by estimate.
     answer_bytes: usize,
-    /// Number of rows that were compared with conditions.
-    compared: Cell<usize>,
-    /// See [`Context::compared_max`].
-    compared_max: usize,
+    effort: Effort,
     pub(super) id: Uuid,
     pub(super) is_committed: bool,
 }
@@ -142,7 +139,7 @@ impl Database {
         context: &Context<'_>,
     ) -> Attempt {
         let mut transaction = Transaction::new(self);
-        transaction.compared_max = context.compared_max;
+        transaction.effort = Effort::new(context.compared_max);
         let mut outputs = Vec::with_capacity(operations.len());
         let mut timeout_ms: Option<u64> = None;
         for (index, operation) in operations.iter().enumerate() {
@@ -197,8 +194,7 @@ impl<'d> Transaction<'d> {
             before: BTreeMap::new(),
             comments: Vec::new(),
             answer_bytes: 0,
-            compared: Cell::new(0),
-            compared_max: usize::MAX,
+            effort: Effort::new(usize::MAX),
             id,
             is_committed: false,
         }
@@ -361,6 +357,8 @@ impl<'d> Transaction<'d> {
             }
         }
         let uuids = self.find(table, conditions)?;
+        self.effort
+            .repeat(uuids.len(), row.iter().map(|(_, value)| value))?;
         let count = count(uuids.len());
         for uuid in uuids {
             let schema = self.database.table(table);
@@ -389,13 +387,15 @@ impl<'d> Transaction<'d> {
             .iter()
             .try_for_each(|m| mutation::check(schema, m))?;
         let uuids = self.find(table, conditions)?;
+        self.effort
+            .repeat(uuids.len(), mutations.iter().map(|it| &it.value))?;
         let count = count(uuids.len());
         for uuid in uuids {
             let schema = self.database.table(table);
             let Some(stored) = schema.rows.get(&uuid) else {
                 continue;
             };
-            let new = mutation::apply(schema, &stored.row, mutations)?;
+            let new = mutation::apply(schema, &stored.row, mutations, &self.effort)?;
             if new != *stored.row {
                 self.write((table, uuid), Some(new));
             }
@@ -427,7 +427,9 @@ impl<'d> Transaction<'d> {
         let found = self.select(table, conditions)?;
         let schema = self.database.table(table);
         let columns: Vec<&str> = match columns {
-            Some(columns) => columns.iter().map(|column| &**column).collect(),
+            Some(columns) => {
+                Vec::from_iter(BTreeSet::from_iter(columns.iter().map(|column| &**column)))
+            }
             None => schema
                 .schema
                 .columns
@@ -467,13 +469,7 @@ impl<'d> Transaction<'d> {
             .before
             .range((table, Uuid::nil())..=(table, Uuid::max()))
             .map(|(key, _)| key.1);
-        let (found, compared) = self.database.find(table, conditions, touched);
-        let compared = self.compared.get().saturating_add(compared);
-        self.compared.set(compared);
-        match compared > self.compared_max {
-            true => Err(Refusal::too_many_rows(self.compared_max)),
-            false => Ok(found),
-        }
+        self.database.find(table, conditions, touched, &self.effort)
     }
 
     /// Writes a row, or deletes it.
@@ -591,14 +587,6 @@ impl Refusal {
         Refusal::new("resources exhausted", details)
     }
 
-    fn too_many_rows(compared_max: usize) -> Refusal {
-        let details = format!(
-            "The operations of this transaction compare more than {compared_max} rows with their conditions. Name rows by \
-             \"_uuid\" or by the columns of an index, or use several transactions."
-        );
-        Refusal::new("resources exhausted", details)
-    }
-
     pub(crate) fn constraint(details: String) -> Refusal {
         Refusal::new("constraint violation", details)
     }
@@ -635,7 +623,7 @@ mod tests {
     use crate::fixture::schema;
 
     #[test]
-    fn a_transaction_compares_a_limited_number_of_rows() {
+    fn the_work_of_a_transaction_is_limited() {
         let mut database = Database::new(schema());
         let insert = |row| Operation::Insert {
             table: "Zoo".into(),
@@ -663,5 +651,26 @@ mod tests {
         assert_eq!(attempt(Vec::new(), 11), Some("resources exhausted"));
         let one = vec![Condition::uuid(Uuid::from_u128(7))];
         assert_eq!(attempt(one, 1000), None, "a row that is named by its UUID");
+        let others = |count| {
+            let function = crate::operation::Function::NotEqual;
+            vec![
+                Condition {
+                    function,
+                    ..Condition::uuid(Uuid::nil())
+                };
+                count
+            ]
+        };
+        assert_eq!(attempt(others(10), 1), None);
+        assert_eq!(attempt(others(11), 1), Some("resources exhausted"));
+        for (bytes, is_refused) in [(300_000, false), (400_000, true)] {
+            let update = Operation::Update {
+                table: "Zoo".into(),
+                conditions: Vec::new(),
+                row: Row::new().with("name", &*"x".repeat(bytes)),
+            };
+            let attempt = database.attempt(&[update], None, &context);
+            assert_eq!(matches!(attempt, Attempt::Failed { .. }), is_refused);
+        }
     }
 }

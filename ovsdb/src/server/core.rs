@@ -127,7 +127,7 @@ impl Core {
     const MAX_BLOCKED_BYTES_PER_SESSION: usize = 32 << 20;
     /// Maximum length of the rows in an answer. A weft client reads no longer message.
     const MAX_ANSWER_BYTES: usize = Limits::REPLIES.bytes;
-    /// Maximum number of rows that a transaction compares with conditions: 500 times all rows of a table with 100,000.
+    /// Maximum number of values that a transaction compares: 500 conditions for all rows of a table with 100,000.
     /// This takes a few seconds, in which all other clients wait.
     const MAX_COMPARED: usize = 50_000_000;
     /// The same for each further attempt of a transaction that waits, because every commit can cause one.
