@@ -115,6 +115,11 @@ pub struct Diagnostic {
 }
 
 impl Diagnostic {
+    /// The namespace of its object; empty if there is none.
+    pub(crate) fn namespace(&self) -> &str {
+        self.object.as_ref().map_or("", |it| &it.namespace)
+    }
+
     /// A problem of an object's field.
     #[must_use]
     pub fn new(object: ObjectRef, field: impl Into<String>, message: impl Into<String>) -> Self {

@@ -2,12 +2,15 @@
 //!
 //! Must not: lose a problem that lasts.
 
+use std::collections::HashMap;
 use std::fmt::Display;
 use std::time::Instant;
 
 use tokio::sync::watch;
 use tracing::{debug, warn};
 use weft_untrusted::ProblemQueue;
+
+use crate::Diagnostic;
 
 /// Logs changed problems, as far as the limit allows.
 pub(crate) fn log<P: Ord + Display>(problems: &mut ProblemQueue<P>) {
@@ -20,21 +23,28 @@ pub(crate) fn log<P: Ord + Display>(problems: &mut ProblemQueue<P>) {
     }
 }
 
-/// Publishes a line for each problem, if the lines have changed. Beyond [`LINES`], only the number is published.
+/// Publishes a line for each problem, if the lines have changed. Beyond [`LINES`], namespaces take turns, and the other problems are counted.
 pub(crate) fn publish(
     lines: &watch::Sender<Vec<String>>,
-    problems: impl Iterator<Item = impl Display>,
+    problems: impl Iterator<Item = Diagnostic>,
 ) {
-    let mut problems = problems;
-    let mut current: Vec<String> = problems
-        .by_ref()
-        .take(LINES)
-        .map(|it| it.to_string())
-        .collect();
-    match problems.count() {
-        0 => {}
-        more => current.push(format!("{more} more; the log has them")),
+    let mut problems: Vec<Diagnostic> = problems.collect();
+    let more = problems.len().saturating_sub(LINES);
+    if more > 0 {
+        let mut turns = HashMap::new();
+        problems.sort_by_cached_key(|it| {
+            turns
+                .entry(it.namespace().to_owned())
+                .or_insert(0_usize..)
+                .next()
+        });
     }
+    let mut current: Vec<String> = problems
+        .iter()
+        .take(LINES)
+        .map(ToString::to_string)
+        .collect();
+    current.extend((more > 0).then(|| format!("{more} more; the log has them")));
     lines.send_if_modified(|lines| {
         let is_changed = *lines != current;
         *lines = current;
@@ -60,11 +70,17 @@ mod tests {
     #[test]
     fn a_long_list_of_problems_ends_with_the_number_of_the_others() {
         let (lines, published) = watch::channel(Vec::new());
-        publish(&lines, 0..3);
-        assert_eq!(*published.borrow(), ["0", "1", "2"]);
-        publish(&lines, 0..107);
+        let problem =
+            |namespace| Diagnostic::new(crate::ObjectRef::pod(namespace, "web"), "", "bad");
+        let [shop, office] = ["shop", "office"].map(|it| problem(it).to_string());
+        publish(&lines, ["shop", "shop", "office"].into_iter().map(problem));
+        assert_eq!(*published.borrow(), [&*shop, &shop, &office]);
+        publish(
+            &lines,
+            ["shop"; 106].into_iter().chain(["office"]).map(problem),
+        );
         let published = published.borrow();
-        assert_eq!(published.len(), 101);
-        assert_eq!(published[99..], ["99", "7 more; the log has them"]);
+        assert_eq!(published[1], office, "one namespace hides no other");
+        assert_eq!(published[99..], [&*shop, "7 more; the log has them"]);
     }
 }

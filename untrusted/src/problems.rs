@@ -6,7 +6,7 @@
 //!           resolved first            it is back first ──▶ nothing to report: counted as withheld
 //! ```
 //!
-//! Invariant: a problem that lasts is reported once, and so is its end. The oldest is first.
+//! Invariant: a problem that lasts is reported once, and so is its end. Parties take turns, each with its oldest report.
 //!
 //! Must not: read the clock.
 
@@ -22,11 +22,19 @@ pub struct ProblemQueue<P> {
     allowance: Allowance,
     /// Problems that exist, or were reported and are not reported as resolved yet.
     problems: BTreeMap<Arc<P>, State>,
-    /// Problems with a change to report, by age.
-    waiting: BTreeMap<u64, Arc<P>>,
+    /// Problems with a change to report, by turn.
+    waiting: BTreeMap<Place, Arc<P>>,
+    party: fn(&P) -> &str,
+    /// The round of the last report.
+    round: u64,
+    /// The last round in which each party has a place.
+    last_rounds: BTreeMap<String, u64>,
     next_place: u64,
     withheld: u64,
 }
+
+/// A round, in which each party has one turn, and the age within it.
+type Place = (u64, u64);
 
 /// A report for the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,7 +51,7 @@ pub struct ProblemReport<P> {
 struct State {
     is_reported: bool,
     /// Place in [`ProblemQueue::waiting`], if the last change is not reported yet.
-    place: Option<u64>,
+    place: Option<Place>,
 }
 
 impl State {
@@ -60,9 +68,18 @@ impl<P: Ord> ProblemQueue<P> {
             allowance: Allowance::new(reports, period),
             problems: BTreeMap::new(),
             waiting: BTreeMap::new(),
+            party: |_| "",
+            round: 0,
+            last_rounds: BTreeMap::new(),
             next_place: 0,
             withheld: 0,
         }
+    }
+
+    /// Divides problems by the party that has caused them, so that one with very many delays no other.
+    #[must_use]
+    pub fn shared_by(self, party: fn(&P) -> &str) -> ProblemQueue<P> {
+        ProblemQueue { party, ..self }
     }
 
     /// Adds a problem. Does nothing if it exists already. Returns true if it was reported before and is back before its end was
@@ -122,7 +139,10 @@ impl<P: Ord> ProblemQueue<P> {
         if self.waiting.is_empty() || !self.allowance.take(1, now) {
             return None;
         }
-        let (_, problem) = self.waiting.pop_first()?;
+        let ((round, _), problem) = self.waiting.pop_first()?;
+        if std::mem::replace(&mut self.round, round) != round {
+            self.last_rounds.retain(|_, last| *last > round);
+        }
         let state = self.problems.get_mut(&problem)?;
         let is_resolved = state.is_reported;
         if is_resolved {
@@ -150,15 +170,18 @@ impl<P: Ord> ProblemQueue<P> {
         }
     }
 
-    fn enqueue(&mut self, problem: Arc<P>) -> u64 {
-        let place = self.next_place;
-        self.next_place = place.wrapping_add(1);
+    fn enqueue(&mut self, problem: Arc<P>) -> Place {
+        let party = (self.party)(&problem).to_owned();
+        let round = self.last_rounds.entry(party).or_insert(self.round);
+        *round = round.saturating_add(1);
+        let place = (*round, self.next_place);
+        self.next_place = self.next_place.wrapping_add(1);
         self.waiting.insert(place, problem);
         place
     }
 
     /// Drops a report that is obsolete, and the one about the opposite change.
-    fn withhold(&mut self, place: Option<u64>) {
+    fn withhold(&mut self, place: Option<Place>) {
         if let Some(place) = place {
             self.waiting.remove(&place);
         }
@@ -190,6 +213,16 @@ mod tests {
             format!("{sign}{}{withheld}", report.problem)
         });
         text.collect()
+    }
+
+    #[test]
+    fn a_party_with_many_problems_delays_no_other() {
+        let (start, second) = (Instant::now(), Duration::from_secs(1));
+        let mut queue = ProblemQueue::<&str>::new(2, second).shared_by(|it| &it[..1]);
+        queue.replace(["a1", "a2", "a3", "a4", "a5"].into());
+        assert_eq!(due(&mut queue, start), ["+a1", "+a2"]);
+        queue.add("b1");
+        assert_eq!(due(&mut queue, start + second), ["+a3", "+b1"]);
     }
 
     #[test]

@@ -124,7 +124,7 @@ pub async fn run_kubernetes_with(
                 events: events.clone(),
                 has_compared: false,
                 revision,
-                problems: ProblemQueue::default(),
+                problems: ProblemQueue::default().shared_by(Diagnostic::namespace),
             };
             task.run(client.clone(), &mut leads, &mut inquiries).await?;
             // After a change of leadership a new index lists all objects again. The connection to the database stays, with the rows that it has.

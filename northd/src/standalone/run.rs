@@ -96,7 +96,7 @@ pub async fn run_standalone_with(
         manifests,
         placement: Placement::default(),
         keeper,
-        problems: ProblemQueue::default(),
+        problems: ProblemQueue::default().shared_by(Diagnostic::namespace),
         problem_lines: config.problems,
         all_problems: Vec::new(),
         is_restored: false,
@@ -222,7 +222,7 @@ impl Task {
             }
         }));
         if let Some(lines) = &self.problem_lines {
-            publish(lines, problems.iter());
+            publish(lines, problems.iter().cloned());
         }
         self.all_problems = problems.to_vec();
         self.problems.replace(problems.into_iter().collect());
