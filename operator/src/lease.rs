@@ -418,7 +418,8 @@ fn observe(
             version,
             since: now,
         };
-        if known.is_none() && !has_own_format(&latest) {
+        // The leader's Lease has no number.
+        if known.is_none() && name.starts_with(REPLICA) && !has_own_format(&latest) {
             warn!(
                 lease = name,
                 format = latest.format,

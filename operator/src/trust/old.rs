@@ -31,7 +31,15 @@ impl Trust {
         if let Some(stored) = annotations.get(TRUSTED_UNTIL).and_then(|text| parse(text)) {
             return Ok(stored);
         }
-        annotations.insert(TRUSTED_UNTIL.to_owned(), time_text(until));
+        if annotations
+            .insert(TRUSTED_UNTIL.to_owned(), time_text(until))
+            .is_some()
+        {
+            tracing::warn!(
+                "Secret {AUTHORITIES}: {TRUSTED_UNTIL} is invalid, so the old CAs stay trusted until {}; write such a time, or now",
+                time_text(until)
+            );
+        }
         // The API server refuses this if the Secret was written since. The caller tries again.
         self.storage.replace(&secret).await?;
         Ok(TrustedUntil::Time(until))
@@ -57,7 +65,7 @@ pub(crate) fn time_text(seconds: i64) -> String {
 
 fn parse(text: &str) -> Option<TrustedUntil> {
     match text.trim() {
-        "now" => Some(TrustedUntil::Now),
+        text if text.eq_ignore_ascii_case("now") => Some(TrustedUntil::Now),
         text => {
             let time = text.parse::<Timestamp>().ok()?;
             Some(TrustedUntil::Time(time.as_second()))
@@ -78,7 +86,7 @@ mod tests {
     fn a_written_time_reads_back_the_same_and_users_can_write_now() {
         let time = 1_700_000_000;
         assert_eq!(parse(&time_text(time)), Some(TrustedUntil::Time(time)));
-        assert_eq!(parse("now"), Some(TrustedUntil::Now));
+        assert_eq!(parse("Now"), Some(TrustedUntil::Now));
         assert_eq!(parse("tomorrow"), None);
     }
 }
