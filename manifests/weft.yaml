@@ -915,6 +915,10 @@ spec:
       && variables.job.metadata.?annotations == variables.template.metadata.?annotations && !object.spec.?manualSelector.orValue(false)
     message: the pod's labels or annotations differ from the template, CronJob weft-setup
     reason: Forbidden
+  - expression: object.spec.?parallelism.orValue(1) <= 1 && object.spec.?completions.orValue(1)
+      <= 1
+    message: a Job may run only one pod
+    reason: Forbidden
   - expression: |-
       ['initContainers', 'containers'].all(list,
 

@@ -42,6 +42,9 @@ spec:
           || variables.job.metadata.labels[?label] == variables.template.metadata.?labels[?label]))
         && variables.job.metadata.?annotations == variables.template.metadata.?annotations
         && !object.spec.?manualSelector.orValue(false)
+    - message: a Job may run only one pod
+      reason: Forbidden
+      expression: object.spec.?parallelism.orValue(1) <= 1 && object.spec.?completions.orValue(1) <= 1
     - message: the containers are not those of the template, CronJob weft-setup
       reason: Forbidden
       expression: >-
