@@ -10,6 +10,7 @@
 
 mod added;
 mod attached;
+mod changes;
 mod cluster;
 mod compile;
 mod connections;
@@ -101,6 +102,8 @@ enum Measurement {
     Services,
     /// Very many NetworkPolicies: from objects to rows, and to the flows of a node
     Policies,
+    /// Small changes in a large cluster: a namespace's first pod, and deleted ports of a group
+    Changes,
     /// Commands such as weft trace, the page and a scrape, in a very large cluster
     Inspect,
     /// Connections per second between two pods: directly, through a Service and through a policy; needs root
@@ -169,6 +172,13 @@ async fn measure(arguments: &Arguments) -> Result<()> {
         tokio::task::block_in_place(|| {
             policies::from_scratch(arguments.policies, arguments.rounds, &mut report)?;
             policies::peers(&mut report)
+        })?;
+    }
+    if wanted(Measurement::Changes) {
+        tokio::task::block_in_place(|| {
+            changes::first_pod(arguments.services, 1_000, &mut report)?;
+            changes::first_pod(arguments.services, 4_000, &mut report)?;
+            changes::deleted_ports(&mut report)
         })?;
     }
     if wanted(Measurement::Inspect) {
