@@ -82,10 +82,11 @@ impl Reading<'_> {
         // The configuration may have changed since weft wrote these into the status.
         let mut own = ingress.own();
         own.retain(|address| self.settings.refusal(*address).is_none());
-        // Once weft has recorded an address, no other Service takes it by naming it too.
-        let (recorded, named): (Vec<_>, Vec<_>) = named
-            .into_iter()
-            .partition(|named| own.contains(&named.address));
+        // Once weft has recorded an address, no other Service takes it by naming it too. That holds even if another controller replaces the list.
+        let (recorded, named): (Vec<_>, Vec<_>) = named.into_iter().partition(|named| {
+            ingress.recorded.contains(&named.address)
+                && self.settings.refusal(named.address).is_none()
+        });
         addresses.extend(from(Source::Kept, recorded));
         addresses.extend(from(Source::Named, named));
         if names_none && ingress.is_allocated {

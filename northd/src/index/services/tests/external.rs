@@ -209,6 +209,9 @@ fn a_named_address_that_a_service_has_cannot_be_taken_by_an_older_one() {
     index.translate();
     assert_eq!(served(&index, "web"), ["198.51.100.7"]);
     assert_eq!(served(&index, "old"), [""; 0]);
+    let mut replaced = with_entries(web, json!([{"ip": "192.0.2.77"}]));
+    settle(&mut index, &mut replaced);
+    assert_eq!(served(&index, "old"), [""; 0]);
 }
 
 #[test]
