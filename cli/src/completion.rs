@@ -244,6 +244,19 @@ fn database(words: &[OsString]) -> Option<Database> {
         let (previous, word) = (pair[0].to_str()?, pair[1].to_str()?);
         (is_flag(previous) || is_flag(word.split('=').next()?)).then_some(word)
     });
+    // A controller's database is beside its socket, unless `--db` follows.
+    let beside = words.windows(2).find_map(|pair| {
+        let word = pair[1].to_str()?;
+        let socket = word
+            .strip_prefix("--socket=")
+            .or((pair[0] == "--socket").then_some(word))?;
+        let database = std::path::Path::new(socket).with_file_name("nb.sock");
+        Some(format!("--db=unix:{}", database.display()))
+    });
+    let (parser, own) = (
+        parser.args_override_self(true),
+        beside.as_deref().into_iter().chain(own),
+    );
     Database::from_arg_matches(&parser.try_get_matches_from(own).ok()?).ok()
 }
 

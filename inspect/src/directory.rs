@@ -5,7 +5,7 @@
 //! Must not: judge rows. The compiler does.
 
 mod fabric;
-mod names;
+pub(crate) mod names;
 mod pod;
 mod titles;
 

@@ -243,11 +243,15 @@ impl Observer {
                 let nodes = self.nodes.keys().map(NodeName::as_str);
                 snapshot.fabric = self.directory.fabric(nodes, alone, first);
             }
-            (Query::Pods(switch, node), _) => snapshot.pods = self.directory.pods(switch, node),
+            (Query::Pods(switch, node), _) => {
+                snapshot.pods = self.directory.pods(switch, node);
+                snapshot.failure = self.directory.missing_switch(switch);
+            }
             (Query::Pod(name), _) => match self.directory.find_port(name) {
                 Ok(port) => {
                     let pod = self.directory.describe(port);
-                    let is_about = |text: &str| text.split(' ').nth(1) == Some(&pod.name);
+                    let title = crate::directory::title_of(port) + " ";
+                    let is_about = |text: &str| text.starts_with(&title);
                     snapshot.changes = self.journal.latest(3, is_about);
                     snapshot.subjects = Some([pod.name.clone()].into());
                     snapshot.pod = Some(pod);

@@ -107,17 +107,7 @@ async fn find(request: &Request<'_, impl Source>) -> Content {
     match typed.split_whitespace().collect::<Vec<_>>()[..] {
         [] => overview::page(request).await,
         [from, .., to] => path::page(request, from, to).await,
-        [name]
-            if request
-                .source
-                .ask(&Query::Nodes)
-                .await?
-                .nodes
-                .contains_key(name) =>
-        {
-            details::node(request, name).await
-        }
-        [name] => details::pod(request, name).await,
+        [name] => details::named(request, name).await,
     }
 }
 

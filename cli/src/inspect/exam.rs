@@ -19,6 +19,7 @@ use weft_inspect::{Answer, Exit, Query, Snapshot};
 use super::replicas::Replicas;
 use super::{Plugin, now_ms, print};
 use crate::arguments::exam::Examine;
+use crate::arguments::inspect::Target;
 use crate::{in_one_line, shutdown, terminal};
 
 pub(super) async fn run(command: &Examine, plugin: Option<Plugin<'_>>) -> Result<Exit> {
@@ -29,11 +30,25 @@ pub(super) async fn run(command: &Examine, plugin: Option<Plugin<'_>>) -> Result
         Examine::Doctor(common) => common,
         Examine::Bundle(it) => &it.common,
     };
+    let answer = answer(command, plugin, &common.target).await;
+    let answer = answer.unwrap_or_else(|error| Answer::unknown(&in_one_line(&error)));
+    match (
+        matches!(command, Examine::Capture(it) if it.writes_to_stdout()),
+        common.json,
+    ) {
+        (true, true) => terminal::write_stderr(&answer.json()),
+        (true, false) => terminal::write_stderr(&answer.text(Layout::default())),
+        (false, _) => print(&answer, common)?,
+    }
+    Ok(answer.exit)
+}
+
+async fn answer(command: &Examine, plugin: Option<Plugin<'_>>, target: &Target) -> Result<Answer> {
     let source = match plugin {
-        Some(plugin) => Source::Cluster(Replicas::new(plugin.options, &common.target)?),
-        None => Source::Here(common.target.checked_socket()?),
+        Some(plugin) => Source::Cluster(Replicas::new(plugin.options, target)?),
+        None => Source::Here(target.checked_socket()?),
     };
-    let answer = match command {
+    match command {
         Examine::Drops(it) => {
             let (node, sample) = (it.node.clone(), it.sample.then_some(it.seconds));
             source
@@ -53,17 +68,7 @@ pub(super) async fn run(command: &Examine, plugin: Option<Plugin<'_>>) -> Result
         Examine::Capture(it) => capture::run(&source, it).await,
         Examine::Doctor(_) => doctor(&source, &shutdown::on_signal()?).await,
         Examine::Bundle(it) => bundle::run(&source, it).await,
-    };
-    let answer = answer.unwrap_or_else(|error| Answer::unknown(&in_one_line(&error)));
-    match (
-        matches!(command, Examine::Capture(it) if it.writes_to_stdout()),
-        common.json,
-    ) {
-        (true, true) => terminal::write_stderr(&answer.json()),
-        (true, false) => terminal::write_stderr(&answer.text(Layout::default())),
-        (false, _) => print(&answer, common)?,
     }
-    Ok(answer.exit)
 }
 
 /// The controllers that are asked.

@@ -24,7 +24,9 @@ pub(super) fn group<'a>(node: &str, packets: impl Iterator<Item = &'a PacketIn2>
             sample.reason,
             sample.from.ofport,
             sample.to.ofport,
-            sample.packet.clone(),
+            (sample.from.address, sample.to.address),
+            // Each new connection has another source port.
+            sample.probe.as_ref().unwrap_or(&sample.packet).clone(),
         );
         kinds.entry(kind).or_insert(sample).count += 1;
     }

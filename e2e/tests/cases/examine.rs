@@ -144,6 +144,8 @@ pub async fn drops_and_flows_name_their_pods() -> Result<()> {
                 ("drops --sample --seconds 1", 1, &["denied by a policy", "shop/web-0  shop/db-0", "icmp"]),
                 ("drops n2 --sample --seconds 1", 1, &["run: weft trace shop/web-0 shop/db-0\n"]),
                 ("flows n1 --pod blue/a", 0, &["n1 needs no flows for pod blue/a"]),
+                ("capture node/n1", 2, &["only if weft runs with --hosts"]),
+                ("bundle --output -", 2, &["must name a file"]),
                 ("drops n3", 2, &["Nearest: n1, n2"]),
                 ("flows --pod shop/web-0", 0, &["✓ n1", "classify", "pod shop/web-0", "packets", "in_port="]),
                 ("flows n1 -n shop --service web", 0, &["ls_in_lb", "Service shop/web", "10.96.0.80", "group_id="]),

@@ -102,19 +102,22 @@ pub(super) fn unknown_nodes(snapshot: &Snapshot, what: &str, names: &[&String]) 
 fn drops(snapshot: &Snapshot) -> Answer {
     let (mut rows, mut unknown) = (Vec::new(), Vec::new());
     for (name, node) in &snapshot.nodes {
-        let (Some(counters), Some(_)) = (&node.counters, node.drops_per_minute) else {
-            unknown.push(name);
-            continue;
-        };
-        let rate = |reason| node.drop_rates.get(reason).copied().unwrap_or(0);
-        let dropped = counters.dropped.iter().filter(|it| *it.1 > 0);
+        // A node that has fallen silent keeps its totals, and has no rates.
+        let is_current = node.counters.is_some() && node.drops_per_minute.is_some();
+        unknown.extend((!is_current).then_some(name));
+        let rate = |reason| is_current.then(|| node.drop_rates.get(reason).copied().unwrap_or(0));
+        let dropped = node
+            .counters
+            .iter()
+            .flat_map(|it| &it.dropped)
+            .filter(|it| *it.1 > 0);
         rows.extend(dropped.map(|(reason, total)| (name, *reason, rate(reason), *total)));
     }
     rows.sort_by_key(|(_, _, rate, total)| Reverse((*rate, *total)));
     let worst = rows
         .first()
-        .filter(|it| it.2 > 0)
-        .map(|(node, reason, rate, _)| {
+        .and_then(|(node, reason, rate, _)| Some((node, reason, rate.filter(|it| *it > 0)?)))
+        .map(|(node, reason, rate)| {
             Finding::new(
                 Level::Problem,
                 format!("{node} drops {rate} packets per minute: {}.", why(*reason)),
@@ -127,7 +130,7 @@ fn drops(snapshot: &Snapshot) -> Answer {
         vec![
             (*node).clone(),
             why(*reason).to_owned(),
-            rate.to_string(),
+            rate.map_or_else(|| "?".to_owned(), |it| it.to_string()),
             total.to_string(),
         ]
     });

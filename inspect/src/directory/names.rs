@@ -135,6 +135,15 @@ impl Directory {
         })
     }
 
+    /// The failure for a namespace or switch that does not exist. An empty name stands for all.
+    pub(crate) fn missing_switch(&self, name: &str) -> Option<Failure> {
+        let known = || self.switches.values().map(|it| it.name.as_str());
+        (!name.is_empty() && known().all(|it| it != name)).then(|| Failure {
+            nearest: near(name, known()),
+            ..format!("No namespace or switch is named {name}.").into()
+        })
+    }
+
     fn unknown(&self, name: &Name, kinds: &str, others: Vec<String>) -> Failure {
         let [_, wanted] = name.qualified(&[&POD[..], &SERVICE[..]].concat());
         let short = wanted.rsplit('/').next().unwrap_or_default();
@@ -154,12 +163,26 @@ impl Directory {
         };
         let names = ports.map(|port| name_of(port)).chain(others);
         let nearest: BTreeSet<(usize, String)> = names.filter_map(rate).collect();
+        let is_host = |port: &LogicalSwitchPort| port.options.contains_key(weft_schema::keys::HOST);
+        let hint =
+            match name.text.starts_with("node/") && !self.ports.values().any(|it| is_host(it)) {
+                true => " Nodes have ports only if weft runs with --hosts.",
+                false => "",
+            };
         Failure {
-            message: format!("No {kinds} is named {}.", name.text),
+            message: format!("No {kinds} is named {}.{hint}", name.text),
             nearest: nearest.into_iter().take(3).map(|it| it.1).collect(),
             unknown: Some(wanted),
         }
     }
+}
+
+/// Up to three names that a mistyped one may stand for.
+pub(crate) fn near<'a>(typed: &str, known: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let known = known.filter(|it| may_be_near(typed.as_bytes(), it.as_bytes()));
+    let rated = BTreeSet::from_iter(known.map(|it| (strsim::osa_distance(typed, it), it)));
+    let near = rated.into_iter().take(3).filter(|it| it.0 <= EDITS);
+    near.map(|it| it.1.to_owned()).collect()
 }
 
 /// Rules out most names faster than their distance does: each letter that is not near its place takes an edit.

@@ -10,11 +10,52 @@ use super::parts::{
 use super::{Content, Request, Source};
 use crate::Query;
 use crate::answer::last_heard;
+use crate::directory::names::near;
 use crate::document::{Finding, Level};
 use crate::exam::Exam;
 use crate::query::Name;
-use crate::snapshot::{DropReason, LISTED};
+use crate::snapshot::{DropReason, Failure, LISTED};
 use crate::words::{count, duration, list, size};
+
+/// The page of the node, pod or namespace with this name, or links to the nearest ones.
+pub(super) async fn named(request: &Request<'_, impl Source>, name: &str) -> Content {
+    let source = request.source;
+    let as_namespace = source
+        .ask(&Query::Pods(name.to_owned(), String::new()))
+        .await?;
+    if as_namespace.nodes.contains_key(name) {
+        return node(request, name).await;
+    }
+    if source
+        .ask(&Query::Pod(Name::new(name, "default")))
+        .await?
+        .pod
+        .is_some()
+    {
+        return pod(request, name).await;
+    }
+    let Some(failure) = &as_namespace.failure else {
+        return pods_of(request, name, "").await;
+    };
+    let nodes = near(name, as_namespace.nodes.keys().map(String::as_str));
+    let pods = pod(request, name).await?;
+    Ok(html! {
+        (pods)
+        @for node in &nodes { p { "Node " (link("/node", node)) } }
+        (near_namespaces(failure))
+    })
+}
+
+/// The page for a namespace that does not exist.
+pub(super) fn no_namespace(failure: &Failure) -> Markup {
+    html! { h2 { (text(&failure.message)) } (near_namespaces(failure)) }
+}
+
+fn near_namespaces(failure: &Failure) -> Markup {
+    html! {
+        @for name in &failure.nearest { p { "Namespace " a href=(url("/pods", &[("namespace", name)])) { (text(name)) } } }
+    }
+}
 
 pub(super) async fn pod(request: &Request<'_, impl Source>, name: &str) -> Content {
     let (answer, snapshot) = request
@@ -62,7 +103,10 @@ fn chips<'a>(
 }
 
 pub(super) async fn pods(request: &Request<'_, impl Source>) -> Content {
-    let (namespace, node) = (request.get("namespace"), request.get("node"));
+    pods_of(request, request.get("namespace"), request.get("node")).await
+}
+
+async fn pods_of(request: &Request<'_, impl Source>, namespace: &str, node: &str) -> Content {
     let listed = pod_list(request, namespace, node).await?;
     Ok(html! {
         h1 {
@@ -79,6 +123,9 @@ async fn pod_list(request: &Request<'_, impl Source>, namespace: &str, node: &st
         .source
         .ask(&Query::Pods(namespace.to_owned(), node.to_owned()))
         .await?;
+    if let Some(failure) = &snapshot.failure {
+        return Ok(no_namespace(failure));
+    }
     Ok(html! {
         table.list {
             tr { @for heading in ["pod", "state", "node", "addresses"] { th scope="col" { (heading) } } }

@@ -61,14 +61,18 @@ async fn of_namespaces(request: &Request<'_, impl Source>) -> Content {
 }
 
 async fn of_pods(request: &Request<'_, impl Source>, from: &str, to: &str, port: &str) -> Content {
-    let first = async |switch: &str| {
-        let found = request
+    let ask = async |switch: &str| {
+        request
             .source
             .ask(&Query::Pods(switch.to_owned(), String::new()))
-            .await;
-        found.map(|it| Vec::from_iter(it.pods.into_iter().take(PODS)))
+            .await
     };
-    let (senders, receivers, mut rows) = (first(from).await?, first(to).await?, Vec::new());
+    let both = [ask(from).await?, ask(to).await?];
+    if let Some(failure) = both.iter().find_map(|it| it.failure.as_ref()) {
+        return Ok(super::details::no_namespace(failure));
+    }
+    let [senders, receivers] = both.map(|it| Vec::from_iter(it.pods.into_iter().take(PODS)));
+    let mut rows = Vec::new();
     for sender in &senders {
         let mut cells = Vec::new();
         for receiver in &receivers {

@@ -102,4 +102,19 @@ fn pages_of_a_thousand_nodes_stay_small_and_show_names_as_text() {
         );
         assert!(page.len() < 50_000, "{path}: {} bytes", page.len());
     }
+    let mistyped = format!("namespace={0}x&from={0}x&to={0}&q={0}x", name(7));
+    for (path, link) in [
+        ("/pods", "Namespace <a"),
+        ("/reach", "Namespace <a"),
+        ("/find", "Node <a"),
+    ] {
+        let page = render(path, &mistyped, &network, 0)
+            .now_or_never()
+            .flatten()
+            .unwrap();
+        assert!(
+            page.contains(link) && !page.contains("<script>"),
+            "{path}: {page}"
+        );
+    }
 }

@@ -42,7 +42,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $labels.node }} drops ten times as many packets as yesterday."
-            description: "The reason is {{ $labels.reason }}. Run: kubectl weft changes"
+            description: "The reason is {{ $labels.reason }}. Run: kubectl weft drops {{ $labels.node }} --sample"
         - alert: WeftAnswersLimited
           expr: sum by (kind) (rate(weft_controller_packets_total{outcome="limited"}[2m])) > 0
           for: 10m
@@ -91,7 +91,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "A certificate of the {{ $labels.authority }} expires within 7 days."
-            description: "After that, weft cannot connect to nodes. Run: kubectl logs -n weft-system deployment/weft"
+            description: "After that, weft cannot connect to nodes. Run: kubectl weft doctor"
         - alert: WeftAbsent
           expr: absent(weft_source_connected)
           for: 10m

@@ -25,6 +25,9 @@ use crate::{in_one_line, nbctl, shutdown};
 
 pub(super) async fn run(source: &Source, arguments: &Bundle) -> Result<Answer> {
     let path = arguments.output.display().to_string();
+    if path == "-" {
+        return Ok(Answer::usage("--output must name a file."));
+    }
     if arguments.output.exists() {
         return Ok(Answer::usage(&format!(
             "{path} exists; remove it, or choose another --output."
@@ -123,6 +126,15 @@ impl Parts {
             match source.answer(&Query::Exam(Exam::Flows(flows))).await {
                 Ok(answer) if answer.exit == Exit::Usage && !named.is_empty() => {
                     return Some(answer);
+                }
+                Ok(answer) if answer.exit == Exit::Unknown => {
+                    self.gaps.push(format!(
+                        "the flows of {node} are not known; their file says why"
+                    ));
+                    self.add(
+                        &format!("flows-{node}.txt"),
+                        Ok(answer.text(Layout::default())),
+                    );
                 }
                 answer => self.add(
                     &format!("flows-{node}.txt"),
