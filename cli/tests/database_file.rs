@@ -466,3 +466,50 @@ const TRANSACTIONS: usize = 10_000;
 const KILLS: usize = 6;
 const CLIENTS: usize = 24;
 const DEADLINE: Duration = Duration::from_secs(60);
+
+#[test]
+fn a_file_of_ovn_passes_its_upgrade_scripts_and_its_listeners_are_reported() {
+    let place = Place::new();
+    let run = |program: &str, arguments: &[&str]| {
+        let output = Command::new(program).args(arguments).output();
+        let output = output.expect("it starts");
+        assert!(output.status.success(), "{arguments:?}: {output:?}");
+        String::from_utf8(output.stdout).expect("text")
+    };
+    let schema = "/usr/share/ovn/ovn-nb.ovsschema";
+    let file = place.path("nb.db").display().to_string();
+    let rows = r#"["OVN_Northbound",
+        {"op": "insert", "table": "Connection", "uuid-name": "c", "row": {"target": "ptcp:0:127.0.0.1"}},
+        {"op": "insert", "table": "SSL", "uuid-name": "s", "row": {}},
+        {"op": "insert", "table": "NB_Global", "row": {"connections": ["named-uuid", "c"], "ssl": ["named-uuid", "s"]}}]"#;
+    run("ovsdb-tool", &["create", &file, schema]);
+    run("ovsdb-tool", &["transact", &file, rows]);
+    let arguments = [&["nb".to_owned()], &place.arguments()[..]].concat();
+    let weft = place.start(WEFT, &arguments);
+    let remote = place.remote().to_string();
+    run(
+        "ovsdb-client",
+        &[
+            "--timeout=60",
+            "wait",
+            &remote,
+            "OVN_Northbound",
+            "connected",
+        ],
+    );
+    run("ovsdb-client", &["convert", &remote, schema]);
+    place.write("served", &run("ovsdb-client", &["get-schema", &remote]));
+    let served = place.path("served").display().to_string();
+    assert_eq!(
+        run("ovsdb-client", &["needs-conversion", &remote, &served]),
+        "no\n"
+    );
+    weft.end();
+    assert_eq!(
+        run("ovsdb-tool", &["needs-conversion", &file, &served]),
+        "no\n"
+    );
+    for remedy in ["--listen=ptcp:0:127.0.0.1", "--private-key"] {
+        assert!(place.log().contains(remedy), "{}", place.log());
+    }
+}

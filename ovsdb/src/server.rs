@@ -109,13 +109,20 @@ impl Server {
     }
 
     /// Adds a constraint for the table of this name, in every database. If `check` returns an error for a new or changed row, the
-    /// transaction fails with that text. `check` must not use the server.
+    /// transaction fails with that text. Such a row that already exists stays, with a warning. `check` must not use the server.
     pub fn constrain(
         &self,
         table: &str,
         check: impl Fn(&Row) -> Result<(), String> + Send + Sync + 'static,
     ) {
-        self.lock().rules.push(Rule {
+        let mut core = self.lock();
+        let rows = core.databases.iter().flat_map(|it| it.rows(table));
+        for (uuid, row) in rows {
+            if let Err(reason) = check(row) {
+                warn!(table, %uuid, ?reason, "a stored row has no effect");
+            }
+        }
+        core.rules.push(Rule {
             table: table.into(),
             check: Box::new(check),
         });

@@ -386,7 +386,7 @@ fn convert(
 }
 
 /// The parts of `x.y.z` as numbers. A part that is not a number counts as 0.
-fn numbers(version: &str) -> Vec<u64> {
+pub(crate) fn numbers(version: &str) -> Vec<u64> {
     let mut numbers: Vec<u64> = version
         .split('.')
         .map(|part| part.parse().unwrap_or_default())

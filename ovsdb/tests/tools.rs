@@ -56,7 +56,7 @@ async fn ovsdb_client_lists_shows_and_changes_databases() {
 }
 
 #[tokio::test]
-async fn ovsdb_client_converts_only_to_the_schema_of_the_server() {
+async fn ovsdb_client_converts_only_to_schemas_that_the_server_covers() {
     let served = Served::new(family()).await;
     transact(&served.remote(), INSERT).await;
     let file = tempfile::NamedTempFile::new().unwrap();
@@ -81,6 +81,12 @@ async fn ovsdb_client_converts_only_to_the_schema_of_the_server() {
         .remove("age");
     let error = convert(served.remote(), &schema).await.unwrap_err();
     assert!(error.contains("removes column Parent.age"), "{error}");
+    schema.version = "0.0.0".to_owned();
+    convert(served.remote(), &schema).await.unwrap();
+    let columns = &mut schema.tables.get_mut("Parent").unwrap().columns;
+    columns.insert("abode".into(), columns["name"].clone());
+    let error = convert(served.remote(), &schema).await.unwrap_err();
+    assert!(error.contains("adds column Parent.abode"), "{error}");
     let dump = client(&["dump", &served.remote(), "Family", "Parent", "age"]).await;
     assert!(dump.ends_with("36\n"), "{dump}");
 }

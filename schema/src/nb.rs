@@ -102,6 +102,9 @@ pub const DATABASE: &str = "OVN_Northbound";
 /// Version of OVN's schema that the tables follow.
 pub const VERSION: &str = "7.18.0";
 
+/// Checksum in OVN's file of this version. `needs-conversion` of the OVSDB tools compares it.
+const CHECKSUM: &str = "1537030958 45190";
+
 macro_rules! tables {
     ($( $name:ident, )*) => {
         /// Returns the complete schema, as `get_schema` does.
@@ -110,7 +113,7 @@ macro_rules! tables {
             let mut schema = DatabaseSchema {
                 name: DATABASE.to_owned(),
                 version: VERSION.to_owned(),
-                cksum: None,
+                cksum: Some(CHECKSUM.to_owned()),
                 tables: BTreeMap::new(),
             };
             $( schema.tables.insert(Arc::from($name::NAME), $name::schema()); )*

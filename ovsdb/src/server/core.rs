@@ -38,7 +38,7 @@ pub(crate) struct SessionId(pub(crate) u64);
 #[derive(Debug)]
 pub(crate) struct Core {
     /// `_Server` is the last.
-    databases: Vec<Database>,
+    pub(super) databases: Vec<Database>,
     server_id: Uuid,
     locks: Locks,
     sessions: HashMap<SessionId, Inbox>,

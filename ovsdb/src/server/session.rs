@@ -22,6 +22,7 @@ use crate::server::core::{Core, Notice, Reply, Request, SessionId};
 use crate::server::lock::LockMode;
 use crate::server::outbox::{Outbox, Pieces};
 use crate::server::update::{Published, Update};
+use crate::storage::numbers;
 use crate::watch::{Notation, Watch};
 
 /// A client's session.
@@ -250,8 +251,8 @@ impl Session {
         }
     }
 
-    /// Accepts a conversion to the schema that the database has (ovsdb-server(7), Schema Conversion). Another schema would
-    /// break the clients in this process, and the next start would convert the file back or refuse it.
+    /// Accepts a conversion (ovsdb-server(7), Schema Conversion) to the served schema, or to an older one whose columns are all
+    /// served, and changes nothing. Another schema would break the clients in this process.
     fn convert(&self, core: &Core, params: &[Value]) -> Result<Value, Refused> {
         let served = core
             .database(self.database(core, "convert", params)?)
@@ -266,8 +267,14 @@ impl Session {
         let wanted =
             DatabaseSchema::from_json(wanted).map_err(|error| syntax(&error.to_string()))?;
         let (name, version) = (&served.name, &served.version);
+        let is_covered = numbers(&wanted.version) < numbers(version)
+            && wanted.tables.iter().all(|(name, table)| {
+                let (served, mut columns) = (served.table(name), table.columns.keys());
+                served.is_some_and(|served| columns.all(|it| served.column(it).is_some()))
+            });
         let change = match served.changes_in(&wanted).into_iter().next() {
             _ if wanted.name != *name => format!("is that of {}", wanted.name),
+            _ if is_covered => return Ok(json!({})),
             Some(change) => change,
             None if wanted.version != *version => format!("has version {}", wanted.version),
             None => return Ok(json!({})),
