@@ -234,7 +234,18 @@ fn local(
     };
     let answer = Action::next_stage(Pipeline::Ingress, Stage::LrInLocal.number());
     let router = Datapath::One(DatapathRef::router(router));
-    draft.flows(router, &scope)(stage, priority, matches, vec![answer]);
+    let mut add = draft.flows(router, &scope);
+    if translates {
+        // Nothing has translated these. TCP gets no reset, because a late segment would end its translated connection.
+        let unclaimed = destined_to(own.into()) & weft_expr::Predicate::Udp;
+        add(
+            Stage::LrInIpRouting,
+            u16::MAX,
+            unclaimed,
+            vec![answer.clone()],
+        );
+    }
+    add(stage, priority, matches, vec![answer]);
 }
 
 /// Delivers routed packets that have reached the node of their destination's port. The switch finds the port. Ports that are not derived have flows

@@ -142,9 +142,16 @@ fn a_pod_on_any_node_connects_to_the_outside_with_an_external_source_address() {
             known,
         );
     }
-    // An answer without a connection is dropped. The other node on the physical network accepts no packets for the router.
+    // A datagram without a connection is refused. The other node on the physical network accepts no packets for the router.
     let answer = packet((HOST, OUTSIDE), HOST4, "192.0.2.1");
-    check(&network, ("ln", 1), &answer, &[], Connections::default());
+    let error = format!("ln on n1: 192.0.2.1 -> {HOST4}");
+    check(
+        &network,
+        ("ln", 1),
+        &answer,
+        &[&error],
+        Connections::default(),
+    );
     let request = packet((HOST, OUTSIDE), HOST4, "192.0.2.11");
     check(&network, ("ln", 2), &request, &[], Connections::default());
 }

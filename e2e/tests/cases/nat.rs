@@ -23,7 +23,7 @@ use weft_cni::link::Mac;
 use weft_fabric::{
     patience::scaled,
     pod::Pod,
-    probe::ask,
+    probe::{Family, Probe, ask},
     responder::{Transport, answered_by},
     tap::Direction,
 };
@@ -36,6 +36,7 @@ use super::{
         contains, echo_request, echo_request_as, ethernet, is_echo_reply, kind_of, parse_arp,
         udp_between,
     },
+    refusal::is_refused,
 };
 
 /// Returns the rows. `pin` is the line that binds the router to a node.
@@ -356,6 +357,9 @@ pub async fn a_router_resolves_neighbours_in_both_families_and_follows_a_changed
             let answered = connect_from_host(lab, (dnat, 80)).await?;
             let answered = answered.with_context(|| format!("at {dnat}"))?;
             ensure!(answered == "hand/a", "{answered:?} answers for {dnat}");
+            for own in [router, lab::gateway(a, Family::of(router))?] {
+                is_refused(a.netns(), Probe::Udp(9), (own, 9).into()).await?;
+            }
         }
         // The switch learns late from messages that the datapath has handled by itself, so these can undo the first announcement of a successor.
         for _ in 0..3 {
