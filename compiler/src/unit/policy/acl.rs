@@ -6,14 +6,16 @@ use std::sync::Arc;
 
 use openflow_rs::{Action as OfAction, Field};
 use uuid::Uuid;
+use weft_expr::{Action, Symbol};
+use weft_schema::keys;
 
-use super::scope;
+use super::{scope, to};
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner, Scope};
 use crate::lowering::condition;
 use crate::model::{Acl, PortSet, Rest};
-use crate::pipeline::DatapathKind;
-use crate::pipeline::register::access::STEP;
+use crate::pipeline::register::access::{CONNECTION, STEP};
+use crate::pipeline::{DatapathKind, Stage};
 use crate::topology::acl::switches_of;
 use crate::topology::residence::node_of;
 use crate::unit::draft::{Draft, physical_flow};
@@ -69,8 +71,43 @@ pub(in crate::unit) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid:
     }
 }
 
-/// Adds the logical flows of a rule's cases.
+/// Logs answers and errors of the connections that a rule with `log-related` has allowed. Their label identifies the rule.
+fn log_related(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, acl: &Acl) {
+    let is_log = |action: &&Action| matches!(action, Action::Log { .. });
+    let mut verdicts = acl.terms.iter().flat_map(|term| &term.verdict);
+    let Some(log) = verdicts.find(is_log) else {
+        return;
+    };
+    let row = reader.read(cell::AclRow(uuid)).filter(|row| {
+        keys::is_true(&row.options, "log-related")
+            && matches!(row.action.as_str(), "allow" | "allow-related")
+    });
+    let Some(label @ 1..) = row.and_then(|row| u32::try_from(row.label).ok()) else {
+        return;
+    };
+    let answer = Symbol::CtEst.is(1) & Symbol::CtRpl.is(1);
+    let matches = STEP.is(CONNECTION)
+        & (answer | Symbol::CtRel.is(1))
+        & Symbol::CtInv.is(0)
+        & Symbol::CtBlocked.is(0)
+        & Symbol::CtAclLabel.is(label);
+    let scope = scope(acl);
+    let mut add = draft.flows(Datapath::Every(DatapathKind::Switch), &scope);
+    for (stage, on) in [
+        (Stage::LsInAclAfterLb, Stage::LsInArpRsp),
+        (Stage::LsOutAcl, Stage::LsOutCheckPortSec),
+    ] {
+        let mut terms = acl.terms.iter();
+        if terms.any(|term| term.stage.pipeline() != stage.pipeline()) {
+            let actions = std::iter::once(log.clone()).chain(to(on)).collect();
+            add(stage, 65_535, matches.clone(), actions);
+        }
+    }
+}
+
+/// Adds the logical flows of a rule.
 pub(in crate::unit) fn describe(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, acl: &Acl) {
+    log_related(reader, draft, uuid, acl);
     let scope = scope(acl);
     let is_about_group = |owner: &PortSet| {
         let mut terms = acl.terms.iter();

@@ -58,7 +58,7 @@ tables! {
         "network_function_group"           Refused "packets pass no network functions";
         "options"                          Keys    "";
         "options"["apply-after-lb"]        Served  "";
-        "options"["log-related"]           Refused "answers are not logged";
+        "options"["log-related"]           Served  "needs `log`, and a `label` that no other ACL has";
         "options"["persist-established" = "false"] Refused "a new ACL also applies to established connections";
         "external_ids"                     Idle    "free for clients";
     }
