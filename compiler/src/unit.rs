@@ -13,6 +13,7 @@ mod balancer;
 mod defaults;
 mod derived;
 pub(crate) mod draft;
+mod fragments;
 mod gateway;
 mod groups;
 mod host;

@@ -123,16 +123,17 @@ fn lower_one(
         Action::CheckLarger {
             destination,
             length,
-        } => lowered.push(OfAction::CheckPacketLarger {
-            bytes: *length,
-            destination: subfield(*destination),
-        }),
+        } => lowered.push(check_length(flow.stage, *destination, *length)),
         Action::Replace { with, actions } => lowered.push(punt(flow, *with, actions, names)?),
         // Has a meaning only inside a replacement, where `punt` reads it.
         Action::FragMtu { .. } => {}
         Action::CtClear => lowered.push(OfAction::CtClear),
         // The packet may also answer a client that has connected to the endpoint directly.
         Action::CtLb if flow.stage == Stage::LsOutPreLb => lowered.push(resubmit(table::ANSWER)),
+        // The packet may be a fragment.
+        Action::CtLb if flow.stage == Stage::LsInPreStateful => {
+            lowered.push(resubmit(table::REQUEST))
+        }
         Action::CtLb => {
             let table = next(flow, action, None, None)?;
             lowered.push(super::conntrack::track(table));
@@ -223,6 +224,16 @@ fn lower_one(
         }
     }
     Ok(())
+}
+
+/// Returns the action that checks a packet's length. A switch checks a copy: see `unit/packet_length.rs`.
+fn check_length(stage: Stage, destination: Part, bytes: u16) -> OfAction {
+    let destination = subfield(destination);
+    let check = OfAction::CheckPacketLarger { bytes, destination };
+    match stage {
+        Stage::LsInCheckPortSec => OfAction::Clone(vec![check, resubmit(table::TOO_LONG)]),
+        _ => check,
+    }
 }
 
 const fn is_affinity(action: &Action) -> bool {

@@ -18,6 +18,7 @@ use uuid::Uuid;
 use weft_expr::{Action, Expr, Field, Masked, Symbol};
 
 use crate::pipeline::Stage;
+use crate::pipeline::register::access::UNTRACKED;
 
 /// An access control rule.
 #[derive(Clone, PartialEq, Debug)]
@@ -99,6 +100,34 @@ pub(crate) enum Rest {
     Clauses(Vec<Vec<Alternative>>),
 }
 
+impl Rest {
+    /// The conditions in a step. Either all fragments of a datagram skip connection tracking or none, so a test that only the first one can pass
+    /// excludes fragments there.
+    pub(crate) fn in_step(&self, step: u8) -> Rest {
+        let mut rest = self.clone();
+        match &mut rest {
+            _ if step != UNTRACKED => {}
+            Rest::Plain(fields) => exclude_first_fragments(fields),
+            Rest::Clauses(clauses) => {
+                for alternative in clauses.iter_mut().flatten() {
+                    exclude_first_fragments(&mut alternative.fields);
+                }
+            }
+        }
+        rest
+    }
+}
+
+fn exclude_first_fragments(fields: &mut Vec<(Field, Masked)>) {
+    let value = |field| fields.iter().find(|it| it.0 == field).map(|it| it.1.value);
+    // Later fragments of IPv6 do not show their protocol either.
+    let needs_first = fields.iter().any(|(field, _)| *field >= Field::Icmp4Type)
+        || value(Field::EthType) == Some(IPV6) && value(Field::IpProto).is_some();
+    if needs_first && value(Field::IpFrag).is_none() {
+        fields.push((Field::IpFrag, Masked { value: 0, mask: 1 }));
+    }
+}
+
 /// An alternative of a clause.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct Alternative {
@@ -148,3 +177,6 @@ fn fold(octets: &[u8]) -> u8 {
         .iter()
         .fold(0, |all, octet| all.rotate_left(3) ^ octet)
 }
+
+/// Ethernet type.
+const IPV6: u128 = 0x86dd;

@@ -29,6 +29,8 @@ pub const ROUTE_TABLE: weft_expr::Symbol = weft_expr::Symbol::Reg7;
 pub const FLAGS: u8 = 10;
 /// Bit of `flags`: the packet may leave by its ingress port.
 pub const LOOPBACK: u32 = 1;
+/// Lowest of six bits of `flags`, one for each stage for which fragments have been reassembled.
+pub const REASSEMBLED: u32 = 1 << 16;
 /// Bit of `flags`: another node sent the packet to a port or group, or the packet came from a physical network.
 pub const FROM_OUTSIDE: u32 = 1 << 25;
 /// Bit of the register of `outport`, above the key: the port is on another node, and the tunnel's destination is set to that node.
@@ -103,12 +105,6 @@ pub mod balancing {
         Symbol::Reg0.bit(0)
     }
 
-    /// The UDP port of the virtual address. Fragments have none of their own.
-    #[must_use]
-    pub fn datagram_port() -> Part {
-        Symbol::Reg0.bits(16, 31)
-    }
-
     /// Hairpin address: replaces the IPv4 source of a packet if its sender is also the selected endpoint.
     pub const HAIRPIN4: Symbol = Symbol::Reg1;
     /// The same for IPv6.
@@ -169,6 +165,13 @@ pub const ALL: &[RegisterField] = &[
         low: 0,
         width: 1,
         meaning: "the packet may leave by its ingress port; in_port is cleared at the same time, because a switch sends no packet out of its input port",
+    },
+    RegisterField {
+        name: "flags.reassembled",
+        field: "reg10",
+        low: 16,
+        width: 6,
+        meaning: "a bit for each stage that has sent the packet through table fragments",
     },
     RegisterField {
         name: "flags.nd_reply",
@@ -274,8 +277,6 @@ uses! {
     "reg0[1]"      "switch, ls_in_lb"                             "table affinity has been searched for an ended connection";
     "reg0[2]"      "switch, ls_in_lb"                             "the packet belongs to an ended connection";
     "reg0[3]"      "switch, ls_out_pre_lb to ls_out_track"        "load balancing has sent the packet through connection tracking";
-    "reg0[15]"     "switch, ls_in_lb"                             "the fragment has passed table fragments";
-    "reg0[16..31]" "ls_in_lb and lr_in_dnat"                      "UDP port of the virtual address, for fragments and for session affinity";
     "reg1"         "switch, ls_in_pre_stateful to ls_in_hairpin"  "hairpin address, IPv4";
     "xxreg1"       "switch, ls_in_pre_stateful to ls_in_hairpin"  "hairpin address, IPv6";
     "reg2"         "switch, ls_in_lb"                             "number of the client's endpoint, for session affinity";

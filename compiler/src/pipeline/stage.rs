@@ -83,7 +83,7 @@ macro_rules! stages {
 }
 
 stages! {
-    LsInCheckPortSec  Switch Ingress 0  "ls_in_check_port_sec"  "drops frames with a VLAN tag, a multicast source, or a source MAC that the port may not use; refuses packets that are too long for tunnels";
+    LsInCheckPortSec  Switch Ingress 0  "ls_in_check_port_sec"  "drops frames with a VLAN tag, a multicast source, or a source MAC that the port may not use; reports packets that are too long for tunnels";
     LsInIpPortSec     Switch Ingress 1  "ls_in_ip_port_sec"     "drops IP and ARP packets with a source address that the port may not use";
     LsInNdPortSec     Switch Ingress 2  "ls_in_nd_port_sec"     "drops neighbour discovery messages with a MAC or target address that the port may not use";
     LsInPreAcl        Switch Ingress 3  "ls_in_pre_acl"         "sends packets of ports with ACLs before load balancing through connection tracking; marks packets that a node's own host sends";

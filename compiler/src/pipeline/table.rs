@@ -66,10 +66,18 @@ pub const NEIGHBOUR: TableId = TableId(71);
 pub const DELIVER: TableId = TableId(112);
 /// Follows [`NEIGHBOUR`]: continues if the MAC is known. Otherwise the controller asks the network for it.
 pub const RESOLVED: TableId = TableId(113);
-/// Gives all fragments of a datagram the port of the first one. Called from `ls_in_lb`.
+/// Answers a copy of a packet that is longer than tunnels carry. Called from `ls_in_check_port_sec`.
+pub const TOO_LONG: TableId = TableId(114);
+/// Tracks packets to a virtual address. Called from `ls_in_pre_stateful`.
+pub const REQUEST: TableId = TableId(115);
+/// Lets the later fragments of a datagram wait for the first one. Called from stages that need ports.
 pub const FRAGMENTS: TableId = TableId(116);
 /// Sends the controller's gratuitous ARP requests to a physical network. No other packet enters it.
 pub const ANNOUNCE: TableId = TableId(117);
+/// Lets the later fragments follow the first one. Called from [`FRAGMENTS`].
+pub const RELEASE: TableId = TableId(118);
+/// Follows [`FRAGMENTS`]: continues in the stage that needs the whole datagram.
+pub const RESUME: TableId = TableId(119);
 
 /// Returns true if a switch learns the flows of this table by itself. weft does not know them, so it neither compares nor removes them.
 #[must_use]
@@ -145,13 +153,33 @@ pub const ALL: &[PhysicalTable] = &[
         job: "after table neighbour: continues in the egress pipeline if the MAC is known; otherwise the controller asks the network for it",
     },
     PhysicalTable {
+        id: TOO_LONG,
+        name: "too_long",
+        job: "called from ls_in_check_port_sec with a copy of the packet: answers if it is longer than tunnels carry",
+    },
+    PhysicalTable {
+        id: REQUEST,
+        name: "request",
+        job: "called from ls_in_pre_stateful: sends packets to a virtual address through connection tracking",
+    },
+    PhysicalTable {
         id: FRAGMENTS,
         name: "fragments",
-        job: "called from ls_in_lb on the userspace datapath: gives all fragments of a datagram the port of the first one",
+        job: "called from stages that need ports: lets the later fragments of a datagram wait for the first one; bit 31 of pkt_mark marks a copy meanwhile",
     },
     PhysicalTable {
         id: ANNOUNCE,
         name: "announce",
         job: "entered only by gratuitous ARP requests, which the controller sends for each new flow of this table: sends them to a physical network",
+    },
+    PhysicalTable {
+        id: RELEASE,
+        name: "release",
+        job: "called from table fragments: lets the later fragments follow the first one",
+    },
+    PhysicalTable {
+        id: RESUME,
+        name: "resume",
+        job: "after table fragments: continues in the stage that needs the whole datagram",
     },
 ];

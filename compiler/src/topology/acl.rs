@@ -111,7 +111,7 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_cases: bool) -> Option<Arc<Ac
                 residence: part.residence.clone(),
                 ports: term.ports.clone(),
                 sender: term.sender.clone(),
-                rest: term.rest.clone(),
+                rest: term.rest.in_step(*step),
             };
             read.terms.extend(steps.iter().map(placed));
             number = number.saturating_add(1);

@@ -19,7 +19,6 @@
 mod affinity;
 mod answer;
 mod buckets;
-mod fragments;
 mod router;
 mod slots;
 
@@ -33,16 +32,18 @@ use weft_expr::{Action, Backend, Expr, Predicate, Replacement, Symbol, inport};
 use self::affinity::Affinity;
 pub(super) use self::answer::{ACK, RST};
 pub(super) use self::router::{compile_balancer as compile_of_router, compile_router};
-use super::draft::{Draft, NewFlow, Target};
+use super::draft::{Draft, NewFlow, Target, physical_flow};
+use super::fragments::{self, Reassembly};
 use super::location::sent_from;
 use crate::cell::{self, Reader};
 use crate::health_check;
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::lowering::track;
 use crate::model::{Balancer, BalancerGroups, Link, Protocol, Variant, Vip, VirtualAddress};
 use crate::node::NodeName;
 use crate::pipeline::register::access;
 use crate::pipeline::register::balancing::{self, HAIRPIN4, HAIRPIN6, SET};
-use crate::pipeline::{DatapathKind, GroupId, Stage};
+use crate::pipeline::{DatapathKind, GroupId, Stage, table};
 use crate::topology;
 
 /// Adds the flows that mark packets with the set of a switch.
@@ -104,8 +105,8 @@ pub(super) fn compile_set(reader: &mut Reader<'_>, draft: &mut Draft, set: Uuid)
         return;
     };
     pass(draft, &on(&[set]));
+    track_requests(draft, &on(&[set]));
     answer::compile(draft, &on(&[set]));
-    fragments::compile(draft, &on(&[set]));
     for address in reader.members(cell::HairpinsOf(set)) {
         let matches = SET.is(number) & to(address);
         let actions = turn_back(address);
@@ -118,6 +119,21 @@ pub(super) fn compile_set(reader: &mut Reader<'_>, draft: &mut Draft, set: Uuid)
             actions,
             scope: &on(&[set]),
         });
+    }
+}
+
+/// Adds the flows that track packets to virtual addresses.
+fn track_requests(draft: &mut Draft, scope: &Scope) {
+    let whole = Reassembly::SwitchBalancer;
+    whole.compile(draft, scope);
+    for ip in fragments::families() {
+        let pending = whole.pending(ip.clone());
+        draft.physical(
+            scope,
+            physical_flow(table::REQUEST, 100, pending, whole.actions()),
+        );
+        let track = vec![track(Stage::LsInLb.table())];
+        draft.physical(scope, physical_flow(table::REQUEST, 0, ip, track));
     }
 }
 
@@ -300,7 +316,7 @@ impl AddressUnit<'_> {
         let insiders = insiders.filter(|from| from.addr().is_ipv4() == vip.address.is_ipv4());
         let from = Expr::any(insiders.map(sent_from));
         for (set, number) in &self.sets {
-            let matches = SET.is(*number) & opens(vip) & from.clone();
+            let matches = SET.is(*number) & Symbol::CtNew.is(1) & to_vip(vip) & from.clone();
             let actions = vec![Action::CtLbTo {
                 backends: endpoints.clone(),
                 fields: self.balancer.fields.clone(),
@@ -428,7 +444,7 @@ impl AddressUnit<'_> {
         scope: &Scope,
     ) {
         let (vip, stage) = (self.address.vip, Stage::LsInLb);
-        let matches = SET.is(number) & opens(vip);
+        let matches = SET.is(number) & Symbol::CtNew.is(1) & to_vip(vip);
         let priority = above + if vip.port.is_some() { 120 } else { 110 };
         let Some((group, backends)) = choice else {
             let is_empty = self.address.endpoints.is_empty();
@@ -449,7 +465,8 @@ impl AddressUnit<'_> {
         let mut actions = Vec::new();
         if let Some(affinity) = self.affinity(number) {
             affinity.choose(self.draft, scope, above, (*group, backends));
-            actions.extend(affinity.look_up());
+            let timeout = affinity.timeout;
+            actions.push(Action::Affinity { timeout });
         }
         actions.push(Action::CtLbTo {
             backends: backends.clone(),
@@ -541,17 +558,6 @@ fn to_vip(vip: Vip) -> Expr {
         Some(port) => to(vip.address) & to_port(port),
         None => to(vip.address),
     }
-}
-
-/// Matches new connections to a virtual address, also those that begin with [`fragments`].
-fn opens(vip: Vip) -> Expr {
-    let to_vip = match vip.port {
-        Some((Protocol::Udp, port @ 1..)) => {
-            to(vip.address) & (Symbol::UdpDst.is(port) | balancing::datagram_port().is(port))
-        }
-        _ => to_vip(vip),
-    };
-    Symbol::CtNew.is(1) & to_vip
 }
 
 fn from_port(protocol: Protocol, port: u16) -> Expr {

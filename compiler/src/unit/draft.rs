@@ -471,6 +471,21 @@ pub(crate) fn port_key(
         .and_then(PortKey::port)
 }
 
+/// Matches the packets that enter a datapath by a port. `None` if one of the two has no key.
+pub(super) fn from_port(
+    reader: &mut Reader<'_>,
+    datapath: uuid::Uuid,
+    port: uuid::Uuid,
+) -> Option<openflow_rs::Match> {
+    let matches = openflow_rs::Match::new()
+        .exact(Field::Metadata, datapath_key(reader, datapath)?.get())
+        .exact(
+            Field::Reg(register::INPORT),
+            port_key(reader, datapath, port)?.get(),
+        );
+    Some(matches)
+}
+
 /// Resolves names through the reader, which records each as read.
 struct ReaderNames<'a, 'b>(&'a mut Reader<'b>, &'a Target);
 

@@ -16,25 +16,31 @@
 //!
 //! ```text
 //!   ls_in_check_port_sec   inport == P && !reg9[0]   reg9[0] = 1; reg9[1] = check_pkt_larger(MTU and Ethernet); next(this same stage)
-//!                          inport == P && reg9[1]    the errors, with the packet's destination as source
+//!                          inport == P && reg9[1]    the errors, with the packet's destination as source; the packet continues
 //! ```
 //!
 //! The limit holds for all packets of the port, because only a later stage determines their path. So senders may find a smaller MTU than necessary.
+//!
+//! `ofproto/trace` with a packet's bytes executes all outputs that follow `check_pkt_larger` (`prune_output_actions` in Open vSwitch). So a switch checks
+//! a copy, and answers in table `too_long`. A router has to drop the packet, so there the output follows the check, as in OVN.
 //!
 //! Must not: fragment, because Open vSwitch does not.
 
 use std::sync::Arc;
 
+use openflow_rs::Match;
 use uuid::Uuid;
 use weft_expr::{
     Action, Expr, Part, Pipeline, Predicate, Symbol, inport, outport, parse_match, reply,
 };
 
-use super::draft::{Draft, NewFlow};
+use super::draft::{Draft, physical_flow};
+use super::fragments::families;
 use crate::cell::{self, Reader};
-use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, NodeSet, Scope};
+use crate::lowering::subfield;
 use crate::model::RouterPort;
-use crate::pipeline::Stage;
+use crate::pipeline::{Stage, table};
 use crate::topology::router_port_diagnostic;
 
 /// Adds the checks of a router port.
@@ -88,36 +94,42 @@ pub(super) fn check_or_skip(mtu: Option<u16>) -> Action {
     }
 }
 
-/// Adds the checks for packets of a switch port, which is given by datapath, name and scope.
+/// Adds the checks for packets of a switch port, which is given by datapath, name and scope. `from_port` matches its packets.
 pub(super) fn of_sender(
+    reader: &mut Reader<'_>,
     draft: &mut Draft,
     (datapath, port, here): (Datapath, &Arc<str>, &Scope),
+    from_port: &Match,
     mtu: u16,
 ) {
     let stage = Stage::LsInCheckPortSec;
     let is_seen = Symbol::Reg9.bit(0);
+    let again = || Action::next_stage(stage.pipeline(), stage.number());
     let look = vec![
         is_seen.set(1u8),
         Action::check_larger(is_larger(), mtu.saturating_add(ETHERNET)),
-        Action::next_stage(stage.pipeline(), stage.number()),
+        again(),
     ];
-    let mut add = |priority, matches: Expr, actions| {
-        draft.add(NewFlow {
-            datapath,
-            stage,
-            priority,
-            matches,
-            actions,
-            scope: here,
-        });
-    };
     // Multicast packets get no answer, and ports on this node may still receive them.
     let answerable = inport(Arc::clone(port)) & Predicate::Ip & Symbol::EthMcast.is(0);
-    add(110, answerable & is_seen.is(0), look);
+    draft.flows(datapath, here)(stage, 110, answerable & is_seen.is(0), look);
     let long = inport(Arc::clone(port)) & is_larger().is(1) & Symbol::EthMcast.is(0);
-    let errors = reply::sender_too_long(mtu);
-    for (family, error) in [Predicate::Ip4, Predicate::Ip6].into_iter().zip(errors) {
-        add(120, long.clone() & family, vec![error]);
+    let families = [Predicate::Ip4, Predicate::Ip6].into_iter().zip(families());
+    let bit = subfield(is_larger());
+    for ((family, ip), error) in families.zip(reply::sender_too_long(mtu)) {
+        let copies = ip.masked(bit.field, bit.mask(), bit.mask());
+        let copies = copies.iter().chain(from_port.iter()).copied().collect();
+        let answer = draft.actions(reader, stage, std::slice::from_ref(&error));
+        draft.physical(here, physical_flow(table::TOO_LONG, 100, copies, answer));
+        draft.describe(LogicalFlow {
+            datapath,
+            stage,
+            priority: 120,
+            matches: long.clone() & family,
+            actions: vec![error, is_larger().set(0u8), again()],
+            scope: here.clone(),
+            owner: None,
+        });
     }
 }
 

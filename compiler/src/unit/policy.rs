@@ -31,6 +31,7 @@ use weft_expr::{Action, Expr, Predicate, Symbol};
 
 use super::defaults::switch;
 use super::draft::{Draft, physical_flow};
+use super::fragments::{self, Reassembly};
 use crate::cell::{self, Reader};
 use crate::compilation::MAX_PARTS;
 use crate::logical_flow::{Datapath, NodeSet, Scope};
@@ -61,6 +62,7 @@ pub(super) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
         nodes: NodeSet::Policed,
         except: None,
     };
+    reassemble(draft, &scope);
     let mut add = draft.flows(datapath, &scope);
     let own_host = Symbol::OriginHost.is(1);
     let past = to(Stage::LsOutCheckPortSec);
@@ -91,6 +93,23 @@ pub(super) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
     keep_connections(&mut add, Stage::LsOutStateful);
 }
 
+/// Lets ACLs judge a datagram by its first fragment, unless its connection decides. Only the userspace datapath has tracked fragments.
+fn reassemble(draft: &mut Draft, scope: &Scope) {
+    for whole in [
+        Reassembly::AclBeforeLb,
+        Reassembly::AclAfterLb,
+        Reassembly::AclOfReceiver,
+    ] {
+        whole.compile(draft, scope);
+        for ip in fragments::families() {
+            let matches =
+                in_step(whole.pending(ip), CONNECTION).masked(Field::CtState, TRACKED, TRACKED);
+            let flow = physical_flow(whole.stage().table(), 65_533, matches, whole.actions());
+            draft.physical(scope, flow);
+        }
+    }
+}
+
 /// Adds the flows that pass or drop a packet because of its connection, and those that lead from tier to tier. `on`: the stage where allowed packets of known
 /// connections continue.
 fn judge_connections(add: &mut impl FnMut(Stage, u16, Expr, Vec<Action>), stage: Stage, on: Stage) {
@@ -105,9 +124,6 @@ fn judge_connections(add: &mut impl FnMut(Stage, u16, Expr, Vec<Action>), stage:
     add(65_534, answer() & is_open(), to(on));
     // ICMP errors about a connection.
     add(65_534, Symbol::CtRel.is(1) & is_open(), to(on));
-    // Only the userspace datapath shows fragments here. They have no ports.
-    let fragment = Symbol::CtEst.is(1) & Expr::from(Predicate::IpIsFrag);
-    add(65_533, fragment & is_open(), to(on));
     add(65_532, neighbours(), to(on));
     if stage == Stage::LsOutAcl {
         // Packets of the host get here only if the port's packets to the host are judged: answers have to be known then.
@@ -149,7 +165,7 @@ fn skip_tracking(add: &mut impl FnMut(Stage, u16, Expr, Vec<Action>)) {
     let in_vain = needs_tracking().is(1) & Predicate::Ip;
     let track = vec![STEP.set(CONNECTION), Action::CtNext];
     add(Stage::LsInPreAcl, 105, in_vain, track);
-    let mut judge = vec![STEP.set(CONNECTION + 1)];
+    let mut judge = vec![LABEL.set(0), STEP.set(CONNECTION + 1)];
     judge.extend(to(Stage::LsInAclAfterLb));
     add(Stage::LsInPoliced, 105, is_untracked().is(1), judge);
 }
@@ -222,3 +238,5 @@ fn add_parts(
 
 /// The register of [`STEP`].
 const STEP_FIELD: Field = Field::Reg(register::STEP);
+/// The bit of `ct_state` for a tracked packet.
+const TRACKED: u32 = 1 << 5;

@@ -23,7 +23,7 @@ use openflow_rs::{Action as OfAction, Field, Flow, Match, Subfield};
 use uuid::Uuid;
 use weft_expr::{Action, Mac, Pipeline, Symbol, outport};
 
-use super::draft::{Draft, NewFlow, Target, datapath_key, port_flow, port_key};
+use super::draft::{Draft, NewFlow, Target, datapath_key, from_port, port_flow, port_key};
 use super::{announce, derived, host, localnet, packet_length, policy, port_security, responder};
 use crate::cell::{self, ConnectedNetwork, Reader};
 use crate::host_probe;
@@ -64,9 +64,11 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
         );
     }
     // Packets to a physical network need not fit a tunnel.
-    if let Some(mtu) = place.enforced_mtu.filter(|_| !unit.is_bridged) {
+    if let Some(mtu) = place.enforced_mtu.filter(|_| !unit.is_bridged)
+        && let Some(from) = from_port(unit.reader, switch_port.switch, port)
+    {
         let port = (unit.datapath, &switch_port.name, &unit.here);
-        packet_length::of_sender(unit.draft, port, mtu);
+        packet_length::of_sender(unit.reader, unit.draft, port, &from, mtu);
     }
     let derived = derived_port(unit.reader, &switch_port);
     if let Some(derived) = &derived {
@@ -87,7 +89,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     }
     host_probe::add_flows(unit.draft, unit.port, unit.place);
     if switch_port.is_host {
-        policy::mark_host(unit.reader, unit.draft, unit.port, &place.node);
+        policy::mark_host(unit.reader, unit.draft, (port, unit.port), &place.node);
     }
     if unit
         .reader

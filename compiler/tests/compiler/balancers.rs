@@ -386,9 +386,10 @@ fn a_node_without_ports_of_its_switches_has_no_flows_of_a_load_balancer() {
 fn switches_with_the_same_group_of_load_balancers_share_its_flows() {
     let (network, _) = service();
     let text = dump(&network.compile(), &node_name(1));
+    let track = format!("resubmit(,{})", weft_compiler::pipeline::table::REQUEST);
     let tracked = text
         .lines()
-        .filter(|line| line.contains("nw_dst=10.96.0.1 ") && line.contains("nat"));
+        .filter(|line| line.contains("nw_dst=10.96.0.1 ") && line.contains(&track));
     assert_eq!(tracked.count(), 1, "{text}");
 }
 

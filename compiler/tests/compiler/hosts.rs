@@ -241,8 +241,7 @@ fn a_host_needs_the_same_few_flows_for_any_number_of_services() {
     let count = |network: &Network| {
         let (compiler, _) = network.compile_with(Options::default());
         let flows = dump(&compiler, &node_name(1));
-        let fragments = format!("table={}", weft_compiler::pipeline::table::FRAGMENTS);
-        let has = |line: &&str| line.contains("zone=6553") && !line.contains(&fragments);
+        let has = |line: &&str| line.contains("zone=6553");
         (flows.lines().filter(has).count(), flows)
     };
     let mut network = hosts();

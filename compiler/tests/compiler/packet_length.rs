@@ -112,7 +112,10 @@ fn an_interface_is_limited_to_the_length_that_tunnels_carry() {
     let [a, b] = [[10, 1, 0, 10], [10, 2, 0, 11]].map(Ipv4Addr::from);
     let one = |port: &str, kind, source| BTreeSet::from([(port.to_owned(), kind, source)]);
     assert_eq!(sends(&network, "a", 1400), one("b", 0, a));
-    assert_eq!(sends(&network, "a", 1401), one("a", 3, b));
+    assert_eq!(
+        sends(&network, "a", 1401),
+        &one("a", 3, b) | &one("b", 0, a)
+    );
     assert_eq!(sends(&network, "b", 1500), one("a", 0, b));
     // One flow for each family. Other frames are not checked.
     for (node, times) in [(1, 2), (2, 0)] {

@@ -30,7 +30,8 @@ pub(super) fn set_config(xid: u32) -> Bytes {
     encode(
         xid,
         Message::SetConfig(SwitchConfig {
-            flags: 0,
+            // The fragment mode `nx-match`: flows see the ports of a first fragment.
+            flags: 3,
             miss_send_len: 0xffff,
         }),
     )

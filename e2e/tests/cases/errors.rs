@@ -4,7 +4,7 @@ use std::{net::IpAddr, time::Duration};
 
 use anyhow::{Context, ensure};
 use tokio::time::Instant;
-use weft_fabric::{patience::scaled, pod::Pod, probe::Family};
+use weft_fabric::{node::BR_INT, patience::scaled, pod::Pod, probe::Family};
 
 use super::{
     lab::{self, address, gateway, gateway_mac, manifests, must_reach, token},
@@ -215,7 +215,9 @@ async fn must_keep_to(mtu: u16, from: &Pod, to: &Pod) -> anyhow::Result<()> {
             (mtu, "1 received", None),
             (mtu + 1, &error, Some(format!("mtu {mtu}"))),
         ] {
-            let whole = format!("-M do -c 1 -W {wait} -s {} {target}", length - header);
+            // An answer may precede the error, at which ping ends.
+            let count = if mark.is_some() { wait } else { 1 };
+            let whole = format!("-M do -c {count} -w {wait} -s {} {target}", length - header);
             let text = output_of(from, "ping", &whole).await?;
             ensure!(text.contains(expected), "{length} bytes: {text}");
             let text = output_of(from, "ip", &route).await?;
@@ -228,11 +230,31 @@ async fn must_keep_to(mtu: u16, from: &Pod, to: &Pod) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Traces the bytes of a frame, and then sends it. The frame must arrive once.
+async fn a_trace_sends_nothing(from: &Pod, to: &Pod) -> anyhow::Result<()> {
+    let (source, target) = (address(from, Family::Ipv4)?, address(to, Family::Ipv4)?);
+    let (watch, token) = (lab::Watch::pods(&[to])?, token());
+    let packet = udp(source, target, 64, 9, &token);
+    let gateway = gateway_mac(from).await?;
+    let frame = ethernet(from.attached().mac, gateway, kind_of(target), &packet);
+    let bytes: Vec<String> = frame.iter().map(|byte| format!("{byte:02x}")).collect();
+    let port = format!("in_port={}", from.attached().host_interface);
+    let arguments = [BR_INT, &port, &bytes.concat()];
+    let trace = from.node().appctl("ofproto/trace", &arguments).await?;
+    ensure!(trace.contains("check_pkt_len"), "{trace}");
+    from.tap()?.send(&frame).await?;
+    let arrived = watch.count_received(&[(from, to)], &token).await?;
+    ensure!(arrived == [1], "{arrived:?} frames: {trace}");
+    Ok(())
+}
+
 pub async fn a_pod_with_a_larger_mtu_than_its_tunnel_gets_errors_and_adapts() -> anyhow::Result<()>
 {
     let yaml = manifests(&[("shop", &[])], &[("shop/a", "n1"), ("shop/b", "n2")]);
     lab::run(2, &yaml, async |lab| {
         let [a, b] = &lab.pods(["shop/a", "shop/b"]).await?;
+        // A packet that gets the error continues as far as it fits.
+        lab.expect("Message too long");
         // This overrides the MTU that the CNI plugin has set.
         let host = &a.attached().host_interface;
         output_of(a, "ip", "link set eth0 mtu 1500").await?;
@@ -241,6 +263,7 @@ pub async fn a_pod_with_a_larger_mtu_than_its_tunnel_gets_errors_and_adapts() ->
         let wait = ["wait-until", "Interface", host, "mtu=1500"];
         a.node().vsctl(&wait).await?;
         lab.flows_are_as_computed().await?;
+        a_trace_sends_nothing(a, b).await?;
         must_keep_to(1438, a, b).await?;
         // A node with a smaller underlay MTU joins later.
         let smaller = [

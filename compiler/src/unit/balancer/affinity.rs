@@ -19,13 +19,12 @@ use std::net::IpAddr;
 use std::num::NonZeroU16;
 
 use openflow_rs::{Action as OfAction, Field, Learn, LearnPart, LearnSource, Match};
-use weft_expr::{Action, Backend, Part};
+use weft_expr::{Backend, Part};
 
 use super::buckets;
 use crate::logical_flow::Scope;
-use crate::lowering::{resubmit, subfield};
+use crate::lowering::resubmit;
 use crate::model::{Protocol, Vip};
-use crate::pipeline::register::balancing::datagram_port;
 use crate::pipeline::{Cookie, GroupId, Stage, register, table};
 use crate::unit::draft::{Draft, physical_flow};
 
@@ -43,17 +42,6 @@ pub(super) struct Affinity {
 }
 
 impl Affinity {
-    /// Actions that find the endpoint of a client. A register stands for a UDP port, so that fragments find the same one.
-    pub(super) fn look_up(self) -> Vec<Action> {
-        let find = Action::Affinity {
-            timeout: self.timeout,
-        };
-        match self.vip.port {
-            Some((Protocol::Udp, port)) => vec![datagram_port().set(port), find],
-            _ => vec![find],
-        }
-    }
-
     /// Adds the flow that learns the endpoint of a client.
     pub(super) fn learn(self, draft: &mut Draft, scope: &Scope) {
         let vip = self.vip;
@@ -64,12 +52,7 @@ impl Affinity {
             LearnPart::same(source),
             LearnPart::same(destination),
         ];
-        if let Some((Protocol::Udp, port)) = vip.port {
-            parts.push(LearnPart::Match {
-                destination: subfield(datagram_port()),
-                source: LearnSource::Value(port.into()),
-            });
-        } else if let Some((protocol, _)) = vip.port {
+        if let Some((protocol, _)) = vip.port {
             let (number, port) = ports(protocol);
             parts.push(LearnPart::exact(Field::IpProto, number));
             parts.push(LearnPart::same(port));
@@ -130,10 +113,6 @@ impl Affinity {
             .exact(destination, address);
         match self.vip.port {
             None => matches,
-            Some((Protocol::Udp, port)) => {
-                let bits = subfield(datagram_port());
-                matches.masked(bits.field, u128::from(port) << bits.offset, bits.mask())
-            }
             Some((protocol, number)) => {
                 let (protocol, port) = ports(protocol);
                 let matches = matches.exact(Field::IpProto, protocol);

@@ -12,6 +12,7 @@
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use openflow_rs::{Action as OfAction, Field};
 use uuid::Uuid;
 use weft_expr::{Action, Expr, NatSide, Predicate, Symbol, outport};
 
@@ -21,11 +22,12 @@ use crate::cell::{self, ConnectedNetwork, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::model::{Balancer, BalancerGroups, Responder, Variant, VirtualAddress};
-use crate::pipeline::Stage;
 use crate::pipeline::register::balancing::{SET, is_routed_balanced, keeps_source};
+use crate::pipeline::{Stage, register, zone};
 use crate::topology::{self, residence};
 use crate::unit::announce::{self, Translated};
-use crate::unit::draft::{Draft, NewFlow, Target};
+use crate::unit::draft::{Draft, NewFlow, Target, datapath_key, physical_flow};
+use crate::unit::fragments::{self, Reassembly};
 use crate::unit::nat;
 
 /// Adds the flows that the load balancers of a router share.
@@ -45,6 +47,7 @@ pub(in crate::unit) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft
     };
     draft.own("Logical_Router", router, &row.name);
     let (datapath, scope) = (Datapath::One(DatapathRef::router(router)), Scope::At(node));
+    Reassembly::RouterBalancer.compile(draft, &scope);
     let mut add = draft.flows(datapath, &scope);
     let translate = |side, address| {
         let ports = None;
@@ -60,6 +63,11 @@ pub(in crate::unit) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft
     };
     let stays = vec![Action::next()];
     add(Stage::LrOutSnat, 65_110, keeps_source().is(1), stays);
+    // Fragments show no port in `lr_in_defrag`, but their connection has the mark.
+    let unmarked = is_routed_balanced().is(1) & keeps_source().is(0) & Symbol::CtSkipSnat.is(1);
+    let stage = Stage::LrOutUndnat;
+    let again = Action::next_stage(stage.pipeline(), stage.number());
+    add(stage, 200, unmarked, vec![keeps_source().set(1u8), again]);
     let mut forced: Vec<(Expr, IpAddr)> = Vec::new();
     if text == "router_ip" {
         for ConnectedNetwork { network, port } in reader.members(cell::ConnectedOf(router)) {
@@ -129,6 +137,7 @@ pub(in crate::unit) fn compile_balancer(
         }
         if let Some(here) = &here {
             balance(reader, draft, here, (balancer, &read), address);
+            reassemble(reader, draft, here, address.vip.address);
             let vip = (router, address.vip.address);
             announce::translated(reader, draft, vip, Translated::Balancer);
         }
@@ -141,6 +150,26 @@ pub(in crate::unit) fn compile_balancer(
             address.vip.address,
         );
     }
+}
+
+/// Tracks fragments to a virtual address, so that `lr_in_dnat` sees their port.
+fn reassemble(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (router, scope): &(Uuid, Scope),
+    address: IpAddr,
+) {
+    let number = reader.read(cell::ZoneNumber(*router));
+    let zone = number.and_then(|number| zone::of_router(*number, NatSide::Destination));
+    let Some((zone, key)) = zone.zip(datapath_key(reader, *router)) else {
+        return;
+    };
+    let (whole, stage) = (Reassembly::RouterBalancer, Stage::LrInDefrag);
+    let matches = whole.pending(fragments::to(address).exact(Field::Metadata, key.get()));
+    let mut actions = draft.actions(reader, stage, &[is_routed_balanced().set(1u8)]);
+    actions.push(OfAction::set(Field::Reg(register::OFPORT), zone));
+    actions.extend(whole.actions());
+    draft.physical(scope, physical_flow(stage.table(), 130, matches, actions));
 }
 
 fn balance(
@@ -217,8 +246,7 @@ fn balance(
         };
         affinity.learn(draft, scope);
         affinity.choose(draft, scope, 0, (group, endpoints));
-        actions.push(SET.set(set));
-        actions.extend(affinity.look_up());
+        actions.extend([SET.set(set), Action::Affinity { timeout }]);
     }
     actions.push(Action::CtLbTo {
         backends: endpoints.clone(),

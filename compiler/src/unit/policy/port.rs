@@ -27,7 +27,8 @@ use crate::pipeline::register::access::{
 use crate::pipeline::{Stage, register};
 use crate::topology::acl::next_tier;
 use crate::topology::residence::node_of;
-use crate::unit::draft::{Draft, datapath_key, physical_flow, port_key};
+use crate::unit::draft::{Draft, datapath_key, from_port, physical_flow, port_key};
+use crate::unit::fragments::{self, Reassembly};
 use crate::unit::location::{destined_to, sent_from};
 
 pub(in crate::unit) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
@@ -262,12 +263,23 @@ fn addresses(reader: &mut Reader<'_>, host: &SwitchPort, node: &NodeName) -> Vec
 pub(in crate::unit) fn mark_host(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
-    host: &SwitchPort,
+    (uuid, host): (Uuid, &SwitchPort),
     node: &NodeName,
 ) {
     let here = Scope::At(node.clone());
     let datapath = Datapath::One(DatapathRef::switch(host.switch));
     let addresses = addresses(reader, host, node);
+    // Only the source port distinguishes the two kinds of packets.
+    if let Some(from_host) = from_port(reader, host.switch, uuid) {
+        let whole = Reassembly::Host;
+        whole.compile(draft, &here);
+        for address in &addresses {
+            let pending = whole.pending(fragments::from(*address));
+            let matches = pending.iter().chain(from_host.iter()).copied().collect();
+            let flow = physical_flow(whole.stage().table(), 120, matches, whole.actions());
+            draft.physical(&here, flow);
+        }
+    }
     let mut add = draft.flows(datapath, &here);
     let ports = [Symbol::TcpSrc, Symbol::UdpSrc, Symbol::SctpSrc];
     let forwarded = ports.map(|port| port.at_least(FORWARDED));

@@ -1,0 +1,154 @@
+//! Fragments in stages that need ports: the first fragment stands for its whole datagram.
+//!
+//! In the kernel's datapath, `ct` reassembles a datagram. In userspace it holds the fragments until the last one arrives, and then all of them continue
+//! with the actions of that one, up to the next recirculation. Only the first fragment has ports. In Open vSwitch 3.1 the others lack `ct_tp_dst` too.
+//! So these flows let the first fragment arrive last, at the cost of one recirculation:
+//!
+//! ```text
+//!   ct: waits for all ─┬─ 1. a marked copy: ct ─▶ fragments: only the later ones ─▶ ct: they wait
+//!                      └─ 2. the original:  ct ─▶ fragments: only the first ─▶ release: ct ─▶ resume ─▶ the stage
+//! ```
+//!
+//! Flows match the ports of a first fragment, because the controller sets the fragment mode `nx-match`.
+//!
+//! Must not: give copy and original different registers. They would get different recirculation IDs, and their fragments would not meet.
+
+use std::net::IpAddr;
+
+use openflow_rs::{Action as OfAction, Ct, Field, Match, Nat, Subfield, Zone};
+
+use super::draft::{Draft, physical_flow};
+use crate::logical_flow::Scope;
+use crate::lowering::{port_zone, resubmit};
+use crate::pipeline::{Stage, register, table};
+use crate::punt::packet::{IP4, IP6};
+
+/// A stage that needs whole datagrams, in the order in which packets pass them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reassembly {
+    Host,
+    AclBeforeLb,
+    SwitchBalancer,
+    AclAfterLb,
+    AclOfReceiver,
+    RouterBalancer,
+}
+
+impl Reassembly {
+    pub(super) const fn stage(self) -> Stage {
+        match self {
+            Reassembly::Host => Stage::LsInPreAcl,
+            Reassembly::AclBeforeLb => Stage::LsInAcl,
+            Reassembly::SwitchBalancer => Stage::LsInLb,
+            Reassembly::AclAfterLb => Stage::LsInAclAfterLb,
+            Reassembly::AclOfReceiver => Stage::LsOutAcl,
+            Reassembly::RouterBalancer => Stage::LrInDnat,
+        }
+    }
+
+    /// Limits a match of IP packets to fragments that this reassembly has not seen.
+    pub(super) fn pending(self, ip: Match) -> Match {
+        let fragments = ip.masked(Field::IpFrag, ANY, ANY);
+        fragments.masked(FLAGS, 0u32, self.flag())
+    }
+
+    /// Actions that track fragments in the zone of `reg13`, and continue in the stage. For load balancers they translate known connections.
+    pub(super) fn actions(self) -> Vec<OfAction> {
+        let translates = matches!(self, Self::SwitchBalancer | Self::RouterBalancer);
+        let track = OfAction::Ct(Ct {
+            zone: port_zone(),
+            table: Some(table::FRAGMENTS.get()),
+            actions: Vec::from_iter(translates.then(|| OfAction::Nat(Nat::default()))),
+            ..Ct::default()
+        });
+        vec![
+            set_bits(FLAGS, self.flag(), self.flag()),
+            wait(port_zone()),
+            OfAction::Clone(vec![set_bits(Field::PktMark, COPY, COPY), track.clone()]),
+            set_bits(Field::PktMark, 0, COPY),
+            track,
+        ]
+    }
+
+    /// Adds the flows that [`Self::actions`] need. All but one are the same for every stage.
+    pub(super) fn compile(self, draft: &mut Draft, scope: &Scope) {
+        let mut add = |table, priority, matches, actions| {
+            draft.physical(scope, physical_flow(table, priority, matches, actions));
+        };
+        let of_copy = |matches: Match| matches.masked(Field::PktMark, COPY, COPY);
+        let wait = || wait(Zone::Field(Subfield::whole(Field::CtZone)));
+        let resume = || resubmit(table::RESUME);
+        for ip in families() {
+            // Connection tracking holds no fragment that it considers invalid.
+            let valid = ip.clone().masked(Field::CtState, 0u32, INVALID);
+            let fragment = |bits: u8| valid.clone().masked(Field::IpFrag, bits, ANY | LATER);
+            let hold = vec![set_bits(Field::PktMark, 0, COPY), wait()];
+            add(table::FRAGMENTS, 120, of_copy(fragment(ANY | LATER)), hold);
+            add(table::FRAGMENTS, 100, fragment(ANY | LATER), Vec::new());
+            // `ct` clears `ct_state`. A clone with only `resubmit` restores it, and copies no packet.
+            let release = OfAction::Clone(vec![resubmit(table::RELEASE)]);
+            add(
+                table::FRAGMENTS,
+                100,
+                fragment(ANY),
+                vec![release, resume()],
+            );
+            add(table::RELEASE, 0, ip, vec![wait()]);
+        }
+        add(table::FRAGMENTS, 110, of_copy(Match::new()), Vec::new());
+        add(table::FRAGMENTS, 0, Match::new(), vec![resume()]);
+        // The flags of earlier stages stay set, so later stages take precedence.
+        let own = Match::new().masked(FLAGS, self.flag(), self.flag());
+        let stage = vec![resubmit(self.stage().table())];
+        add(table::RESUME, self as u16, own, stage);
+    }
+
+    const fn flag(self) -> u32 {
+        register::REASSEMBLED << self as u32
+    }
+}
+
+/// Matches of all IPv4 and of all IPv6 packets.
+pub(super) fn families() -> [Match; 2] {
+    [IP4, IP6].map(|family| Match::new().exact(Field::EthType, family))
+}
+
+/// Matches packets with this source.
+pub(super) fn from(address: IpAddr) -> Match {
+    with_address([Field::Ipv4Src, Field::Ipv6Src], address)
+}
+
+/// Matches packets with this destination.
+pub(super) fn to(address: IpAddr) -> Match {
+    with_address([Field::Ipv4Dst, Field::Ipv6Dst], address)
+}
+
+fn with_address([field4, field6]: [Field; 2], address: IpAddr) -> Match {
+    let [ip4, ip6] = families();
+    match address {
+        IpAddr::V4(address) => ip4.exact(field4, address.to_bits()),
+        IpAddr::V6(address) => ip6.exact(field6, address.to_bits()),
+    }
+}
+
+/// Holds a fragment until its datagram is complete.
+fn wait(zone: Zone) -> OfAction {
+    OfAction::Ct(Ct {
+        zone,
+        ..Ct::default()
+    })
+}
+
+fn set_bits(field: Field, value: u32, mask: u32) -> OfAction {
+    let (value, mask) = (value.into(), mask.into());
+    OfAction::SetField { field, value, mask }
+}
+
+const FLAGS: Field = Field::Reg(register::FLAGS);
+/// The bit of `pkt_mark` for the copy.
+const COPY: u32 = 1 << 31;
+/// Bits of `ip_frag`: any fragment, and any but the first.
+const ANY: u8 = 1;
+const LATER: u8 = 2;
+/// The bit of `ct_state` for an invalid packet.
+const INVALID: u32 = 1 << 4;
