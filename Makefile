@@ -28,7 +28,7 @@ plugin: ## the static weft-cni program that nodes run, into target/plugin/weft-c
 	@$(SETUP) build -- cargo xtask plugin
 
 test: ## every test that needs no virtual machine, container engine or browser
-	@$(SETUP) build fabric test -- xtask/root-runner.sh cargo test --workspace --locked -- --skip=in_a_browser
+	@$(SETUP) build fabric test -- xtask/root-runner.sh cargo test --workspace --locked -- --skip=in_a_browser --skip=huge_
 
 cases: ## only the cases that send packets through real switches (CASES=word selects some)
 	@$(SETUP) build fabric test browser -- xtask/root-runner.sh cargo test --package weft-e2e --test cases --locked -- $(CASES)
@@ -75,7 +75,7 @@ lint: ## formatting, tidy, clippy, documentation and dependencies; warnings are 
 docs: ## write the generated documents, and the API documentation into target/doc
 	@$(SETUP) build -- cargo xtask docs
 
-nightly: ## checks that are too slow for every change: each crate alone, advisories, fuzzing, the page in a browser, all cases on the kernel datapath, e2e-faults, conformance, a release, the newest Open vSwitch
+nightly: ## checks that are too slow for every change: each crate alone, advisories, fuzzing, the page in a browser, huge policies, all cases on the kernel datapath, e2e-faults, conformance, a release, the newest Open vSwitch
 	@$(SETUP) build fabric fuzz lint test browser vm kind -- cargo xtask nightly
 
 clean: ## remove everything that was built

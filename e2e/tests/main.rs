@@ -77,6 +77,8 @@ fn run_in_sandbox(case: &cases::Case) -> Result<(), Failed> {
     let mut time = CASE_TIME;
     if case.name.starts_with("random_changes") {
         time += cases::more_time();
+    } else if case.name.starts_with("huge_") {
+        time *= 3;
     }
     let captured = Runtime::new()?.block_on(sandbox::run_captured(
         Vec::new(),

@@ -37,7 +37,7 @@ pub fn check(root: &Path, suite: &str, cases: &[OsString]) -> Result<()> {
     let packets = run(system
         .command()
         .arg(program)
-        .arg(vm::WITHOUT_BROWSER)
+        .args(vm::WITHOUT_HEAVY)
         .args(cases));
     let text = fs::read_to_string(system.folder.join(SCHEMA)).context(SCHEMA)?;
     compare(

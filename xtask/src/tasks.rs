@@ -105,6 +105,11 @@ pub fn nightly(root: &Path) -> Result<()> {
     run(churn.env("WEFT_CHANGES", "1000").current_dir(root))?;
     let page = "test --locked --workspace --test cases -- in_a_browser".split(' ');
     run(cargo::command().args(page).current_dir(root))?;
+    let huge = "test --locked --workspace --test cases -- huge_".split(' ');
+    run(cargo::command()
+        .args(huge)
+        .env("WEFT_TIME_SCALE", "4")
+        .current_dir(root))?;
     vm::packet_tests(root, &vm::Settings::of_minutes(90), vm::Cases::All, &[])?;
     e2e::run(root, &e2e::Suite::Faults, &[])?;
     e2e::run(root, &e2e::Suite::Conformance, &[])?;

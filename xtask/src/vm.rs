@@ -142,8 +142,8 @@ pub fn run(
     Ok(())
 }
 
-/// Leaves out the cases that need Chromium. They test no datapath, and an emulated machine is too small for them.
-pub const WITHOUT_BROWSER: &str = "--skip=in_a_browser";
+/// Leaves out the cases that need Chromium or have huge policies. They test no datapath, and an emulated machine is too small for them.
+pub const WITHOUT_HEAVY: [&str; 2] = ["--skip=in_a_browser", "--skip=huge_"];
 
 /// Builds the packet tests and runs them on the kernel datapath: the ones for both datapaths, the named ones, or all.
 /// Starts a machine for each processor, and divides the cases among them.
@@ -155,7 +155,7 @@ pub fn packet_tests(
 ) -> Result<()> {
     let program = build_cases(root)?;
     let mut list = Command::new(&program);
-    list.arg("--list").arg(WITHOUT_BROWSER).args(arguments);
+    list.arg("--list").args(WITHOUT_HEAVY).args(arguments);
     if which == Cases::Usual && arguments.is_empty() {
         list.env(CASES, "both");
     }

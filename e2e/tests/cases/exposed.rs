@@ -278,8 +278,8 @@ async fn traces_follow_outside_clients() -> anyhow::Result<()> {
     Ok(())
 }
 
-pub async fn a_closed_pod_answers_its_host_and_nothing_that_the_host_forwards() -> anyhow::Result<()>
-{
+pub async fn a_closed_pod_answers_its_host_and_no_packet_or_fragment_that_the_host_forwards()
+-> anyhow::Result<()> {
     with_services(async |lab, hosts, [a, _]| {
         let n1 = Arc::clone(&lab.fabric.nodes()[0]);
         let _witness = Witness::start(a.netns(), "a", PORT)?;
@@ -303,17 +303,22 @@ pub async fn a_closed_pod_answers_its_host_and_nothing_that_the_host_forwards() 
             let join = hosts.join(1, Family::of(to.ip()));
             must_see(from, to, ("a", join)).await?;
         }
+        for [(from, to), _] in Family::ALL.map(ways) {
+            let answer = ask(from, Over::Fragments, to).await;
+            ensure!(answer.is_some(), "{to} answers no fragments");
+        }
         lab.write("policies", Some(CLOSED))?;
         lab.await_group("shop: <all>").await?;
         lab.flows_are_as_computed().await?;
         for family in Family::ALL {
             let direct = SocketAddr::new(address(&a, family)?, PORT);
             must_see(n1.netns(), direct, ("a", hosts.join(1, family))).await?;
+            let answer = ask(n1.netns(), Over::Fragments, direct).await;
+            ensure!(answer.is_some(), "{direct} answers no fragments");
             for (from, to) in ways(family) {
-                for over in [Over::Tcp, Over::Udp] {
-                    let answer = ask(from, over, to).await;
-                    ensure!(answer.is_none(), "{to} answers: {answer:?}");
-                }
+                let ask = |over| ask(from, over, to);
+                let answers = tokio::join!(ask(Over::Tcp), ask(Over::Udp), ask(Over::Fragments));
+                ensure!(answers == (None, None, None), "{to} answers: {answers:?}");
             }
         }
         lab.write("policies", None)

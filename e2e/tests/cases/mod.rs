@@ -2,6 +2,7 @@
 
 use std::pin::Pin;
 
+mod acl_stages;
 mod affinity;
 mod attach;
 mod bad_input;
@@ -16,6 +17,7 @@ mod errors;
 mod examine;
 mod exposed;
 mod faults;
+mod fragments;
 mod harness;
 mod health_check;
 mod host;
@@ -24,6 +26,8 @@ mod inspect;
 mod l2;
 mod l3;
 mod lab;
+mod lan;
+mod large_policies;
 mod localnet;
 mod many;
 mod model;
@@ -175,7 +179,7 @@ cases! {
     host::a_host_forwards_no_tunnel_packets_of_pods,
     exposed::services_are_reached_from_hosts_and_outside_and_see_the_right_client_address,
     node_health::load_balancers_learn_each_nodes_endpoints_and_state_also_without_a_controller,
-    exposed::a_closed_pod_answers_its_host_and_nothing_that_the_host_forwards,
+    exposed::a_closed_pod_answers_its_host_and_no_packet_or_fragment_that_the_host_forwards,
     exposed::an_administrators_policy_closes_a_pods_own_host_and_the_host_still_reaches_the_pod,
     exposed::programs_of_a_node_keep_their_ports_in_the_range_of_node_ports,
     exposed::connections_from_outside_survive_another_set_up_and_changed_endpoints on both,
@@ -189,7 +193,14 @@ cases! {
     policies::a_denial_holds_beside_thousands_of_rules_about_the_same_port,
     policies::a_new_rule_ends_established_connections_and_its_removal_revives_them on both,
     policies::a_network_policy_is_enforced_between_nodes_and_follows_labels,
-    policies::acls_judge_sctp_and_pass_errors_and_fragments_of_allowed_connections,
+    policies::acls_judge_sctp_and_pass_errors_of_allowed_connections,
+    acl_stages::every_action_decides_and_logs_in_every_stage,
+    acl_stages::acls_and_load_balancers_share_the_connections_of_a_port,
+    fragments::acls_judge_fragments_by_the_ports_of_their_datagram,
+    fragments::fragments_open_connections_to_balancers_of_switches_and_routers,
+    large_policies::faulty_policies_close_only_their_own_pods,
+    large_policies::huge_policies_hold_and_affect_only_their_own_pods,
+    large_policies::huge_sets_and_lists_of_acls_lose_no_denial,
     policy_model::random_policies_have_the_effect_that_a_simple_model_predicts,
     policy_model::random_policies_have_the_same_effect_without_identities,
     identities::an_identity_travels_with_every_packet_and_no_pod_can_forge_it on both,
@@ -203,6 +214,7 @@ cases! {
     nat::pods_leave_through_one_node_and_are_reached_at_a_floating_address on both,
     nat::a_router_resolves_neighbours_in_both_families_and_follows_a_changed_mac,
     neighbours::a_router_finds_hosts_that_no_port_lists,
+    neighbours::each_kind_of_unlisted_host_is_reached_as_an_endpoint,
     neighbours::a_pod_that_returns_with_another_mac_announces_it,
     nat::a_router_balances_connections_to_a_virtual_address_from_both_sides,
     nat::answers_keep_their_source_address_despite_other_nat_rules,

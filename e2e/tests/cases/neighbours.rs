@@ -27,13 +27,19 @@ async fn must_answer(from: &Pod, target: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Rows for the pod `a` on the switch `near`, `b` on `far`, and the router between them.
+fn two_switches() -> String {
+    let mut text = String::from("ls-add near\nls-add far\nlr-add r\n");
+    text += &joined("r", "near", "0a:00:00:00:71:01", "10.71.0.1/24 fd71::1/64");
+    text += &joined("r", "far", "0a:00:00:00:72:01", "10.72.0.1/24 fd72::1/64");
+    text += &pod("near", "a", "n1", A);
+    text += &pod("far", "b", "n2", B);
+    text
+}
+
 pub async fn a_router_finds_hosts_that_no_port_lists() -> anyhow::Result<()> {
     lab::run(2, "", async |lab| {
-        let mut text = String::from("ls-add near\nls-add far\nlr-add r\n");
-        text += &joined("r", "near", "0a:00:00:00:71:01", "10.71.0.1/24 fd71::1/64");
-        text += &joined("r", "far", "0a:00:00:00:72:01", "10.72.0.1/24 fd72::1/64");
-        text += &pod("near", "a", "n1", A);
-        text += &pod("far", "b", "n2", B);
+        let mut text = two_switches();
         text += "add Logical_Switch_Port hand_b addresses unknown\n";
         let pairs = quoted(&format!("{B} 10.72.0.64/26 fd72::70"));
         text += &format!("lsp-set-port-security hand_b {pairs}");
@@ -75,6 +81,46 @@ pub async fn a_router_finds_hosts_that_no_port_lists() -> anyhow::Result<()> {
         must_answer(a, "10.72.0.73").await?;
         lab.nbctl("--all destroy Static_MAC_Binding").await?;
         without(lab, &["near", "far"], &["r"]).await
+    })
+    .await
+}
+
+pub async fn each_kind_of_unlisted_host_is_reached_as_an_endpoint() -> anyhow::Result<()> {
+    let (listed, other) = ("0a:00:00:00:72:02", "0a:00:00:00:72:99");
+    let (own, pair) = (quoted(B), quoted(&format!("{other} 10.72.0.70")));
+    let kinds = [
+        (format!("lsp-set-addresses hand_b {own} unknown"), other),
+        (format!("lsp-set-addresses hand_b {own} {other}"), other),
+        (
+            format!("lsp-set-addresses hand_b {own} unknown\nlsp-set-port-security hand_b {pair}"),
+            other,
+        ),
+        (
+            format!(
+                "lsp-set-port-security hand_b {}",
+                quoted(&format!("{B} 10.72.0.70"))
+            ),
+            listed,
+        ),
+        ("lr-route-add r 10.72.0.70/32 10.72.0.71".to_owned(), listed),
+    ];
+    lab::run(2, "", async |lab| {
+        for (rows, mac) in &kinds {
+            let mut text = two_switches();
+            text += "lb-add web 10.96.0.10 10.72.0.70\nls-lb-add near web\n";
+            lab.nbctl(&format!("{text}lsp-set-port-security hand_b\n{rows}"))
+                .await?;
+            let [a, b] = &lab.pods(["hand/a", "hand/b"]).await?;
+            ip(b, &format!("link set eth0 address {mac}")).await?;
+            for host in [70, 71] {
+                ip(b, &format!("address add 10.72.0.{host}/24 dev eth0")).await?;
+            }
+            must_answer(a, "10.96.0.10").await.context(rows.clone())?;
+            lab.nbctl("lb-del web").await?;
+            without(lab, &["near", "far"], &["r"]).await?;
+            lab.pods([]).await?;
+        }
+        Ok(())
     })
     .await
 }

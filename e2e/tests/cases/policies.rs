@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context, bail, ensure};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::{TcpListener, TcpStream, UdpSocket},
+    net::{TcpListener, TcpStream},
     time::timeout,
 };
 use weft_fabric::{
@@ -141,11 +141,11 @@ pub async fn settle(lab: &Lab) -> anyhow::Result<()> {
 }
 
 /// Replaces the ACLs of the group `db`.
-async fn set_acls(lab: &Lab, acls: &[&str]) -> anyhow::Result<()> {
+pub async fn set_acls(lab: &Lab, acls: &[&str]) -> anyhow::Result<()> {
     // A transaction cannot insert a row that it deletes, so each list has rows of its own.
-    let list = acls.join("\n");
+    let list = id(&acls.join("\n"));
     let mut group = PortGroup {
-        uuid: id(&list),
+        uuid: list,
         name: "db".to_owned(),
         ports: vec![RowId::<LogicalSwitchPort>::derived("shop_b").uuid()],
         ..PortGroup::default()
@@ -228,8 +228,7 @@ pub async fn every_kind_of_acl_passes_and_drops_the_packets_that_ovn_describes()
     .await
 }
 
-pub async fn acls_judge_sctp_and_pass_errors_and_fragments_of_allowed_connections()
--> anyhow::Result<()> {
+pub async fn acls_judge_sctp_and_pass_errors_of_allowed_connections() -> anyhow::Result<()> {
     lab::run(2, SHOP, async |lab: &mut Lab| {
         let [a, b, c] = &lab.pods(["shop/a", "shop/b", "shop/c"]).await?;
         let acls = [
@@ -263,36 +262,9 @@ pub async fn acls_judge_sctp_and_pass_errors_and_fragments_of_allowed_connection
                 ensure!(found == [expected], "SCTP to {to} {port}: {found:?}");
             }
         }
-        long_datagrams_pass(a, b).await?;
         set_acls(lab, &[]).await
     })
     .await
-}
-
-/// Exchanges a short datagram with UDP port 9 of a pod, and then one in fragments.
-async fn long_datagrams_pass(from: &Pod, to: &Pod) -> anyhow::Result<()> {
-    let bind = |pod: &Pod| -> anyhow::Result<UdpSocket> {
-        let socket = pod
-            .netns()
-            .run(|| std::net::UdpSocket::bind("0.0.0.0:9"))??;
-        socket.set_nonblocking(true)?;
-        Ok(UdpSocket::from_std(socket)?)
-    };
-    let (client, server) = (bind(from)?, bind(to)?);
-    client.connect((lab::address(to, Family::Ipv4)?, 9)).await?;
-    server
-        .connect((lab::address(from, Family::Ipv4)?, 9))
-        .await?;
-    let mut buffer = [0; 3_000];
-    for length in [1, buffer.len()] {
-        for (sender, receiver) in [(&client, &server), (&server, &client)] {
-            sender.send(&buffer[..length]).await?;
-            let received = timeout(scaled(PATIENCE), receiver.recv(&mut buffer)).await;
-            let received = received.with_context(|| format!("a datagram of {length} bytes"))??;
-            ensure!(received == length, "{received} of {length} bytes");
-        }
-    }
-    Ok(())
 }
 
 pub async fn a_denial_holds_beside_thousands_of_rules_about_the_same_port() -> anyhow::Result<()> {
@@ -403,7 +375,7 @@ pub async fn a_port_group_accepts_only_what_its_acls_allow() -> anyhow::Result<(
     .await
 }
 
-const SHOP: &str = "
+pub const SHOP: &str = "
 kind: Namespace
 metadata: {name: shop}
 ---

@@ -25,6 +25,8 @@ use weft_fabric::patience::scaled;
 pub enum Over {
     Tcp,
     Udp,
+    /// UDP, with a request that needs several packets.
+    Fragments,
 }
 
 /// Answers until it is dropped.
@@ -104,12 +106,13 @@ pub async fn ask(from: &Netns, over: Over, to: SocketAddr) -> Option<(String, Ip
                 let mut stream: TcpStream = socket.ok()?.ok()?.connect(to).await.ok()?;
                 stream.read_to_end(&mut bytes).await.ok()?;
             }
-            Over::Udp => {
+            Over::Udp | Over::Fragments => {
                 let socket = from.run(|| std::net::UdpSocket::bind(any)).ok()?.ok()?;
                 socket.set_nonblocking(true).ok()?;
                 let socket = UdpSocket::from_std(socket).ok()?;
                 socket.connect(to).await.ok()?;
-                socket.send(b"who").await.ok()?;
+                let times = if over == Over::Udp { 1 } else { 1_000 };
+                socket.send(&b"who".repeat(times)).await.ok()?;
                 bytes.resize(64, 0);
                 let length = socket.recv(&mut bytes).await.ok()?;
                 bytes.truncate(length);
