@@ -11,6 +11,7 @@ mod policies;
 mod privileges;
 mod shop;
 mod speed;
+mod strangers;
 mod tenants;
 mod upgrade;
 
@@ -75,6 +76,8 @@ const USUAL: &[Case] = cases![
 
 const FAULTS: &[Case] = cases![
     install::every_node_becomes_ready,
+    strangers::without_policies_the_denied_packets_arrive,
+    outages::replacing_all_replicas_opens_and_closes_nothing,
     outages::without_a_controller_packets_flow_and_new_pods_wait,
     outages::a_suspended_replica_is_replaced_and_changes_nothing_when_resumed,
     outages::a_restart_of_the_api_server_loses_no_packet,
@@ -89,6 +92,8 @@ const FAULTS: &[Case] = cases![
 const UPGRADE: &[Case] = cases![
     install::every_node_becomes_ready,
     upgrade::an_upgrade_loses_no_packet,
+    outages::replacing_all_replicas_opens_and_closes_nothing,
+    upgrade::the_documented_rollback_loses_no_packet,
 ];
 
 const CONFORMANCE: &[Case] = cases![

@@ -72,9 +72,7 @@ impl Cluster {
             Version::Previous => {
                 load(&PREVIOUS)?;
                 tell("applying the manifests of the previous version");
-                let overlay = root().join("target/previous/manifests/overlays/kind");
-                let manifests = cluster.kubectl(&format!("kustomize {}", overlay.display()))?;
-                cluster.apply(&manifests.replace(":local", ":previous"))?;
+                cluster.apply(&cluster.previous_manifests()?)?;
             }
         }
         Ok(cluster)
@@ -200,6 +198,25 @@ impl Cluster {
     /// Runs a shell command on a node, which in kind is a container with the node's name.
     pub fn on_node(&self, node: &str, command: &str) -> Result<String> {
         run(program("docker").args(["exec", node, "sh", "-c", command]))
+    }
+
+    /// Runs a program of a node in the network namespace of its pod with this IPv4 address. Needs no API server.
+    pub fn in_network_of(&self, node: &str, address: &str, command: &str) -> Result<String> {
+        let script = format!(
+            "for ns in /var/run/netns/*; do
+nsenter --net=$ns ip -4 -o address show | grep -qF ' {address}/' && found=$ns && break
+done
+: ${{found:?no pod has {address}}}
+nsenter --net=$found {command}"
+        );
+        self.on_node(node, &script)
+    }
+
+    /// Returns the manifests of the previous version.
+    pub fn previous_manifests(&self) -> Result<String> {
+        let overlay = root().join("target/previous/manifests/overlays/kind");
+        let manifests = self.kubectl(&format!("kustomize {}", overlay.display()))?;
+        Ok(manifests.replace(":local", ":previous"))
     }
 
     /// Stops all these nodes, then starts them again.

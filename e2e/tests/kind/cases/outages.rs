@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use super::faults::configure;
 use super::shop::{self, Place};
+use super::strangers::Strangers;
 use crate::cluster::{Cluster, eventually};
 use crate::program::tell;
 
@@ -20,9 +21,9 @@ pub fn without_a_controller_packets_flow_and_new_pods_wait(cluster: &Cluster) ->
     };
     let begin = || {
         cluster.kubectl("scale -n weft-system deployment/weft --replicas=2")?;
-        cluster.wait("rollout status -n weft-system deployment/weft")
+        replicas_have_all_nodes(cluster)
     };
-    loses_nothing(cluster, first, &last.pod_address, || {
+    has_no_gap(cluster, first, &last.pod_address, || {
         end()?;
         #[expect(
             clippy::disallowed_methods,
@@ -65,7 +66,7 @@ pub fn a_suspended_replica_is_replaced_and_changes_nothing_when_resumed(
     };
     let replicas =
         "get lease -n weft-system weft -o jsonpath={.metadata.annotations.weft\\.dev/replicas}";
-    loses_nothing(cluster, first, &last.pod_address, || {
+    has_no_gap(cluster, first, &last.pod_address, || {
         signal("STOP")?;
         eventually(|| {
             let holder = cluster.kubectl(leader)?;
@@ -83,7 +84,7 @@ pub fn a_suspended_replica_is_replaced_and_changes_nothing_when_resumed(
         new_pod_answers(cluster, first, &node)?;
     }
     let before = flows()?;
-    loses_nothing(cluster, first, &last.pod_address, || {
+    has_no_gap(cluster, first, &last.pod_address, || {
         signal("CONT")?;
         eventually(|| {
             let replicas = cluster.kubectl(replicas)?;
@@ -100,11 +101,26 @@ pub fn a_suspended_replica_is_replaced_and_changes_nothing_when_resumed(
     new_pod_answers(cluster, first, &last.node)
 }
 
+/// An upgrade replaces the replicas in the same way.
+pub fn replacing_all_replicas_opens_and_closes_nothing(cluster: &Cluster) -> Result<()> {
+    let (first, last) = shop::ends(cluster)?;
+    has_no_gap(cluster, first, &last.pod_address, || {
+        cluster.kubectl("rollout restart -n weft-system deployment/weft")?;
+        replicas_have_all_nodes(cluster)
+    })
+}
+
+/// Waits until the newest replicas have brought all nodes up to date.
+pub fn replicas_have_all_nodes(cluster: &Cluster) -> Result<()> {
+    cluster.wait("rollout status -n weft-system deployment/weft")?;
+    eventually(|| shop::every_replica_reports_which_changes_all_nodes_have(cluster))
+}
+
 pub fn a_restart_of_the_api_server_loses_no_packet(cluster: &Cluster) -> Result<()> {
     let (first, last) = shop::ends(cluster)?;
     let server = "pgrep kube-apiserver";
     let before = cluster.on_node(&first.node, server)?;
-    loses_nothing(cluster, first, &last.pod_address, || {
+    has_no_gap(cluster, first, &last.pod_address, || {
         cluster.on_node(&first.node, "pkill kube-apiserver")?;
         // The kubelet restarts it.
         eventually(|| cluster.kubectl("get --raw /readyz").map(drop))
@@ -124,7 +140,7 @@ pub fn a_disconnected_node_keeps_its_network(cluster: &Cluster) -> Result<()> {
 nft 'add chain inet cut input { type filter hook input priority -300; }'
 nft add rule inet cut input tcp sport 6443 drop
 nft 'add rule inet cut input tcp dport { 6640, 6653 } drop'";
-    loses_nothing(cluster, last, &first.pod_address, || {
+    has_no_gap(cluster, last, &first.pod_address, || {
         cluster.on_node(&last.node, cut)?;
         let unknown = "jsonpath={.status.conditions[?(@.type==\"Ready\")].status}=Unknown";
         let silent = cluster.wait(&format!("wait --for={unknown} node/{}", last.node));
@@ -141,7 +157,7 @@ pub fn replacing_certificate_authorities_loses_no_packet(cluster: &Cluster) -> R
         "get secret -n weft-authorities weft-authorities -o jsonpath={.data.nodes-ca\\.pem}";
     let before = cluster.kubectl(of_nodes)?;
     let set_ups = set_ups(cluster)?;
-    loses_nothing(cluster, first, &last.pod_address, || {
+    has_no_gap(cluster, first, &last.pod_address, || {
         // The value must be new in every run, because the cluster may be kept.
         let another =
             format!("not {}", &before[before.len().saturating_sub(64)..]).replace(' ', "-");
@@ -164,14 +180,17 @@ pub fn replacing_certificate_authorities_loses_no_packet(cluster: &Cluster) -> R
 
 pub fn a_crashed_switch_gets_its_flows_back(cluster: &Cluster) -> Result<()> {
     let (first, last) = shop::ends(cluster)?;
-    let begin = Instant::now();
-    cluster.on_node(&last.node, "pkill -9 ovs-vswitchd")?;
-    answers(cluster, first, &last.pod_address)?;
-    answers(cluster, last, &first.pod_address)?;
-    tell(&format!(
-        "switch killed → pods reached again: {} s",
-        begin.elapsed().as_secs()
-    ));
+    Strangers::start(cluster)?.stay_out(|| {
+        let begin = Instant::now();
+        cluster.on_node(&last.node, "pkill -9 ovs-vswitchd")?;
+        answers(cluster, first, &last.pod_address)?;
+        answers(cluster, last, &first.pod_address)?;
+        tell(&format!(
+            "switch killed → pods reached again: {} s",
+            begin.elapsed().as_secs()
+        ));
+        Ok(())
+    })?;
     new_pod_answers(cluster, first, &last.node)
 }
 
@@ -291,6 +310,16 @@ pub fn set_ups_end(cluster: &Cluster, before: &str, nodes: usize) -> Result<()> 
     })
 }
 
+/// Like [`loses_nothing`], with policies in force. Also fails if a packet that they deny arrives.
+pub fn has_no_gap(
+    cluster: &Cluster,
+    from: &Place,
+    to: &str,
+    happens: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    Strangers::start(cluster)?.stay_out(|| loses_nothing(cluster, from, to, happens))
+}
+
 /// Fails if a ping between pods is lost during `happens` or shortly after it. `happens` must not add or remove ports: the
 /// userspace datapath of kind's nodes may then lose packets of other ports (docs/datapaths.md).
 pub fn loses_nothing(
@@ -304,12 +333,14 @@ pub fn loses_nothing(
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let counting = scope.spawn(|| {
-            let mut lost = Vec::new();
+            let (mut sent, mut lost) = (0, Vec::new());
             loop {
                 let is_last = is_over.load(Ordering::Relaxed);
                 lost.extend(ping(cluster, from, to, 500)?);
+                sent += 500;
                 if is_last {
                     ensure!(lost.is_empty(), "lost: {lost:?}");
+                    tell(&format!("all {sent} allowed pings were answered"));
                     return Ok(());
                 }
             }
@@ -324,16 +355,8 @@ pub fn loses_nothing(
 
 /// Sends pings from a pod, one every 10 ms, without using the API server. Returns the lost ones with their times.
 fn ping(cluster: &Cluster, from: &Place, to: &str, times: usize) -> Result<Vec<String>> {
-    let output = cluster.on_node(
-        &from.node,
-        &format!(
-            "for ns in /var/run/netns/*; do
-nsenter --net=$ns ip -4 -o address show | grep -q ' {}/' && nsenter --net=$ns ping -D -c {times} -i 0.01 {to}
-done
-true",
-            from.pod_address
-        ),
-    )?;
+    let ping = format!("ping -D -c {times} -i 0.01 {to} || true");
+    let output = cluster.in_network_of(&from.node, &from.pod_address, &ping)?;
     ensure!(output.contains(" transmitted, "), "ping: {output}");
     // [1797574753.646523] 64 bytes from 10.244.2.1: icmp_seq=7 ttl=63 time=0.412 ms
     let answer = |line: &str| {

@@ -1,10 +1,12 @@
-//! Upgrade from the previous version, while pods exchange packets.
+//! Upgrade from the previous version and back, while pods exchange packets.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 
 use super::outages::{loses_nothing, new_pod_answers, set_ups, set_ups_end};
 use super::shop;
+use super::strangers::Strangers;
 use crate::cluster::{Cluster, eventually};
+use crate::program::{program, run};
 
 pub fn an_upgrade_loses_no_packet(cluster: &Cluster) -> Result<()> {
     let (first, last) = shop::ends(cluster)?;
@@ -13,11 +15,19 @@ pub fn an_upgrade_loses_no_packet(cluster: &Cluster) -> Result<()> {
     let authorities = "get secrets -A --field-selector=metadata.name=weft-authorities -o";
     let ca = format!("{authorities} jsonpath={{.items[*].data.nodes-ca\\.pem}}");
     let ca_before = cluster.kubectl(&ca)?;
-    loses_nothing(cluster, first, &last.pod_address, || {
-        cluster.kubectl(&format!("apply -k {}", cluster.overlay("kind")))?;
-        cluster.wait("rollout status -n weft-system deployment/weft")?;
-        set_ups_end(cluster, &before, cluster.nodes()?.len())
-    })?;
+    let strangers = Strangers::start(cluster)?;
+    let upgrade = || {
+        loses_nothing(cluster, first, &last.pod_address, || {
+            cluster.kubectl(&format!("apply -k {}", cluster.overlay("kind")))?;
+            cluster.wait("rollout status -n weft-system deployment/weft")?;
+            set_ups_end(cluster, &before, cluster.nodes()?.len())
+        })
+    };
+    // If the previous version may not read policies, they come into force during the upgrade.
+    match cluster.previous_manifests()?.contains("networkpolicies") {
+        true => strangers.stay_out(upgrade)?,
+        false => upgrade()?,
+    }
     new_pod_answers(cluster, first, &last.node)?;
     eventually(|| {
         let place = format!("{authorities} jsonpath={{.items[*].metadata.namespace}}");
@@ -31,4 +41,36 @@ pub fn an_upgrade_loses_no_packet(cluster: &Cluster) -> Result<()> {
     let images = cluster.kubectl(images)?;
     ensure!(!images.contains("previous"), "still running: {images}");
     Ok(())
+}
+
+pub fn the_documented_rollback_loses_no_packet(cluster: &Cluster) -> Result<()> {
+    let (first, last) = shop::ends(cluster)?;
+    let (before, manifests) = (set_ups(cluster)?, cluster.previous_manifests()?);
+    let (_, section) = include_str!("../../../../docs/installation.md")
+        .split_once("### Return to an earlier version")
+        .context("the section about a rollback")?;
+    let scripts = section
+        .split("```sh")
+        .skip(1)
+        .filter_map(|it| it.split("```").next());
+    // The second script is for versions without that namespace.
+    let count = if manifests.contains("namespace: weft-authorities") {
+        1
+    } else {
+        2
+    };
+    loses_nothing(cluster, first, &last.pod_address, || {
+        for script in scripts.take(count) {
+            run(program("sh")
+                .args(["-ec", script])
+                .env("KUBECONFIG", cluster.kubeconfig()))?;
+        }
+        cluster.apply(&manifests)?;
+        cluster.wait("rollout status -n weft-system deployment/weft")?;
+        set_ups_end(cluster, &before, cluster.nodes()?.len())
+    })?;
+    for node in cluster.nodes()? {
+        new_pod_answers(cluster, first, &node)?;
+    }
+    shop::names_resolve_and_services_answer(cluster)
 }
