@@ -11,6 +11,8 @@
 //!
 //! Must not: stay running, need privileges, or repeat anything of a request in its answer.
 
+mod limit;
+
 use std::{
     io,
     net::{IpAddr, SocketAddr},
@@ -33,6 +35,7 @@ use crate::host::INTERFACE;
 pub(crate) async fn answer() -> io::Result<()> {
     let stream = std::net::TcpStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let is_ipv4 = stream.local_addr()?.ip().to_canonical().is_ipv4();
+    limit::end_oldest();
     let asked = match is_ipv4 {
         true => SockRef::from(&stream).original_dst_v4(),
         false => SockRef::from(&stream).original_dst_v6(),

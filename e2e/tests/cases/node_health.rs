@@ -5,15 +5,16 @@
 //! ```
 
 use std::{
+    fs,
     net::SocketAddr,
     process::{Child, Command},
     time::Duration,
 };
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpSocket,
+    net::{TcpSocket, TcpStream},
     time::{interval, timeout},
 };
 use weft_cni::netns::Netns;
@@ -38,7 +39,7 @@ pub async fn load_balancers_learn_each_nodes_endpoints_and_state_also_without_a_
             Witness::start(b.netns(), "web", 8080)?,
         ];
         let nodes = lab.fabric.nodes();
-        let _listeners = [
+        let listeners = [
             Listener::start(nodes[0].netns())?,
             Listener::start(nodes[1].netns())?,
         ];
@@ -61,6 +62,7 @@ pub async fn load_balancers_learn_each_nodes_endpoints_and_state_also_without_a_
         .await?;
         check(2, 31_000, "/", &none).await?;
         check(1, 10_256, "/healthz", &[" 200 ", "\"nodeEligible\": true"]).await?;
+        silent_clients_make_room(&hosts.outside, &listeners[0]).await?;
 
         let deleted = ", deletionTimestamp: '2026-01-01T00:00:00Z'";
         lab.write(
@@ -98,6 +100,26 @@ pub async fn load_balancers_learn_each_nodes_endpoints_and_state_also_without_a_
         hosts.stop(lab).await
     })
     .await
+}
+
+/// Opens more silent connections than the pod's memory has processes for. A check is answered, and few processes remain.
+async fn silent_clients_make_room(from: &Netns, listener: &Listener) -> anyhow::Result<()> {
+    let to = SocketAddr::new(underlay(1, Family::ALL[0]), 10_256);
+    let children = format!("/proc/{0}/task/{0}/children", listener.0.id());
+    let mut silent = Vec::new();
+    for _ in 0..12 {
+        for _ in 0..25 {
+            silent.push(connect(from, to).await?);
+        }
+        await_answer(from, to, "/healthz", &[" 200 "]).await?;
+        let count = fs::read_to_string(&children)?.split_whitespace().count();
+        ensure!(
+            count <= 128,
+            "{count} processes for {} connections",
+            silent.len()
+        );
+    }
+    Ok(())
 }
 
 /// Returns the manifests. `metadata` is added to the endpoints and to n1, and `taint` to n2.
@@ -184,12 +206,16 @@ async fn await_answer(
     outcome.with_context(|| format!("{to}{path}: expected {parts:?}, last answer: {last}"))
 }
 
-async fn get(from: &Netns, to: SocketAddr, path: &str) -> anyhow::Result<String> {
+async fn connect(from: &Netns, to: SocketAddr) -> anyhow::Result<TcpStream> {
     let socket = from.run(|| match to.is_ipv4() {
         true => TcpSocket::new_v4(),
         false => TcpSocket::new_v6(),
     })??;
-    let mut stream = socket.connect(to).await?;
+    Ok(socket.connect(to).await?)
+}
+
+async fn get(from: &Netns, to: SocketAddr, path: &str) -> anyhow::Result<String> {
+    let mut stream = connect(from, to).await?;
     let request = format!("GET {path} HTTP/1.1\r\nHost: node\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
     let mut answer = String::new();
