@@ -160,6 +160,10 @@ impl Keeper {
         if self.retry.at.is_some() {
             return false;
         }
+        // An event about an earlier transaction sets the known rows back, until those about the later ones are read too.
+        while let Some(event) = self.monitor.told() {
+            self.observe(Wake::Event(event), desired);
+        }
         let mut plan = self.northbound.plan(desired);
         self.clashes.replace(plan.clashes.iter().cloned().collect());
         self.log_clashes();
@@ -218,3 +222,38 @@ impl Retry {
 }
 
 static INVALID_ROWS: LogLimit = LogLimit::new(10, Duration::from_secs(10));
+
+#[cfg(test)]
+mod tests {
+    use weft_ovsdb::{Database, Server};
+    use weft_schema::nb;
+
+    use super::*;
+    use crate::index::{Config, Index, Object};
+
+    #[tokio::test]
+    async fn an_event_about_an_earlier_transaction_does_not_repeat_a_later_one() {
+        let server = Server::new(vec![Database::new(nb::database_schema())]);
+        let connection = Connection::local(&server, nb::DATABASE);
+        let mut keeper = Keeper::new(connection, None).await.unwrap();
+        let mut index = Index::new(Config::default()).unwrap();
+        let namespace = serde_json::json!({"metadata": {"name": "shop"}});
+        index.apply(Object::Namespace(
+            serde_json::from_value(namespace).unwrap(),
+        ));
+        index.translate();
+        let (all, none) = (index.rows(), &BTreeMap::new());
+        assert!(!all.is_empty());
+        for desired in [all, none] {
+            let event = keeper.next().await.unwrap();
+            keeper.observe(event, desired);
+            keeper.suspect_all(desired);
+            assert!(keeper.submit(desired, Vec::new()).await);
+        }
+        let deletion = keeper.next().await.unwrap();
+        keeper.suspect_all(all);
+        assert!(keeper.submit(all, Vec::new()).await);
+        keeper.observe(deletion, all);
+        assert!(keeper.submit(all, Vec::new()).await);
+    }
+}
