@@ -57,6 +57,7 @@ const USUAL: &[Case] = cases![
     shop::names_resolve_and_services_answer,
     policies::a_network_policy_selects_who_reaches_a_pod,
     hosts::hosts_reach_pods_and_services,
+    hosts::hosts_receive_each_packet_once,
     hosts::outside_clients_reach_node_ports_host_ports_and_load_balancers,
     life::a_pod_gets_the_requested_address_and_bandwidth,
     life::a_recreated_pod_with_the_same_name_is_a_new_pod,
@@ -101,5 +102,6 @@ const CONFORMANCE: &[Case] = cases![
     conformance::the_images_of_the_suites_are_there,
     conformance::kubernetes_own_tests_of_network_policies_pass,
     conformance::kubernetes_own_tests_of_the_network_have_the_expected_results,
+    conformance::kubernetes_own_test_of_external_addresses_passes,
     conformance::the_suite_for_policies_of_the_cluster_passes,
 ];

@@ -22,6 +22,18 @@ pub fn hosts_reach_pods_and_services(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
+/// In userspace, both the kernel and Open vSwitch read the node's interface.
+pub fn hosts_receive_each_packet_once(cluster: &Cluster) -> Result<()> {
+    let (first, last) = shop::ends(cluster)?;
+    let addresses = "jsonpath={.status.addresses[?(@.type==\"InternalIP\")].address}";
+    let addresses = cluster.kubectl(&format!("get node {} -o {addresses}", last.node))?;
+    for address in addresses.split(' ') {
+        let output = cluster.on_node(&first.node, &format!("ping -c 3 -i 0.2 {address}"))?;
+        ensure!(!output.contains("DUP"), "{output}");
+    }
+    Ok(())
+}
+
 pub fn outside_clients_reach_node_ports_host_ports_and_load_balancers(
     cluster: &Cluster,
 ) -> Result<()> {
