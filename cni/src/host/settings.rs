@@ -7,6 +7,7 @@
 //! | `weft0/rp_filter` | 2 | packets from clients arrive from `weft0` with their own address, which is not routed there |
 //! | `weft0/src_valid_mark` | 1 | the same packets pass if another program sets `rp_filter` to 1: they have the mark that routes their answers to `weft0` |
 //! | IPv6 `accept_ra` if it is 1 | 2 | a host that forwards ignores router advertisements at 1, and would lose its default route |
+//! | `nf_conntrack_tcp_timeout_close_wait` if it is 60, the default | 3600 | as with kube-proxy, a half-closed connection keeps its translation while it waits for an answer |
 //!
 //! The original value of a setting is recorded before it is changed. The file is lost at the next boot, like the changed values.
 //! Settings of `weft0` are not recorded, because they disappear with the interface.
@@ -54,6 +55,10 @@ pub(super) fn apply(record: &Path) -> Result<(), Error> {
         if interface != "all" && read(&accept_ra)?.as_deref() == Some("1") {
             wanted.push((accept_ra, "2"));
         }
+    }
+    let close_wait = "netfilter/nf_conntrack_tcp_timeout_close_wait";
+    if read(close_wait)?.as_deref() == Some("60") {
+        wanted.push((close_wait.to_owned(), "3600"));
     }
     let mut changes = Vec::new();
     for (path, value) in wanted {
