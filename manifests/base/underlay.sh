@@ -42,6 +42,7 @@ restore() { # gives the node its network back, however this script ends
     status=$?
     kill $daemon 2>/dev/null || true
     wait $daemon || true
+    nft delete table inet weft-underlay 2>/dev/null || true
     move br-phy "$device"
     # Open vSwitch leaves these devices behind.
     for left in br-phy ovs-netdev; do ip link delete $left 2>/dev/null || true; done
@@ -56,4 +57,9 @@ done
 # With checksum offload, a veth passes frames on without valid checksums, and the userspace datapath does not add them.
 for end in "$device" br-phy; do ethtool -K $end tx off >/dev/null || true; done
 move "$device" br-phy
+# Open vSwitch only reads copies of the interface's frames. Without this rule the node receives a packet twice: there, and through the bridge.
+nft "add table inet weft-underlay
+flush table inet weft-underlay
+add chain inet weft-underlay copies { type filter hook prerouting priority -450; }
+add rule inet weft-underlay copies iifname \"$device\" drop"
 wait $daemon
