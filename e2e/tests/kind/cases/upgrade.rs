@@ -15,7 +15,6 @@ pub fn an_upgrade_loses_no_packet(cluster: &Cluster) -> Result<()> {
     let authorities = "get secrets -A --field-selector=metadata.name=weft-authorities -o";
     let ca = format!("{authorities} jsonpath={{.items[*].data.nodes-ca\\.pem}}");
     let ca_before = cluster.kubectl(&ca)?;
-    let strangers = Strangers::start(cluster)?;
     let upgrade = || {
         loses_nothing(cluster, first, &last.pod_address, || {
             cluster.kubectl(&format!("apply -k {}", cluster.overlay("kind")))?;
@@ -23,9 +22,10 @@ pub fn an_upgrade_loses_no_packet(cluster: &Cluster) -> Result<()> {
             set_ups_end(cluster, &before, cluster.nodes()?.len())
         })
     };
-    // If the previous version may not read policies, they come into force during the upgrade.
+    // If the previous version ignores policies, the next case adds them. A pod's first policy drops the answer to a
+    // ping that is under way, because conntrack has not seen the request.
     match cluster.previous_manifests()?.contains("networkpolicies") {
-        true => strangers.stay_out(upgrade)?,
+        true => Strangers::start(cluster)?.stay_out(upgrade)?,
         false => upgrade()?,
     }
     new_pod_answers(cluster, first, &last.node)?;
