@@ -76,9 +76,21 @@ fn e2e_test(cluster: &Cluster, name: &str, focus: &str, expected: &str) -> Resul
 pub fn kubernetes_own_tests_of_the_network_have_the_expected_results(
     cluster: &Cluster,
 ) -> Result<()> {
+    // Some tests skip themselves with fewer than three zones or schedulable nodes.
+    for node in cluster.nodes()? {
+        cluster.kubectl(&format!(
+            "label node {node} topology.kubernetes.io/zone={node}"
+        ))?;
+        cluster.kubectl(&format!(
+            r#"patch node {node} --patch={{"spec":{{"taints":[]}}}}"#
+        ))?;
+    }
     let expected = include_str!("../sig-network.txt");
-    e2e_test(cluster, "sig-network", r"\[sig-network\]", expected)
-        .context("the expected results are in e2e/tests/kind/sig-network.txt")
+    let outcome = e2e_test(cluster, "sig-network", r"\[sig-network\]", expected);
+    // The last suite listens on fixed ports of hosts, which the connections of the control plane may occupy.
+    let role = "node-role.kubernetes.io/control-plane";
+    cluster.kubectl(&format!("taint nodes -l {role} {role}:NoSchedule"))?;
+    outcome.context("the expected results are in e2e/tests/kind/sig-network.txt")
 }
 
 /// The test's address needs a permission, which would overlap the ServiceCIDR that another test creates.
