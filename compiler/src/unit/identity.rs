@@ -17,6 +17,7 @@ use crate::lowering::resubmit;
 use crate::model::{DERIVED_MAC_HIGH, Identity};
 use crate::pipeline::register::{FLAGS, ORIGIN, OUTPORT, OWN_MAC, SENDER};
 use crate::pipeline::table;
+use crate::punt::packet::{IP4, IP6};
 
 /// Adds the flows by which identities enter and leave tunnels.
 pub(super) fn compile_common(draft: &mut Draft) {
@@ -79,6 +80,6 @@ pub(super) fn sent_by(matches: Match, identity: Identity) -> Match {
 /// [`Identity::MARK`] in its register.
 const HAS_IDENTITY: u64 = Identity::MARK >> 32;
 /// Ethernet type and source field of IPv4.
-const IPV4: (u16, Field) = (0x0800, Field::Ipv4Src);
+const IPV4: (u16, Field) = (IP4, Field::Ipv4Src);
 /// The same for IPv6.
-const IPV6: (u16, Field) = (0x86dd, Field::Ipv6Src);
+const IPV6: (u16, Field) = (IP6, Field::Ipv6Src);
