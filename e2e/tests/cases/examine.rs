@@ -258,6 +258,9 @@ pub async fn the_doctor_finds_narrow_and_closed_tunnels_and_a_bundle_has_its_rep
         ] {
             answers(command, 3, &["n2 has been unreachable"]).await?;
         }
+        let bundle = node.directory().join("partial.tar.gz");
+        let bundle = format!("bundle --node n2 --output {}", bundle.display());
+        answers(&bundle, 0, &["the flows of n2 are not known"]).await?;
         node.start_vswitchd().await?;
         answers("flows n2 --drift", 0, &["✓"]).await
     })
