@@ -47,7 +47,7 @@ impl Spec {
                 .iter()
                 .flatten()
                 .filter(|it| matches!(it, Port::Named(..)));
-            rule.flows().saturating_mul(named.count().max(1))
+            rule.flows().saturating_mul(named.count().saturating_add(1))
         };
         rules.map(with_copies).fold(0, usize::saturating_add)
     }
@@ -62,7 +62,7 @@ impl Rule {
         });
         let ports = self.ports.iter().flatten().map(|port| match port {
             Port::Range(_, first, last) if first != last => RANGE_FLOWS,
-            _ => 1,
+            _ => PORT_FLOWS,
         });
         peers.chain(ports).fold(1, usize::saturating_add)
     }
@@ -89,5 +89,7 @@ fn prefixes(network: IpNet, except: &[IpNet]) -> usize {
 pub(super) const RULE_FLOWS: usize = 8_000;
 /// Limit for all NetworkPolicies of a namespace.
 pub(super) const NAMESPACE_FLOWS: usize = 50_000;
-/// A range of ports takes at most this many masks.
-const RANGE_FLOWS: usize = 30;
+/// A port takes a flow in each address family.
+const PORT_FLOWS: usize = 2;
+/// A range of ports takes at most 30 masks.
+const RANGE_FLOWS: usize = 30 * PORT_FLOWS;

@@ -398,3 +398,12 @@ fn the_largest_policies_allow_nothing_while_their_namespace_asks_for_too_many_fl
         "{found:?}"
     );
 }
+
+#[test]
+fn a_port_counts_for_both_address_families() {
+    let mut index = index();
+    let ports = Vec::from_iter((1..=4_200).map(|port| json!({"port": port})));
+    index.apply(policy("ports", json!({"ingress": [{"ports": ports}]})));
+    index.translate();
+    assert!(messages(&index).concat().contains("needs 8401 flows"));
+}
