@@ -9,6 +9,7 @@ mod life;
 mod outages;
 mod policies;
 mod privileges;
+mod repairs;
 mod shop;
 mod speed;
 mod strangers;
@@ -84,6 +85,9 @@ const FAULTS: &[Case] = cases![
     outages::a_restart_of_the_api_server_loses_no_packet,
     outages::replacing_certificate_authorities_loses_no_packet,
     outages::a_disconnected_node_keeps_its_network,
+    repairs::a_host_that_loses_its_addresses_is_reported_and_repaired,
+    repairs::a_leftover_configuration_is_reported_on_its_node,
+    repairs::a_dead_node_that_delays_new_authorities_is_reported,
     outages::a_crashed_switch_gets_its_flows_back,
     outages::a_rebooted_node_recovers,
     outages::nodes_that_all_reboot_at_once_recover,
