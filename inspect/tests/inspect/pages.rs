@@ -33,7 +33,11 @@ impl Source for Network {
 }
 
 fn name(number: u128) -> String {
-    format!("{HOSTILE}{number}")
+    match number {
+        // The search divides its text at white space.
+        999 => "<script>".to_owned(),
+        _ => format!("{HOSTILE}{number}"),
+    }
 }
 
 #[test]
@@ -102,7 +106,7 @@ fn pages_of_a_thousand_nodes_stay_small_and_show_names_as_text() {
         );
         assert!(page.len() < 50_000, "{path}: {} bytes", page.len());
     }
-    let mistyped = format!("namespace={0}x&from={0}x&to={0}&q={0}x", name(7));
+    let mistyped = format!("namespace={0}x&from={0}x&to={0}&q=<script>x", name(7));
     for (path, link) in [
         ("/pods", "Namespace <a"),
         ("/reach", "Namespace <a"),
