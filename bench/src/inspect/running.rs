@@ -18,7 +18,8 @@ pub(super) async fn measure(weft: &Path, nodes: usize, report: &mut Report) -> R
     controller
         .watch()
         .await?
-        .reach(ON_NODE)
+        // The port of each namespace to its router is up before there are flows.
+        .reach(ON_NODE + nodes)
         .await
         .with_context(|| controller.log())?;
     let prompt = Prompt {
