@@ -250,7 +250,7 @@ fn database(words: &[OsString]) -> Option<Database> {
         let socket = word
             .strip_prefix("--socket=")
             .or((pair[0] == "--socket").then_some(word))?;
-        let database = std::path::Path::new(socket).with_file_name("nb.sock");
+        let database = crate::status::database_beside(socket.as_ref());
         Some(format!("--db=unix:{}", database.display()))
     });
     let (parser, own) = (

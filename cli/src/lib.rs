@@ -29,6 +29,7 @@ mod pki;
 mod run;
 mod shutdown;
 mod status;
+mod tables;
 #[cfg_attr(
     not(feature = "demo"),
     expect(dead_code, reason = "only the demo writes in colours")

@@ -22,7 +22,7 @@ use weft_compiler::{
     Binding, Compilation, Compiler, Input, Node, NodeName, Ofport, Options, pipeline::TUNNEL_OFPORT,
 };
 use weft_inspect::{Observer, Query, Snapshot};
-use weft_ovsdb::{Connection, Operation, OperationResult, RowChange};
+use weft_ovsdb::{Connection, RowChange};
 use weft_schema::{
     keys,
     nb::{Change, LogicalSwitchPort},
@@ -31,7 +31,7 @@ use weft_schema::{
 use crate::{
     arguments::{Database, LflowList},
     nb::{self, with_hint},
-    terminal,
+    tables, terminal,
 };
 
 /// `weft lflow-list`.
@@ -153,31 +153,17 @@ fn place(ports: &[&LogicalSwitchPort], default_node: Option<&str>) -> Vec<Input>
 }
 
 async fn rows(connection: &Connection) -> Result<Vec<Change>> {
-    let operations = Change::TABLES
-        .iter()
-        .map(|table| Operation::Select {
-            table: (*table).into(),
-            conditions: vec![],
-            columns: None,
-        })
-        .collect();
     let mut changes = Vec::new();
-    for (table, result) in Change::TABLES
-        .iter()
-        .zip(connection.transact(operations).await?)
-    {
-        let OperationResult::Rows(selected) = result else {
-            bail!("the server answered a select from {table} without rows");
+    let add = |table: &'static str, uuid, row| {
+        let change = RowChange {
+            table: table.into(),
+            uuid,
+            row: Some(Arc::new(row)),
         };
-        for (uuid, row) in selected {
-            let change = RowChange {
-                table: (*table).into(),
-                uuid,
-                row: Some(Arc::new(row)),
-            };
-            changes.extend(Change::from_row_change(&change).transpose()?);
-        }
-    }
+        changes.extend(Change::from_row_change(&change).transpose()?);
+        Ok(())
+    };
+    tables::read(connection, Change::TABLES, add).await?;
     Ok(changes)
 }
 

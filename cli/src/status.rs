@@ -40,10 +40,15 @@ pub(crate) fn no_answer(socket: &Path) -> String {
 
 /// The status socket of the controller of the database with this unix socket. Each database has another one.
 pub(crate) fn next_to(database: &Path) -> PathBuf {
-    match database.ends_with("nb.sock") {
+    match database.ends_with(DATABASE_SOCKET) {
         true => database.with_file_name("status.sock"),
         false => database.with_added_extension("status"),
     }
+}
+
+/// The usual unix socket of the database of the controller with this status socket.
+pub(crate) fn database_beside(socket: &Path) -> PathBuf {
+    socket.with_file_name(DATABASE_SOCKET)
 }
 
 /// The socket that a controller serves without `--status-socket`. `None` if it cannot be created, or another controller serves it.
@@ -66,3 +71,4 @@ pub(crate) fn default_socket(database: Option<&Path>) -> Option<PathBuf> {
 }
 
 pub(crate) const DEFAULT_SOCKET: &str = "/run/weft/status.sock";
+const DATABASE_SOCKET: &str = "nb.sock";

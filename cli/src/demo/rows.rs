@@ -4,31 +4,16 @@
 //!
 //! Must not: write to the database.
 
-use anyhow::{Result, bail};
-use weft_ovsdb::{Connection, Operation, OperationResult};
+use anyhow::Result;
+use weft_ovsdb::Connection;
 use weft_schema::nb::Shown;
+
+use crate::tables;
 
 /// Reads the rows in one transaction.
 pub(super) async fn read(connection: &Connection) -> Result<Shown> {
-    let operations = Shown::TABLES
-        .iter()
-        .map(|table| Operation::Select {
-            table: (*table).into(),
-            conditions: vec![],
-            columns: None,
-        })
-        .collect();
     let mut rows = Shown::default();
-    for (table, result) in Shown::TABLES
-        .iter()
-        .zip(connection.transact(operations).await?)
-    {
-        let OperationResult::Rows(selected) = result else {
-            bail!("the server answered a select from {table} without rows");
-        };
-        for (uuid, row) in &selected {
-            rows.add(table, *uuid, row)?;
-        }
-    }
+    let add = |table, uuid, row| Ok(rows.add(table, uuid, &row)?);
+    tables::read(connection, Shown::TABLES, add).await?;
     Ok(rows)
 }

@@ -38,7 +38,7 @@ pub(crate) enum Selection {
     Beside(String),
     /// Those that other selected rows refer to.
     Referenced,
-    /// Those whose `ports` contain the port with this name or UUID.
+    /// Rows that list the port with this name or UUID in `ports`.
     Containing(String),
     /// Those of a Kubernetes namespace.
     InNamespace(String),

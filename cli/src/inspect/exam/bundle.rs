@@ -21,7 +21,7 @@ use weft_schema::nb::Change;
 use super::{INTERRUPTED, Source, doctor, now_ms};
 use crate::arguments::exam::Bundle;
 use crate::arguments::inspect::Target;
-use crate::{in_one_line, nbctl, shutdown};
+use crate::{in_one_line, nbctl, shutdown, status};
 
 pub(super) async fn run(source: &Source, arguments: &Bundle) -> Result<Answer> {
     let path = arguments.output.display().to_string();
@@ -75,7 +75,7 @@ async fn rows(source: &Source, target: &Target) -> Result<String> {
     };
     // With `--socket` alone, the default database may be that of another controller.
     let remote = match target.socket.is_some() && !target.names_other_database() {
-        true => Remote::Unix(socket.with_file_name("nb.sock")),
+        true => Remote::Unix(status::database_beside(socket)),
         false => target.database.db.clone(),
     };
     nbctl::list(&remote, &target.database.certificates, Change::TABLES).await
@@ -123,24 +123,16 @@ impl Parts {
                 node: Some(node.clone()),
                 ..Flows::default()
             };
-            match source.answer(&Query::Exam(Exam::Flows(flows))).await {
-                Ok(answer) if answer.exit == Exit::Usage && !named.is_empty() => {
-                    return Some(answer);
-                }
-                Ok(answer) if answer.exit == Exit::Unknown => {
-                    self.gaps.push(format!(
-                        "the flows of {node} are not known; their file says why"
-                    ));
-                    self.add(
-                        &format!("flows-{node}.txt"),
-                        Ok(answer.text(Layout::default())),
-                    );
-                }
-                answer => self.add(
-                    &format!("flows-{node}.txt"),
-                    answer.map(|it| it.text(Layout::default())),
-                ),
+            let answer = source.answer(&Query::Exam(Exam::Flows(flows))).await;
+            match answer.as_ref().map(|it| it.exit) {
+                Ok(Exit::Usage) if !named.is_empty() => return answer.ok(),
+                Ok(Exit::Unknown) => self.gaps.push(format!(
+                    "the flows of {node} are not known; their file says why"
+                )),
+                _ => {}
             }
+            let text = answer.map(|it| it.text(Layout::default()));
+            self.add(&format!("flows-{node}.txt"), text);
         }
         if let Source::Cluster(replicas) = source {
             for (name, words) in OF_CLUSTER {
