@@ -154,16 +154,14 @@ impl Directory {
                 Some((_, last)) => ((short, last), last),
                 None => ((&*name.text, &*known), &*known),
             };
-            let edits = may_be_near(typed.0.as_bytes(), typed.1.as_bytes())
-                .then(|| strsim::osa_distance(typed.0, typed.1))
-                .filter(|edits| *edits <= EDITS);
+            let edits = edits_if_near(typed.0, typed.1);
             // The pods of a Deployment start with its name.
             let is_start = known.starts_with(&wanted) || last == short;
             Some((edits.or(is_start.then_some(EDITS))?, known))
         };
         let names = ports.map(|port| name_of(port)).chain(others);
         let nearest: BTreeSet<(usize, String)> = names.filter_map(rate).collect();
-        let is_host = |port: &LogicalSwitchPort| port.options.contains_key(weft_schema::keys::HOST);
+        let is_host = |port: &LogicalSwitchPort| port.options.contains_key(keys::HOST);
         let hint =
             match name.text.starts_with("node/") && !self.ports.values().any(|it| is_host(it)) {
                 true => " Nodes have ports only if weft runs with --hosts.",
@@ -179,10 +177,15 @@ impl Directory {
 
 /// Up to three names that a mistyped one may stand for.
 pub(crate) fn near<'a>(typed: &str, known: impl Iterator<Item = &'a str>) -> Vec<String> {
-    let known = known.filter(|it| may_be_near(typed.as_bytes(), it.as_bytes()));
-    let rated = BTreeSet::from_iter(known.map(|it| (strsim::osa_distance(typed, it), it)));
-    let near = rated.into_iter().take(3).filter(|it| it.0 <= EDITS);
-    near.map(|it| it.1.to_owned()).collect()
+    let rated = BTreeSet::from_iter(known.filter_map(|it| Some((edits_if_near(typed, it)?, it))));
+    rated.iter().take(3).map(|it| it.1.to_owned()).collect()
+}
+
+/// The number of typing errors between two names, if it is at most [`EDITS`].
+fn edits_if_near(typed: &str, known: &str) -> Option<usize> {
+    may_be_near(typed.as_bytes(), known.as_bytes())
+        .then(|| strsim::osa_distance(typed, known))
+        .filter(|edits| *edits <= EDITS)
 }
 
 /// Rules out most names faster than their distance does: each letter that is not near its place takes an edit.

@@ -8,7 +8,6 @@ use super::parts::{
     definitions, fields, findings, headline, link, mark, path_form, table, text, title, url,
 };
 use super::{Content, Request, Source};
-use crate::Query;
 use crate::answer::last_heard;
 use crate::directory::names::near;
 use crate::document::{Finding, Level};
@@ -16,6 +15,7 @@ use crate::exam::Exam;
 use crate::query::Name;
 use crate::snapshot::{DropReason, Failure, LISTED};
 use crate::words::{count, duration, list, size};
+use crate::{Answer, Query, Snapshot};
 
 /// The page of the node, pod or namespace with this name, or links to the nearest ones.
 pub(super) async fn named(request: &Request<'_, impl Source>, name: &str) -> Content {
@@ -26,21 +26,16 @@ pub(super) async fn named(request: &Request<'_, impl Source>, name: &str) -> Con
     if as_namespace.nodes.contains_key(name) {
         return node(request, name).await;
     }
-    if source
-        .ask(&Query::Pod(Name::new(name, "default")))
-        .await?
-        .pod
-        .is_some()
-    {
-        return pod(request, name).await;
+    let (answer, as_pod) = request.answer(pod_query(name)).await?;
+    if as_pod.pod.is_some() {
+        return Ok(pod_page(&answer, &as_pod));
     }
     let Some(failure) = &as_namespace.failure else {
         return pods_of(request, name, "").await;
     };
     let nodes = near(name, as_namespace.nodes.keys().map(String::as_str));
-    let pods = pod(request, name).await?;
     Ok(html! {
-        (pods)
+        (pod_page(&answer, &as_pod))
         @for node in &nodes { p { "Node " (link("/node", node)) } }
         (near_namespaces(failure))
     })
@@ -58,16 +53,22 @@ fn near_namespaces(failure: &Failure) -> Markup {
 }
 
 pub(super) async fn pod(request: &Request<'_, impl Source>, name: &str) -> Content {
-    let (answer, snapshot) = request
-        .answer(Query::Pod(Name::new(name, "default")))
-        .await?;
-    Ok(html! {
-        (headline(&answer))
+    let (answer, snapshot) = request.answer(pod_query(name)).await?;
+    Ok(pod_page(&answer, &snapshot))
+}
+
+fn pod_query(name: &str) -> Query {
+    Query::Pod(Name::new(name, "default"))
+}
+
+fn pod_page(answer: &Answer, snapshot: &Snapshot) -> Markup {
+    html! {
+        (headline(answer))
         @for nearest in snapshot.failure.iter().flat_map(|it| &it.nearest) { p { (link("/pod", nearest)) } }
         @if let Some(pod) = &snapshot.pod {
             .split {
                 section {
-                    (fields(&answer))
+                    (fields(answer))
                     dl {
                         @if let Some(node) = &pod.node { dt { "node" } dd { (link("/node", node)) } }
                         @if let Some(ofport) = pod.ofport { dt { "OpenFlow port" } dd { (ofport) } }
@@ -83,7 +84,7 @@ pub(super) async fn pod(request: &Request<'_, impl Source>, name: &str) -> Conte
                 }
             }
         }
-    })
+    }
 }
 
 /// Links to a page about `from` and each of the first names.
