@@ -114,7 +114,7 @@ impl Compiler {
 }
 
 impl Excerpt<'_> {
-    /// Returns the number of units whose flows were written again.
+    /// Returns the number of units that were written again.
     #[must_use]
     pub fn units_written(&self) -> usize {
         self.written.borrow().len()

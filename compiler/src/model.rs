@@ -20,7 +20,7 @@ mod switch_port;
 mod unserved;
 
 pub(crate) use acl::{
-    Acl, AddressSet, Alternative, Case, PortSet, Recognition, Residence, Rest, Term,
+    Acl, AddressSet, Alternative, Case, IPV4, IPV6, PortSet, Recognition, Residence, Rest, Term,
 };
 pub(crate) use balancer::{
     Balancer, BalancerGroups, Protocol, Responder, Variant, Vip, VirtualAddress, set_of_row,

@@ -178,5 +178,7 @@ fn fold(octets: &[u8]) -> u8 {
         .fold(0, |all, octet| all.rotate_left(3) ^ octet)
 }
 
-/// Ethernet type.
-const IPV6: u128 = 0x86dd;
+/// Ethernet type of IPv4.
+pub(crate) const IPV4: u128 = 0x0800;
+/// Ethernet type of IPv6.
+pub(crate) const IPV6: u128 = 0x86dd;

@@ -321,17 +321,13 @@ fn everything(reader: &mut Reader<'_>, owners: &[PortSet], side: Side) -> Part {
         sender: None,
         rest: Rest::Plain(Vec::new()),
     };
-    let symbol = match side {
-        Side::Received => PortSymbol::Outport,
-        _ => PortSymbol::Inport,
-    };
     let matches = owners.iter().filter_map(|owner| {
         let PortSet::Group(group) = owner else {
             return Some(Expr::True);
         };
         let name = reader.read(cell::PortGroupRow(*group))?.name.as_str();
         Some(Expr::Port {
-            symbol,
+            symbol: side.own(),
             negated: false,
             operands: vec![PortOperand::Group(name.into())],
         })

@@ -13,7 +13,7 @@ use weft_expr::{
 };
 
 use crate::cell::{self, Reader};
-use crate::model::{AddressSet, Alternative, PortSet, Rest};
+use crate::model::{AddressSet, Alternative, IPV4, IPV6, PortSet, Rest};
 use crate::topology::named_sets::constant;
 
 /// An alternative of a match.
@@ -384,5 +384,3 @@ impl Sets for AclSets<'_, '_> {
 
 /// Limit for the terms of one rule.
 const MAX_TERMS: usize = 1_024;
-const IPV4: u128 = 0x0800;
-const IPV6: u128 = 0x86dd;
