@@ -69,14 +69,14 @@ impl Labels {
         if namespace.labels_of(&pod.name) == Some(labels) {
             return;
         }
-        let before = namespace.selectors_of(&pod.name).unwrap_or(NONE).clone();
+        let before = namespace.selectors_of(&pod.name).clone();
         namespace.remove(&pod.name);
         let selections = &self.selections;
         namespace.insert(&pod.name, labels, |id| {
             let selection = selections.get(id);
             selection.is_some_and(|it| it.selector.pods.matches(labels))
         });
-        let now = namespace.selectors_of(&pod.name).unwrap_or(NONE);
+        let now = namespace.selectors_of(&pod.name);
         for id in before.symmetric_difference(now) {
             self.changes.entry(*id).or_default().insert(pod.clone());
         }
@@ -86,7 +86,7 @@ impl Labels {
         let Some(namespace) = self.namespaces.get_mut(&pod.namespace) else {
             return;
         };
-        for id in namespace.selectors_of(&pod.name).unwrap_or(NONE) {
+        for id in namespace.selectors_of(&pod.name) {
             self.changes.entry(*id).or_default().insert(pod.clone());
         }
         namespace.remove(&pod.name);
@@ -225,9 +225,7 @@ impl Labels {
     /// The selectors that match a pod.
     pub(crate) fn selectors_of(&self, pod: &PodId) -> &BTreeSet<SelectorId> {
         let namespace = self.namespaces.get(&pod.namespace);
-        namespace
-            .and_then(|it| it.selectors_of(&pod.name))
-            .unwrap_or(NONE)
+        namespace.map_or(NONE, |it| it.selectors_of(&pod.name))
     }
 
     /// Pods that each selector has begun or ceased to match since the last call. A pod may be included although it matches as before. Pods that a new

@@ -13,7 +13,7 @@
 //! Invariants: a policy that cannot be carried out fails closed, and affects only the pods that it selects. Groups never mix routers, because the addresses of
 //! tenants overlap.
 //!
-//! Must not: know flows.
+//! Must not: produce flows.
 
 mod budget;
 mod groups;

@@ -143,6 +143,7 @@ impl Rows {
     }
 
     fn replace(&mut self, mut new: Vec<(Uuid, Option<NbRow>)>) -> Vec<RowDelta> {
+        // The last entry for each row counts.
         new.reverse();
         new.sort_by_key(|(uuid, _)| uuid.as_u128());
         new.dedup_by_key(|(uuid, _)| *uuid);

@@ -47,9 +47,9 @@ impl Namespace {
     }
 
     /// Selectors that match a pod.
-    pub(super) fn selectors_of(&self, pod: &str) -> Option<&BTreeSet<SelectorId>> {
+    pub(super) fn selectors_of(&self, pod: &str) -> &BTreeSet<SelectorId> {
         let group = self.pods.get(pod).and_then(|it| self.groups.get(it));
-        group.map(|it| &it.selectors)
+        group.map_or(super::NONE, |it| &it.selectors)
     }
 
     /// Adds a pod that is not there yet. `matches` compares a selector with the pod's labels.

@@ -214,7 +214,7 @@ impl Reading<'_> {
                 self.refuse(format!("{field}.{side}"), message);
                 continue;
             }
-            // An empty list means the same as none.
+            // An empty list means the same as none. A box drops the spare capacity of a list.
             let peers = peers.filter(|peers| !peers.is_empty()).map(|peers| {
                 let peers = peers.iter().enumerate();
                 let peers = peers.map(|(at, peer)| (format!("{field}.{side}[{at}]"), peer));
