@@ -86,6 +86,7 @@ mod tests {
     fn a_written_time_reads_back_the_same_and_users_can_write_now() {
         let time = 1_700_000_000;
         assert_eq!(parse(&time_text(time)), Some(TrustedUntil::Time(time)));
+        assert_eq!(parse("now"), Some(TrustedUntil::Now));
         assert_eq!(parse("Now"), Some(TrustedUntil::Now));
         assert_eq!(parse("tomorrow"), None);
     }
