@@ -85,13 +85,7 @@ impl Northbound {
         for change in changes {
             self.suspects.insert(change.uuid);
             match NbRow::read(&change) {
-                Ok(row) => {
-                    // Most rows are equal to those of the index, and share their memory.
-                    let shared = desired
-                        .get(&change.uuid)
-                        .filter(|wanted| row.as_ref() == Some(wanted));
-                    self.put(change.uuid, shared.cloned().or(row));
-                }
+                Ok(row) => self.put(change.uuid, row),
                 Err(error) => {
                     self.put(change.uuid, None);
                     errors.push(error);
@@ -174,6 +168,7 @@ impl Northbound {
         for uuid in &self.suspects {
             let actual = self.rows.get(uuid);
             match desired.get(uuid).filter(|_| !clashing.contains(uuid)) {
+                Some(row) if clashing.is_empty() && actual == Some(row) => {}
                 Some(row) => {
                     let row = self.adopt(row, actual, &clashing);
                     if actual != Some(&row) {

@@ -7,10 +7,7 @@
 //! Invariants: a datum of the wrong shape is an error that names table, row, column and the datum. A `Vec` that was read from a
 //! row is sorted. Must not: know any column by name.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use thiserror::Error;
 use uuid::Uuid;
@@ -51,7 +48,7 @@ impl AtomValue for String {
         }
     }
     fn to_atom(&self) -> Atom {
-        Atom::String(Arc::from(self.as_str()))
+        Atom::String(crate::shared::text(self))
     }
 }
 

@@ -18,6 +18,7 @@
 //! - [`node_health`]: addresses that carry a node's answer to external load balancers.
 //! - [`host_ports`]: ports that nodes never send to Services.
 //! - [`service`]: options of a Service's load balancer that OVN does not have, and fixed addresses.
+//! - [`shared`]: one copy of a typed row for all parts of a process.
 //! - [`RowId`]: row UUIDs derived from names.
 //!
 //! Must not: do IO, know Kubernetes, or interpret the content of a column.
@@ -41,6 +42,7 @@ pub mod node_health;
 mod row_id;
 pub mod secondary;
 pub mod service;
+pub mod shared;
 pub mod table;
 pub mod tier;
 pub mod vswitch;

@@ -190,7 +190,7 @@ macro_rules! changes {
                         change
                             .row
                             .as_ref()
-                            .map(|row| $name::from_row(change.uuid, row).map(Arc::new))
+                            .map(|row| $name::from_row(change.uuid, row).map(crate::shared::adopt))
                             .transpose()
                             .map(|row| Self::$name(change.uuid, row)),
                     ), )*

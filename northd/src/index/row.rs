@@ -11,7 +11,7 @@ use weft_schema::nb::{
     Acl, LoadBalancer, LoadBalancerGroup, LogicalRouter, LogicalRouterPort,
     LogicalRouterStaticRoute, LogicalSwitch, LogicalSwitchPort, PortGroup,
 };
-use weft_schema::{ColumnError, Table};
+use weft_schema::{ColumnError, Table, shared};
 
 /// A change of a row. A new row has no `old`, and a removed one no `new`.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,7 +46,7 @@ macro_rules! rows {
                     return Ok(None);
                 };
                 Ok(match &*change.table {
-                    $( $table::NAME => Some(Self::from($table::from_row(change.uuid, row)?)), )*
+                    $( $table::NAME => Some(Self::$table(shared::adopt($table::from_row(change.uuid, row)?))), )*
                     _ => None,
                 })
             }
@@ -88,7 +88,7 @@ macro_rules! rows {
         $(
             impl From<$table> for NbRow {
                 fn from(row: $table) -> Self {
-                    Self::$table(Arc::new(row))
+                    Self::$table(shared::offer(row))
                 }
             }
         )*

@@ -1,0 +1,118 @@
+//! One copy of a typed row for all parts of a process.
+//!
+//! ```text
+//!   northd ─offer─▶ typed row ─▶ database ─▶ an equal typed row ─adopt─▶ controller, compiler
+//!                       └────────── weak reference, by UUID ───────┘
+//! ```
+//!
+//! A typed row takes about 2 KiB, and northd and the controller both keep every one. Both functions return what `Arc::new` would, so
+//! only the use of memory depends on earlier calls.
+//!
+//! Must not: keep a row alive.
+
+use std::any::Any;
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
+
+use uuid::Uuid;
+
+use crate::{Table, keys};
+
+/// Returns the row, and lets later calls with an equal row share it. For the writer of a row.
+pub fn offer<T: Table + Send + Sync + 'static>(row: T) -> Arc<T> {
+    let row = adopt(row);
+    offered().insert(row.uuid(), Arc::<T>::downgrade(&row));
+    row
+}
+
+/// Returns the equal row that was offered last, if it is still in use, and otherwise this one. For the readers of a row.
+pub fn adopt<T: Table + Send + Sync + 'static>(row: T) -> Arc<T> {
+    let known = offered().rows.get(&row.uuid()).and_then(Weak::upgrade);
+    let known = known.and_then(|known| known.downcast::<T>().ok());
+    let equal = known.filter(|known| **known == row);
+    equal.unwrap_or_else(|| Arc::new(row))
+}
+
+/// Returns a text for the database. Words that most rows contain are stored once.
+pub(crate) fn text(text: &str) -> Arc<str> {
+    static WORDS: LazyLock<HashSet<Arc<str>>> = LazyLock::new(|| COMMON.map(Arc::from).into());
+    WORDS.get(text).cloned().unwrap_or_else(|| text.into())
+}
+
+#[derive(Default)]
+struct Offered {
+    rows: HashMap<Uuid, Weak<dyn Any + Send + Sync>>,
+    /// Number of entries at which those of dropped rows are removed.
+    purge_at: usize,
+}
+
+impl Offered {
+    fn insert(&mut self, uuid: Uuid, row: Weak<dyn Any + Send + Sync>) {
+        if self.rows.len() >= self.purge_at {
+            self.rows.retain(|_, row| row.strong_count() > 0);
+            self.purge_at = self.rows.len().saturating_mul(2);
+            self.rows.shrink_to(self.purge_at);
+        }
+        self.rows.insert(uuid, row);
+    }
+}
+
+fn offered() -> MutexGuard<'static, Offered> {
+    static OFFERED: LazyLock<Mutex<Offered>> = LazyLock::new(Mutex::default);
+    OFFERED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Words in the rows of pods and policies.
+const COMMON: [&str; 14] = [
+    keys::ADDRESSES,
+    keys::GATEWAYS,
+    keys::IDENTITY,
+    keys::IFACE_ID_VER,
+    keys::NAMESPACE,
+    keys::OWNER,
+    keys::OWNER_NORTHD,
+    keys::POD,
+    keys::POLICY,
+    keys::REQUESTED_CHASSIS,
+    keys::ROUTER,
+    keys::ROUTER_PORT,
+    keys::SELECTOR,
+    keys::UID,
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::nb::{LogicalRouter, LogicalSwitch};
+
+    #[test]
+    fn only_equal_rows_of_one_table_share_their_memory() {
+        let uuid = Uuid::from_u128(0x5a4e);
+        let switch = |name: &str| LogicalSwitch {
+            uuid,
+            name: name.to_owned(),
+            ..LogicalSwitch::default()
+        };
+        let router = LogicalRouter {
+            uuid,
+            ..LogicalRouter::default()
+        };
+        let written = offer(switch("shop"));
+        assert_eq!(*adopt(switch("office")), switch("office"));
+        assert_eq!(*adopt(router.clone()), router);
+        assert!(Arc::ptr_eq(&written, &adopt(switch("shop"))));
+        assert!(Arc::ptr_eq(&written, &offer(switch("shop"))));
+        let renamed = offer(switch("office"));
+        assert!(Arc::ptr_eq(&renamed, &adopt(switch("office"))));
+    }
+
+    #[test]
+    fn entries_of_dropped_rows_do_not_accumulate() {
+        let (mut offered, kept) = (Offered::default(), Arc::new(0_u8));
+        offered.insert(Uuid::nil(), Arc::<u8>::downgrade(&kept));
+        for number in 1..1_000 {
+            offered.insert(Uuid::from_u128(number), Weak::<u8>::new());
+        }
+        assert!(offered.rows.len() <= 2 && offered.rows.contains_key(&Uuid::nil()));
+    }
+}
