@@ -92,6 +92,15 @@ impl Row {
         self.columns.shrink_to_fit();
     }
 
+    /// Replaces the names of columns by the equal ones that `shared` returns, so that rows need no copies of them.
+    pub(crate) fn share_names<'a>(&mut self, shared: impl Fn(&str) -> Option<&'a Arc<str>>) {
+        for (name, _) in &mut self.columns {
+            if let Some(shared) = shared(name) {
+                name.clone_from(shared);
+            }
+        }
+    }
+
     fn find(&self, column: &str) -> Result<usize, usize> {
         self.columns
             .binary_search_by(|(name, _)| (**name).cmp(column))

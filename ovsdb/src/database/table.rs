@@ -128,6 +128,7 @@ impl Layout {
                 .column(column)
                 .is_some_and(|schema| schema.kind.is_default(datum))
         });
+        row.share_names(|name| Some(self.schema.columns.get_key_value(name)?.0));
     }
 
     /// Adds the defaults that a stored row must hold to a new row, for example those of mandatory references.
