@@ -13,10 +13,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
 
 use ipnet::Ipv4Net;
 use uuid::Uuid;
-use weft_ovsdb::{Event, MonitorTable, Operation, RowChange};
+use weft_ovsdb::{Event, MonitorTable, Operation, Row, RowChange};
 use weft_schema::nb::{LogicalRouterPort, LogicalSwitch, LogicalSwitchPort};
 use weft_schema::{ColumnError, Table, keys};
 
@@ -29,9 +30,10 @@ use switch::Pool;
 /// The rows that allocation depends on.
 #[derive(Debug, Default)]
 pub struct Allocation {
-    switches: BTreeMap<Uuid, LogicalSwitch>,
-    ports: BTreeMap<Uuid, LogicalSwitchPort>,
-    router_ports: BTreeMap<Uuid, LogicalRouterPort>,
+    switches: BTreeMap<Uuid, Box<LogicalSwitch>>,
+    /// Untyped, because these share their values with the database, and few are ever read.
+    ports: BTreeMap<Uuid, Arc<Row>>,
+    router_ports: BTreeMap<Uuid, Box<LogicalRouterPort>>,
     /// Ports that ask for an address or a tag, or have one. All others are irrelevant to a plan.
     wanting: BTreeSet<Uuid>,
 }
@@ -85,8 +87,11 @@ impl Allocation {
                 LogicalSwitch::NAME => store(&mut self.switches, &change),
                 LogicalRouterPort::NAME => store(&mut self.router_ports, &change),
                 LogicalSwitchPort::NAME => {
-                    store(&mut self.ports, &change);
-                    match self.ports.get(&change.uuid).is_some_and(wants) {
+                    match change.row {
+                        Some(row) => self.ports.insert(change.uuid, row),
+                        None => self.ports.remove(&change.uuid),
+                    };
+                    match self.port(change.uuid).as_ref().is_some_and(wants) {
                         true => self.wanting.insert(change.uuid),
                         false => self.wanting.remove(&change.uuid),
                     };
@@ -106,7 +111,7 @@ impl Allocation {
         let mut wanted: BTreeMap<Uuid, LogicalSwitchPort> = self
             .wanting
             .iter()
-            .filter_map(|uuid| Some((*uuid, self.ports.get(uuid)?.clone())))
+            .filter_map(|uuid| Some((*uuid, self.port(*uuid)?)))
             .collect();
         for switch in self.switches.values() {
             let its = |uuid: &&Uuid| self.wanting.contains(*uuid);
@@ -116,11 +121,15 @@ impl Allocation {
         }
         allocate_tags(&mut wanted, &mut plan.complaints);
         for (uuid, row) in &wanted {
-            if let Some(before) = self.ports.get(uuid) {
-                plan.operations.extend(row.update_from(before));
+            if let Some(before) = self.port(*uuid) {
+                plan.operations.extend(row.update_from(&before));
             }
         }
         plan
+    }
+
+    fn port(&self, uuid: Uuid) -> Option<LogicalSwitchPort> {
+        LogicalSwitchPort::from_row(uuid, self.ports.get(&uuid)?).ok()
     }
 
     fn allocate_addresses(
@@ -131,8 +140,8 @@ impl Allocation {
     ) {
         let mut pool = Pool::new(switch, complaints);
         let members: BTreeSet<Uuid> = switch.ports.iter().copied().collect();
-        for port in members.iter().filter_map(|uuid| self.ports.get(uuid)) {
-            self.reserve(port, &mut pool);
+        for port in members.iter().filter_map(|uuid| self.port(*uuid)) {
+            self.reserve(&port, &mut pool);
         }
         // Ports keep what they have before any port gets something new.
         let mut waiting = Vec::new();
@@ -262,12 +271,12 @@ fn allocate_tags(
     }
 }
 
-fn store<T: Table>(rows: &mut BTreeMap<Uuid, T>, change: &RowChange) {
+fn store<T: Table>(rows: &mut BTreeMap<Uuid, Box<T>>, change: &RowChange) {
     rows.remove(&change.uuid);
     let read: Option<Result<T, ColumnError>> =
         change.row.as_ref().map(|row| T::from_row(change.uuid, row));
     if let Some(Ok(row)) = read {
-        rows.insert(change.uuid, row);
+        rows.insert(change.uuid, Box::new(row));
     }
 }
 

@@ -38,13 +38,27 @@ fn rows(other_config: &[(&str, &str)], ports: &[(&str, &[&str])]) -> Allocation 
     allocation
 }
 
+fn ports(allocation: &Allocation) -> Vec<LogicalSwitchPort> {
+    let uuids = allocation.ports.keys();
+    uuids.map(|uuid| allocation.port(*uuid).unwrap()).collect()
+}
+
+/// Adds or replaces a port.
+fn put(allocation: &mut Allocation, port: &LogicalSwitchPort) {
+    allocation.observe(Event::Changes(vec![RowChange {
+        table: LogicalSwitchPort::NAME.into(),
+        uuid: port.uuid,
+        row: Some(Arc::new(port.to_row())),
+    }]));
+}
+
 /// The `dynamic_addresses` of each port after the plan, and the problems.
 fn outcome(allocation: &mut Allocation) -> (BTreeMap<String, String>, BTreeSet<String>) {
     let complaints = allocation.plan().complaints;
     settle(allocation);
     let has = |port: &LogicalSwitchPort| Some((port.name.clone(), port.dynamic_addresses.clone()?));
     (
-        allocation.ports.values().filter_map(has).collect(),
+        ports(allocation).iter().filter_map(has).collect(),
         complaints,
     )
 }
@@ -58,16 +72,12 @@ fn settle(allocation: &mut Allocation) {
         else {
             panic!("{operation:?}")
         };
-        let port = allocation
-            .ports
-            .values_mut()
-            .find(|port| conditions == [weft_ovsdb::Condition::uuid(port.uuid)])
-            .expect("a port of the switch");
-        let mut whole = port.to_row();
+        let mut ports = allocation.ports.iter_mut();
+        let port = ports.find(|(uuid, _)| conditions == [weft_ovsdb::Condition::uuid(**uuid)]);
+        let port = Arc::make_mut(port.expect("a port of the switch").1);
         for (column, value) in &row {
-            whole.set(column.clone(), value.clone());
+            port.set(column.clone(), value.clone());
         }
-        *port = LogicalSwitchPort::from_row(port.uuid, &whole).unwrap();
     }
     assert_eq!(allocation.plan().operations, [], "a second plan");
 }
@@ -114,9 +124,9 @@ fn a_port_keeps_its_addresses_while_they_fit() {
     // Another port gets b's address as a fixed one: b gets another address, a keeps its own.
     let taken = before["b"].split(' ').nth(1).unwrap().to_owned();
     let a = Uuid::new_v5(&Uuid::NAMESPACE_OID, b"c");
-    allocation.ports.insert(
-        a,
-        LogicalSwitchPort {
+    put(
+        &mut allocation,
+        &LogicalSwitchPort {
             uuid: a,
             name: "c".to_owned(),
             addresses: BTreeSet::from([format!("0a:00:00:00:00:01 {taken}")]),
@@ -130,8 +140,9 @@ fn a_port_keeps_its_addresses_while_they_fit() {
     assert_eq!(after["a"], before["a"]);
     assert_ne!(after["b"], before["b"]);
     // A port that no longer asks for an address loses it.
-    for port in allocation.ports.values_mut() {
+    for mut port in ports(&allocation) {
         port.addresses.remove("dynamic");
+        put(&mut allocation, &port);
     }
     assert_eq!(outcome(&mut allocation).0, BTreeMap::new());
 }
@@ -171,15 +182,14 @@ fn a_full_subnet_and_bad_settings_are_reported() {
 #[test]
 fn nested_ports_get_the_tag_they_ask_for_or_the_lowest_free_one() {
     let mut allocation = rows(&[], &[("a", &[]), ("b", &[]), ("c", &[]), ("d", &[])]);
-    for port in allocation.ports.values_mut() {
+    for mut port in ports(&allocation) {
         port.tag_request = Some(if port.name == "a" { 1 } else { 0 });
         port.parent_name = (port.name != "d").then(|| "vm".to_owned());
-        allocation.wanting.insert(port.uuid);
+        put(&mut allocation, &port);
     }
     settle(&mut allocation);
-    let mut tags: Vec<(String, Option<i64>)> = allocation
-        .ports
-        .values()
+    let mut tags: Vec<(String, Option<i64>)> = ports(&allocation)
+        .iter()
         .map(|port| (port.name.clone(), port.tag))
         .collect();
     tags.sort();
@@ -194,7 +204,7 @@ fn nested_ports_get_the_tag_they_ask_for_or_the_lowest_free_one() {
 #[test]
 fn a_tag_that_a_user_wrote_stays_unique_and_a_localnet_port_gets_the_one_it_requests() {
     let mut allocation = rows(&[], &[("a", &[]), ("b", &[]), ("ln", &[])]);
-    for port in allocation.ports.values_mut() {
+    for mut port in ports(&allocation) {
         match port.name.as_str() {
             "a" => port.tag = Some(1),
             "b" => port.tag_request = Some(0),
@@ -204,14 +214,12 @@ fn a_tag_that_a_user_wrote_stays_unique_and_a_localnet_port_gets_the_one_it_requ
             }
         }
         port.parent_name = (port.name != "ln").then(|| "vm".to_owned());
-        if wants(port) {
-            allocation.wanting.insert(port.uuid);
-        }
+        put(&mut allocation, &port);
     }
     settle(&mut allocation);
-    let tags: BTreeMap<&str, Option<i64>> = allocation
-        .ports
-        .values()
+    let ports = ports(&allocation);
+    let tags: BTreeMap<&str, Option<i64>> = ports
+        .iter()
         .map(|port| (port.name.as_str(), port.tag))
         .collect();
     assert_eq!(
