@@ -63,7 +63,7 @@ pub(crate) struct Policies {
 #[derive(Debug)]
 struct Entry {
     spec: Spec,
-    /// See [`Spec::flows`].
+    /// See [`Entry::estimate`].
     flows: usize,
     /// False if it allows nothing, because its namespace has no flows left.
     fits: bool,
@@ -138,10 +138,8 @@ impl Policies {
                 self.naming.add(*selector, &id, (labels, &self.groups));
             }
         }
-        let flows = spec.flows();
-        self.budget.replace(&id.namespace, 0, flows);
-        let entry = Entry {
-            flows,
+        let mut entry = Entry {
+            flows: 0,
             fits: true,
             spec,
             problems,
@@ -149,6 +147,8 @@ impl Policies {
             groups,
             acls,
         };
+        entry.flows = entry.estimate(&id.namespace, &self.naming);
+        self.budget.replace(&id.namespace, 0, entry.flows);
         self.entries.insert(id.clone(), Box::new(entry));
         self.suspects.push(id);
     }
@@ -249,12 +249,12 @@ impl Policies {
         let selected = selected.iter();
         let selected =
             selected.flat_map(|(selector, pods)| pods.iter().map(|pod| (*selector, pod)));
+        let mut renumbered = BTreeSet::new();
         for (selector, pod) in selected.chain(renamed) {
-            let affected = self.naming.update(selector, pod, (labels, &self.groups));
-            self.suspects
-                .extend(affected.into_iter().flatten().cloned());
+            renumbered.extend(self.naming.update(selector, pod, (labels, &self.groups)));
             self.groups.update(selector, pod, cluster);
         }
+        renumbered.into_iter().for_each(|id| self.renumber(id));
         // New groups get their members at the end.
         let has_groups = !self.groups.is_empty();
         for port in ports.iter().filter(|_| has_groups) {
@@ -270,6 +270,16 @@ impl Policies {
             self.draft(&id, cluster, problems);
         }
         self.groups.fill(cluster);
+    }
+
+    /// Notes that a named port of a policy stands for other numbers.
+    fn renumber(&mut self, id: PolicyId) {
+        if let Some(entry) = self.entries.get_mut(&id) {
+            let flows = entry.estimate(&id.namespace, &self.naming);
+            let before = std::mem::replace(&mut entry.flows, flows);
+            self.budget.replace(&id.namespace, before, flows);
+            self.suspects.push(id);
+        }
     }
 
     /// Decides which policies of a namespace fit its limit: the smallest ones.
@@ -296,7 +306,7 @@ impl Policies {
         let mut found = entry.problems.clone();
         if !entry.fits {
             let message = format!(
-                "needs {} flows on a node, and the policies of a namespace may have {NAMESPACE_FLOWS} together, so this one allows nothing; write fewer rules or exceptions",
+                "needs {} flows on a node, and the policies of a namespace may have {NAMESPACE_FLOWS} together, so this one allows nothing; write fewer rules, exceptions or named ports",
                 entry.flows
             );
             found.insert(0, Diagnostic::new(id.reference(), "spec", message));

@@ -1,13 +1,16 @@
 //! Limits for the flows that NetworkPolicies take on a node. Any author of a namespace can write policies, and all namespaces share the nodes.
 //!
-//! Must not: depend on pods, or on the order in which policies arrive.
+//! Must not: depend on the pods of other namespaces, or on the order in which policies arrive.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use ipnet::IpNet;
 
+use super::Entry;
+use super::naming::Naming;
 use super::spec::{Peer, Port, Rule, Spec};
+use crate::index::labels::PodSelector;
 
 /// The flows that the policies of each namespace ask for.
 #[derive(Debug, Default)]
@@ -36,9 +39,55 @@ impl Budget {
     }
 }
 
+impl Entry {
+    /// An estimate of a policy's flows on a node, without those for the addresses of pods.
+    pub(super) fn estimate(&self, namespace: &str, naming: &Naming) -> usize {
+        let written = self.spec.flows();
+        if written > NAMESPACE_FLOWS {
+            return written;
+        }
+        // Each further number of a named port takes at most one more ACL, of `size` flows.
+        let copies = |rule: &Rule, pods: &PodSelector, size: usize| {
+            let further = rule.ports.iter().flatten().filter_map(|port| {
+                let Port::Named(protocol, name) = port else {
+                    return None;
+                };
+                let selector = *self.selectors.get(pods)?;
+                let sets = naming.numbers_in(namespace, selector, (*protocol, name));
+                sets.map(|it| it.numbers.len())
+                    .sum::<usize>()
+                    .checked_sub(1)
+            });
+            further.sum::<usize>().saturating_mul(size)
+        };
+        let ingress = self
+            .spec
+            .ingress
+            .iter()
+            .flatten()
+            .filter(|it| it.names_ports());
+        let ingress = ingress.map(|rule| copies(rule, &self.spec.pods, rule.flows()));
+        let all = [Peer::Pods(PodSelector::all())];
+        let egress = self
+            .spec
+            .egress
+            .iter()
+            .flatten()
+            .filter(|it| it.names_ports());
+        let egress = egress.flat_map(|rule| {
+            let peers = rule.peers.as_deref().unwrap_or(&all).iter();
+            peers.map(move |peer| match peer {
+                Peer::Pods(pods) => copies(rule, pods, PEER_ACL_FLOWS),
+                Peer::Block(..) | Peer::Nodes(_) => 0,
+            })
+        });
+        ingress.chain(egress).fold(written, usize::saturating_add)
+    }
+}
+
 impl Spec {
     /// An estimate of its flows on a node, without those for pods.
-    pub(super) fn flows(&self) -> usize {
+    fn flows(&self) -> usize {
         let rules = self.ingress.iter().chain(&self.egress).flatten();
         let with_copies = |rule: &Rule| {
             // Each named port has an ACL of its own.
@@ -91,5 +140,7 @@ pub(super) const RULE_FLOWS: usize = 8_000;
 pub(super) const NAMESPACE_FLOWS: usize = 50_000;
 /// A port takes a flow in each address family.
 const PORT_FLOWS: usize = 2;
+/// An ACL with one peer and one port, and its verdict.
+const PEER_ACL_FLOWS: usize = 2 + PORT_FLOWS;
 /// A range of ports takes at most 30 masks.
 const RANGE_FLOWS: usize = 30 * PORT_FLOWS;

@@ -5,6 +5,7 @@
 //! Must not: know what a policy allows.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::groups::{Groups, NamedPort};
 use crate::index::id::{PodId, PolicyId};
@@ -24,6 +25,16 @@ struct Named {
     pods: BTreeMap<PodId, Vec<NamedPort>>,
     /// Number of pods with each port.
     counts: BTreeMap<NamedPort, usize>,
+    /// The same for each namespace.
+    by_namespace: BTreeMap<Arc<str>, BTreeMap<NamedPort, usize>>,
+}
+
+/// Where a named port has got its first pod, or lost its last one.
+#[derive(Debug, PartialEq, Eq)]
+enum Changed {
+    Nowhere,
+    InNamespace,
+    InCluster,
 }
 
 impl Naming {
@@ -60,54 +71,97 @@ impl Naming {
         selector: SelectorId,
         pod: &PodId,
         (labels, groups): (&Labels, &Groups),
-    ) -> Option<&BTreeSet<PolicyId>> {
-        let named = self.selectors.get_mut(&selector)?;
+    ) -> Vec<PolicyId> {
+        let Some(named) = self.selectors.get_mut(&selector) else {
+            return Vec::new();
+        };
         let ports = match labels.selectors_of(pod).contains(&selector) {
             true => groups.ports_of(pod),
             false => &[],
         };
-        named.set(pod, ports).then_some(&named.policies)
+        match named.set(pod, ports) {
+            Changed::Nowhere => Vec::new(),
+            Changed::InNamespace => {
+                let own = named.policies.range(PolicyId::all_in(&pod.namespace));
+                own.cloned().collect()
+            }
+            Changed::InCluster => named.policies.iter().cloned().collect(),
+        }
     }
 
     /// The different sets of numbers that a name stands for in the pods of a selector. Without a protocol, of any.
-    pub(super) fn numbers(
-        &self,
-        selector: SelectorId,
-        (protocol, name): (Option<Protocol>, &str),
-    ) -> Vec<NamedPort> {
+    pub(super) fn numbers(&self, selector: SelectorId, name: PortName<'_>) -> Vec<NamedPort> {
         let named = self.selectors.get(&selector);
-        let ports = named.into_iter().flat_map(|named| named.counts.keys());
-        let is_it = |port: &&NamedPort| {
-            protocol.is_none_or(|protocol| port.protocol == protocol) && *port.name == *name
-        };
-        ports.filter(is_it).cloned().collect()
+        with_name(named.map(|it| &it.counts), name)
+            .cloned()
+            .collect()
+    }
+
+    /// Like [`Naming::numbers`], for the pods of one namespace.
+    pub(super) fn numbers_in<'a>(
+        &'a self,
+        namespace: &str,
+        selector: SelectorId,
+        name: PortName<'a>,
+    ) -> impl Iterator<Item = &'a NamedPort> {
+        let named = self.selectors.get(&selector);
+        with_name(named.and_then(|it| it.by_namespace.get(namespace)), name)
     }
 }
 
+/// A name of ports with its protocol; `None` for any.
+type PortName<'a> = (Option<Protocol>, &'a str);
+
+fn with_name<'a>(
+    counts: Option<&'a BTreeMap<NamedPort, usize>>,
+    (protocol, name): PortName<'a>,
+) -> impl Iterator<Item = &'a NamedPort> {
+    let ports = counts.into_iter().flat_map(BTreeMap::keys);
+    ports.filter(move |port| protocol.is_none_or(|it| port.protocol == it) && *port.name == *name)
+}
+
 impl Named {
-    /// Replaces the ports of a pod; none if the selector does not match it. Returns whether a port has its first pod, or lost its last one.
-    fn set(&mut self, pod: &PodId, ports: &[NamedPort]) -> bool {
+    /// Replaces the ports of a pod; none if the selector does not match it.
+    fn set(&mut self, pod: &PodId, ports: &[NamedPort]) -> Changed {
         let before = match ports {
             [] => self.pods.remove(pod),
             ports => self.pods.insert(pod.clone(), ports.to_vec()),
         };
-        let mut is_changed = false;
-        for port in ports {
-            let count = self.counts.entry(port.clone()).or_default();
-            is_changed |= *count == 0;
-            *count = count.saturating_add(1);
+        let before = before.unwrap_or_default();
+        let own = self
+            .by_namespace
+            .entry(Arc::clone(&pod.namespace))
+            .or_default();
+        let in_namespace = recount(own, &before, ports);
+        if own.is_empty() {
+            self.by_namespace.remove(&pod.namespace);
         }
-        for port in before.iter().flatten() {
-            if let Some(count) = self.counts.get_mut(port) {
-                *count = count.saturating_sub(1);
-                if *count == 0 {
-                    self.counts.remove(port);
-                    is_changed = true;
-                }
+        match (recount(&mut self.counts, &before, ports), in_namespace) {
+            (true, _) => Changed::InCluster,
+            (false, true) => Changed::InNamespace,
+            (false, false) => Changed::Nowhere,
+        }
+    }
+}
+
+/// Counts a pod with its new ports. Returns whether a port has its first pod, or lost its last one.
+fn recount(counts: &mut BTreeMap<NamedPort, usize>, old: &[NamedPort], new: &[NamedPort]) -> bool {
+    let mut is_changed = false;
+    for port in new {
+        let count = counts.entry(port.clone()).or_default();
+        is_changed |= *count == 0;
+        *count = count.saturating_add(1);
+    }
+    for port in old {
+        if let Some(count) = counts.get_mut(port) {
+            *count = count.saturating_sub(1);
+            if *count == 0 {
+                counts.remove(port);
+                is_changed = true;
             }
         }
-        is_changed
     }
+    is_changed
 }
 
 #[cfg(test)]
@@ -122,18 +176,21 @@ mod tests {
             numbers: BTreeSet::from([number]),
         };
         let [one, two] = ["one", "two"].map(|name| PodId::new("shop", name));
+        let other = PodId::new("office", "one");
         let mut named = Named::default();
-        for (pod, ports, is_changed) in [
-            (&one, vec![http(80)], true),
-            (&one, vec![http(80)], false),
-            (&two, vec![http(80)], false),
-            (&one, vec![http(81)], true),
-            (&one, vec![], true),
-            (&one, vec![], false),
-            (&two, vec![], true),
+        for (pod, ports, changed) in [
+            (&one, vec![http(80)], Changed::InCluster),
+            (&one, vec![http(80)], Changed::Nowhere),
+            (&two, vec![http(80)], Changed::Nowhere),
+            (&other, vec![http(80)], Changed::InNamespace),
+            (&other, vec![], Changed::InNamespace),
+            (&one, vec![http(81)], Changed::InCluster),
+            (&one, vec![], Changed::InCluster),
+            (&one, vec![], Changed::Nowhere),
+            (&two, vec![], Changed::InCluster),
         ] {
-            assert_eq!(named.set(pod, &ports), is_changed, "{pod:?} {ports:?}");
+            assert_eq!(named.set(pod, &ports), changed, "{pod:?} {ports:?}");
         }
-        assert!(named.pods.is_empty() && named.counts.is_empty());
+        assert!(named.pods.is_empty() && named.counts.is_empty() && named.by_namespace.is_empty());
     }
 }

@@ -123,7 +123,8 @@ impl Spec {
 }
 
 impl Rule {
-    fn names_ports(&self) -> bool {
+    /// Returns whether the rule has a named port.
+    pub(super) fn names_ports(&self) -> bool {
         let mut ports = self.ports.iter().flatten();
         ports.any(|port| matches!(port, Port::Named(..)))
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use weft_schema::{keys, nb};
+use weft_schema::{Table as _, keys, nb};
 
 use super::*;
 use crate::index::{Config, Index, Object};
@@ -406,4 +406,47 @@ fn a_port_counts_for_both_address_families() {
     index.apply(policy("ports", json!({"ingress": [{"ports": ports}]})));
     index.translate();
     assert!(messages(&index).concat().contains("needs 8401 flows"));
+}
+
+#[test]
+fn the_numbers_of_a_named_port_count_towards_the_limit_of_their_own_namespace() {
+    for direction in ["Ingress", "Egress"] {
+        let mut index = index();
+        let rules = vec![json!({"ports": [{"port": "http"}]}); 500];
+        let spec = json!({"policyTypes": [direction], direction.to_lowercase(): rules});
+        index.apply(policy("named", spec));
+        let mut add_pods = |namespace| {
+            (1..=35).for_each(|port| index.apply(pod(namespace, &format!("p{port}"), "x", port)));
+            index.translate();
+            messages(&index).concat()
+        };
+        assert_eq!(add_pods("office"), "");
+        assert!(add_pods("shop").contains("allows nothing"), "{direction}");
+        assert_eq!(acls(&index).len(), 1);
+        for (namespace, port) in (1..=35).flat_map(|port| [("shop", port), ("office", port)]) {
+            index.delete(&ObjectRef::pod(namespace, &format!("p{port}")));
+        }
+        index.translate();
+        assert_eq!((messages(&index), acls(&index).len()), (Vec::new(), 2));
+    }
+}
+
+#[test]
+fn the_reader_of_a_database_shares_the_rows_of_the_index() {
+    let mut index = index();
+    index.apply(policy("shared", json!({})));
+    let mut changes = index.translate().changes.into_iter();
+    let written = changes.find_map(|change| match change.new {
+        Some(NbRow::Acl(acl)) => Some(acl),
+        _ => None,
+    });
+    let written = written.unwrap();
+    let read = nb::Change::from_row_change(&weft_ovsdb::RowChange {
+        table: nb::Acl::NAME.into(),
+        uuid: written.uuid,
+        row: Some(Arc::new(written.to_row())),
+    });
+    assert!(
+        matches!(read, Some(Ok(nb::Change::Acl(_, Some(read)))) if Arc::ptr_eq(&read, &written))
+    );
 }
