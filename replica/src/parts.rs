@@ -1,4 +1,4 @@
-//! Starts northd, the allocation of dynamic addresses, and the controller, each as a task.
+//! Starts northd, the allocation of dynamic addresses, and the controller, each on a thread.
 //!
 //! Must not: decide which of them run.
 
@@ -100,7 +100,7 @@ impl Northd {
             self.inquiries,
             tasks.cancel(),
         );
-        tasks.spawn(async move { northd.await.map_err(Error::Northd) });
+        tasks.spawn_on_thread(async move { northd.await.map_err(Error::Northd) });
         Ok(nodes)
     }
 
@@ -129,7 +129,7 @@ impl Northd {
             self.inquiries,
             tasks.cancel(),
         );
-        tasks.spawn(async move { northd.await.map_err(Error::KubernetesNorthd) });
+        tasks.spawn_on_thread(async move { northd.await.map_err(Error::KubernetesNorthd) });
         Ok(tasks.derive(addresses, kubernetes_nodes))
     }
 }
@@ -145,14 +145,14 @@ pub(crate) fn start_controller(
     let (controller, status) = Controller::new(config, northbound);
     parts.controller = Some(controller.inspector());
     let controller = controller.run(tasks.cancel());
-    tasks.spawn(async move { controller.await.map_err(Error::Controller) });
+    tasks.spawn_on_thread(async move { controller.await.map_err(Error::Controller) });
     status
 }
 
 /// Starts the allocation of dynamic addresses and tags, which rows that users write can request.
 pub(crate) fn start_allocation(tasks: &mut Tasks, northbound: Connection) {
     let allocation = allocation::run(northbound, tasks.cancel());
-    tasks.spawn(async move { allocation.await.map_err(Error::Allocation) });
+    tasks.spawn_on_thread(async move { allocation.await.map_err(Error::Allocation) });
 }
 
 /// Converts the addresses of the API server's nodes to the controller's list of nodes. Each node is reached over `ssl:` at its first address. A node

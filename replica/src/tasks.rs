@@ -6,7 +6,7 @@
 //!
 //! Must not: know what a task does.
 
-use tokio::{sync::watch, task::JoinSet};
+use tokio::{runtime::Handle, sync::watch, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use crate::Error;
@@ -35,6 +35,29 @@ impl Tasks {
     /// Starts a task. When it ends, even without an error, [`join`](Self::join) cancels all others.
     pub(crate) fn spawn(&mut self, task: impl Future<Output = Result<(), Error>> + Send + 'static) {
         self.tasks.spawn(task);
+    }
+
+    /// Like [`spawn`](Self::spawn), on a thread of its own.
+    ///
+    /// In a large cluster, some tasks compute for many seconds without a pause. On the runtime's threads they would delay the renewal of Leases.
+    pub(crate) fn spawn_on_thread(
+        &mut self,
+        task: impl Future<Output = Result<(), Error>> + Send + 'static,
+    ) {
+        self.spawn(async move {
+            // A thread cannot be aborted.
+            let aborted = CancellationToken::new();
+            let _guard = aborted.clone().drop_guard();
+            let task = async move {
+                tokio::select! {
+                    biased;
+                    () = aborted.cancelled() => Ok(()),
+                    outcome = task => outcome,
+                }
+            };
+            let run = move || Handle::current().block_on(task);
+            tokio::task::spawn_blocking(run).await?
+        });
     }
 
     /// Starts a task that is dropped on cancellation. When it ends by itself, the others continue.
@@ -131,6 +154,36 @@ mod tests {
         assert!(early.is_err() && !cancel.is_cancelled(), "{early:?}");
         cancel.cancel();
         joined.await.expect("no panic").expect("no error");
+    }
+
+    #[tokio::test]
+    async fn other_tasks_run_while_a_task_on_a_thread_computes() {
+        let mut tasks = Tasks::new(CancellationToken::new());
+        let (start, started) = tokio::sync::oneshot::channel();
+        let (renew, renewed) = std::sync::mpsc::sync_channel(1);
+        tasks.spawn_on_thread(async move {
+            start.send(()).expect("a receiver");
+            let renewal = renewed.recv_timeout(Duration::from_secs(60));
+            renewal.map_err(|error| Error::Configuration(error.to_string()))
+        });
+        started.await.expect("the task runs");
+        renew.send(()).expect("the task still computes");
+        tasks.join().await.expect("no error");
+    }
+
+    #[tokio::test]
+    async fn a_task_on_a_thread_ends_when_the_set_is_dropped() {
+        let mut tasks = Tasks::new(CancellationToken::new());
+        let (sender, mut receiver) = watch::channel(());
+        tasks.spawn_on_thread(async move {
+            sender.send_replace(());
+            sender.closed().await;
+            Ok(())
+        });
+        receiver.changed().await.expect("the task runs");
+        drop(tasks);
+        let ended = tokio::time::timeout(Duration::from_secs(60), receiver.changed()).await;
+        assert!(matches!(ended, Ok(Err(_))), "{ended:?}");
     }
 
     #[tokio::test]
