@@ -64,6 +64,7 @@ pub fn build(root: &Path, target: &Path, profile: Profile) -> Result<()> {
         };
         // The flag applies only to this program, so that its libraries need no other build.
         cargo.args(["--", "-C", "target-feature=+crt-static"]);
+        let _usual = SetAside::new(built.join(program))?;
         run(cargo.env("CARGO_TARGET_DIR", target).current_dir(root))?;
         let mut strip = Command::new("strip");
         run(strip.arg("-o").arg(&place).arg(built.join(program)))?;
@@ -90,6 +91,26 @@ pub fn build(root: &Path, target: &Path, profile: Profile) -> Result<()> {
         &["--build-arg", "BASE=weft-openvswitch:local"],
     )?;
     docker("weft-probe", &[])
+}
+
+/// A program that is restored on drop. Cargo gives the program of the image the same path, and `make demo` cannot use that one.
+struct SetAside(PathBuf);
+
+impl SetAside {
+    fn new(program: PathBuf) -> Result<Self> {
+        if program.exists() {
+            fs::rename(&program, program.with_extension("usual"))?;
+        }
+        Ok(Self(program))
+    }
+}
+
+impl Drop for SetAside {
+    fn drop(&mut self) {
+        // Either file may be missing.
+        let _ = fs::remove_file(&self.0);
+        let _ = fs::rename(self.0.with_extension("usual"), &self.0);
+    }
 }
 
 /// Returns the name of the base image for Open vSwitch: Debian's, or a local one that already has the packages.
@@ -125,3 +146,23 @@ const SIZE_MAX: u64 = 30_000_000;
 const DEBIAN: &str = "debian:stable-slim";
 /// The packages that weft-openvswitch.Dockerfile would install.
 const PACKAGES: &str = "openvswitch-switch,nftables,iproute2,ethtool,kmod";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_program_of_the_image_does_not_replace_the_usual_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let program = folder.path().join("weft");
+        let build_image = || {
+            let _usual = SetAside::new(program.clone()).unwrap();
+            fs::write(&program, "without the demo").unwrap();
+        };
+        build_image();
+        assert!(!program.exists());
+        fs::write(&program, "usual").unwrap();
+        build_image();
+        assert_eq!(fs::read_to_string(&program).unwrap(), "usual");
+    }
+}
