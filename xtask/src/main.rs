@@ -64,9 +64,9 @@ enum Task {
     Release(release::Settings),
     /// Run the packet tests on Debian's newest Open vSwitch, and compare the schema with that of its newest OVN
     Newest {
-        /// The suite of Debian
-        #[arg(long, default_value = newest::SUITE)]
-        suite: String,
+        /// The suite of Debian [default: the newest one that can be installed]
+        #[arg(long)]
+        suite: Option<String>,
         /// Names of cases, or parts of names
         cases: Vec<OsString>,
     },
@@ -127,7 +127,7 @@ fn main() -> ExitCode {
         }
         Task::Manifests => manifests::write(&root),
         Task::Release(settings) => release::build(&root, &settings),
-        Task::Newest { suite, cases } => newest::check(&root, &suite, &cases),
+        Task::Newest { suite, cases } => newest::check(&root, suite.as_deref(), &cases),
         Task::E2e {
             faults,
             upgrade_from,

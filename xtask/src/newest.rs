@@ -21,18 +21,18 @@ use crate::{
     vm,
 };
 
-/// The suite of Debian with the newest packages.
-pub const SUITE: &str = "sid";
-
-/// Runs both checks. `cases` are names of cases or parts of names; empty means all.
-pub fn check(root: &Path, suite: &str, cases: &[OsString]) -> Result<()> {
+/// Runs both checks. Without a `suite`, uses the newest one that can be installed. `cases` are names of cases or parts of names; empty means all.
+pub fn check(root: &Path, suite: Option<&str>, cases: &[OsString]) -> Result<()> {
     let program = vm::build_cases(root)?;
     let listed = output(Command::new(&program).arg("--list").args(cases))?;
     ensure!(
         listed.contains(": test"),
         "no case has a name with {cases:?}"
     );
-    let system = System::install(root, suite)?;
+    let system = match suite {
+        Some(suite) => System::install(root, suite)?,
+        None => System::install_newest(root)?,
+    };
     run(system.command().args(["ovs-vswitchd", "--version"]))?;
     let packets = run(system
         .command()
@@ -75,6 +75,19 @@ struct System<'a> {
 }
 
 impl<'a> System<'a> {
+    fn install_newest(repository: &'a Path) -> Result<Self> {
+        // Packages of these suites are often broken for a few days.
+        for suite in ["sid", "testing"] {
+            match Self::install(repository, suite) {
+                Ok(system) => return Ok(system),
+                Err(error) => eprintln!(
+                    "warning: Debian {suite} cannot be installed, so an older suite is used: {error:#}"
+                ),
+            }
+        }
+        Self::install(repository, "stable")
+    }
+
     fn install(repository: &'a Path, suite: &str) -> Result<Self> {
         let folder = images::target(repository).join("newest");
         let system = System { repository, folder };

@@ -114,7 +114,7 @@ pub fn nightly(root: &Path) -> Result<()> {
     e2e::run(root, &e2e::Suite::Faults, &[])?;
     e2e::run(root, &e2e::Suite::Conformance, &[])?;
     // Last, because a change in Debian can make it fail.
-    newest::check(root, newest::SUITE, &[])
+    newest::check(root, None, &[])
 }
 
 /// Installs the last commit with cargo, and runs the demo outside the checkout.
