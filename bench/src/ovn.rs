@@ -140,7 +140,13 @@ pub async fn measure(weft: &Path, system: System) -> Result<()> {
         nbctl(&["wait-until", "Logical_Switch_Port", pod.name, "up=true"])?;
     }
     let client = namespaces.first().context("a client")?;
-    await_answer(client).await?;
+    if let Err(error) = await_answer(client).await {
+        let mut flows = String::new();
+        for node in fabric.nodes() {
+            flows += &node.appctl("dpctl/dump-flows", &[]).await?;
+        }
+        bail!("{error}; flows of the datapaths:\n{flows}");
+    }
     let mut phases = Vec::new();
     for _ in PHASES {
         phases.push(load(client, fabric.nodes()).await?);
