@@ -59,17 +59,19 @@ pub async fn compare(weft: &Path, report: &mut Report) -> Result<()> {
     }
     for (name, results) in ["weft", "OVN"].into_iter().zip(&results) {
         for (number, phase) in PHASES.into_iter().enumerate() {
-            let middle = |key: &str| {
+            let sorted = |key: &str| {
                 let values = results.iter().filter_map(|it| it[number][key].as_f64());
                 let mut values: Vec<f64> = values.collect();
                 values.sort_by(f64::total_cmp);
-                values.get(values.len() / 2).copied().unwrap_or_default()
+                values
             };
+            let middle = |key| sorted(key).get(TURNS / 2).copied().unwrap_or_default();
             let (rate, upcalls, flows) = (middle(RATE), middle(UPCALLS), middle(FLOWS));
+            let (rates, lost) = (sorted(RATE), sorted(LOST).iter().sum::<f64>());
             report.line(
                 &format!("{name}, {phase}"),
                 format_args!(
-                    "{rate:.0} a second, {upcalls:.3} upcalls for each, {flows:.0} datapath flows"
+                    "{rate:.0} a second of {rates:.0?}, {upcalls:.3} upcalls for each, {flows:.0} datapath flows, {lost} unanswered"
                 ),
             )?;
         }
@@ -157,7 +159,9 @@ pub async fn measure(weft: &Path, system: System) -> Result<()> {
 /// Connects for one [`TURN`], and returns what that has cost the nodes.
 async fn load(client: &Netns, nodes: &[Arc<Node>]) -> Result<Value> {
     let before = upcalls(nodes).await?;
-    let (connections, rate) = connect(client).await?;
+    let begin = Instant::now();
+    let (connections, lost) = connect(client).await?;
+    let rate = f64::from(connections) / begin.elapsed().as_secs_f64();
     ensure!(connections > 0, "no connection was answered");
     let upcalls = upcalls(nodes).await?.saturating_sub(before);
     let mut flows = 0;
@@ -168,6 +172,7 @@ async fn load(client: &Netns, nodes: &[Arc<Node>]) -> Result<Value> {
         RATE: rate,
         UPCALLS: upcalls as f64 / f64::from(connections),
         FLOWS: flows,
+        LOST: lost,
     }))
 }
 
@@ -317,25 +322,25 @@ async fn await_answer(client: &Netns) -> Result<()> {
     Ok(())
 }
 
-/// Returns the number of answered connections, and the number for each second.
-async fn connect(client: &Netns) -> Result<(u32, f64)> {
+/// Returns the numbers of answered and of unanswered connections.
+async fn connect(client: &Netns) -> Result<(u32, u32)> {
     let measured = client.run_async(async || {
         let begin = Instant::now();
         let mut clients = JoinSet::new();
         for _ in 0..CLIENTS {
             clients.spawn(async move {
-                let mut answered = 0_u32;
+                let (mut answered, mut lost) = (0_u32, 0_u32);
                 while begin.elapsed() < TURN {
-                    answered += u32::from(exchange().await);
+                    match exchange().await {
+                        true => answered += 1,
+                        false => lost += 1,
+                    }
                 }
-                answered
+                (answered, lost)
             });
         }
-        let answered: u32 = clients.join_all().await.into_iter().sum();
-        (
-            answered,
-            f64::from(answered) / begin.elapsed().as_secs_f64(),
-        )
+        let counts = clients.join_all().await.into_iter();
+        counts.fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
     });
     Ok(measured.await?)
 }
@@ -416,7 +421,7 @@ lr-add r
 -- lb-add lb 10.96.0.1:80 10.0.0.11:80,10.0.1.10:80 -- ls-lb-add s0 lb
 ";
 const CLIENTS: usize = 16;
-const TURNS: usize = 3;
+const TURNS: usize = 5;
 /// The first connections create the datapath flows that later ones share.
 const PHASES: [&str; 2] = ["first 8 s", "next 8 s"];
 const TURN: Duration = Duration::from_secs(8);
@@ -427,4 +432,5 @@ const SOUTHBOUND: &str = "/run/weft/bench/sb.sock";
 /// Keys of a result.
 const RATE: &str = "connections a second";
 const UPCALLS: &str = "upcalls for each connection";
+const LOST: &str = "unanswered connections";
 const FLOWS: &str = "datapath flows";
