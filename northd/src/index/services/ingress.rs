@@ -110,9 +110,9 @@ pub(crate) fn status_with(
     let mut conditions: Vec<Condition> = conditions.filter(|it| it.type_ != RECORD).collect();
     if !addresses.is_empty() {
         let texts: Vec<String> = addresses.iter().map(ToString::to_string).collect();
-        let reason = match names_address(service) {
-            true => REQUESTED,
-            false => ALLOCATED,
+        let reason = match named(service).is_disjoint(addresses) {
+            true => ALLOCATED,
+            false => REQUESTED,
         };
         conditions.push(Condition {
             last_transition_time: now,
@@ -134,16 +134,17 @@ pub(crate) fn status_with(
 /// Reads addresses that are separated by commas.
 pub(crate) fn read(list: &str) -> BTreeSet<IpAddr> {
     let addresses = list.split(',');
-    addresses.filter_map(|text| text.parse().ok()).collect()
+    addresses
+        .filter_map(|text| text.trim().parse().ok())
+        .collect()
 }
 
-/// Returns whether a Service names its load balancer addresses itself.
-fn names_address(service: &core::Service) -> bool {
+/// The load balancer addresses that a Service names itself. With an invalid text it names none, and gets one from the pool.
+fn named(service: &core::Service) -> BTreeSet<IpAddr> {
     let annotations = service.metadata.annotations.as_ref();
-    let spec = service.spec.as_ref();
-    let address = spec.and_then(|spec| spec.load_balancer_ip.as_ref());
-    annotations.is_some_and(|all| all.contains_key(crate::index::LOAD_BALANCER_IP))
-        || address.is_some_and(|address| !address.is_empty())
+    let list = annotations.and_then(|all| all.get(crate::index::LOAD_BALANCER_IP));
+    let list = list.or_else(|| service.spec.as_ref()?.load_balancer_ip.as_ref());
+    list.map_or_else(BTreeSet::new, |list| read(list))
 }
 
 /// The address of an entry. `None` for a host name, and for a proxy: it has its address itself, and connects to a node port.

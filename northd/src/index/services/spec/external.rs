@@ -63,6 +63,11 @@ impl Reading<'_> {
         let is_anothers = class.is_some_and(|class| class != LOAD_BALANCER_CLASS);
         let annotations = service.metadata.annotations.as_ref();
         let annotation = annotations.and_then(|all| all.get(LOAD_BALANCER_IP));
+        let ranges = annotations.and_then(|all| all.get(SOURCE_RANGES));
+        if ranges.is_some_and(|ranges| !ranges.trim().is_empty()) {
+            let message = "is not enforced, so nodes accept all clients; restrict them in a firewall or in the external load balancer";
+            self.problem(annotations::field(SOURCE_RANGES), message);
+        }
         let ingress = Ingress::of(service);
         let mut addresses = from(Source::Given, self.given(&ingress));
         if is_anothers {
@@ -136,3 +141,6 @@ fn from(source: Source, addresses: Vec<Address>) -> Vec<External> {
     let addresses = addresses.into_iter();
     addresses.map(|at| External { at, source }).collect()
 }
+
+/// The older form of `spec.loadBalancerSourceRanges`. Load balancers of clouds enforce it, so the Service keeps its addresses.
+const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";

@@ -330,3 +330,33 @@ fn weft_serves_its_own_class_always_and_services_without_a_class_if_it_has_a_poo
     );
     assert_eq!(served(&index, "web"), [""; 0]);
 }
+
+#[test]
+fn a_service_that_names_an_invalid_address_keeps_the_one_from_the_pool() {
+    for text in ["", "192.0.2.300", "0.0.0.0"] {
+        let mut index = cluster(&[POOL], &[]);
+        settle(
+            &mut index,
+            &mut annotated(balancer("web", 2010, json!({})), text),
+        );
+        let own = served(&index, "web");
+        let wanted = json!({"externalIPs": [own[0]], "type": "ClusterIP"});
+        index.apply(object(balancer("new", 2011, wanted)));
+        index.translate();
+        assert_eq!(
+            (served(&index, "web"), served(&index, "new")),
+            (own, Vec::new()),
+            "{text:?}"
+        );
+    }
+}
+
+#[test]
+fn the_annotation_for_source_ranges_is_reported() {
+    let (mut index, mut web) = (cluster(&[POOL], &[]), balancer("web", 2010, json!({})));
+    web["metadata"]["annotations"] =
+        json!({"service.beta.kubernetes.io/load-balancer-source-ranges": "10.0.0.0/8"});
+    settle(&mut index, &mut web);
+    assert_eq!(served(&index, "web").len(), 1);
+    assert!(messages(&index).concat().contains("is not enforced"));
+}
