@@ -150,6 +150,7 @@ impl Settings {
         let mut known = ConfigMap::default();
         let (mut reported, mut reported_keys) = (None, None);
         let mut polls = tokio::time::interval(POLL_PERIOD);
+        let mut leads = leads.clone();
         loop {
             tokio::select! {
                 event = events.try_next() => match event {
@@ -162,6 +163,7 @@ impl Settings {
                 },
                 // The cluster's own networks are not watched, so they are read again from time to time.
                 _ = polls.tick() => if known.metadata.name.is_none() { continue },
+                Ok(()) = leads.changed() => if known.metadata.name.is_none() { continue },
             }
             let data = known.data.clone().unwrap_or_default();
             let unknown = unknown_keys(&data);
@@ -178,7 +180,7 @@ impl Settings {
                 }
                 Ok(Ok(_)) => reported = None,
                 Ok(Err(problem)) if reported.as_ref() == Some(&problem) => {}
-                // Not recorded as reported: this replica may lead at the next poll, and then has to report it.
+                // Not recorded as reported: this replica may lead later, and then has to report it.
                 Ok(Err(_)) if !*leads.borrow() => {}
                 Ok(Err(problem)) => {
                     self.report(&known, &problem, PREVIOUS_STAYS).await;

@@ -207,7 +207,11 @@ impl Candidate {
             }
         }
         // Without this, the other replicas would wait until the Leases expire.
-        if let Err(error) = self.release().await {
+        let error = match tokio::time::timeout(RELEASE_TIMEOUT, self.release()).await {
+            Ok(released) => released.err().map(|error| error.to_string()),
+            Err(_) => Some("the API server does not answer".to_owned()),
+        };
+        if let Some(error) = error {
             warn!(%error, "cannot release Leases; another replica takes over in {LEASE_DURATION:?}");
         }
         Ok(())
@@ -459,6 +463,8 @@ const LEASE_DURATION: Duration = Duration::from_secs(15);
 const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 /// Pause between two rounds.
 const RETRY_PERIOD: Duration = Duration::from_secs(2);
+/// Longest delay of a replica's end for the release of its Leases.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {
