@@ -178,6 +178,8 @@ esac
 case $jobs in *" vm "*)
     want qemu-system-x86_64 qemu-system-x86
     want depmod kmod
+    want xz xz-utils
+    want zstd zstd
     want setpriv util-linux
     ;;
 esac

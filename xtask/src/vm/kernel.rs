@@ -48,7 +48,11 @@ pub fn fetch(root: &Path, folder: &Path) -> Result<Kernel> {
         cfg!(target_arch = "x86_64"),
         "the virtual machine needs x86_64; on this machine run make cases, which uses the kernel datapath if the kernel has openvswitch"
     );
-    let (package, version) = match candidate() {
+    let Candidate {
+        package,
+        version,
+        parts,
+    } = match candidate() {
         Ok(found) => found,
         // Package lists may be missing, as in most container images.
         Err(_) => refresh_lists(root).and_then(|()| candidate())?,
@@ -62,10 +66,9 @@ pub fn fetch(root: &Path, folder: &Path) -> Result<Kernel> {
         }
         fs::create_dir_all(&partial).with_context(|| partial.display().to_string())?;
         // Outdated package lists may name a version that the server no longer has.
-        if download(&package, &partial).is_err() {
+        if download(&parts, &partial).is_err() {
             refresh_lists(root)?;
-            let (package, _) = candidate()?;
-            download(&package, &partial)?;
+            download(&candidate()?.parts, &partial)?;
         }
         unpack(&partial)?;
         fs::rename(partial.join("root"), &unpacked)?;
@@ -74,25 +77,46 @@ pub fn fetch(root: &Path, folder: &Path) -> Result<Kernel> {
     find(&unpacked)
 }
 
-/// Package and version of the kernel that the distribution's meta-package depends on.
-fn candidate() -> Result<(String, String)> {
-    let shown =
-        output(Command::new("apt-cache").args(["show", "--no-all-versions", META_PACKAGE]))?;
-    let package = dependency(&shown)
-        .with_context(|| format!("package {META_PACKAGE} does not depend on a kernel"))?;
-    let shown = output(Command::new("apt-cache").args(["show", "--no-all-versions", &package]))?;
-    let version =
-        field(&shown, "Version").with_context(|| format!("package {package} has no version"))?;
-    Ok((package, version.to_owned()))
+/// The kernel that the distribution's meta-package depends on.
+struct Candidate {
+    package: String,
+    version: String,
+    /// All packages with its image or modules.
+    parts: Vec<String>,
 }
 
-fn dependency(shown: &str) -> Option<String> {
-    let all = field(shown, "Depends")?;
-    let names = all
-        .split([',', '|'])
-        .filter_map(|one| one.split_whitespace().next());
-    let mut kernels = names.filter(|name| name.starts_with("linux-image-"));
-    kernels.next().map(str::to_owned)
+fn candidate() -> Result<Candidate> {
+    let show =
+        |name: &str| output(Command::new("apt-cache").args(["show", "--no-all-versions", name]));
+    let mut known = META_PACKAGES
+        .iter()
+        .filter_map(|name| Some(parts_in(&show(name).ok()?)));
+    let mut parts = known.find(|parts| !parts.is_empty()).unwrap_or_default();
+    let package = parts
+        .iter()
+        .find(|name| name.starts_with("linux-image-"))
+        .cloned();
+    let package = package.with_context(|| {
+        format!("apt knows none of {META_PACKAGES:?}; this task needs Debian or Ubuntu")
+    })?;
+    let shown = show(&package)?;
+    parts.extend(parts_in(&shown));
+    let version =
+        field(&shown, "Version").with_context(|| format!("package {package} has no version"))?;
+    Ok(Candidate {
+        version: version.to_owned(),
+        package,
+        parts,
+    })
+}
+
+/// The dependencies of a package that contain a kernel or its modules.
+fn parts_in(shown: &str) -> Vec<String> {
+    let all = field(shown, "Depends").unwrap_or_default().split(',');
+    let names = all.filter_map(|one| one.split_whitespace().next());
+    let is_part =
+        |name: &&str| name.starts_with("linux-image-") || name.starts_with("linux-modules-");
+    names.filter(is_part).map(str::to_owned).collect()
 }
 
 fn field<'a>(shown: &'a str, name: &str) -> Option<&'a str> {
@@ -105,27 +129,33 @@ fn refresh_lists(root: &Path) -> Result<()> {
     output(Command::new(root.join("xtask/as-root.sh")).args(["apt-get", "-q", "update"])).map(drop)
 }
 
-fn download(package: &str, into: &Path) -> Result<()> {
+fn download(packages: &[String], into: &Path) -> Result<()> {
     output(
         Command::new("apt-get")
-            .args(["-q", "download", package])
+            .args(["-q", "download"])
+            .args(packages)
             .current_dir(into),
     )
     .map(drop)
 }
 
-/// Unpacks the only package in a folder into the subfolder `root`.
+/// Unpacks the packages in a folder into the subfolder `root`.
 fn unpack(folder: &Path) -> Result<()> {
-    let mut files = fs::read_dir(folder)?.filter_map(|entry| Some(entry.ok()?.path()));
-    let package = files.find(|path| path.extension().is_some_and(|extension| extension == "deb"));
-    let package = package
-        .with_context(|| format!("apt-get download left no package in {}", folder.display()))?;
     let root = folder.join("root");
-    output(
-        Command::new("dpkg-deb")
-            .arg("--extract")
-            .args([&package, &root]),
-    )?;
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "deb") {
+            output(
+                Command::new("dpkg-deb")
+                    .arg("--extract")
+                    .args([&path, &root]),
+            )?;
+        }
+    }
+    // Newer packages have their modules below usr.
+    if !root.join("lib").exists() {
+        std::os::unix::fs::symlink("usr/lib", root.join("lib"))?;
+    }
     let release = release(&root)?;
     output(
         Command::new("depmod")
@@ -216,7 +246,8 @@ fn name_of(file: &str) -> String {
     name.split(".ko").next().unwrap_or(name).replace('-', "_")
 }
 
-const META_PACKAGE: &str = "linux-image-amd64";
+/// The packages of Debian and Ubuntu that depend on their current kernels.
+const META_PACKAGES: [&str; 2] = ["linux-image-amd64", "linux-image-generic"];
 
 #[cfg(test)]
 mod tests {
@@ -225,12 +256,12 @@ mod tests {
     #[test]
     fn the_kernel_is_a_dependency_of_the_meta_package() {
         let shown = "Package: linux-image-amd64\nDepends: initramfs-tools | dracut, linux-image-6.1.0-1-amd64 (= 6.1.2-1)\nVersion: 6.1.2-1\n";
-        assert_eq!(
-            dependency(shown).as_deref(),
-            Some("linux-image-6.1.0-1-amd64")
-        );
+        assert_eq!(parts_in(shown), ["linux-image-6.1.0-1-amd64"]);
+        let of_ubuntu =
+            "Depends: kmod, linux-base (>= 4.5), linux-modules-6.8.0-1-generic, linux-firmware\n";
+        assert_eq!(parts_in(of_ubuntu), ["linux-modules-6.8.0-1-generic"]);
         assert_eq!(field(shown, "Version"), Some("6.1.2-1"));
-        assert_eq!(dependency("Package: linux-image-amd64\n"), None);
+        assert_eq!(parts_in("Package: linux-image-amd64\n"), [""; 0]);
     }
 
     #[test]
