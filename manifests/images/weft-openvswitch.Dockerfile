@@ -1,6 +1,6 @@
 # Unmodified Open vSwitch from the distribution's package. If the base image has it already, nothing is installed. Node setup
 # needs nftables. busybox (static, from the distribution) listens for the health checks of load balancers.
-ARG BASE=debian:stable-slim
+ARG BASE=debian:trixie-slim
 FROM ${BASE}
 RUN command -v ovs-vswitchd >/dev/null || { \
       printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d && chmod 755 /usr/sbin/policy-rc.d \

@@ -7,7 +7,7 @@
 //! weft-probe        scratch + busybox                     pods of `make e2e`
 //! ```
 //!
-//! Without access to an image registry, mmdebstrap builds the Debian image from the machine's own package sources.
+//! Without access to an image registry, mmdebstrap builds the Debian image from its packages.
 //!
 //! Must not: push images.
 
@@ -115,7 +115,7 @@ impl Drop for SetAside {
 
 /// Returns the name of the base image for Open vSwitch: Debian's, or a local one that already has the packages.
 fn base(folder: &Path) -> Result<String> {
-    const OWN: &str = "weft-debian:local";
+    const OWN: &str = "weft-debian:trixie";
     let has = |image: &str| succeeds(Command::new("docker").args(["image", "inspect", image]));
     let pull = |image: &str| succeeds(Command::new("docker").args(["pull", "--quiet", image]));
     if !has(OWN) && (has(DEBIAN) || pull(DEBIAN)) {
@@ -129,13 +129,7 @@ fn base(folder: &Path) -> Result<String> {
         for unread in ["man", "doc", "locale"] {
             debian.arg(format!("--dpkgopt=path-exclude=/usr/share/{unread}/*"));
         }
-        debian.args(["bookworm"]).arg(&archive);
-        let sources = [
-            "/etc/apt/sources.list.d/debian.sources",
-            "/etc/apt/sources.list",
-        ];
-        let sources = sources.into_iter().find(|path| Path::new(path).exists());
-        run(debian.args(sources))?;
+        run(debian.arg("trixie").arg(&archive).arg(MIRROR))?;
         run(Command::new("docker").arg("import").arg(&archive).arg(OWN))?;
     }
     Ok(OWN.to_owned())
@@ -143,7 +137,10 @@ fn base(folder: &Path) -> Result<String> {
 
 /// Size limit of a program in an image, in bytes.
 const SIZE_MAX: u64 = 30_000_000;
-const DEBIAN: &str = "debian:stable-slim";
+/// The same release of Debian as the one that mmdebstrap builds, so that tests and users have the same Open vSwitch.
+const DEBIAN: &str = "debian:trixie-slim";
+/// Debian's packages.
+pub const MIRROR: &str = "http://deb.debian.org/debian";
 /// The packages that weft-openvswitch.Dockerfile would install.
 const PACKAGES: &str = "openvswitch-switch,nftables,iproute2,ethtool,kmod";
 

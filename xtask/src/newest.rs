@@ -96,7 +96,7 @@ impl<'a> System<'a> {
         install.args(["mmdebstrap", "--variant=apt", "--include", PACKAGES, suite]);
         // The system is temporary, so dpkg need not wait for the disk.
         install.arg("--dpkgopt=force-unsafe-io");
-        run(install.arg(&system.folder).arg(MIRROR))?;
+        run(install.arg(&system.folder).arg(images::MIRROR))?;
         Ok(system)
     }
 
@@ -139,7 +139,6 @@ for folder in /dev /proc /sys; do mount --rbind $folder .$folder; done
 for folder in "$repository" "$target"; do mkdir -p ".$folder"; mount --bind "$folder" ".$folder"; done
 pivot_root . mnt; umount --lazy /mnt
 cd "$repository/e2e"; exec "$@""#;
-const MIRROR: &str = "http://deb.debian.org/debian";
 const PACKAGES: &str = "openvswitch-switch,ovn-central,containernetworking-plugins,iproute2,iputils-ping,mount,nftables,procps,tcpdump";
 const SCHEMA: &str = "usr/share/ovn/ovn-nb.ovsschema";
 
