@@ -3,13 +3,23 @@
 //! cargo describes the running package in `CARGO_PKG_*` and `CARGO_MANIFEST_*`. ring's build script rebuilds whenever
 //! they change, so a cargo that inherited them would rebuild ring, and every crate above it, each time.
 //!
-//! Must not: be bypassed; every task starts cargo with [`command`].
+//! Must not: be bypassed; every task starts cargo through this file.
 
-use std::{env, process::Command};
+use std::{env, path::Path, process::Command};
 
 /// A cargo command without arguments.
 pub fn command() -> Command {
-    let mut cargo = Command::new("cargo");
+    cleaned(Command::new("cargo"))
+}
+
+/// Like [`command`], for tests that need root. It runs in the repository's folder.
+pub fn with_root_runner(root: &Path) -> Command {
+    let mut cargo = Command::new(root.join("xtask/root-runner.sh"));
+    cargo.arg("cargo").current_dir(root);
+    cleaned(cargo)
+}
+
+fn cleaned(mut cargo: Command) -> Command {
     for (name, _) in env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_MANIFEST_") || text.starts_with("CARGO_PKG_") {

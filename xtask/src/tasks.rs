@@ -100,16 +100,16 @@ pub fn nightly(root: &Path) -> Result<()> {
     release::build(root, &release::Settings::default())?;
     demo_after_cargo_install(root)?;
     fuzz::run(root)?;
-    let mut churn = cargo::command();
-    churn.args("test --locked --workspace --test cases -- random_changes".split(' '));
-    run(churn.env("WEFT_CHANGES", "1000").current_dir(root))?;
-    let page = "test --locked --workspace --test cases -- in_a_browser".split(' ');
-    run(cargo::command().args(page).current_dir(root))?;
-    let huge = "test --locked --workspace --test cases -- huge_".split(' ');
-    run(cargo::command()
-        .args(huge)
-        .env("WEFT_TIME_SCALE", "4")
-        .current_dir(root))?;
+    let cases = |word: &str| {
+        let mut cargo = cargo::with_root_runner(root);
+        cargo
+            .args("test --locked --workspace --test cases --".split(' '))
+            .arg(word);
+        cargo
+    };
+    run(cases("random_changes").env("WEFT_CHANGES", "1000"))?;
+    run(&mut cases("in_a_browser"))?;
+    run(cases("huge_").env("WEFT_TIME_SCALE", "4"))?;
     vm::packet_tests(root, &vm::Settings::of_minutes(90), vm::Cases::All, &[])?;
     e2e::run(root, &e2e::Suite::Faults, &[])?;
     e2e::run(root, &e2e::Suite::Conformance, &[])?;
