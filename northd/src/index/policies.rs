@@ -63,6 +63,8 @@ pub(crate) struct Policies {
 #[derive(Debug)]
 struct Entry {
     spec: Spec,
+    /// Time of its creation, in seconds. 0 if it has none, as in a file.
+    created: i64,
     /// See [`Entry::estimate`].
     flows: usize,
     /// False if it allows nothing, because its namespace has no flows left.
@@ -93,7 +95,8 @@ impl Policies {
         };
         let id = PolicyId::new(PolicyKind::Network, namespace_of(metadata), name);
         let read = spec::read(&id, policy);
-        self.put(id, read, labels);
+        let created = metadata.creation_timestamp.as_ref();
+        self.put(id, created.map_or(0, |it| it.0.as_second()), read, labels);
     }
 
     pub(crate) fn apply_of_cluster(&mut self, policy: &ClusterPolicy, labels: &mut Labels) {
@@ -102,17 +105,18 @@ impl Policies {
         };
         let id = PolicyId::new(policy.kind, "", name);
         let read = of_cluster::read(&id, policy);
-        self.put(id, read, labels);
+        self.put(id, 0, read, labels);
     }
 
     fn put(
         &mut self,
         id: PolicyId,
+        created: i64,
         (spec, problems): (Spec, Vec<Diagnostic>),
         labels: &mut Labels,
     ) {
         if let Some(entry) = self.entries.get_mut(&id)
-            && entry.spec == spec
+            && (&entry.spec, entry.created) == (&spec, created)
         {
             if entry.problems != problems {
                 entry.problems = problems;
@@ -140,6 +144,7 @@ impl Policies {
         }
         let mut entry = Entry {
             flows: 0,
+            created,
             fits: true,
             spec,
             problems,
@@ -282,17 +287,18 @@ impl Policies {
         }
     }
 
-    /// Decides which policies of a namespace fit its limit: the smallest ones.
+    /// Decides which policies of a namespace fit its limit: the oldest first, and at the same age the smallest.
     fn share_flows(&mut self, namespace: &str) {
         let mut policies: Vec<_> = self
             .entries
             .range_mut(PolicyId::all_in(namespace))
             .collect();
-        policies.sort_by_key(|(_, entry)| entry.flows);
-        let mut flows = 0_usize;
+        policies.sort_by_key(|(_, entry)| (entry.created, entry.flows));
+        let mut left = NAMESPACE_FLOWS;
         for (id, entry) in policies {
-            flows = flows.saturating_add(entry.flows);
-            if std::mem::replace(&mut entry.fits, flows <= NAMESPACE_FLOWS) != entry.fits {
+            let rest = left.checked_sub(entry.flows);
+            left = rest.unwrap_or(left);
+            if std::mem::replace(&mut entry.fits, rest.is_some()) != entry.fits {
                 self.suspects.push(id.clone());
             }
         }

@@ -108,6 +108,21 @@ impl LabelSelector {
         })
     }
 
+    /// The valid conditions of a selector. They match every object that it will match once the others are corrected.
+    pub(crate) fn valid_part(selector: &meta::LabelSelector) -> Self {
+        let mut valid = selector.clone();
+        if let Some(expressions) = &mut valid.match_expressions {
+            expressions.retain(|it| {
+                let alone = meta::LabelSelector {
+                    match_expressions: Some(vec![it.clone()]),
+                    match_labels: None,
+                };
+                Self::read(&alone).is_ok()
+            });
+        }
+        Self::read(&valid).unwrap_or_default()
+    }
+
     pub(crate) fn matches(&self, labels: &LabelSet) -> bool {
         self.requirements.iter().all(|it| it.is_met_by(labels))
     }

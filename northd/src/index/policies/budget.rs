@@ -5,7 +5,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Subnets};
 
 use super::Entry;
 use super::naming::Naming;
@@ -110,11 +110,16 @@ impl Rule {
             Peer::Pods(_) | Peer::Nodes(_) => 1,
         });
         let ports = self.ports.iter().flatten().map(|port| match port {
-            Port::Range(_, first, last) if first != last => RANGE_FLOWS,
+            Port::Range(_, first, last) => masks(*first, *last).saturating_mul(PORT_FLOWS),
             _ => PORT_FLOWS,
         });
         peers.chain(ports).fold(1, usize::saturating_add)
     }
+}
+
+/// Number of masked values that cover a range of ports: as many as for the same range of addresses.
+fn masks(first: u16, last: u16) -> usize {
+    Ipv4Subnets::new(u32::from(first).into(), u32::from(last).into(), 0).count()
 }
 
 /// Number of prefixes that cover a network without the exceptions, which lie within it.
@@ -142,5 +147,3 @@ pub(super) const NAMESPACE_FLOWS: usize = 50_000;
 const PORT_FLOWS: usize = 2;
 /// An ACL with one peer and one port, and its verdict.
 const PEER_ACL_FLOWS: usize = 2 + PORT_FLOWS;
-/// A range of ports takes at most 30 masks.
-const RANGE_FLOWS: usize = 30 * PORT_FLOWS;

@@ -1,13 +1,18 @@
 //! Reads the policies of administrators: ClusterNetworkPolicy, and AdminNetworkPolicy and BaselineAdminNetworkPolicy before it.
 //!
 //! As their API demands, a rule with an unknown part fails closed: one that allows matches nothing, and any other denies everything.
+//! The subject and each rule are read separately, so that an error reaches no further than it has to.
 //!
 //! Must not: know which pods exist.
 
+mod written;
+
 use ipnet::IpNet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector as Written;
-use serde::Deserialize;
+use serde::{Deserialize as _, de::DeserializeOwned};
+use serde_json::Value;
 
+use self::written::{WrittenPeer, WrittenPort, WrittenProtocol, WrittenRule};
 use super::rules::{STEPS, steps_of};
 use super::spec::{Action, Peer, Port, Rank, Reading, Rule, Spec};
 use crate::diagnostic::Diagnostic;
@@ -16,186 +21,210 @@ use crate::index::labels::{LabelSelector, PodSelector};
 use crate::index::object::{ClusterPolicy, PolicyKind};
 use crate::index::protocol::{Protocol, port_number};
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct WrittenSpec {
-    tier: Option<String>,
-    priority: Option<i64>,
-    subject: WrittenPeer,
-    ingress: Vec<WrittenRule>,
-    egress: Vec<WrittenRule>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct WrittenRule {
-    action: String,
-    /// `from` or `to`.
-    #[serde(alias = "from", alias = "to")]
-    peers: Vec<WrittenPeer>,
-    /// Of ClusterNetworkPolicies.
-    protocols: Vec<WrittenProtocol>,
-    /// Of the older kinds.
-    ports: Vec<WrittenPort>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct WrittenPeer {
-    namespaces: Option<Written>,
-    pods: Option<WrittenPods>,
-    networks: Vec<String>,
-    nodes: Option<Written>,
-    domain_names: Vec<String>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct WrittenPods {
-    namespace_selector: Written,
-    pod_selector: Written,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct WrittenProtocol {
-    tcp: Option<WrittenNumbers>,
-    udp: Option<WrittenNumbers>,
-    sctp: Option<WrittenNumbers>,
-    destination_named_port: Option<String>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct WrittenNumbers {
-    destination_port: Option<WrittenNumber>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct WrittenNumber {
-    number: Option<i32>,
-    range: Option<WrittenRange>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct WrittenPort {
-    port_number: Option<WrittenRange>,
-    named_port: Option<String>,
-    port_range: Option<WrittenRange>,
-}
-
-/// A port, or a range of them.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct WrittenRange {
-    protocol: Option<String>,
-    port: Option<i32>,
-    start: Option<i32>,
-    end: Option<i32>,
-}
-
 /// Reads a policy. The problems name what fails closed.
 pub(super) fn read(id: &PolicyId, policy: &ClusterPolicy) -> (Spec, Vec<Diagnostic>) {
     let mut reading = Reading {
         id,
         problems: Vec::new(),
     };
-    let written: Result<WrittenSpec, _> = serde_json::from_value(policy.spec.clone());
-    let written = written.unwrap_or_else(|error| {
-        let message = format!("cannot be read, so the policy denies everything: {error}");
-        reading.refuse("spec".to_owned(), message);
-        let rule = || vec![WrittenRule::default()];
-        WrittenSpec {
-            ingress: rule(),
-            egress: rule(),
-            ..WrittenSpec::default()
+    let written = &policy.spec;
+    let rank = reading.rank(policy.kind, written);
+    let subject = part(written, "subject");
+    let pods = reading.parse("spec.subject", subject);
+    let pods = pods.and_then(|subject| reading.pods("spec.subject", &subject));
+    let pods = pods.unwrap_or_else(|| possible_subject(subject));
+    let only_denies = !reading.problems.is_empty();
+    reading.add_consequence(
+        0,
+        &format!("only its rules with Deny apply, to the pods {pods}"),
+    );
+    let has_lost_rules = reading.has_unknown_list(written);
+    let [ingress, egress] = [("ingress", "from"), ("egress", "to")].map(|direction| {
+        let mut rules = reading.rules_in_order(direction, part(written, direction.0));
+        rules.retain(|rule| !only_denies || rule.action == Action::Deny);
+        if has_lost_rules && rules.is_empty() {
+            rules.push(denies_everything());
         }
+        (!rules.is_empty()).then_some(rules)
     });
-    let is_baseline = match policy.kind {
-        PolicyKind::Baseline => true,
-        PolicyKind::Cluster => written.tier.as_deref() == Some("Baseline"),
-        PolicyKind::Admin | PolicyKind::Network => false,
+    (
+        Spec {
+            pods,
+            rank,
+            ingress,
+            egress,
+        },
+        reading.problems,
+    )
+}
+
+/// A field of an object; null if it is missing.
+fn part<'a>(object: &'a Value, name: &str) -> &'a Value {
+    object.get(name).unwrap_or(&Value::Null)
+}
+
+/// All pods that a faulty subject may have meant: those that meet its valid conditions.
+fn possible_subject(subject: &Value) -> PodSelector {
+    let valid = |written: &Value| {
+        LabelSelector::valid_part(&Written::deserialize(written).unwrap_or_default())
     };
-    let priority = written.priority.unwrap_or(0).clamp(0, PRIORITY_MAX);
-    let pods = reading.pods("spec.subject", &written.subject);
-    let mut rules = |direction: &str, rules: Vec<WrittenRule>| {
-        let rules = rules.iter().enumerate();
-        let rules = rules.map(|(number, rule)| {
-            let field = format!("spec.{direction}[{number}]");
-            reading.rule(&field, rule)
+    match (part(subject, "namespaces"), part(subject, "pods")) {
+        (namespaces, Value::Null) => {
+            PodSelector::across(valid(namespaces), LabelSelector::default())
+        }
+        (Value::Null, pods) => PodSelector::across(
+            valid(part(pods, "namespaceSelector")),
+            valid(part(pods, "podSelector")),
+        ),
+        _ => PodSelector::all(),
+    }
+}
+
+impl Reading<'_> {
+    fn parse<T: DeserializeOwned>(&mut self, field: &str, written: &Value) -> Option<T> {
+        let parsed = serde_path_to_error::deserialize(written).map_err(|error| {
+            let field = format!("{field}.{}", error.path());
+            self.refuse(
+                field.trim_end_matches('.').to_owned(),
+                error.inner().to_string(),
+            );
         });
+        parsed.ok()
+    }
+
+    fn rank(&mut self, kind: PolicyKind, spec: &Value) -> Rank {
+        let tier = part(spec, "tier").as_str().unwrap_or_default();
+        if kind == PolicyKind::Cluster && !["Admin", "Baseline"].contains(&tier) {
+            self.refuse(
+                "spec.tier".to_owned(),
+                format!("\"{tier}\" is unknown; write Admin or Baseline"),
+            );
+        }
+        let written = part(spec, "priority");
+        let priority = u16::deserialize(written).ok();
+        if !written.is_null() && priority.is_none_or(|it| it > PRIORITY_MAX) {
+            self.refuse(
+                "spec.priority".to_owned(),
+                format!("{written} is invalid; write a number from 0 to {PRIORITY_MAX}"),
+            );
+        }
+        Rank::OfCluster {
+            is_baseline: kind == PolicyKind::Baseline
+                || kind == PolicyKind::Cluster && tier.eq_ignore_ascii_case("Baseline"),
+            priority: priority.unwrap_or(0).min(PRIORITY_MAX),
+        }
+    }
+
+    /// Reports unknown fields of `spec`. Returns whether one of them may hold rules.
+    fn has_unknown_list(&mut self, spec: &Value) -> bool {
+        let mut has_list = false;
+        for (name, value) in spec.as_object().into_iter().flatten() {
+            if !["tier", "priority", "subject", "ingress", "egress"].contains(&name.as_str()) {
+                let effect = match value.is_array() {
+                    true => "each direction without rules denies everything",
+                    false => "it is ignored",
+                };
+                self.refuse(
+                    format!("spec.{name}"),
+                    format!("is unknown, so {effect}; correct or remove it"),
+                );
+                has_list |= value.is_array();
+            }
+        }
+        has_list
+    }
+
+    fn rules_in_order(&mut self, (direction, side): (&str, &str), written: &Value) -> Vec<Rule> {
+        let field = format!("spec.{direction}");
+        if !written.is_array() && !written.is_null() {
+            self.refuse(
+                field,
+                "is not a list, so it denies everything; write a list of rules".to_owned(),
+            );
+            return vec![denies_everything()];
+        }
+        let rules = written.as_array().into_iter().flatten().enumerate();
+        let rules =
+            rules.map(|(at, rule)| self.rule_or_closed(&format!("{field}[{at}]"), side, rule));
         let rules: Vec<Rule> = rules.collect();
         if steps_of(&rules).any(|step| step >= STEPS) {
             let message = format!(
                 "changes the action {STEPS} times or more, so the last rules deny everything; divide the policy, or put rules with the same action together"
             );
-            reading.refuse(format!("spec.{direction}"), message);
+            self.refuse(field, message);
         }
-        (!rules.is_empty()).then_some(rules)
-    };
-    let mut ingress = rules("ingress", written.ingress);
-    let mut egress = rules("egress", written.egress);
-    if pods.is_none() {
-        // The rules now apply to all pods, so they may only deny.
-        for rules in [&mut ingress, &mut egress].into_iter().flatten() {
-            rules.retain(|rule| rule.action == Action::Deny);
+        rules
+    }
+
+    fn rule_or_closed(&mut self, field: &str, side: &str, written: &Value) -> Rule {
+        let before = self.problems.len();
+        let rule = self.parse(field, written);
+        let rule = rule.and_then(|rule| self.rule(field, side, &rule));
+        if let Some(rule) = rule.filter(|_| self.problems.len() == before) {
+            return rule;
+        }
+        if part(written, "action").as_str().and_then(action) == Some(Action::Allow) {
+            self.add_consequence(before, "the rule allows nothing");
+            return Rule {
+                peers: Some(Vec::new()),
+                ..Rule::default()
+            };
+        }
+        self.add_consequence(before, "the rule denies everything");
+        denies_everything()
+    }
+
+    /// Reports an entry that has several fields which exclude each other.
+    fn check_exclusive(&mut self, field: &str, are_written: &[bool]) {
+        if are_written.iter().filter(|it| **it).count() > 1 {
+            self.refuse(
+                field.to_owned(),
+                "has fields that exclude each other; write an entry for each".to_owned(),
+            );
         }
     }
-    let spec = Spec {
-        // If the pods are unknown, all are protected.
-        pods: pods.unwrap_or_else(PodSelector::all),
-        rank: Rank::OfCluster {
-            is_baseline,
-            priority: u16::try_from(priority).unwrap_or(0),
-        },
-        ingress,
-        egress,
-    };
-    (spec, reading.problems)
-}
 
-impl Reading<'_> {
     fn pods(&mut self, field: &str, peer: &WrittenPeer) -> Option<PodSelector> {
         match (&peer.namespaces, &peer.pods) {
             (Some(namespaces), None) => {
-                let namespaces = self.selector(namespaces, &format!("{field}.namespaces"))?;
+                let namespaces =
+                    self.selector(&namespaces.into(), &format!("{field}.namespaces"))?;
                 Some(PodSelector::across(namespaces, LabelSelector::default()))
             }
             (None, Some(pods)) => {
                 let field = format!("{field}.pods");
                 let namespaces = &pods.namespace_selector;
                 let namespaces =
-                    self.selector(namespaces, &format!("{field}.namespaceSelector"))?;
-                let pods = self.selector(&pods.pod_selector, &format!("{field}.podSelector"))?;
+                    self.selector(&namespaces.into(), &format!("{field}.namespaceSelector"))?;
+                let pods = self.selector(
+                    &Written::from(&pods.pod_selector),
+                    &format!("{field}.podSelector"),
+                )?;
                 Some(PodSelector::across(namespaces, pods))
             }
             _ => {
-                let message = "is none of namespaces and pods; write one of them";
+                let message = "needs either namespaces or pods; write one of them";
                 self.refuse(field.to_owned(), message.to_owned());
                 None
             }
         }
     }
 
-    fn rule(&mut self, field: &str, rule: &WrittenRule) -> Rule {
-        let action = match rule.action.as_str() {
-            "Accept" | "Allow" => Action::Allow,
-            "Deny" => Action::Deny,
-            "Pass" => Action::Pass,
-            other => {
-                let message = format!(
-                    "\"{other}\" is unknown, so the rule denies everything; write Accept, Deny or Pass"
-                );
-                self.refuse(format!("{field}.action"), message);
-                return denies_everything();
-            }
+    fn rule(&mut self, field: &str, side: &str, rule: &WrittenRule) -> Option<Rule> {
+        let Some(action) = action(&rule.action) else {
+            let message = format!("\"{}\" is unknown; write Accept, Deny or Pass", rule.action);
+            self.refuse(format!("{field}.action"), message);
+            return None;
         };
-        let before = self.problems.len();
+        if rule.peers.is_empty() {
+            self.refuse(
+                format!("{field}.{side}"),
+                "is empty; write at least one peer".to_owned(),
+            );
+        }
         let mut peers = Vec::new();
         for (number, peer) in rule.peers.iter().enumerate() {
-            self.peers(&format!("{field}.peers[{number}]"), peer, &mut peers);
+            self.peers(&format!("{field}.{side}[{number}]"), peer, &mut peers);
         }
         let mut ports = Vec::new();
         for (number, port) in rule.protocols.iter().enumerate() {
@@ -204,16 +233,12 @@ impl Reading<'_> {
         for (number, port) in rule.ports.iter().enumerate() {
             ports.extend(self.numbered(&format!("{field}.ports[{number}]"), port));
         }
-        let has_failed = self.problems.len() > before;
-        if has_failed && action != Action::Allow {
-            return denies_everything();
-        }
         let has_ports = !rule.protocols.is_empty() || !rule.ports.is_empty();
-        Rule {
+        Some(Rule {
             action,
-            peers: Some(if has_failed { Vec::new() } else { peers }),
+            peers: Some(peers),
             ports: has_ports.then_some(ports),
-        }
+        })
     }
 
     fn peers(&mut self, field: &str, peer: &WrittenPeer, peers: &mut Vec<Peer>) {
@@ -221,8 +246,13 @@ impl Reading<'_> {
             let message = "domainNames are not enforced; name the networks of these hosts";
             return self.refuse(field.to_owned(), message.to_owned());
         }
+        let names_pods = peer.namespaces.is_some() || peer.pods.is_some();
+        self.check_exclusive(
+            field,
+            &[names_pods, peer.nodes.is_some(), !peer.networks.is_empty()],
+        );
         if let Some(nodes) = &peer.nodes {
-            let nodes = self.selector(nodes, &format!("{field}.nodes"));
+            let nodes = self.selector(&nodes.into(), &format!("{field}.nodes"));
             return peers.extend(nodes.map(Peer::Nodes));
         }
         if peer.networks.is_empty() {
@@ -242,6 +272,11 @@ impl Reading<'_> {
     }
 
     fn protocol(&mut self, field: &str, port: &WrittenProtocol) -> Option<Port> {
+        let [tcp, udp, sctp] = [&port.tcp, &port.udp, &port.sctp].map(Option::is_some);
+        self.check_exclusive(
+            field,
+            &[tcp, udp, sctp, port.destination_named_port.is_some()],
+        );
         if let Some(name) = &port.destination_named_port {
             return Some(Port::Named(None, name.clone()));
         }
@@ -262,12 +297,15 @@ impl Reading<'_> {
             return Some(Port::All(protocol));
         };
         let range = port.range.as_ref();
+        self.check_exclusive(field, &[port.number.is_some(), range.is_some()]);
         let first = port.number.or(range.and_then(|range| range.start));
         let last = range.map_or(port.number, |range| range.end);
         self.range(field, protocol, first, last)
     }
 
     fn numbered(&mut self, field: &str, port: &WrittenPort) -> Option<Port> {
+        let [number, range] = [&port.port_number, &port.port_range].map(Option::is_some);
+        self.check_exclusive(field, &[number, range, port.named_port.is_some()]);
         if let Some(name) = &port.named_port {
             return Some(Port::Named(None, name.clone()));
         }
@@ -301,6 +339,15 @@ impl Reading<'_> {
     }
 }
 
+fn action(written: &str) -> Option<Action> {
+    match written {
+        "Accept" | "Allow" => Some(Action::Allow),
+        "Deny" => Some(Action::Deny),
+        "Pass" => Some(Action::Pass),
+        _ => None,
+    }
+}
+
 fn denies_everything() -> Rule {
     Rule {
         action: Action::Deny,
@@ -309,4 +356,4 @@ fn denies_everything() -> Rule {
 }
 
 /// Highest priority number.
-const PRIORITY_MAX: i64 = 1000;
+const PRIORITY_MAX: u16 = 1000;

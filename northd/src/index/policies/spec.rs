@@ -139,10 +139,13 @@ pub(super) fn read(id: &PolicyId, policy: &networking::NetworkPolicy) -> (Spec, 
     let (empty, all) = Default::default();
     let spec = policy.spec.as_ref().unwrap_or(&empty);
     let written = spec.pod_selector.as_ref().unwrap_or(&all);
-    // If the pods are unknown, all pods of the namespace are protected.
     let selected = reading.selector(written, "spec.podSelector");
     let is_known = selected.is_some();
-    let pods = PodSelector::within(&id.namespace, selected.unwrap_or_default());
+    let selected = selected.unwrap_or_else(|| LabelSelector::valid_part(written));
+    let pods = PodSelector::within(&id.namespace, selected);
+    if !is_known {
+        reading.add_consequence(0, &format!("the policy allows nothing for the pods {pods}"));
+    }
     let types = spec.policy_types.as_ref().filter(|types| !types.is_empty());
     let is_unknown = |kind: &str| !matches!(kind, "Ingress" | "Egress");
     for kind in types.into_iter().flatten() {
@@ -199,6 +202,13 @@ impl Reading<'_> {
             .push(Diagnostic::new(self.id.reference(), field, message));
     }
 
+    /// Adds the effect to the messages of all problems from the `first` on.
+    pub(super) fn add_consequence(&mut self, first: usize, effect: &str) {
+        for problem in self.problems.iter_mut().skip(first) {
+            problem.message.extend(["; until then ", effect]);
+        }
+    }
+
     fn rules<'p>(
         &mut self,
         (direction, side): (&str, &str),
@@ -251,7 +261,6 @@ impl Reading<'_> {
     pub(super) fn selector(&mut self, written: &Written, field: &str) -> Option<LabelSelector> {
         let read = LabelSelector::read(written);
         read.map_err(|(below, message)| {
-            let message = format!("{message}; until then the policy allows less");
             self.refuse(format!("{field}.{below}"), message);
         })
         .ok()
@@ -266,11 +275,13 @@ impl Reading<'_> {
             }
             return self.block(field, block);
         }
+        let before = self.problems.len();
         let pods = peer.pod_selector.as_ref();
         let pods = pods.map(|it| self.selector(it, &format!("{field}.podSelector")));
         let namespaces = peer.namespace_selector.as_ref();
         let namespaces =
             namespaces.map(|it| self.selector(it, &format!("{field}.namespaceSelector")));
+        self.add_consequence(before, "the peer matches nothing");
         match (namespaces, pods) {
             (None, None) => {
                 let message = "is empty; write podSelector, namespaceSelector or ipBlock";

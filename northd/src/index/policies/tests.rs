@@ -1,5 +1,8 @@
 //! The rows of policies, and how few of them a change affects.
 
+mod faults;
+mod limits;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
@@ -248,62 +251,6 @@ fn policies_of_the_cluster_apply_in_order_before_or_after_the_others() {
 }
 
 #[test]
-fn what_cannot_be_read_fails_closed_and_is_named() {
-    let db = json!({"matchLabels": {"app": "db"}});
-    let from = |peer: Value| json!({"podSelector": db, "ingress": [{"from": [peer]}]});
-    let outside = json!({"cidr": "10.0.0.0/8", "except": ["192.0.2.0/24"]});
-    let unknown = json!([{"key": "app", "operator": "Near", "values": ["web"]}]);
-    let cases = [
-        (
-            from(json!({"ipBlock": outside})),
-            "NetworkPolicy shop/p: spec.ingress[0].from[0].ipBlock.except[0]",
-        ),
-        (
-            from(json!({"podSelector": {"matchExpressions": unknown}})),
-            "NetworkPolicy shop/p: spec.ingress[0].from[0].podSelector.matchExpressions[0]",
-        ),
-        (
-            from(json!({})),
-            "NetworkPolicy shop/p: spec.ingress[0].from[0]",
-        ),
-        (
-            json!({"podSelector": db, "ingress": [{"ports": [{"port": 9, "endPort": 8}]}]}),
-            "NetworkPolicy shop/p: spec.ingress[0].ports[0]",
-        ),
-    ];
-    for (spec, expected) in cases {
-        let mut index = index();
-        index.apply(policy("p", spec.clone()));
-        index.translate();
-        let messages = messages(&index);
-        assert!(
-            messages.len() == 1 && messages[0].starts_with(expected),
-            "{messages:?}"
-        );
-        // Nothing is allowed, and only these pods are affected.
-        assert_eq!(
-            acls(&index),
-            ["2 1000 drop outport == @<shop: app=db> && ip"],
-            "{spec}"
-        );
-    }
-    // A policy of the cluster with too many changes of action denies the rest.
-    let mut index = index();
-    let all = json!({"namespaces": {}});
-    let rules = (0..30).map(|number| {
-        let action = if number % 2 == 0 { "Accept" } else { "Pass" };
-        json!({"action": action, "from": [all]})
-    });
-    let ingress: Vec<Value> = rules.collect();
-    let spec = json!({"subject": all, "tier": "Admin", "ingress": ingress});
-    index.apply(of_cluster(PolicyKind::Cluster, "long", spec));
-    index.translate();
-    let denying = acls(&index).into_iter().find(|acl| acl.contains("drop"));
-    assert!(denying.is_some_and(|acl| acl.starts_with("1 29976 drop")));
-    assert_eq!(messages(&index).len(), 1);
-}
-
-#[test]
 fn a_name_can_stand_for_a_port_of_each_protocol() {
     let mut index = index();
     let container = json!({"name": "main", "ports": [
@@ -327,26 +274,6 @@ fn a_name_can_stand_for_a_port_of_each_protocol() {
 }
 
 #[test]
-fn without_a_readable_subject_a_policy_only_denies() {
-    let unknown = json!({"matchExpressions": [{"key": "app", "operator": "in", "values": ["db"]}]});
-    let mut index = index();
-    let spec = json!({"podSelector": unknown, "ingress": [{}]});
-    index.apply(policy("p", spec));
-    let all = json!({"namespaces": {}});
-    let rule = |action| json!({"action": action, "from": [all]});
-    let ingress = json!([rule("Accept"), rule("Deny"), rule("Pass")]);
-    let spec = json!({"subject": {"namespaces": unknown}, "tier": "Admin", "ingress": ingress});
-    index.apply(of_cluster(PolicyKind::Cluster, "p", spec));
-    index.translate();
-    assert_eq!(messages(&index).len(), 2);
-    let acls = acls(&index);
-    assert!(
-        acls.len() == 2 && acls.iter().all(|acl| acl.contains(" drop ")),
-        "{acls:?}"
-    );
-}
-
-#[test]
 fn equal_policies_and_restarts_change_no_row() {
     let pods = json!({"matchLabels": {"app": "db"}});
     let from = json!([{"podSelector": {}}]);
@@ -361,74 +288,6 @@ fn equal_policies_and_restarts_change_no_row() {
     assert_eq!(index.rows(), make().rows());
     index.apply(policy("p", spec.clone()));
     assert!(index.translate().changes.is_empty());
-}
-
-#[test]
-fn the_largest_policies_allow_nothing_while_their_namespace_asks_for_too_many_flows() {
-    let wide = |name, rules, exceptions| {
-        let except = Vec::from_iter((0..exceptions).map(|it: u8| format!("2001:{it:x}::1/128")));
-        let rule = json!({"from": [{"ipBlock": {"cidr": "::/0", "except": except}}]});
-        policy(name, json!({"ingress": vec![rule; rules]}))
-    };
-    let allowing = |index: &mut Index| {
-        index.translate();
-        let rows = index.rows().values();
-        rows.filter(|row| matches!(row, NbRow::Acl(acl) if acl.action != "drop"))
-            .count()
-    };
-    let mut index = index();
-    // 29 prefixes beside the shared ones, 96 for each exception, and the verdict.
-    index.apply(wide("large", 40, 8));
-    assert_eq!(allowing(&mut index), 40);
-    index.apply(wide("smaller", 30, 8));
-    assert_eq!(allowing(&mut index), 30);
-    let found = messages(&index).join("\n");
-    assert!(
-        found.contains("shop/large") && found.contains("needs 31920 flows"),
-        "{found}"
-    );
-    index.delete(&ObjectRef::network_policy("shop", "smaller"));
-    assert_eq!((allowing(&mut index), messages(&index)), (40, Vec::new()));
-    index.apply(wide("large", 100, 100));
-    assert_eq!(allowing(&mut index), 0);
-    let found = messages(&index);
-    assert!(found[0].contains("the limit is 8000"), "{found:?}");
-    assert!(
-        found.len() == 33 && found[32].contains("68 more problems"),
-        "{found:?}"
-    );
-}
-
-#[test]
-fn a_port_counts_for_both_address_families() {
-    let mut index = index();
-    let ports = Vec::from_iter((1..=4_200).map(|port| json!({"port": port})));
-    index.apply(policy("ports", json!({"ingress": [{"ports": ports}]})));
-    index.translate();
-    assert!(messages(&index).concat().contains("needs 8401 flows"));
-}
-
-#[test]
-fn the_numbers_of_a_named_port_count_towards_the_limit_of_their_own_namespace() {
-    for direction in ["Ingress", "Egress"] {
-        let mut index = index();
-        let rules = vec![json!({"ports": [{"port": "http"}]}); 500];
-        let spec = json!({"policyTypes": [direction], direction.to_lowercase(): rules});
-        index.apply(policy("named", spec));
-        let mut add_pods = |namespace| {
-            (1..=35).for_each(|port| index.apply(pod(namespace, &format!("p{port}"), "x", port)));
-            index.translate();
-            messages(&index).concat()
-        };
-        assert_eq!(add_pods("office"), "");
-        assert!(add_pods("shop").contains("allows nothing"), "{direction}");
-        assert_eq!(acls(&index).len(), 1);
-        for (namespace, port) in (1..=35).flat_map(|port| [("shop", port), ("office", port)]) {
-            index.delete(&ObjectRef::pod(namespace, &format!("p{port}")));
-        }
-        index.translate();
-        assert_eq!((messages(&index), acls(&index).len()), (Vec::new(), 2));
-    }
 }
 
 #[test]
