@@ -178,6 +178,7 @@ fn keep_connections(add: &mut impl FnMut(Stage, u16, Expr, Vec<Action>), stage: 
     let established = Symbol::CtEst.is(1) & Symbol::CtBlocked.is(0);
     add(120, denied() & established, vec![commit(true, None)]);
     add(110, denied(), vec![Action::Drop]);
+    add(105, unknown_answer(), vec![Action::next()]);
     let revived = || Symbol::CtEst.is(1) & Symbol::CtBlocked.is(1);
     let without_label = || LABEL.is(0);
     for which in [Symbol::CtNew.is(1), revived()] {
@@ -185,6 +186,13 @@ fn keep_connections(add: &mut impl FnMut(Stage, u16, Expr, Vec<Action>), stage: 
         add(90, which, allow(Some(LABEL.whole())));
     }
     add(0, Expr::True, vec![Action::next()]);
+}
+
+/// TCP packets from the server of a connection that began before it was tracked. If one of them were committed, ACLs would take the client's packets for
+/// answers. Only the ports distinguish the two ends: clients have one from 32768 on.
+fn unknown_answer() -> Expr {
+    let without_syn = Symbol::TcpFlags.bit(1).is(0);
+    Symbol::CtNew.is(1) & without_syn & Symbol::TcpSrc.bit(15).is(0) & Symbol::TcpDst.bit(15).is(1)
 }
 
 /// Messages without which a port reaches nothing. No ACL applies to them, as in OVN.

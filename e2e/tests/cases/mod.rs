@@ -38,6 +38,7 @@ mod overlay;
 mod packet;
 mod page;
 mod policies;
+mod policy_changes;
 mod policy_model;
 mod preference;
 mod probing;
@@ -191,9 +192,11 @@ cases! {
     policies::a_port_group_accepts_only_what_its_acls_allow,
     policies::every_kind_of_acl_passes_and_drops_the_packets_that_ovn_describes on both,
     policies::a_denial_holds_beside_thousands_of_rules_about_the_same_port,
-    policies::a_new_rule_ends_established_connections_and_its_removal_revives_them on both,
     policies::a_network_policy_is_enforced_between_nodes_and_follows_labels,
     policies::acls_judge_sctp_and_pass_errors_of_allowed_connections,
+    policy_changes::a_new_rule_ends_established_connections_and_its_removal_revives_them on both,
+    policy_changes::the_first_rules_of_a_port_judge_its_open_connections_by_their_client,
+    policy_changes::no_packet_gets_past_a_policy_while_its_pod_starts_or_it_is_replaced,
     acl_stages::every_action_decides_and_logs_in_every_stage,
     acl_stages::acls_and_load_balancers_share_the_connections_of_a_port,
     fragments::acls_judge_fragments_by_the_ports_of_their_datagram,

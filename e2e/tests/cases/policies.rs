@@ -3,15 +3,10 @@
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use anyhow::{Context, bail, ensure};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::{TcpListener, TcpStream},
-    time::timeout,
-};
 use weft_fabric::{
     patience::scaled,
     pod::Pod,
@@ -308,51 +303,6 @@ pub async fn a_denial_holds_beside_thousands_of_rules_about_the_same_port() -> a
     .await
 }
 
-pub async fn a_new_rule_ends_established_connections_and_its_removal_revives_them()
--> anyhow::Result<()> {
-    lab::run(2, SHOP, async |lab: &mut Lab| {
-        let [a, b, _] = lab.pods(["shop/a", "shop/b", "shop/c"]).await?;
-        let listener = b
-            .netns()
-            .run(|| std::net::TcpListener::bind("[::]:7000"))??;
-        listener.set_nonblocking(true)?;
-        let listener = TcpListener::from_std(listener)?;
-        let allow = "to-lport 1001 0 allow-related outport == @db && tcp.dst == 7000";
-        let deny = "to-lport 1000 0 drop outport == @db && ip";
-        set_acls(lab, &[allow, deny]).await?;
-        let target = SocketAddr::new(lab::address(&b, Family::Ipv4)?, 7000);
-        let client = a.netns().run(tokio::net::TcpSocket::new_v4)??;
-        let (client, server) = tokio::join!(client.connect(target), listener.accept());
-        let (mut client, (mut server, _)) = (client?, server?);
-        exchange(&mut client, &mut server, PATIENCE).await?;
-        set_acls(lab, &[deny]).await?;
-        let silence = exchange(&mut client, &mut server, QUIET).await;
-        ensure!(silence.is_err(), "the connection still works");
-        set_acls(lab, &[allow, deny]).await?;
-        // The bytes that were lost are sent again.
-        timeout(scaled(PATIENCE), server.read_u8()).await??;
-        exchange(&mut client, &mut server, PATIENCE).await?;
-        set_acls(lab, &[]).await
-    })
-    .await
-}
-
-/// Sends a byte to the server, and one back.
-async fn exchange(
-    client: &mut TcpStream,
-    server: &mut TcpStream,
-    patience: Duration,
-) -> anyhow::Result<()> {
-    client.write_u8(1).await?;
-    timeout(scaled(patience), server.read_u8()).await??;
-    server.write_u8(2).await?;
-    timeout(scaled(patience), client.read_u8()).await??;
-    Ok(())
-}
-
-/// Time after which no answer is expected any more.
-const QUIET: Duration = Duration::from_secs(1);
-
 pub async fn a_port_group_accepts_only_what_its_acls_allow() -> anyhow::Result<()> {
     let pods = [("shop/a", "n1"), ("shop/b", "n2"), ("shop/c", "n2")];
     let manifests = manifests(&[("shop", &[])], &pods);
@@ -392,7 +342,8 @@ metadata: {name: c, namespace: shop, labels: {app: web}}
 spec: {nodeName: n2, containers: []}
 ";
 
-const DB: &str = "
+/// b accepts TCP port 80 from a.
+pub const DB: &str = "
 kind: NetworkPolicy
 metadata: {name: db, namespace: shop}
 spec:
