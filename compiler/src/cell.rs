@@ -173,6 +173,8 @@ macro_rules! table {
     computed ParsedSwitchPort(port: Uuid) -> model::ParsedSwitchPort = switch_port::parse;
     /// A router port, parsed from its row.
     computed ParsedRouterPort(port: Uuid) -> Arc<model::ParsedRouterPort> = router_port::parse;
+    /// Reports invalid members of a set of addresses.
+    computed CheckedSet(set: Uuid) -> () = named_sets::check;
     /// An address translation.
     computed Nat(nat: Uuid) -> Arc<model::Nat> = nat::parse;
     /// A load balancer.

@@ -15,7 +15,7 @@ pub(crate) mod domain;
 pub(crate) mod identity;
 mod listed;
 pub(crate) mod localnet;
-mod named_sets;
+pub(crate) mod named_sets;
 pub(crate) mod nat;
 pub(crate) mod neighbour;
 pub(crate) mod place;

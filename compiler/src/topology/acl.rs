@@ -117,6 +117,7 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_cases: bool) -> Option<Arc<Ac
             number = number.saturating_add(1);
         }
     }
+    report_router_ports(reader, &row, &read.terms);
     read.nodes = announce(reader, acl, &read);
     // Rules that deny or pass never trust identities, so a packet that has lost its identity gains nothing.
     let (groups, switches) = &read.nodes;
@@ -127,6 +128,27 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_cases: bool) -> Option<Arc<Ac
     read.cases.shrink_to_fit();
     read.terms.shrink_to_fit();
     Some(Arc::new(read))
+}
+
+/// Reports a rule that names the port to a router. Routed packets may skip that port.
+fn report_router_ports(reader: &mut Reader<'_>, row: &nb::Acl, terms: &[Term]) {
+    let own = terms
+        .iter()
+        .flat_map(|term| &term.ports)
+        .filter_map(|ports| match ports {
+            PortSet::Port(name) => Some(name),
+            PortSet::Group(_) | PortSet::Switch(_) => None,
+        });
+    for name in own.chain(terms.iter().flat_map(|term| &term.sender)) {
+        let port = reader.first(cell::SwitchPortsNamed(Arc::clone(name)));
+        let port = port.and_then(|port| reader.read(cell::SwitchPortRow(port)));
+        if port.is_some_and(|port| port.kind == "router") {
+            let message = format!(
+                "{name:?} is the port to a router, which ACLs do not match reliably; compare addresses instead"
+            );
+            return reader.diagnose(diagnostic(row, message));
+        }
+    }
 }
 
 /// Returns true for a rule of a policy without a pod on any node. Rules written by hand are always read, so that their errors are reported.

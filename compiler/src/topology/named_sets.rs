@@ -1,14 +1,16 @@
 //! Address sets by name, for matches such as `ip4.src == $partners`.
 //!
-//! Must not: report bad addresses of a set; they match nothing.
+//! Must not: let a bad address affect the other members of its set.
 
 use std::cell::RefCell;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use uuid::Uuid;
 use weft_expr::{Constant, Sets};
 
 use crate::cell::{self, Reader};
+use crate::diagnostic::Diagnostic;
 use crate::model::address;
 
 /// Address sets for one computation. Each set that it looks up is recorded as read.
@@ -33,6 +35,28 @@ impl Sets for NamedSets<'_, '_> {
     fn port_group(&self, _name: &str) -> Option<Vec<Arc<str>>> {
         None
     }
+}
+
+/// Reports members of a set that are no addresses.
+pub(crate) fn check(reader: &mut Reader<'_>, set: Uuid) {
+    let Some(row) = reader.read(cell::AddressSetRow(set)).cloned() else {
+        return;
+    };
+    let is_bad =
+        |text: &&String| address::parse_prefix(text).is_none() && constant(text, 48).is_none();
+    let mut bad = row.addresses.iter().filter(is_bad);
+    let Some(first) = bad.next() else { return };
+    let others = match bad.count() {
+        0 => String::new(),
+        count => format!(", like {count} more"),
+    };
+    reader.diagnose(Diagnostic {
+        table: "Address_Set",
+        uuid: set,
+        name: row.name.clone(),
+        column: "addresses",
+        message: format!("{first:?} matches no packet{others}; write an address, a MAC, or a network such as 10.0.0.0/24"),
+    });
 }
 
 /// An address or prefix, if it is `width` bits wide.

@@ -309,7 +309,10 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
         ],
         Value::AddressSetRow(row) => {
             let key = cell::AddressSetsNamed(Arc::from(row.name.as_str()));
-            vec![Emission::member(key, row.uuid)]
+            vec![
+                Emission::member(key, row.uuid),
+                Emission::demand(cell::CheckedSet(row.uuid)),
+            ]
         }
         Value::PortGroupRow(row) => {
             let key = cell::PortGroupsNamed(Arc::from(row.name.as_str()));

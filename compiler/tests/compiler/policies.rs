@@ -262,3 +262,33 @@ fn a_long_list_of_networks_takes_its_flows_once_for_all_ports_of_a_node() {
         );
     }
 }
+
+#[test]
+fn members_and_ports_that_match_no_packet_are_reported() {
+    let mut network = shop();
+    network.address_set(
+        "set",
+        &["10.0.0.1", "0a:00:00:00:00:01", "10.0.0.1/33", "junk"],
+    );
+    let port = add_api(&mut network, 2, 7);
+    network.ports.get_mut(&port).expect("a port").kind = "router".to_owned();
+    for text in [
+        r#"outport == "api2-7""#,
+        r#"outport == @db && inport == "api2-7""#,
+    ] {
+        let rule = network.rule("to-lport", text, "drop");
+        network.list_rule("db", rule);
+    }
+    let compiler = network.compile();
+    let count = |text| {
+        compiler
+            .diagnostics()
+            .filter(|it| it.message.contains(text))
+            .count()
+    };
+    let texts = [
+        r#""10.0.0.1/33" matches no packet, like 1 more"#,
+        "is the port to a router",
+    ];
+    assert_eq!(texts.map(count), [1, 2]);
+}
