@@ -143,7 +143,8 @@ impl Candidate {
     ) -> Result<(), LeaseError> {
         tokio::select! {
             () = cancel.cancelled() => return Ok(()),
-            _ready = ready.wait_for(|ready| *ready) => {}
+            // Without a sender it never gets ready, and must not be given nodes.
+            Ok(_) = ready.wait_for(|ready| *ready) => {}
         }
         let mut observed = BTreeMap::new();
         // `None` until the first success. Before that this replica holds no Lease that it could lose.

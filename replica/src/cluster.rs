@@ -108,12 +108,27 @@ async fn run_once(
     if !is_first && needs_new_process(config, &configuration) {
         return Ok(Next::Exit);
     }
-    let index = networks::index_config(&configuration).map_err(Error::Configuration)?;
     let listen = NorthboundConfig {
         listen: config.listen.clone(),
         ..NorthboundConfig::default()
     };
     let database = Northbound::start(listen, Access::ReadOnly).await?;
+    let outcome = run_parts(&cluster, configuration, &database, inspection, cancel).await;
+    // Also after an error, because the next start listens on the same addresses.
+    database.stop().await;
+    outcome.map(|()| Next::Restart)
+}
+
+/// Runs the operator, northd and the controller until one of them ends.
+async fn run_parts(
+    cluster: &Cluster<'_>,
+    configuration: Configuration,
+    database: &Northbound,
+    inspection: &Inspection,
+    cancel: CancellationToken,
+) -> Result<(), Error> {
+    let config = cluster.config;
+    let index = networks::index_config(&configuration).map_err(Error::Configuration)?;
     let mut tasks = Tasks::new(cancel);
     if let Some(notice) = host_ports::notice(&index.node_ports) {
         let settings = cluster.settings();
@@ -174,10 +189,8 @@ async fn run_once(
     tasks.spawn_background(weft_operator::repair_hosts(client, namespace, hosts));
     tasks.spawn_background(unreachable::report(cluster.client.clone(), status));
     let outcome = tasks.join().await;
-    database.stop().await;
     // Last: another replica takes over only when this one has stopped working.
-    outcome.and(membership.stop().await)?;
-    Ok(Next::Restart)
+    outcome.and(membership.stop().await)
 }
 
 /// Returns whether `apiServer` differs from the value that this process started with. The value comes from the container's environment, which only a

@@ -3,7 +3,7 @@
 //! Must not: assign nodes (`assignment`), or do the work of a leader.
 
 use tokio::{sync::watch, task::JoinHandle};
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use weft_operator::{Acknowledged, Candidate, LeaseError, Standing};
 
 use crate::Error;
@@ -14,7 +14,8 @@ pub(crate) struct Membership {
     /// This replica's role, and the replicas that share the nodes. The default value until the Leases are read.
     pub(crate) standing: watch::Receiver<Standing>,
     task: JoinHandle<Result<(), LeaseError>>,
-    cancel: CancellationToken,
+    /// Ends the membership also if the other parts fail to start.
+    cancel: DropGuard,
 }
 
 impl Membership {
@@ -41,13 +42,13 @@ impl Membership {
             replica,
             standing,
             task,
-            cancel,
+            cancel: cancel.drop_guard(),
         }
     }
 
     /// Releases the Leases, so that other replicas take over at once.
     pub(crate) async fn stop(self) -> Result<(), Error> {
-        self.cancel.cancel();
+        drop(self.cancel);
         Ok(self.task.await??)
     }
 }
