@@ -108,6 +108,8 @@ pub fn nightly(root: &Path) -> Result<()> {
         cargo
     };
     run(cases("random_changes").env("WEFT_CHANGES", "1000"))?;
+    let seed = std::time::UNIX_EPOCH.elapsed()?.as_secs();
+    run(cases("random_policies").env("WEFT_SEED", seed.to_string()))?;
     run(&mut cases("in_a_browser"))?;
     run(cases("huge_").env("WEFT_TIME_SCALE", "4"))?;
     vm::packet_tests(root, &vm::Settings::of_minutes(90), vm::Cases::All, &[])?;

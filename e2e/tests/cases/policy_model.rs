@@ -1,9 +1,11 @@
 //! Random policies and labels: a simple model, `weft trace`, `ofproto/trace` and real packets agree about every pair of pods.
+//!
+//! `WEFT_SEED` selects other policies, labels and nodes.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use anyhow::{Context, ensure};
-use rand::{SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use serde_json::{Value, json};
 use weft_cni::link::Mac;
 use weft_compiler::{NodeName, View, interpret::interpret, pipeline::TUNNEL_OFPORT};
@@ -42,10 +44,13 @@ enum Senders {
 type Subjects = BTreeMap<&'static str, Subject>;
 
 async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
+    let seed: u64 = std::env::var("WEFT_SEED").map_or(Ok(0), |seed| seed.parse())?;
+    let mut nodes = ["n1", "n1", "n2", "n2", "n2", "n2"];
+    nodes.shuffle(&mut StdRng::seed_from_u64(seed));
     let mut subjects: Subjects = PODS.into_iter().map(|name| (name, subject(name))).collect();
     lab::run(
         2,
-        &text(&objects(&subjects, senders)),
+        &text(&objects(&subjects, &nodes, senders)),
         async |lab: &mut Lab| {
             let pods = lab.pods(PODS).await?;
             for pod in &pods {
@@ -61,14 +66,11 @@ async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
             let networks = networks.map(str::to_owned);
             let mut has_used_identities = false;
             for round in 0..rounds {
-                let mut random = StdRng::seed_from_u64(round);
+                let mut random = StdRng::seed_from_u64(seed.wrapping_add(round));
                 let policies = random_policies::random(&mut random, &["shop", "office"], &networks);
                 let mut subjects = subjects.clone();
                 if round % 2 == 1 {
-                    let pod = PODS.choose(&mut random).context("a pod")?;
-                    let app = ["x", "y", "z"].choose(&mut random).context("a label")?;
-                    let labels = &mut subjects.get_mut(pod).context("a pod")?.labels;
-                    labels.insert("app".to_owned(), (*app).to_owned());
+                    relabel(&mut subjects, &mut random);
                 }
                 // Its group shows that weft has read this file.
                 let marker = json!({
@@ -76,7 +78,14 @@ async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
                     "metadata": {"name": "marker", "namespace": "shop"},
                     "spec": {"podSelector": {"matchLabels": {"round": format!("r{round}")}}},
                 });
-                let all = text(&[&objects(&subjects, senders), &policies[..], &[marker]].concat());
+                let all = text(
+                    &[
+                        &objects(&subjects, &nodes, senders),
+                        &policies[..],
+                        &[marker],
+                    ]
+                    .concat(),
+                );
                 lab.write("case", Some(&all))?;
                 lab.await_group(&format!("shop: round=r{round}")).await?;
                 settle(lab).await?;
@@ -85,7 +94,7 @@ async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
                     has_used_identities |= super::identities::peer_flows(node).await?.0 > 0;
                 }
                 let compared = compare(lab, &pods, &subjects, &policies).await;
-                compared.with_context(|| format!("round {round}: {all}"))?;
+                compared.with_context(|| format!("WEFT_SEED={seed}, round {round}: {all}"))?;
             }
             ensure!(has_used_identities == (senders == Senders::ByIdentity));
             Ok(())
@@ -106,6 +115,23 @@ async fn forget_cached_flows(lab: &Lab) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Changes or adds a label of one pod, and one of a namespace.
+fn relabel(subjects: &mut Subjects, random: &mut StdRng) {
+    let mut pick = |all: &[&str]| all[random.random_range(..all.len())].to_owned();
+    let (pod, namespace) = (pick(&PODS), pick(&["shop", "office"]));
+    let [of_pod, of_namespace] =
+        ["app", "team"].map(|key| (pick(&[key, key, "other"]), pick(&["x", "y", "z"])));
+    for (name, subject) in subjects {
+        subject
+            .labels
+            .extend((*name == pod).then(|| of_pod.clone()));
+        let is_in = subject.namespace == namespace;
+        subject
+            .namespace_labels
+            .extend(is_in.then(|| of_namespace.clone()));
+    }
+}
+
 fn subject(name: &str) -> Subject {
     let (namespace, app) = name.split_once('/').unwrap_or_default();
     let team = if namespace == "shop" { "x" } else { "y" };
@@ -120,7 +146,7 @@ fn subject(name: &str) -> Subject {
 }
 
 /// The Namespaces and Pods.
-fn objects(subjects: &Subjects, senders: Senders) -> Vec<Value> {
+fn objects(subjects: &Subjects, nodes: &[&str], senders: Senders) -> Vec<Value> {
     let mut objects = Vec::new();
     for (number, (name, subject)) in subjects.iter().enumerate() {
         let (namespace, name) = name.split_once('/').unwrap_or_default();
@@ -138,8 +164,7 @@ fn objects(subjects: &Subjects, senders: Senders) -> Vec<Value> {
             false => json!({"name": "http", "containerPort": 80}),
         };
         let containers = json!([{"name": "main", "image": "none", "ports": [port]}]);
-        let node = if name == "y" { "n1" } else { "n2" };
-        let spec = json!({"nodeName": node, "containers": containers});
+        let spec = json!({"nodeName": nodes[number], "containers": containers});
         objects.push(json!({"kind": "Pod", "metadata": metadata, "spec": spec}));
     }
     objects

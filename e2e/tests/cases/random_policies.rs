@@ -99,6 +99,7 @@ fn selector(random: &mut StdRng, key: &str) -> Value {
         json!({"matchExpressions": [{"key": key, "operator": "In", "values": ["x", value]}]}),
         json!({"matchExpressions": [{"key": key, "operator": "NotIn", "values": [value]}]}),
         json!({"matchExpressions": [{"key": "other", "operator": "DoesNotExist"}]}),
+        json!({"matchExpressions": [{"key": "other", "operator": "Exists"}]}),
     ];
     all.choose(random).cloned().unwrap_or_default()
 }
