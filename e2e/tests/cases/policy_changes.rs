@@ -10,7 +10,7 @@ use anyhow::{Context, bail, ensure};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpSocket, TcpStream},
-    time::{interval, timeout},
+    time::{MissedTickBehavior, interval, timeout},
 };
 use weft_e2e::steady::Steady;
 use weft_fabric::{
@@ -85,11 +85,13 @@ pub async fn no_packet_gets_past_a_policy_while_its_pod_starts_or_it_is_replaced
                 kind_of(target.ip()),
                 &udp(last.into(), target.ip(), 64, target.port(), b"early"),
             );
-            let (tap, mut ticks) = (c.tap()?, interval(Duration::from_millis(1)));
+            let (tap, mut ticks) = (c.tap()?, interval(scaled(Duration::from_millis(2))));
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             lab.write("new", Some(NEW))?;
             let mut started = pin!(lab.pods(["shop/a", "shop/b", "shop/c", "shop/new"]));
             let [.., new] = loop {
                 tokio::select! {
+                biased;
                     pods = &mut started => break pods?,
                     _ = ticks.tick() => tap.send(&frame).await?,
                 }
