@@ -1,6 +1,7 @@
 //! Compares the report of a Ginkgo suite, such as Kubernetes' `e2e.test`, with the expected results.
 //!
 //! Every test has to pass, except for those in a list of lines: `skip REGEX`, and `fail TEXT` for a test with that text in its name.
+//! `pass NUMBER` is the least number of tests that pass, since tests can also skip themselves.
 //!
 //! Must not: accept a run that was cut short, or that ran nothing.
 
@@ -12,6 +13,7 @@ use serde_json::Value;
 pub struct Expected<'a> {
     skipped: Vec<&'a str>,
     failing: Vec<&'a str>,
+    passing: usize,
 }
 
 impl<'a> Expected<'a> {
@@ -26,7 +28,10 @@ impl<'a> Expected<'a> {
             match line.split_once(' ') {
                 Some(("skip", pattern)) => expected.skipped.push(pattern),
                 Some(("fail", name)) => expected.failing.push(name),
-                _ => bail!("{line:?}: write \"skip REGEX\" or \"fail TEXT\""),
+                Some(("pass", number)) => {
+                    expected.passing = number.parse().context(line.to_owned())?
+                }
+                _ => bail!("{line:?}: write \"pass NUMBER\", \"skip REGEX\" or \"fail TEXT\""),
             }
         }
         Ok(expected)
@@ -70,6 +75,11 @@ impl<'a> Expected<'a> {
         );
         ensure!(differences.is_empty(), "{}", differences.join("\n"));
         ensure!(passed > 0, "no test has passed");
+        ensure!(
+            passed >= self.passing,
+            "only {passed} of {} tests have passed: the log says why the others skipped themselves",
+            self.passing
+        );
         Ok(passed)
     }
 }
@@ -109,6 +119,14 @@ mod tests {
                 outcome
             );
         }
+    }
+
+    #[test]
+    fn a_run_with_too_few_passed_tests_fails() {
+        let tests = ["passed", "skipped"].map(|it| json!({"LeafNodeType": "It", "State": it}));
+        let report = json!([{"SpecReports": tests}]).to_string();
+        let check = |list| Expected::read(list).unwrap().check(&report).is_ok();
+        assert_eq!(["pass 1", "pass 2"].map(check), [true, false]);
     }
 
     #[test]

@@ -107,7 +107,12 @@ pub fn kubernetes_own_test_of_external_addresses_passes(cluster: &Cluster) -> Re
 
 pub fn kubernetes_own_tests_of_network_policies_pass(cluster: &Cluster) -> Result<()> {
     // The userspace datapath, which the nodes use, does not know the ports of SCTP connections.
-    e2e_test(cluster, "netpol", "Netpol", "skip SCTPConnectivity")
+    e2e_test(
+        cluster,
+        "netpol",
+        "Netpol",
+        "pass 47\nskip SCTPConnectivity",
+    )
 }
 
 pub fn the_suite_for_policies_of_the_cluster_passes(cluster: &Cluster) -> Result<()> {
