@@ -26,7 +26,12 @@ use super::{
 };
 
 pub async fn random_policies_have_the_effect_that_a_simple_model_predicts() -> anyhow::Result<()> {
-    run(Senders::ByIdentity, 12).await
+    // The kernel's datapath usually runs on an emulated processor, where a round takes a minute.
+    let rounds = match Datapath::of_this_machine() {
+        Datapath::Kernel => 4,
+        Datapath::Userspace => 12,
+    };
+    run(Senders::ByIdentity, rounds).await
 }
 
 pub async fn random_policies_have_the_same_effect_without_identities() -> anyhow::Result<()> {
