@@ -139,7 +139,7 @@ for folder in /dev /proc /sys; do mount --rbind $folder .$folder; done
 for folder in "$repository" "$target"; do mkdir -p ".$folder"; mount --bind "$folder" ".$folder"; done
 pivot_root . mnt; umount --lazy /mnt
 cd "$repository/e2e"; exec "$@""#;
-const PACKAGES: &str = "openvswitch-switch,ovn-central,containernetworking-plugins,iproute2,iputils-ping,mount,nftables,procps,tcpdump";
+const PACKAGES: &str = "openvswitch-switch,ovn-central,busybox-static,containernetworking-plugins,iproute2,iputils-ping,mount,nftables,procps,tcpdump";
 const SCHEMA: &str = "usr/share/ovn/ovn-nb.ovsschema";
 
 #[cfg(test)]
