@@ -119,7 +119,7 @@ pub async fn neighbour_discovery_may_only_contain_the_senders_own_addresses() ->
         let advertise = |from: Ipv6Addr, target: Ipv6Addr, options: &[(u8, Mac)]| {
             neighbour(own, (from, ALL_NODES), ADVERTISEMENT, target, options)
         };
-        for (what, frame, arrives) in [
+        for (what, mut frame, arrives) in [
             ("solicitation", solicit(a6, &[(SOURCE, own)]), 1),
             (
                 "solicitation from the link-local address",
@@ -210,6 +210,8 @@ pub async fn neighbour_discovery_may_only_contain_the_senders_own_addresses() ->
                 0,
             ),
         ] {
+            // A flow label distinguishes the frame from the announcements of the pod's own kernel.
+            frame[17] = 1;
             let watch = Watch::pods(&[&c, &d])?;
             a.tap()?.send(&frame).await?;
             let is_it = |seen: &[u8]| seen == frame.as_slice();
