@@ -145,9 +145,11 @@ pub async fn measure(weft: &Path, system: System) -> Result<()> {
     if let Err(error) = await_answer(client).await {
         let mut flows = String::new();
         for node in fabric.nodes() {
-            flows += &node.appctl("dpctl/dump-flows", &[]).await?;
+            for command in ["dpctl/show", "upcall/show", "dpctl/dump-flows"] {
+                flows += &node.appctl(command, &[]).await?;
+            }
         }
-        bail!("{error}; flows of the datapaths:\n{flows}");
+        bail!("{error}; ports and flows of the datapaths:\n{flows}");
     }
     let mut phases = Vec::new();
     for _ in PHASES {
@@ -421,7 +423,7 @@ lr-add r
 -- lb-add lb 10.96.0.1:80 10.0.0.11:80,10.0.1.10:80 -- ls-lb-add s0 lb
 ";
 const CLIENTS: usize = 16;
-const TURNS: usize = 5;
+const TURNS: usize = 3;
 /// The first connections create the datapath flows that later ones share.
 const PHASES: [&str; 2] = ["first 8 s", "next 8 s"];
 const TURN: Duration = Duration::from_secs(8);

@@ -84,14 +84,14 @@ pub fn from_scratch(policies: u32, rounds: u32, report: &mut Report) -> Result<(
     )
 }
 
-/// Copies a row with all its content.
+/// Copies a row with all its content. `NbRow::from` would share it.
 fn copy(row: &NbRow) -> NbRow {
     match row {
-        NbRow::LogicalSwitch(row) => (**row).clone().into(),
-        NbRow::LogicalSwitchPort(row) => (**row).clone().into(),
-        NbRow::LogicalRouterPort(row) => (**row).clone().into(),
-        NbRow::PortGroup(row) => (**row).clone().into(),
-        NbRow::Acl(row) => (**row).clone().into(),
+        NbRow::LogicalSwitch(row) => NbRow::LogicalSwitch((**row).clone().into()),
+        NbRow::LogicalSwitchPort(row) => NbRow::LogicalSwitchPort((**row).clone().into()),
+        NbRow::LogicalRouterPort(row) => NbRow::LogicalRouterPort((**row).clone().into()),
+        NbRow::PortGroup(row) => NbRow::PortGroup((**row).clone().into()),
+        NbRow::Acl(row) => NbRow::Acl((**row).clone().into()),
         few => few.clone(),
     }
 }
