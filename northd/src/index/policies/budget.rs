@@ -60,20 +60,10 @@ impl Entry {
             });
             further.sum::<usize>().saturating_mul(size)
         };
-        let ingress = self
-            .spec
-            .ingress
-            .iter()
-            .flatten()
-            .filter(|it| it.names_ports());
+        let ingress = with_named_ports(self.spec.ingress.as_deref());
         let ingress = ingress.map(|rule| copies(rule, &self.spec.pods, rule.flows()));
         let all = [Peer::Pods(PodSelector::all())];
-        let egress = self
-            .spec
-            .egress
-            .iter()
-            .flatten()
-            .filter(|it| it.names_ports());
+        let egress = with_named_ports(self.spec.egress.as_deref());
         let egress = egress.flat_map(|rule| {
             let peers = rule.peers.as_deref().unwrap_or(&all).iter();
             peers.map(move |peer| match peer {
@@ -83,6 +73,10 @@ impl Entry {
         });
         ingress.chain(egress).fold(written, usize::saturating_add)
     }
+}
+
+fn with_named_ports(rules: Option<&[Rule]>) -> impl Iterator<Item = &Rule> {
+    rules.into_iter().flatten().filter(|it| it.names_ports())
 }
 
 impl Spec {
