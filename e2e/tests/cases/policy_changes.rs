@@ -91,7 +91,7 @@ pub async fn no_packet_gets_past_a_policy_while_its_pod_starts_or_it_is_replaced
             let mut started = pin!(lab.pods(["shop/a", "shop/b", "shop/c", "shop/new"]));
             let [.., new] = loop {
                 tokio::select! {
-                biased;
+                    biased;
                     pods = &mut started => break pods?,
                     _ = ticks.tick() => tap.send(&frame).await?,
                 }
