@@ -61,7 +61,7 @@ bench: build plugin ## the measurements behind the numbers in docs/performance (
 	@$(SETUP) build -- cargo build --release --locked --quiet --package weft-bench --target-dir target
 	@$(if $(filter ovn,$(BENCH)),,$(SETUP) fabric browser -- xtask/as-root.sh target/release/weft-bench $(BENCH))
 	@$(if $(filter-out ovn,$(BENCH)),,$(SETUP) fabric ovn -- xtask/as-root.sh target/release/weft-bench ovn)
-	@$(if $(filter-out ovn,$(BENCH)),,$(SETUP) build fabric ovn vm -- cargo xtask vm -- target/release/weft-bench ovn)
+	@$(if $(filter-out ovn,$(BENCH)),,$(SETUP) build fabric ovn vm -- cargo xtask vm --count-instructions -- target/release/weft-bench ovn)
 
 fuzz: ## every decoder with hostile bytes (FUZZ_SECONDS=30 for each, FUZZ_TARGETS=word selects some)
 	@$(SETUP) build fuzz -- cargo xtask fuzz

@@ -44,6 +44,9 @@ pub struct Settings {
     /// Emulate the processor even if /dev/kvm works
     #[arg(long)]
     emulate: bool,
+    /// Emulate it with a clock that counts instructions, so that measurements repeat on a busy machine
+    #[arg(long, conflicts_with = "emulate")]
+    count_instructions: bool,
     /// Minutes after which the machine is killed
     #[arg(long, default_value_t = 40)]
     minutes: u64,
@@ -54,6 +57,7 @@ impl Settings {
     pub fn of_minutes(minutes: u64) -> Settings {
         Settings {
             emulate: false,
+            count_instructions: false,
             minutes,
         }
     }
@@ -79,7 +83,9 @@ pub fn run(
         lock.lock()?;
     }
     let kernel = kernel::fetch(root, &folder)?;
-    let accelerator = if settings.emulate {
+    let accelerator = if settings.count_instructions {
+        Accelerator::Counting
+    } else if settings.emulate {
         Accelerator::Emulation
     } else {
         Accelerator::of_this_machine()

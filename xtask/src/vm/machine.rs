@@ -29,6 +29,8 @@ pub enum Accelerator {
     Kvm,
     /// Emulated by qemu, ten to twenty times slower.
     Emulation,
+    /// Emulated, with a clock that counts the guest's instructions. Other work on the host then changes no measured time.
+    Counting,
 }
 
 impl Accelerator {
@@ -48,14 +50,16 @@ impl Accelerator {
     pub fn time_scale(self) -> u32 {
         match self {
             Accelerator::Kvm => 2,
-            Accelerator::Emulation => 8,
+            Accelerator::Emulation | Accelerator::Counting => 8,
         }
     }
 
-    fn option(self) -> &'static str {
+    fn options(self) -> &'static [&'static str] {
         match self {
-            Accelerator::Kvm => "kvm",
-            Accelerator::Emulation => "tcg",
+            Accelerator::Kvm => &["-accel", "kvm"],
+            Accelerator::Emulation => &["-accel", "tcg"],
+            // An instruction takes 2² ns, which is about the speed of the emulation.
+            Accelerator::Counting => &["-accel", "tcg", "-icount", "shift=2"],
         }
     }
 
@@ -64,7 +68,9 @@ impl Accelerator {
     fn processor(self) -> &'static str {
         match self {
             Accelerator::Kvm => "max",
-            Accelerator::Emulation => "max,la57=off,pku=off,smap=off,smep=off",
+            Accelerator::Emulation | Accelerator::Counting => {
+                "max,la57=off,pku=off,smap=off,smep=off"
+            }
         }
     }
 }
@@ -74,6 +80,7 @@ impl fmt::Display for Accelerator {
         f.write_str(match self {
             Accelerator::Kvm => "KVM",
             Accelerator::Emulation => "an emulated processor",
+            Accelerator::Counting => "an emulated processor whose clock counts instructions",
         })
     }
 }
@@ -174,14 +181,8 @@ impl Machine {
                 "-no-user-config",
                 "-nodefaults",
             ])
-            .args([
-                "-machine",
-                "q35",
-                "-accel",
-                accelerator.option(),
-                "-cpu",
-                accelerator.processor(),
-            ])
+            .args(["-machine", "q35", "-cpu", accelerator.processor()])
+            .args(accelerator.options())
             .args(["-m", MEMORY])
             .args(["-display", "none", "-no-reboot", "-append", &kernel_line])
             .arg("-kernel")
