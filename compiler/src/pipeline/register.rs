@@ -39,6 +39,8 @@ pub const FAR: u32 = 1 << 16;
 pub const ENDED: u32 = 1 << 16;
 /// Bit of `ct_mark`: a load balancer translates the connection. It is OVN's `ct_mark.natted`.
 pub const NATTED: u32 = 1 << 1;
+/// Bit of `ct_mark`: an ACL has denied the connection after it began. It is OVN's `ct_mark.blocked`.
+pub const BLOCKED: u32 = 1;
 /// Register of [`access::STEP`].
 pub const STEP: u8 = 8;
 /// Register of [`Symbol::OriginHost`](weft_expr::Symbol::OriginHost), and of the higher 16 bits of the sender's identity.

@@ -7,6 +7,7 @@
 //! ```text
 //!   ls_out_pre_lb ─▶ answer ─ct(nat)─▶ known ──────────────────────▶ on
 //!                      │                 └─ FIN, RST: ct_mark ─────▶ on
+//!                      ├─SYN ──────────────────────────────────────▶ on, not tracked
 //!                      └─SYN ACK: ct─▶ known ─┬─ has ended ────────▶ on, as it is
 //!                                             │    ├─ct(nat)─▶ forget
 //!                                             │    └─ learn: table affinity
@@ -31,14 +32,15 @@ use openflow_rs::{
 };
 
 use crate::logical_flow::Scope;
-use crate::lowering::{look_up, port_zone, resubmit, track};
-use crate::pipeline::register::{self, ENDED, NATTED};
+use crate::lowering::{look_up, port_zone, resubmit, subfield, track};
+use crate::pipeline::register::{self, BLOCKED, ENDED, NATTED, access};
 use crate::pipeline::{Cookie, Stage, TableId, table};
 use crate::unit::draft::{Draft, physical_flow};
 
 pub(super) fn compile(draft: &mut Draft, scope: &Scope) {
     let stage = Stage::LsOutPreLb;
     let on = stage.following().unwrap_or(stage).table();
+    let is_tracked = subfield(access::is_tracked());
     let mut add = |table: TableId, priority, matches, actions| {
         let flow = physical_flow(table, priority, matches, actions);
         draft.physical(scope, flow);
@@ -63,6 +65,14 @@ pub(super) fn compile(draft: &mut Draft, scope: &Scope) {
             flags(SYN | ACK),
             vec![look_up(table::KNOWN)],
         );
+        // The first packet of a connection is no answer. If the port has ACLs, a later stage tracks it.
+        let first = flags(SYN).masked(Field::TcpFlags, SYN, SYN | ACK);
+        let untracked = OfAction::SetField {
+            field: is_tracked.field,
+            value: 0,
+            mask: is_tracked.mask(),
+        };
+        add(table::ANSWER, 100, first, vec![untracked, resubmit(on)]);
         // ACLs track connections in the same zone. Only those of load balancers are forgotten.
         let of_balancer = ENDED | NATTED;
         let has_ended = flags(SYN | ACK).masked(Field::CtMark, of_balancer, of_balancer);
@@ -81,8 +91,23 @@ pub(super) fn compile(draft: &mut Draft, scope: &Scope) {
                 NATTED,
                 NATTED,
             );
-            add(table::KNOWN, priority, ends, vec![mark_ended(ENDED, on)]);
+            add(
+                table::KNOWN,
+                priority,
+                ends,
+                vec![mark_ended(ENDED, Some(on))],
+            );
         }
+        // The usual end needs no second pass through the datapath: ACLs pass every answer of a connection that is not blocked. With the highest priority,
+        // this flow also gives the datapath's flows of all answers one mask. The kernel tries the masks one after the other for each new connection.
+        let usual_end = all()
+            .exact(Field::IpProto, TCP)
+            .masked(Field::TcpFlags, FIN | ACK, FIN | SYN | RST | ACK)
+            .masked(Field::CtState, REPLY | ESTABLISHED, REPLY | ESTABLISHED)
+            .masked(Field::CtMark, NATTED, of_balancer | BLOCKED);
+        let past_acls = resubmit(Stage::LsOutCheckPortSec.table());
+        let actions = vec![mark_ended(ENDED, None), past_acls];
+        add(table::KNOWN, 130, usual_end, actions);
         let begins = Stage::LsInLb.table();
         // Packets to other addresses may be tracked too.
         let balanced = || all().masked(REG0, IS_BALANCED, IS_BALANCED);
@@ -101,22 +126,22 @@ pub(super) fn compile(draft: &mut Draft, scope: &Scope) {
         };
         let actions = vec![asked, resubmit(table::AFFINITY), resubmit(begins)];
         add(begins, LATE_PACKETS, goes_on, actions);
-        // If the client opens a connection again that the endpoint has ended, the kernel reuses the old entry.
+        // If the client opens a connection again that the endpoint has ended, the kernel reuses the old entry. A match of the mark would double the
+        // datapath's flows and masks for all other packets.
         let again = balanced()
             .exact(Field::IpProto, TCP)
             .masked(Field::TcpFlags, SYN, SYN | ACK)
-            .masked(Field::CtState, ESTABLISHED, ESTABLISHED)
-            .masked(Field::CtMark, ENDED, ENDED);
+            .masked(Field::CtState, ESTABLISHED, ESTABLISHED);
         let on = Stage::LsInLb.following().unwrap_or(Stage::LsInLb).table();
-        add(begins, LATE_PACKETS, again, vec![mark_ended(0, on)]);
+        add(begins, LATE_PACKETS, again, vec![mark_ended(0, Some(on))]);
         let error = balanced().masked(Field::CtState, RELATED, RELATED);
         add(begins, LATE_PACKETS, error, vec![translate_error(on)]);
     }
     add(table::KNOWN, 0, Match::new(), vec![resubmit(on)]);
 }
 
-/// Records in `ct_mark` whether a connection has ended.
-fn mark_ended(ended: u32, then: TableId) -> OfAction {
+/// Records in `ct_mark` whether a connection has ended. Without `then`, the next action follows, and the state of the connection is no longer known.
+fn mark_ended(ended: u32, then: Option<TableId>) -> OfAction {
     let mark = OfAction::SetField {
         field: Field::CtMark,
         value: ended.into(),
@@ -125,7 +150,7 @@ fn mark_ended(ended: u32, then: TableId) -> OfAction {
     OfAction::Ct(Ct {
         commit: true,
         zone: port_zone(),
-        table: Some(then.get()),
+        table: then.map(TableId::get),
         actions: vec![mark],
         ..Ct::default()
     })
