@@ -302,9 +302,10 @@ impl Node {
     pub async fn start_vswitchd(&self) -> anyhow::Result<()> {
         let database = format!("unix:{}", self.ovsdb().display());
         let mut arguments = vec![database.as_str()];
-        if self.datapath == Datapath::Userspace {
+        match self.datapath {
             // Otherwise it warns at every start that the kernel has no datapath.
-            arguments.push("--disable-system");
+            Datapath::Userspace => arguments.push("--disable-system"),
+            Datapath::Kernel => await_uptime().await?,
         }
         self.start_daemon("ovs-vswitchd", &arguments).await
     }
@@ -545,6 +546,15 @@ fn search_path() -> String {
 }
 
 const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/sbin:/sbin:/usr/bin:/bin";
+
+/// Waits until the machine has run for ten seconds. Before that, Open vSwitch 3.1.0 opens a datapath that loses every packet (docs/datapaths.md).
+async fn await_uptime() -> anyhow::Result<()> {
+    let text = fs::read_to_string("/proc/uptime")?;
+    let seconds = text.split('.').next().unwrap_or_default().parse();
+    let uptime = Duration::from_secs(seconds.context("/proc/uptime")?);
+    tokio::time::sleep(Duration::from_secs(10).saturating_sub(uptime)).await;
+    Ok(())
+}
 
 /// Waits for the end of a process that need not be a child of this one.
 async fn gone(process: &Path) -> anyhow::Result<()> {
