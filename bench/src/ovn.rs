@@ -153,21 +153,21 @@ pub async fn measure(weft: &Path, system: System) -> Result<()> {
     }
     let mut phases = Vec::new();
     for _ in PHASES {
-        phases.push(load(client, fabric.nodes()).await?);
+        phases.push(load(client, &fabric).await?);
     }
     Ok(writeln!(stdout(), "{}", Value::Array(phases))?)
 }
 
 /// Connects for one [`TURN`], and returns what that has cost the nodes.
-async fn load(client: &Netns, nodes: &[Arc<Node>]) -> Result<Value> {
-    let before = upcalls(nodes).await?;
+async fn load(client: &Netns, fabric: &Fabric) -> Result<Value> {
+    let before = fabric.upcalls().await?;
     let begin = Instant::now();
     let (connections, lost) = connect(client).await?;
     let rate = f64::from(connections) / begin.elapsed().as_secs_f64();
     ensure!(connections > 0, "no connection was answered");
-    let upcalls = upcalls(nodes).await?.saturating_sub(before);
+    let upcalls = fabric.upcalls().await?.saturating_sub(before);
     let mut flows = 0;
-    for node in nodes {
+    for node in fabric.nodes() {
         flows += node.appctl("dpctl/dump-flows", &[]).await?.lines().count();
     }
     Ok(json!({
@@ -270,11 +270,13 @@ async fn attach(node: &Arc<Node>, pod: &Pod) -> Result<Netns> {
         "link", "add", "name", name, "type", "veth", "peer", "name", "eth0", "netns", name,
     ];
     node.run("ip", &create).await?;
-    node.run("ip", &["link", "set", "dev", name, "up"]).await?;
+    // CNI plugins give both ends the same MTU.
+    let up = ["link", "set", "dev", name, "mtu", MTU, "up"];
+    node.run("ip", &up).await?;
     let (network, gateway) = (format!("{address}/24"), format!("10.0.{subnet}.1"));
     let steps: [&[&str]; 4] = [
         &["link", "set", "lo", "up"],
-        &["link", "set", "eth0", "address", &mac, "mtu", "1400", "up"],
+        &["link", "set", "eth0", "address", &mac, "mtu", MTU, "up"],
         &["address", "add", &network, "dev", "eth0"],
         &["route", "add", "default", "via", &gateway],
     ];
@@ -359,20 +361,6 @@ async fn exchange() -> bool {
     matches!(timeout(Duration::from_secs(1), exchange).await, Ok(Ok(())))
 }
 
-/// Packets that `ovs-vswitchd` had to handle, on all nodes.
-async fn upcalls(nodes: &[Arc<Node>]) -> Result<u64> {
-    let mut upcalls = 0;
-    for node in nodes {
-        let text = node.appctl("dpctl/show", &[]).await?;
-        let missed = text.split("missed:").nth(1).and_then(|rest| {
-            let digits = rest.split_whitespace().next()?;
-            digits.parse::<u64>().ok()
-        });
-        upcalls += missed.with_context(|| format!("no count of misses in {text:?}"))?;
-    }
-    Ok(upcalls)
-}
-
 /// A pod and its logical switch port.
 struct Pod {
     name: &'static str,
@@ -422,6 +410,7 @@ lr-add r
 -- lsp-add s1 s1-r -- lsp-set-type s1-r router -- lsp-set-addresses s1-r router -- lsp-set-options s1-r router-port=r-s1
 -- lb-add lb 10.96.0.1:80 10.0.0.11:80,10.0.1.10:80 -- ls-lb-add s0 lb
 ";
+const MTU: &str = "1400";
 const CLIENTS: usize = 16;
 const TURNS: usize = 3;
 /// The first connections create the datapath flows that later ones share.

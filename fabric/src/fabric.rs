@@ -167,6 +167,23 @@ impl Fabric {
         self.mtu
     }
 
+    /// Number of packets that `ovs-vswitchd` had to handle, on all nodes together.
+    ///
+    /// # Errors
+    /// If a switch does not answer.
+    pub async fn upcalls(&self) -> anyhow::Result<u64> {
+        let mut upcalls = 0;
+        for node in self.nodes() {
+            let text = node.appctl("dpctl/show", &[]).await?;
+            let missed = text.split("missed:").nth(1).and_then(|rest| {
+                let digits = rest.split_whitespace().next()?;
+                digits.parse::<u64>().ok()
+            });
+            upcalls += missed.with_context(|| format!("no count of misses in {text:?}"))?;
+        }
+        Ok(upcalls)
+    }
+
     /// The nodes file that `weft run --nodes` reads.
     #[must_use]
     pub fn nodes_yaml(&self) -> String {

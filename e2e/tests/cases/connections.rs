@@ -16,7 +16,8 @@ use weft_fabric::{
     node::{Datapath, Node},
     patience::scaled,
     pod::Pod,
-    probe::{Probe, who_answers},
+    probe::{Probe, ask, who_answers},
+    responder::Transport,
 };
 
 use super::{
@@ -189,6 +190,41 @@ pub async fn a_source_port_can_be_used_for_a_service_and_then_for_its_endpoint_d
     })
     .await
 }
+
+/// One connection after the other, so that no two of them miss the same flow of a datapath.
+pub async fn new_connections_to_a_service_do_not_reach_ovs_vswitchd() -> anyhow::Result<()> {
+    lab::run(2, "", async |lab| {
+        let mut rows = String::from("ls-add lan\nlr-add r1\n");
+        rows += &joined("r1", "lan", "0a:00:00:00:01:01", "10.91.0.1/24");
+        rows += &pod("lan", "client", "n1", CLIENT);
+        rows += &pod("lan", "one", "n2", "0a:00:00:00:91:0c 10.91.0.12");
+        rows += &pod("lan", "two", "n2", "0a:00:00:00:91:0d 10.91.0.13");
+        rows += "lb-add web 10.96.0.10:80 10.91.0.12:80,10.91.0.13:80\nls-lb-add lan web\n";
+        lab.nbctl(&rows).await?;
+        let [client, ..] = &lab.pods(["hand/client", "hand/one", "hand/two"]).await?;
+        lab.flows_are_as_computed().await?;
+        let mut missed = Vec::new();
+        // The first round creates the flows of nearly all 16 slots.
+        for _ in 0..2 {
+            for _ in 0..CONNECTIONS {
+                let answer = ask(client, "10.96.0.10:80".parse()?, Transport::Tcp).await;
+                answer.context("no answer")?;
+            }
+            missed.push(lab.fabric.upcalls().await?);
+        }
+        let upcalls = missed[1] - missed[0];
+        ensure!(
+            upcalls <= CONNECTIONS / 20,
+            "{upcalls} upcalls for {CONNECTIONS} connections:\n{}",
+            client.node().appctl("dpctl/dump-flows", &[]).await?
+        );
+        lab.nbctl("lb-del web").await?;
+        without(lab, &["lan"], &["r1"]).await
+    })
+    .await
+}
+
+const CONNECTIONS: u64 = 400;
 
 /// Opens a connection from a source port, exchanges some bytes, and closes it from the client's side.
 async fn talk(client: &Pod, port: u16, target: SocketAddr) -> anyhow::Result<()> {

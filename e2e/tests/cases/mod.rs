@@ -115,6 +115,7 @@ cases! {
     connections::a_port_does_not_inherit_the_connections_of_the_previous_port_with_its_number,
     connections::a_udp_client_that_keeps_its_source_port_leaves_a_removed_endpoint on both,
     connections::a_source_port_can_be_used_for_a_service_and_then_for_its_endpoint_directly on both,
+    connections::new_connections_to_a_service_do_not_reach_ovs_vswitchd on both,
     affinity::a_client_keeps_its_endpoint_until_the_endpoint_is_removed_or_the_affinity_expires on both,
     upgrade::a_controller_with_different_flows_takes_over_in_one_bundle_and_loses_no_packet,
     standalone::a_separate_controller_reaches_its_nodes_over_the_underlay_and_follows_the_nodes_file,
