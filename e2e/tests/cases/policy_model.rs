@@ -70,7 +70,11 @@ async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
             ];
             let networks = networks.map(str::to_owned);
             let mut has_used_identities = false;
-            for round in 0..rounds {
+            for round in 0..ROUNDS_MAX {
+                // The first rounds of a seed may have no rule that uses an identity.
+                if round >= rounds && (has_used_identities || senders == Senders::ByAddress) {
+                    break;
+                }
                 let mut random = StdRng::seed_from_u64(seed.wrapping_add(round));
                 let policies = random_policies::random(&mut random, &["shop", "office"], &networks);
                 let mut subjects = subjects.clone();
@@ -317,3 +321,5 @@ fn traced(
 const PODS: [&str; 6] = [
     "shop/x", "shop/y", "shop/z", "office/x", "office/y", "office/z",
 ];
+/// Limit for the rounds that wait for a rule with an identity.
+const ROUNDS_MAX: u64 = 40;
