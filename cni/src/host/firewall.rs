@@ -21,9 +21,10 @@
 //!              masquerade addresses to none of them
 //! ```
 //!
-//! *Programs of the node.* The kernel finds the socket that would receive a packet from outside, so a program may start at any time. A packet from the
-//! node itself already has a socket, that of its sender, so there only a list of ports helps. It has the programs that ran during the set-up. Kernels
-//! before 5.11 cannot find sockets, and use the list for both.
+//! *Programs of the node.* The kernel finds the socket that would receive a packet from outside, so a program may start at any time. For packets from the
+//! node itself, see [`programs`]. Kernels before 5.11 cannot find sockets. They have only a list with the ports of programs that ran during the set-up.
+//!
+//! *Host ports of pods.* The translation comes after that of the CNI plugin `portmap`. With equal priorities, the newer chain would run first.
 //!
 //! *Forged tunnel packets.* A switch accepts tunnel packets only from the addresses of nodes. So the host must prevent that other senders use its
 //! own address. A forwarded packet could get this address from a masquerade rule, so the host forwards no packet to the tunnel port. It also drops
@@ -36,6 +37,8 @@
 //! `FORWARD` chain, rules at its beginning accept packets from and to weft0.
 //!
 //! Must not: depend on a Service, a pod or a node; change more of another table than these rules.
+
+mod programs;
 
 use std::{io, net::IpAddr, ops::RangeInclusive, process::Stdio, time::Duration};
 
@@ -61,11 +64,7 @@ pub(super) struct Rules<'a> {
 
 /// Creates or replaces the table.
 pub(super) async fn apply(rules: &Rules<'_>) -> Result<(), Error> {
-    // Declared first, because deleting a missing table is an error.
-    let table = |sockets| {
-        let text = text(rules, sockets);
-        format!("table inet {TABLE}\ndelete table inet {TABLE}\n{text}")
-    };
+    let table = |sockets| deletion() + &text(rules, sockets);
     let what = "creation of the packet filter table";
     let create = async |more: String| match nft(what, &(table(Sockets::Found) + &more)).await {
         Ok(()) => Ok(()),
@@ -74,6 +73,9 @@ pub(super) async fn apply(rules: &Rules<'_>) -> Result<(), Error> {
     if let Err(error) = create(health_checks()).await {
         create(String::new()).await?;
         tracing::warn!(%error, "health checks of load balancers need the kernel module nft_redir");
+    }
+    if let Err(error) = nft(what, &programs::text(rules.node_ports)).await {
+        tracing::warn!(%error, "this node will not reach its own programs that start later on a node port; that needs Linux 5.11 and the modules nft_dup_ipv4 and nft_dup_ipv6");
     }
     for family in FAMILIES {
         let there = rules_of_weft0(family).await?;
@@ -110,8 +112,7 @@ fn health_checks() -> String {
 
 /// Removes the table, if it exists.
 pub(super) async fn remove() -> Result<(), Error> {
-    let text = format!("table inet {TABLE}\ndelete table inet {TABLE}\n");
-    nft("removal of the packet filter table", &text).await?;
+    nft("removal of the packet filter table", &deletion()).await?;
     for family in FAMILIES {
         for handle in rules_of_weft0(family).await?.into_iter().flatten() {
             let text = format!("delete rule {family} filter FORWARD handle {handle}\n");
@@ -119,6 +120,13 @@ pub(super) async fn remove() -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+/// Returns the commands that delete weft's tables. Each is declared first, because deleting a missing table is an error.
+fn deletion() -> String {
+    let families = ["inet"].into_iter().chain(FAMILIES);
+    let delete = |family| format!("table {family} {TABLE}\ndelete table {family} {TABLE}\n");
+    families.map(delete).collect()
 }
 
 /// Returns the handles of the rules about weft0 in the iptables chain `FORWARD`. `None` if there is no such chain.
@@ -221,10 +229,10 @@ fn text(rules: &Rules<'_>, sockets: Sockets) -> String {
         iifname "weft*" iifname != "{INTERFACE}" drop
     }}
     chain node_ports {{
-        type nat hook prerouting priority dstnat; policy accept;
+        type nat hook prerouting priority {TRANSLATION}; policy accept;
 {to_node_ports}    }}
     chain own_node_ports {{
-        type nat hook output priority -100; policy accept;
+        type nat hook output priority {TRANSLATION}; policy accept;
 {from_this_node}    }}
     chain clients {{
         type filter hook prerouting priority mangle; policy accept;
@@ -310,6 +318,8 @@ fn missing(what: &'static str) -> impl FnOnce(io::Error) -> Error {
 /// Names of the address families in nftables.
 const FAMILIES: [&str; 2] = ["ip", "ip6"];
 const TABLE: &str = "weft";
+/// Priority of the translation of node ports: after `dstnat`, which is -100.
+const TRANSLATION: i32 = -98;
 /// Port of Geneve (RFC 8926 §3.3).
 const TUNNEL_PORT: u16 = 6081;
 const TIMEOUT: Duration = Duration::from_secs(60);

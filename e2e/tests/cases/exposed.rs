@@ -385,6 +385,12 @@ pub async fn programs_of_a_node_keep_their_ports_in_the_range_of_node_ports() ->
         let own = 30_022;
         let addresses = Family::ALL.map(|family| [underlay(1, family), outside_of(family).1]);
         let _witness = Witness::start_at(n1.netns(), "n1", own, addresses.as_flattened())?;
+        // As the CNI plugin portmap does for a pod's host port. Its chain is older than that of the next set-up.
+        let host_port = 30_023;
+        let portmap = format!(
+            "table inet portmap {{ chain ports {{ type nat hook prerouting priority dstnat; meta l4proto {{ tcp, udp }} th dport {host_port} dnat to :{own}; }}; }}"
+        );
+        n1.run("nft", &[&portmap]).await?;
         n1.set_up_host(&Networks::default(), scaled(PATIENCE))
             .await?;
         for family in Family::ALL {
@@ -398,8 +404,10 @@ pub async fn programs_of_a_node_keep_their_ports_in_the_range_of_node_ports() ->
             ] {
                 must_see(from, SocketAddr::new(to, own), ("n1", source)).await?;
             }
+            let to = SocketAddr::new(gateway, host_port);
+            must_see(&hosts.outside, to, ("n1", beyond)).await?;
         }
-        Ok(())
+        n1.run("nft", &["delete table inet portmap"]).await.map(drop)
     })
     .await
 }

@@ -57,6 +57,7 @@ pub async fn hosts_pods_and_the_outside_reach_each_other_also_after_a_switch_cra
             let to = SocketAddr::new(underlay(1, family), LATE_PORT);
             let (beyond, _) = outside_of(family);
             must_see(&hosts.outside, to, ("late", beyond)).await?;
+            must_see(n1.netns(), to, ("late", to.ip())).await?;
         }
         for is_back in [false, true] {
             if is_back {
