@@ -121,6 +121,14 @@ pub enum Error {
         /// The error, and what to do about it.
         message: String,
     },
+    /// The kernel datapath passes no packet to `ovs-vswitchd`.
+    #[error(
+        "restart ovs-vswitchd: its kernel datapath has lost all {lost} packets. Version 3.1.0 does so if it starts within 10 s of a boot"
+    )]
+    NoUpcalls {
+        /// Number of lost packets.
+        lost: u64,
+    },
     /// No interface has the tunnel address.
     #[error(
         "no interface of this node has the tunnel address {address}; use the address of the interface that reaches the other nodes"

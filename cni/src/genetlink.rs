@@ -110,7 +110,8 @@ pub fn attribute(attributes: &mut Vec<u8>, kind: u16, value: &[u8]) {
     attributes.resize(attributes.len().next_multiple_of(4), 0);
 }
 
-fn parse(mut bytes: &[u8]) -> Vec<(u16, &[u8])> {
+/// Returns type and value of each complete attribute.
+pub(crate) fn parse(mut bytes: &[u8]) -> Vec<(u16, &[u8])> {
     let mut attributes = Vec::new();
     while let Some((length, kind)) = u16_at(bytes, 0).zip(u16_at(bytes, 2)) {
         let Some(value) = bytes.get(4..usize::from(length)) else {

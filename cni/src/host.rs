@@ -18,6 +18,7 @@
 mod firewall;
 mod ports;
 mod settings;
+mod upcalls;
 
 use std::{net::IpAddr, ops::RangeInclusive, path::PathBuf, time::Duration};
 
@@ -118,6 +119,7 @@ pub async fn set_up_host(setup: &HostSetup) -> Result<Attached, Error> {
     let attached = attach_with(&what, Destinations::Networks(networks.collect())).await?;
     settings::apply_to_interface(INTERFACE)?;
     route_answers(&attached).await?;
+    upcalls::check(&attached.gateways).await?;
     tracing::info!(node = %setup.node, addresses = ?attached.addresses, "host side set up");
     Ok(attached)
 }
