@@ -30,6 +30,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::discovery::v1 as discovery;
 
@@ -68,9 +69,8 @@ pub(crate) struct Services {
     claims: Claims,
     /// Services to look at again.
     suspects: BTreeSet<ServiceId>,
-    /// Services that need an address and have none. They are tried again when a claim has changed.
-    waiting: BTreeSet<ServiceId>,
-    has_released: bool,
+    /// Services that need an address from a network, and have none. They are tried again when an address in it is released.
+    waiting: BTreeMap<IpNet, BTreeSet<ServiceId>>,
     /// Services that may lack an address in their status.
     unstored: BTreeSet<ServiceId>,
     rows: ServiceRows,
@@ -101,8 +101,7 @@ impl Services {
             selecting: BTreeMap::new(),
             claims: Claims::default(),
             suspects: BTreeSet::new(),
-            waiting: BTreeSet::new(),
-            has_released: false,
+            waiting: BTreeMap::new(),
             unstored: BTreeSet::new(),
             rows: ServiceRows::default(),
             dns: Vec::new(),
@@ -155,8 +154,7 @@ impl Services {
         let affected = self.claims.set(id, None, BTreeMap::new());
         self.suspects.extend(affected);
         self.suspects.remove(id);
-        self.waiting.remove(id);
-        self.has_released = true;
+        self.stop_waiting(id);
         self.entries.remove(id);
         self.headless.remove(id);
         problems.set(Subject::Service(id.clone()), Vec::new());
@@ -280,14 +278,13 @@ impl Services {
             to_claim.extend(affected.filter(|other| !seen.contains(other)));
             seen.insert(id);
         }
-        if std::mem::take(&mut self.has_released) || !seen.is_empty() {
-            seen.append(&mut self.waiting);
-        }
+        seen.append(&mut self.take_waiting());
         let mut to_assign = seen.clone();
         while let Some(id) = to_assign.pop_first() {
             self.assign(&id);
             let affected = self.claim(&id, cluster).into_iter();
-            let others: Vec<ServiceId> = affected.filter(|it| !seen.contains(it)).collect();
+            let mut others: Vec<ServiceId> = affected.filter(|it| !seen.contains(it)).collect();
+            others.extend(self.take_waiting());
             seen.extend(others.iter().cloned());
             to_assign.extend(others);
         }
@@ -311,7 +308,22 @@ impl Services {
         self.claims.set(id, spec.created.as_ref(), claims)
     }
 
+    /// Returns the waiting Services that an address has become free for.
+    fn take_waiting(&mut self) -> BTreeSet<ServiceId> {
+        let released = self.claims.take_released();
+        let has_room = |network: &IpNet| released.iter().any(|it| network.contains(it));
+        let waiting = self.waiting.extract_if(.., |network, _| has_room(network));
+        waiting.flat_map(|(_, services)| services).collect()
+    }
+
+    fn stop_waiting(&mut self, id: &ServiceId) {
+        for services in self.waiting.values_mut() {
+            services.remove(id);
+        }
+    }
+
     fn assign(&mut self, id: &ServiceId) {
+        self.stop_waiting(id);
         let Some(entry) = self.entries.get_mut(id) else {
             return;
         };
@@ -321,8 +333,8 @@ impl Services {
         };
         let assigned = &entry.assigned;
         entry.assigned = assigned.choose(id, spec, &self.claims, &self.settings);
-        if entry.assigned.lacks_address(spec) {
-            self.waiting.insert(id.clone());
+        for network in entry.assigned.lacking(spec, &self.settings) {
+            self.waiting.entry(*network).or_default().insert(id.clone());
         }
     }
 

@@ -89,9 +89,17 @@ impl Assigned {
         assigned
     }
 
-    /// Returns whether a Service still lacks an address.
-    pub(super) fn lacks_address(&self, spec: &Spec) -> bool {
-        spec.wants_cluster && self.cluster.is_empty() || spec.wants_pool && self.pool.is_empty()
+    /// The networks from which a Service still lacks an address.
+    pub(super) fn lacking<'a>(
+        &self,
+        spec: &Spec,
+        settings: &'a Settings,
+    ) -> impl Iterator<Item = &'a IpNet> {
+        let cluster = spec.wants_cluster && self.cluster.is_empty();
+        let pool = spec.wants_pool && self.pool.is_empty();
+        let cluster = cluster.then_some(&settings.service_cidrs);
+        let pool = pool.then_some(&settings.load_balancer_pool);
+        cluster.into_iter().chain(pool).flatten()
     }
 }
 
@@ -120,7 +128,8 @@ impl Spec {
         }
         let external = self.external.iter().map(|it| {
             let origin = match it.source {
-                Source::Given | Source::Kept => Origin::Held,
+                Source::Given => Origin::Given,
+                Source::Kept(tenure) => Origin::Recorded(tenure),
                 Source::Named | Source::ExternalIp => Origin::Requested,
             };
             (it.at.address, origin)

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use super::ingress::Tenure;
 use crate::index::id::ServiceId;
 use crate::index::protocol::Protocol;
 
@@ -32,8 +33,10 @@ pub(super) enum Origin {
     Cluster,
     /// It is a cluster address that weft has assigned.
     AssignedCluster,
-    /// A load balancer has given it to the Service: the status has it, and the Service's author cannot write there.
-    Held,
+    /// Another load balancer has given it to the Service: the status has it, and the Service's author cannot write there.
+    Given,
+    /// weft has recorded the address in the status. Any Service can get there by naming the address with a free port, so the earlier record counts.
+    Recorded(Tenure),
     /// The Service names it.
     Requested,
     /// The Service names none, and was assigned this one.
@@ -48,6 +51,8 @@ type Rank = (Origin, Option<String>, ServiceId);
 pub(super) struct Claims {
     claimants: BTreeMap<Claim, BTreeSet<Rank>>,
     of: BTreeMap<ServiceId, BTreeMap<Claim, Rank>>,
+    /// Addresses that have lost their last claimant since [`Claims::take_released`].
+    released: BTreeSet<IpAddr>,
 }
 
 impl Claims {
@@ -84,8 +89,19 @@ impl Claims {
             affected.extend(ranks.iter().map(|(_, _, other)| other.clone()));
             ranks.insert(rank.clone());
         }
+        let is_free = |claim: &&Claim| !self.claimants.contains_key(*claim);
+        for claim in before.keys().filter(is_free) {
+            if let Claim::Address(address) | Claim::External(address) = claim {
+                self.released.insert(*address);
+            }
+        }
         affected.remove(service);
         affected
+    }
+
+    /// Returns the addresses that have become free since the last call.
+    pub(super) fn take_released(&mut self) -> BTreeSet<IpAddr> {
+        std::mem::take(&mut self.released)
     }
 
     /// The Service that has what is claimed.

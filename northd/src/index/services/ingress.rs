@@ -12,6 +12,7 @@ use std::net::IpAddr;
 
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::Timestamp;
 
 /// Field of a Service with its load balancer addresses. A [`Note`](crate::index::Note) for it has those of weft, separated by commas; empty if weft
 /// has none there.
@@ -25,12 +26,21 @@ pub const LOAD_BALANCER_CLASS: &str = "weft.dev/load-balancer";
 pub(crate) struct Ingress {
     /// Addresses that weft has recorded as its own. Another controller may have removed them from the list since.
     pub(crate) recorded: BTreeSet<IpAddr>,
-    /// True if weft has allocated the recorded addresses; false if the Service had named them.
-    pub(crate) is_allocated: bool,
+    /// Since when, and why, the Service has the recorded addresses.
+    pub(crate) tenure: Tenure,
     /// Entries of recorded addresses.
     own: Vec<core::LoadBalancerIngress>,
     /// Entries of other controllers.
     pub(crate) others: Vec<core::LoadBalancerIngress>,
+}
+
+/// The right of a Service to its recorded addresses. Of two Services with the same address, the one with the lower value has had it first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Tenure {
+    /// Time at which the last of the addresses was recorded, in whole seconds. `None` if an earlier version wrote them.
+    since: Option<Timestamp>,
+    /// True if the Service had named the addresses. weft allocates only addresses that no Service has, so this decides within a second.
+    pub(crate) is_named: bool,
 }
 
 impl Ingress {
@@ -43,6 +53,10 @@ impl Ingress {
         let entries = entries.into_iter().flatten();
         let record = status.conditions.iter().flatten();
         let record = record.into_iter().find(|it| it.type_ == RECORD);
+        let tenure = record.map(|record| Tenure {
+            since: Some(record.last_transition_time.0),
+            is_named: record.reason != ALLOCATED,
+        });
         let recorded = match record {
             Some(record) => read(&record.message),
             None if is_from_earlier_version(service) => {
@@ -55,7 +69,7 @@ impl Ingress {
         };
         let (own, others) = entries.cloned().partition(is_own);
         Self {
-            is_allocated: record.is_none_or(|record| record.reason == ALLOCATED),
+            tenure: tenure.unwrap_or_default(),
             recorded,
             own,
             others,
@@ -70,6 +84,12 @@ impl Ingress {
     /// Virtual addresses that other controllers have added.
     pub(crate) fn others(&self) -> BTreeSet<IpAddr> {
         self.others.iter().filter_map(virtual_address).collect()
+    }
+
+    /// Returns whether another controller has written that a proxy has this address.
+    pub(crate) fn is_of_a_proxy(&self, address: IpAddr) -> bool {
+        let mut proxies = self.others.iter().filter(|entry| is_proxy(entry));
+        proxies.any(|entry| entry.ip.as_ref().and_then(|it| it.parse().ok()) == Some(address))
     }
 
     /// Returns whether the status has to be written for these addresses of weft's.
@@ -114,8 +134,10 @@ pub(crate) fn status_with(
             true => ALLOCATED,
             false => REQUESTED,
         };
+        let is_nothing_new = addresses.is_subset(&known.recorded);
+        let since = known.tenure.since.filter(|_| is_nothing_new);
         conditions.push(Condition {
-            last_transition_time: now,
+            last_transition_time: since.map_or(now, Time),
             message: texts.join(","),
             observed_generation: None,
             reason: reason.into(),
@@ -149,9 +171,13 @@ fn named(service: &core::Service) -> BTreeSet<IpAddr> {
 
 /// The address of an entry. `None` for a host name, and for a proxy: it has its address itself, and connects to a node port.
 fn virtual_address(entry: &core::LoadBalancerIngress) -> Option<IpAddr> {
-    let is_proxy = entry.ip_mode.as_deref() == Some("Proxy");
-    let address = entry.ip.as_deref().filter(|_| !is_proxy)?;
+    let address = entry.ip.as_deref().filter(|_| !is_proxy(entry))?;
     address.parse().ok()
+}
+
+/// Returns whether an entry is that of a proxy.
+pub(super) fn is_proxy(entry: &core::LoadBalancerIngress) -> bool {
+    entry.ip_mode.as_deref() == Some("Proxy")
 }
 
 fn entry(address: IpAddr) -> core::LoadBalancerIngress {

@@ -8,6 +8,7 @@ mod read;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use super::ingress::Tenure;
 use crate::index::protocol::Protocol;
 
 pub(super) use self::read::read;
@@ -75,7 +76,7 @@ pub(crate) enum Source {
     /// The annotation `weft.dev/load-balancer-ip`, or `spec.loadBalancerIP`.
     Named,
     /// The status: the Service had the address earlier, and weft recorded it.
-    Kept,
+    Kept(Tenure),
     /// The status: another controller has written the address.
     Given,
 }

@@ -80,7 +80,7 @@ impl Services {
         };
         let router = cluster.router_of(&id.namespace);
         let own = spec.external.iter();
-        let own = own.filter(|it| matches!(it.source, Source::Named | Source::Kept));
+        let own = own.filter(|it| matches!(it.source, Source::Named | Source::Kept(_)));
         let own = own.map(|external| external.at.address);
         let others = entry.status.ingress.others();
         let is_served = |address: &IpAddr| {

@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1 as core;
 use super::read::Reading;
 use super::{Address, External, Source};
 use crate::index::annotations::{self, LOAD_BALANCER_IP};
-use crate::index::services::ingress::{INGRESS, Ingress, LOAD_BALANCER_CLASS};
+use crate::index::services::ingress::{INGRESS, Ingress, LOAD_BALANCER_CLASS, is_proxy};
 
 /// The load balancer addresses of a Service.
 #[derive(Default)]
@@ -54,7 +54,7 @@ impl Reading<'_> {
     ) -> Balancer {
         let ranges = spec.load_balancer_source_ranges.as_ref();
         if ranges.is_some_and(|ranges| !ranges.is_empty()) {
-            let message = "cannot be enforced yet, so the Service gets no load balancer address; remove it to allow all clients";
+            let message = "cannot be enforced yet, so weft serves no load balancer address of the Service; remove it to allow all clients";
             self.problem("spec.loadBalancerSourceRanges", message);
             return Balancer::default();
         }
@@ -82,24 +82,30 @@ impl Reading<'_> {
                 ..Balancer::default()
             };
         }
-        let named = self.named(annotation, spec);
+        let mut named = self.named(annotation, spec);
         let names_none = named.is_empty();
+        // Clients have to pass the proxy, which may end TLS or add a header.
+        named.retain(|named| !ingress.is_of_a_proxy(named.address));
+        // weft fills an empty list again.
+        let mut own = match ingress.others.is_empty() {
+            true => ingress.recorded.clone(),
+            false => ingress.own(),
+        };
         // The configuration may have changed since weft wrote these into the status.
-        let mut own = ingress.own();
         own.retain(|address| self.settings.refusal(*address).is_none());
         // Once weft has recorded an address, no other Service takes it by naming it too. That holds even if another controller replaces the list.
         let (recorded, named): (Vec<_>, Vec<_>) = named.into_iter().partition(|named| {
             ingress.recorded.contains(&named.address)
                 && self.settings.refusal(named.address).is_none()
         });
-        addresses.extend(from(Source::Kept, recorded));
+        addresses.extend(from(Source::Kept(ingress.tenure), recorded));
         addresses.extend(from(Source::Named, named));
-        if names_none && ingress.is_allocated {
+        if names_none && !ingress.tenure.is_named {
             let kept = own.into_iter().map(|address| Address {
                 address,
                 field: INGRESS.to_owned(),
             });
-            addresses.extend(from(Source::Kept, kept.collect()));
+            addresses.extend(from(Source::Kept(ingress.tenure), kept.collect()));
         }
         // Without a class, the load balancer that has come first serves the Service.
         let is_served_elsewhere =
@@ -131,7 +137,7 @@ impl Reading<'_> {
     /// The virtual addresses in the status that other controllers have written.
     fn given(&mut self, ingress: &Ingress) -> Vec<Address> {
         let entries = ingress.others.iter();
-        let virtual_ones = entries.filter(|entry| entry.ip_mode.as_deref() != Some("Proxy"));
+        let virtual_ones = entries.filter(|entry| !is_proxy(entry));
         let texts = virtual_ones.filter_map(|entry| entry.ip.as_ref());
         self.addresses(INGRESS, texts)
     }

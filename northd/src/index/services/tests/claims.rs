@@ -118,7 +118,7 @@ fn a_problem_names_its_field_and_the_other_fields_are_used() {
             json!({"type": "LoadBalancer", "allocateLoadBalancerNodePorts": false,
                 "loadBalancerIP": "198.51.100.1", "loadBalancerSourceRanges": ["192.0.2.0/24"]}),
             &web,
-            "spec.loadBalancerSourceRanges: cannot be enforced yet, so the Service gets no load balancer address; remove it to allow all clients",
+            "spec.loadBalancerSourceRanges: cannot be enforced yet, so weft serves no load balancer address of the Service; remove it to allow all clients",
         ),
     ];
     for (spec, expected, message) in cases {

@@ -47,6 +47,12 @@ fn with_entries(mut service: Value, entries: Value) -> Value {
 /// Applies a Service, and writes its status as weft does, until nothing is left to write.
 #[track_caller]
 fn settle(index: &mut Index, service: &mut Value) {
+    settle_at(0, index, service);
+}
+
+/// Like [`settle`], at a time in seconds.
+#[track_caller]
+fn settle_at(second: i64, index: &mut Index, service: &mut Value) {
     for _ in 0..3 {
         index.apply(object(service.clone()));
         let notes = index.translate().notes.into_iter();
@@ -57,7 +63,7 @@ fn settle(index: &mut Index, service: &mut Value) {
         };
         index.noted(note);
         let read: core::Service = serde_json::from_value(service.clone()).unwrap();
-        let now = Time(Timestamp::UNIX_EPOCH);
+        let now = Time(Timestamp::from_second(second).unwrap());
         let status = status_with(&read, &ingress::read(&note.value), now);
         service["status"] = serde_json::to_value(status).unwrap();
     }
@@ -212,6 +218,80 @@ fn a_named_address_that_a_service_has_cannot_be_taken_by_an_older_one() {
     let mut replaced = with_entries(web, json!([{"ip": "192.0.2.77"}]));
     settle(&mut index, &mut replaced);
     assert_eq!(served(&index, "old"), [""; 0]);
+}
+
+#[test]
+fn an_older_service_that_shares_an_address_cannot_move_to_the_port_of_another() {
+    let web = balancer("web", 2012, json!({}));
+    let given = with_entries(web.clone(), json!([{"ip": "198.51.100.7"}]));
+    let named = annotated(web.clone(), "198.51.100.7");
+    for (mut web, second) in [(web, 10), (given, 0), (named, 11)] {
+        let mut index = cluster(&[POOL], &[EXTERNAL]);
+        settle_at(10, &mut index, &mut web);
+        let own = served(&index, "web");
+        let sharing = json!({"loadBalancerIP": own[0], "ports": [{"port": 81}]});
+        let mut old = balancer("old", 2001, sharing);
+        settle_at(second, &mut index, &mut old);
+        assert_eq!(shown(&old), own, "a free port of the address");
+        if web["status"]["conditions"].is_array() {
+            // weft fills the list again, and the Service stays the first.
+            web = with_entries(web, json!([]));
+            settle_at(20, &mut index, &mut web);
+        }
+        old["spec"]["ports"] = json!([{"port": 80}, {"port": 81}]);
+        settle_at(30, &mut index, &mut old);
+        let mut restarted = cluster(&[POOL], &[EXTERNAL]);
+        settle_at(40, &mut restarted, &mut old);
+        settle_at(40, &mut restarted, &mut web);
+        for index in [index, restarted] {
+            assert_eq!(served(&index, "web"), own, "{web}");
+            let [told] = messages(&index).try_into().expect("one message");
+            assert!(told.contains("is served by Service shop/web"), "{told}");
+        }
+    }
+}
+
+#[test]
+fn a_named_address_is_left_to_the_proxy_that_another_controller_reports_there() {
+    let named = json!({"loadBalancerIP": "198.51.100.7"});
+    let proxy = json!([{"ip": "198.51.100.7", "ipMode": "Proxy"}]);
+    for pools in [&[][..], &[POOL]] {
+        let mut index = cluster(pools, &[EXTERNAL]);
+        let mut web = balancer("web", 2010, named.clone());
+        settle(&mut index, &mut web);
+        let mut web = with_entries(web, proxy.clone());
+        settle(&mut index, &mut web);
+        assert_eq!(served(&index, "web"), [""; 0]);
+        assert_eq!(web["status"]["loadBalancer"]["ingress"], proxy);
+    }
+}
+
+#[test]
+fn services_that_wait_for_an_address_are_translated_only_when_one_is_released() {
+    let mut index = cluster(&["203.0.113.0/30"], &[EXTERNAL]);
+    for number in 1..=20 {
+        let name = format!("web-{number}");
+        index.apply(object(balancer(&name, 2000 + number, json!({}))));
+        index.translate();
+    }
+    assert_eq!(messages(&index).len(), 18);
+    let before = draft::DRAFTS.get();
+    let external = json!({"type": "ClusterIP", "externalIPs": ["198.51.100.7"]});
+    index.apply(object(balancer("other", 2100, external)));
+    index.translate();
+    index.delete(&ObjectRef::service("shop", "other"));
+    index.translate();
+    assert_eq!(draft::DRAFTS.get(), before + 1);
+    index.delete(&ObjectRef::service("shop", "web-1"));
+    index.translate();
+    assert_eq!(messages(&index).len(), 17);
+    index.apply(object(balancer(
+        "web-2",
+        2002,
+        json!({"type": "ClusterIP"}),
+    )));
+    index.translate();
+    assert_eq!(messages(&index).len(), 16);
 }
 
 #[test]
