@@ -3,6 +3,7 @@
 //!
 //! Must not: hold rows.
 
+mod any_of;
 mod rows;
 
 use std::collections::BTreeMap;
@@ -13,7 +14,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use crate::database::{
-    Database, Delta, Layout, Refusal, RowDelta, StoredRow, Table, check_condition, matches,
+    Database, Delta, Layout, Refusal, RowDelta, StoredRow, Table, check_condition,
 };
 use crate::jsonrpc::write;
 use crate::monitor::MonitorTable;
@@ -22,6 +23,7 @@ use crate::operation::json::columns_from_json;
 use crate::row::{Row, RowChange};
 use crate::value::Datum;
 
+use any_of::AnyOf;
 use rows::TableRows;
 pub(crate) use rows::{Columns, RowUpdates, column_value};
 
@@ -60,7 +62,7 @@ struct TableWatch {
     /// wire, which has no use for it.
     is_whole: bool,
     /// Watches rows for which any of these conditions holds. `None` means all rows.
-    condition: Option<Vec<Condition>>,
+    condition: Option<AnyOf>,
 }
 
 /// A change as it appears in one watch. A row that starts to match the condition is inserted; one that stops is deleted.
@@ -106,7 +108,7 @@ impl Watch {
                     delete: of.clone(),
                     modify: of,
                     is_whole,
-                    condition: request.condition.clone(),
+                    condition: request.condition.clone().map(AnyOf::new),
                 },
             );
         }
@@ -177,10 +179,7 @@ impl Watch {
     /// Memory that the conditions take.
     pub(crate) fn condition_bytes(&self) -> usize {
         let conditions = self.tables.values().flat_map(|table| &table.condition);
-        conditions.flatten().fold(0, |sum, condition| {
-            sum.saturating_add(size_of::<Condition>())
-                .saturating_add(condition.value.heap_bytes())
-        })
+        conditions.map(AnyOf::bytes).fold(0, usize::saturating_add)
     }
 
     /// `<table-updates>` of everything watched.
@@ -349,7 +348,7 @@ impl TableWatch {
     fn shows(&self, table: &Layout, uuid: Uuid, stored: &StoredRow) -> bool {
         self.condition
             .as_ref()
-            .is_none_or(|any_of| any_of.iter().any(|c| matches(table, uuid, stored, c)))
+            .is_none_or(|any_of| any_of.holds(table, uuid, stored))
     }
 
     fn see<'a>(&self, table: &Layout, change: &'a RowDelta) -> Option<Seen<'a>> {
@@ -582,7 +581,7 @@ impl<'a> Updates<'a> {
 }
 
 /// An empty list means every row, as does a list with `true` in it.
-fn condition(table: &Table, any_of: &Value) -> Result<Option<Vec<Condition>>, Refusal> {
+fn condition(table: &Table, any_of: &Value) -> Result<Option<AnyOf>, Refusal> {
     let any_of = any_of
         .as_array()
         .ok_or_else(|| syntax("\"where\" is not an array of conditions".to_owned()))?;
@@ -592,7 +591,12 @@ fn condition(table: &Table, any_of: &Value) -> Result<Option<Vec<Condition>>, Re
         check_condition(table, &condition)?;
         conditions.push(condition);
     }
-    Ok((!conditions.is_empty()).then_some(conditions))
+    if conditions.is_empty() {
+        return Ok(None);
+    }
+    let any_of = AnyOf::new(conditions);
+    any_of.check_effort(table)?;
+    Ok(Some(any_of))
 }
 
 fn find<'a>(database: &'a Database, name: &str) -> Result<(usize, &'a Table), Refusal> {

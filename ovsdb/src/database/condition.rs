@@ -2,6 +2,8 @@
 //!
 //! Must not: evaluate a condition that was not checked against the schema.
 
+use std::borrow::Cow;
+
 use uuid::Uuid;
 
 use crate::database::{Layout, Refusal, StoredRow, Table};
@@ -71,18 +73,7 @@ pub(crate) fn matches(
     stored: &StoredRow,
     condition: &Condition,
 ) -> bool {
-    let own;
-    let value = match &*condition.column {
-        "_uuid" => {
-            own = Datum::scalar(uuid);
-            &own
-        }
-        "_version" => {
-            own = Datum::scalar(stored.version);
-            &own
-        }
-        column => table.value(&stored.row, column),
-    };
+    let value = &*value_of(table, uuid, stored, &condition.column);
     let order = || match (value.as_atom(), condition.value.as_atom()) {
         (Some(value), Some(limit)) => Some(value.cmp(limit)),
         // An absent optional number is neither less nor greater than any number.
@@ -111,6 +102,20 @@ pub(crate) fn matches(
             }
             _ => true,
         },
+    }
+}
+
+/// The value of a column, `_uuid` and `_version` included.
+pub(crate) fn value_of<'a>(
+    table: &'a Layout,
+    uuid: Uuid,
+    stored: &'a StoredRow,
+    column: &str,
+) -> Cow<'a, Datum> {
+    match column {
+        "_uuid" => Cow::Owned(Datum::scalar(uuid)),
+        "_version" => Cow::Owned(Datum::scalar(stored.version)),
+        column => Cow::Borrowed(table.value(&stored.row, column)),
     }
 }
 

@@ -27,11 +27,12 @@ impl Effort {
 
     /// Counts the comparison of rows with conditions.
     pub(super) fn compare(&self, rows: usize, conditions: &[Condition]) -> Result<(), Refusal> {
-        let steps = conditions.iter().map(|condition| match condition.function {
-            Function::Includes | Function::Excludes => condition.value.len().max(1),
-            _ => 1,
-        });
-        self.step(rows.saturating_mul(steps.sum::<usize>().max(1)))
+        self.step(rows.saturating_mul(comparisons(conditions).max(1)))
+    }
+
+    /// Counts rows that an operation copies.
+    pub(super) fn copy(&self, rows: usize) -> Result<(), Refusal> {
+        self.step(rows.saturating_mul(COPY))
     }
 
     /// Counts a pass over all elements of a value.
@@ -72,10 +73,24 @@ impl Effort {
     }
 }
 
+/// Number of values that these conditions compare for one row.
+pub(crate) fn comparisons(conditions: &[Condition]) -> usize {
+    let steps = conditions.iter().map(|condition| match condition.function {
+        Function::Includes | Function::Excludes => condition.value.len().max(1),
+        _ => 1,
+    });
+    steps.sum()
+}
+
 fn add(sum: &Cell<usize>, more: usize) -> usize {
     sum.update(|sum| sum.saturating_add(more));
     sum.get()
 }
 
+/// Maximum number of values that a request compares: 500 conditions for all rows of a table with 100,000. This takes
+/// a second or two, in which all other clients wait.
+pub(crate) const COMPARED_MAX: usize = 50_000_000;
+/// Cost of a row's copy, in comparisons.
+const COPY: usize = 50;
 /// As much as the largest request can write row by row.
 const REPEATED_BYTES_MAX: usize = 32 << 20;

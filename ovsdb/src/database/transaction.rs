@@ -357,6 +357,7 @@ impl<'d> Transaction<'d> {
             }
         }
         let uuids = self.find(table, conditions)?;
+        self.effort.copy(uuids.len())?;
         self.effort
             .repeat(uuids.len(), row.iter().map(|(_, value)| value))?;
         let count = count(uuids.len());
@@ -387,6 +388,7 @@ impl<'d> Transaction<'d> {
             .iter()
             .try_for_each(|m| mutation::check(schema, m))?;
         let uuids = self.find(table, conditions)?;
+        self.effort.copy(uuids.len())?;
         self.effort
             .repeat(uuids.len(), mutations.iter().map(|it| &it.value))?;
         let count = count(uuids.len());
@@ -424,7 +426,7 @@ impl<'d> Transaction<'d> {
         columns: Option<&[Arc<str>]>,
         expected: &[Row],
     ) -> Result<bool, Refusal> {
-        let found = self.select(table, conditions)?;
+        let found = self.find(table, conditions)?;
         let schema = self.database.table(table);
         let columns: Vec<&str> = match columns {
             Some(columns) => {
@@ -449,15 +451,22 @@ impl<'d> Transaction<'d> {
             };
             columns.iter().map(value).collect()
         };
+        self.effort.copy(expected.len())?;
         let expected: BTreeSet<Vec<Datum>> = expected
             .iter()
             .map(|row| values(row, Uuid::nil(), Uuid::nil()))
             .collect();
-        let found: BTreeSet<Vec<Datum>> = found
-            .iter()
-            .map(|(uuid, stored)| values(&stored.row, *uuid, stored.version))
-            .collect();
-        Ok(found == expected)
+        let mut seen = BTreeSet::new();
+        for (uuid, stored) in found.iter().filter_map(|it| schema.rows.get_key_value(it)) {
+            let row = values(&stored.row, *uuid, stored.version);
+            if !expected.contains(&row) {
+                return Ok(false);
+            }
+            self.effort.copy(1)?;
+            row.iter().try_for_each(|it| self.effort.pass_over(it))?;
+            seen.insert(row);
+        }
+        Ok(seen.len() == expected.len())
     }
 
     fn find(&self, table: usize, conditions: &[Condition]) -> Result<Vec<Uuid>, Refusal> {
@@ -663,6 +672,41 @@ mod tests {
         };
         assert_eq!(attempt(others(10), 1), None);
         assert_eq!(attempt(others(11), 1), Some("resources exhausted"));
+        let context = Context {
+            compared_max: 8000,
+            ..context
+        };
+        let wait = |until, rows| Operation::Wait {
+            table: "Zoo".into(),
+            conditions: Vec::new(),
+            columns: Some(vec!["name".into()]),
+            until,
+            rows,
+            timeout_ms: Some(0),
+        };
+        let update = Operation::Update {
+            table: "Zoo".into(),
+            conditions: Vec::new(),
+            row: Row::new(),
+        };
+        let mutate = Operation::Mutate {
+            table: "Zoo".into(),
+            conditions: Vec::new(),
+            mutations: Vec::new(),
+        };
+        for (operation, most) in [
+            // The first row decides.
+            (wait(Until::NotEqual, Vec::new()), 80),
+            (wait(Until::Equal, vec![Row::new()]), 1),
+            (update, 1),
+            (mutate, 1),
+        ] {
+            for count in [most, most + 1] {
+                let attempt = database.attempt(&vec![operation.clone(); count], None, &context);
+                let is_done = matches!(attempt, Attempt::Done { .. });
+                assert_eq!(is_done, count == most, "{count} times {operation:?}");
+            }
+        }
         for (bytes, is_refused) in [(300_000, false), (400_000, true)] {
             let update = Operation::Update {
                 table: "Zoo".into(),

@@ -18,7 +18,7 @@ use serde_json::Value;
 use tokio::sync::{Notify, oneshot, watch};
 use uuid::Uuid;
 
-use crate::database::{Attempt, Context, Database, Delta, Output, Refusal, Rule};
+use crate::database::{Attempt, COMPARED_MAX, Context, Database, Delta, Output, Refusal, Rule};
 use crate::framing::Limits;
 use crate::mailbox::Mailbox;
 use crate::monitor::Event;
@@ -127,10 +127,7 @@ impl Core {
     const MAX_BLOCKED_BYTES_PER_SESSION: usize = 32 << 20;
     /// Maximum length of the rows in an answer. A weft client reads no longer message.
     const MAX_ANSWER_BYTES: usize = Limits::REPLIES.bytes;
-    /// Maximum number of values that a transaction compares: 500 conditions for all rows of a table with 100,000.
-    /// This takes a few seconds, in which all other clients wait.
-    const MAX_COMPARED: usize = 50_000_000;
-    /// The same for each further attempt of a transaction that waits, because every commit can cause one.
+    /// Like [`COMPARED_MAX`], for each further attempt of a transaction that waits, because every commit can cause one.
     const MAX_COMPARED_AGAIN: usize = 200_000;
 
     pub(crate) fn new(mut databases: Vec<Database>) -> Core {
@@ -422,7 +419,7 @@ impl Core {
                 let pending = pending.map_or(0, |inbox| inbox.answer_bytes);
                 let bytes = Self::MAX_ANSWER_BYTES.saturating_sub(pending);
                 let compared = match elapsed_ms {
-                    None => Self::MAX_COMPARED,
+                    None => COMPARED_MAX,
                     Some(_) => Self::MAX_COMPARED_AGAIN,
                 };
                 (bytes, compared)

@@ -273,6 +273,25 @@ fn a_monitor_may_change_its_conditions_any_number_of_times() {
 }
 
 #[test]
+fn a_monitor_may_name_any_number_of_rows_but_not_search_with_many_conditions() {
+    let mut zoo = Served::new();
+    zoo.transact(json!([insert("7", 1), insert("other", 2)]));
+    let conditions = |function: &str, count: usize| {
+        let each = (0..count).map(|n| json!(["name", function, n.to_string()]));
+        json!({"Zoo": [{"where": each.collect::<Vec<_>>()}]})
+    };
+    let named = json!(["Zoo", "m", conditions("==", 10_000)]);
+    let shown = zoo.ask("monitor_cond", named).expect("granted");
+    assert_eq!(rows(&shown).len(), 1, "{shown}");
+    for (method, first) in [("monitor_cond", "Zoo"), ("monitor_cond_change", "m")] {
+        let request = |count| json!([first, method, conditions("includes", count)]);
+        let error = zoo.ask(method, request(1_001)).expect_err("too many");
+        assert_eq!(error["error"], "resources exhausted");
+        zoo.ask(method, request(1_000)).expect("granted");
+    }
+}
+
+#[test]
 fn locks_are_granted_in_order_and_asserted() {
     let mut zoo = Served::new();
     let mut other = zoo.client(Access::ReadWrite);
