@@ -57,7 +57,10 @@ impl AclLog {
             _ => Pipeline::Ingress,
         };
         Some(AclLog {
-            name: String::from_utf8_lossy(name).into_owned(),
+            name: String::from_utf8_lossy(name)
+                .chars()
+                .take(NAME_MAX)
+                .collect(),
             severity: *Severity::ALL.get(usize::from(*severity))?,
             verdict: *Verdict::ALL.get(usize::from(*verdict))?,
             pipeline,
@@ -127,6 +130,9 @@ fn summary(packet: &Packet) -> String {
 
 /// Second byte of the userdata.
 const OPCODE: u8 = 9;
+
+/// Length of an ACL's name in the schema, in characters. A node may send a longer one.
+const NAME_MAX: usize = 63;
 
 #[cfg(test)]
 mod tests {

@@ -11,11 +11,17 @@
 //!
 //! Must not: depend on the logical network.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use openflow_rs::{Action, Field, Match, Message, NO_BUFFER, PacketIn2, PacketOut, PortNo};
+use weft_compiler::acl_log::AclLog;
+use weft_compiler::pipeline::meter;
 use weft_compiler::punt::{Request, packet};
+use weft_untrusted::Allowance;
+
+use crate::session::Note;
 
 /// Rate limit for the packet-ins of one switch.
 #[derive(Debug)]
@@ -23,6 +29,10 @@ pub(crate) struct Punts {
     /// Number of packet-ins that may be handled now, in thousandths.
     credit: u64,
     since: Instant,
+    /// Rates of the node's meters for reports of ACLs, by meter.
+    report_rates: BTreeMap<u32, u32>,
+    /// Limits the reports to what these meters let pass.
+    reports: Allowance,
 }
 
 impl Punts {
@@ -30,7 +40,30 @@ impl Punts {
         Punts {
             credit: BURST * 1000,
             since: now,
+            report_rates: BTreeMap::new(),
+            reports: Allowance::new(0, SECOND),
         }
+    }
+
+    /// Notes whether the node should have a meter.
+    pub(crate) fn meter_changed(&mut self, id: u32, is_wanted: bool) {
+        let Some(rate) = meter::rate_of_reports(id) else {
+            return;
+        };
+        match is_wanted {
+            true => self.report_rates.insert(id, rate),
+            false => self.report_rates.remove(&id),
+        };
+        // A meter's burst is as large as its rate.
+        let most = self.report_rates.values().map(|rate| *rate as usize * 2);
+        self.reports = Allowance::new(most.sum(), SECOND);
+    }
+
+    /// Returns the log line for the report of an ACL. `None` if it is invalid, or if the node sends more reports than its meters allow.
+    pub(crate) fn report(&mut self, packet: &PacketIn2, now: Instant) -> Option<Note> {
+        let is_allowed = self.reports.take(1, now) && self.is_affordable(now);
+        let report = is_allowed.then(|| AclLog::decode(&packet.userdata))??;
+        Some(Note::Acl(report.severity, report.line(&packet.packet)))
     }
 
     /// Returns the packet-out that answers a packet. `None` if it needs no answer, or the rate limit is exceeded.
@@ -46,7 +79,7 @@ impl Punts {
     }
 
     /// Returns whether another packet-in may be handled now.
-    pub(crate) fn is_affordable(&mut self, now: Instant) -> bool {
+    fn is_affordable(&mut self, now: Instant) -> bool {
         let passed = now.saturating_duration_since(self.since);
         let earned = u64::try_from(passed.as_millis()).unwrap_or(u64::MAX);
         // Times below a millisecond count towards the next call.
@@ -92,6 +125,7 @@ fn restored(metadata: &Match) -> Vec<Action> {
 const RATE: u64 = 800;
 /// Maximum number of packet-ins at once.
 const BURST: u64 = 800;
+const SECOND: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests;

@@ -376,6 +376,7 @@ impl Session {
             self.groups.want(&id, group);
         }
         for (id, meter) in delivery.meters {
+            self.punts.meter_changed(id, meter.is_some());
             self.meters.want(&id, meter);
         }
         self.connections.begin_zones(delivery.stale_zones);
@@ -437,12 +438,7 @@ impl Session {
                 self.host_probes.answered(&packet, now, self.probe, effects);
             }
             Message::PacketIn2(packet) if AclLog::is_report(&packet.userdata) => {
-                if let Some(report) = AclLog::decode(&packet.userdata)
-                    && self.punts.is_affordable(now)
-                {
-                    let line = report.line(&packet.packet);
-                    effects.push(Effect::Note(Note::Acl(report.severity, line)));
-                }
+                effects.extend(self.punts.report(&packet, now).map(Effect::Note));
             }
             Message::PacketIn2(packet) => {
                 // Transaction ID 0 belongs to no request, so that an error about this message is not taken for another one's.

@@ -109,6 +109,14 @@ pub fn meter_of_rate(rate: u32) -> u32 {
     BEFORE_RATES.saturating_add(rate.clamp(1, MAX_RATE))
 }
 
+/// Returns the rate of a meter for reports of ACLs, in packets per second. `None` for other meters.
+#[must_use]
+pub fn rate_of_reports(id: u32) -> Option<u32> {
+    let is_for_reports = id == Punt::Log.meter() || id > BEFORE_RATES;
+    let meter = meter(id).filter(|_| is_for_reports)?;
+    Some(meter.bands.first()?.rate)
+}
+
 /// Returns the meter with this number, in the form in which a switch reports it. `None` if there is no such meter.
 #[must_use]
 pub fn meter(id: u32) -> Option<Meter> {

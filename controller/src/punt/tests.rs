@@ -97,3 +97,30 @@ fn packet_ins_above_the_rate_limit_are_dropped() {
     assert_eq!(answered(began + Duration::from_millis(500)), 400);
     assert_eq!(answered(began + Duration::from_secs(3600)), 800);
 }
+
+#[test]
+fn a_node_logs_no_more_reports_of_acls_than_its_meters_let_pass() {
+    let report = AclLog {
+        name: "x".repeat(60_000),
+        severity: weft_expr::Severity::Alert,
+        verdict: weft_expr::Verdict::Drop,
+        pipeline: weft_expr::Pipeline::Egress,
+    };
+    let packet = packet_in(report.encode().into());
+    let mut now = Instant::now();
+    let mut punts = Punts::new(now);
+    let (usual, slow) = (meter::Punt::Log.meter(), meter::meter_of_rate(7));
+    for (id, is_wanted, expected) in [
+        (meter::Punt::Reject.meter(), true, 0),
+        (usual, true, 200),
+        (slow, true, 214),
+        (usual, false, 14),
+    ] {
+        now += SECOND;
+        punts.meter_changed(id, is_wanted);
+        let notes = Vec::from_iter((0..500).filter_map(|_| punts.report(&packet, now)));
+        assert_eq!(notes.len(), expected);
+        let is_short = |note: &Note| matches!(note, Note::Acl(_, line) if line.len() < 200);
+        assert!(notes.iter().all(is_short));
+    }
+}
