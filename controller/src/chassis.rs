@@ -112,6 +112,8 @@ pub struct Chassis {
     facts: Option<Arc<Facts>>,
     /// Reported problems that still exist.
     complaints: BTreeSet<String>,
+    /// See [`Chassis::faults`].
+    faults: Vec<String>,
     lines: Allowance,
     /// True if more problems exist than were reported.
     has_unreported: bool,
@@ -177,6 +179,7 @@ impl Chassis {
             transaction: Turn::Free,
             facts: None,
             complaints: BTreeSet::new(),
+            faults: Vec::new(),
             lines: Allowance::of_log_lines(),
             has_unreported: false,
             failure: None,
@@ -279,6 +282,11 @@ impl Chassis {
         times.min().filter(|_| self.synchronized)
     }
 
+    /// The first of the current problems, whether they were reported or not.
+    pub(crate) fn faults(&self) -> &[String] {
+        &self.faults
+    }
+
     fn apply(&mut self, changes: &[RowChange]) {
         for change in changes {
             self.rows.apply(change);
@@ -330,6 +338,8 @@ impl Chassis {
             self.facts = Some(facts.clone());
             effects.push(Effect::Facts(facts));
         }
+        let faults = complaints.iter().take(FAULTS_MAX);
+        self.faults = faults.map(|it| printable(it, COMPLAINT_MAX)).collect();
         self.complain(&complaints, now, effects);
     }
 
@@ -531,6 +541,8 @@ fn ofport(number: i64) -> Option<Ofport> {
 
 /// Maximum length of a reported problem, in characters. It contains text of the node.
 const COMPLAINT_MAX: usize = 512;
+/// Number of problems that the status of a node has.
+const FAULTS_MAX: usize = 3;
 /// Pause after a refused transaction.
 const RETRY_WAIT: Duration = Duration::from_secs(5);
 const DEFAULT_MTU: u16 = 1500;

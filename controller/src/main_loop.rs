@@ -592,6 +592,7 @@ impl Main {
             Report::Counters(counters) => self.observer.counted(&node, counters, now().epoch_ms),
             Report::Repaired(flows) => self.observer.repaired(&node, flows, now().epoch_ms),
             Report::Trouble(reason) => status.trouble = reason,
+            Report::Faults(faults) => self.observer.set_faults(&node, faults),
             Report::Link(link) => {
                 status.openflow = link == crate::cluster::Link::Up;
                 self.observer

@@ -43,6 +43,8 @@ pub(crate) enum Report {
     OvsdbConnected(bool),
     /// Why the node's database cannot be reached. Empty once it can.
     Trouble(String),
+    /// What is wrong in the node's database now.
+    Faults(Vec<String>),
     Link(Link),
     /// The switch is connected, but has not answered since this time. `None` once it does.
     Silent(Option<std::time::Instant>),

@@ -49,6 +49,7 @@ struct Observed {
     drops_per_minute: Option<u64>,
     drop_rates: BTreeMap<DropReason, u64>,
     repaired: usize,
+    faults: Vec<String>,
 }
 
 impl Observer {
@@ -182,6 +183,13 @@ impl Observer {
         }
     }
 
+    /// Takes the current problems in a node's database.
+    pub fn set_faults(&mut self, name: &NodeName, faults: Vec<String>) {
+        if let Some(node) = self.nodes.get_mut(name) {
+            node.faults = faults;
+        }
+    }
+
     /// Takes the counters of a node's switch.
     pub fn counted(&mut self, name: &NodeName, counters: Counters, now_ms: u64) {
         let Some(node) = self.nodes.get_mut(name) else {
@@ -298,6 +306,7 @@ impl Observer {
                 drops_per_minute: node.drops_per_minute,
                 drop_rates: node.drop_rates.clone(),
                 flows_repaired: node.repaired,
+                faults: node.faults.clone(),
                 ..Node::default()
             };
             (name.to_string(), node)

@@ -80,6 +80,9 @@ pub struct Node {
     pub state_ms: u64,
     /// Why its host does not work.
     pub host_trouble: Option<String>,
+    /// A line for each of the first problems in its Open vSwitch database.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<String>,
     /// Number of attached pods.
     pub pods: usize,
     /// Number of flows that it should have.

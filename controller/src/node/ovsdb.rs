@@ -164,7 +164,12 @@ impl Task {
         let now = Instant::now();
         let is_recorded = self.track.is_some();
         let recorded = is_recorded.then(|| recording::chassis_event(&event));
+        let faults = self.chassis.faults().to_vec();
         let effects = self.chassis.handle(event, now);
+        if self.chassis.faults() != faults {
+            let faults = self.chassis.faults().to_vec();
+            self.reporter.report(Report::Faults(faults)).await;
+        }
         if let (Some(track), Some(recorded)) = (&self.track, recorded) {
             let effects = effects.iter().map(recording::chassis_effect).collect();
             track.write(now, recorded, effects).await;

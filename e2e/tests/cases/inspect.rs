@@ -134,10 +134,19 @@ pub async fn a_trace_names_the_cause_and_agrees_with_real_packets() -> Result<()
 pub async fn a_node_that_stops_is_first_in_every_answer_until_it_returns() -> Result<()> {
     lab::run(2, &shop(), async |lab| {
         expect_an_outage(lab);
+        lab.expect("is not an MTU");
         lab.pods(PODS).await?;
         let node = lab.fabric.node("n2").context("n2")?;
         let flows = switch::flows(node).await?.len();
         let flows = format!("{flows}/{flows}");
+        answers("nodes", 0, &["n1    ok", "n2    ok", &flows]).await?;
+        let mtu = format!("external_ids:{}", weft_schema::keys::UNDERLAY_MTU);
+        let good = node.vsctl(&["get", "Open_vSwitch", ".", &mtu]).await?;
+        let [bad, good] = ["large", good.trim()].map(|value| format!("{mtu}={value}"));
+        node.vsctl(&["set", "Open_vSwitch", ".", &bad]).await?;
+        answers("status", 0, &["Node n2 has a problem", "is not an MTU"]).await?;
+        answers("nodes", 1, &["n2    misconfigured", "n1    ok"]).await?;
+        node.vsctl(&["set", "Open_vSwitch", ".", &good]).await?;
         answers("nodes", 0, &["n1    ok", "n2    ok", &flows]).await?;
         // A switch that hangs keeps its connection.
         let pid = std::fs::read_to_string(node.directory().join("ovs-vswitchd.pid"))?;

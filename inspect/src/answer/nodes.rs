@@ -16,6 +16,7 @@ pub(super) enum State {
     Refusing,
     Behind,
     NoHost,
+    Misconfigured,
     /// The replica that keeps it was not asked, or has not answered. Its database answers.
     Elsewhere,
     Fine,
@@ -28,6 +29,7 @@ impl Node {
             _ if self.flows_refused > 0 || !self.refused.is_empty() => State::Refusing,
             _ if self.behind_ms > Some(BEHIND_MS) => State::Behind,
             _ if self.host_trouble.is_some() => State::NoHost,
+            _ if !self.faults.is_empty() => State::Misconfigured,
             _ if !self.is_kept => State::Elsewhere,
             _ => State::Fine,
         }
@@ -45,6 +47,7 @@ impl Node {
             State::Refusing => format!("refuses {}", count(self.flows_refused.max(1), "flow")),
             State::Behind => format!("is {} behind", duration(self.behind_ms.unwrap_or(0))),
             State::NoHost => "has a host that does not answer".to_owned(),
+            State::Misconfigured => "has a problem in its Open vSwitch".to_owned(),
             State::Elsewhere => "is kept by another replica".to_owned(),
             State::Fine => "works".to_owned(),
         }
@@ -57,6 +60,7 @@ impl Node {
             State::Refusing => "refuses flows",
             State::Behind => "behind",
             State::NoHost => "host fails",
+            State::Misconfigured => "misconfigured",
             State::Elsewhere => "another replica's",
             State::Fine => "ok",
         };
@@ -85,11 +89,14 @@ impl Node {
                 .iter()
                 .map(|it| format!("Its host: {it}.")),
         );
+        details.extend(self.faults.iter().map(|it| format!("Its database: {it}.")));
         let remedy = match self.state() {
             State::Unreachable => "Check the node and its Open vSwitch.",
             State::Behind => "Check the load of its ovs-vswitchd.",
             State::NoHost => "weft-cni setup restores it. In Kubernetes, weft runs that by itself.",
-            State::Refusing | State::Elsewhere | State::Fine => return details,
+            State::Refusing | State::Misconfigured | State::Elsewhere | State::Fine => {
+                return details;
+            }
         };
         details.push(remedy.to_owned());
         details
