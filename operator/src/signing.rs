@@ -22,8 +22,9 @@ use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 use tokio::time::Instant;
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 use weft_stream::pki::{Period, Request};
+use weft_untrusted::Allowance;
 
 use crate::trust::{Trust, VALID};
 
@@ -39,6 +40,8 @@ pub(crate) async fn answer_requests(client: Client, namespace: &str, trust: &Tru
     // Names of the requests to answer: new ones, and those for which the last attempt failed.
     let mut waiting = BTreeSet::new();
     let mut retry_at = Instant::now();
+    // Every user and node that may create requests can cause these lines. The request itself has the reason for a denial.
+    let mut lines = Allowance::of_log_lines();
     loop {
         tokio::select! {
             event = events.try_next() => match event {
@@ -58,8 +61,10 @@ pub(crate) async fn answer_requests(client: Client, namespace: &str, trust: &Tru
         }
         let mut failed = BTreeSet::new();
         for name in std::mem::take(&mut waiting) {
-            if let Err(error) = answer(&requests, &name, &setup_account, trust).await {
-                warn!(%error, request = name, "cannot answer certificate request; retrying");
+            if let Err(error) = answer(&requests, &name, &setup_account, trust, &mut lines).await {
+                if lines.take(1, Instant::now().into_std()) {
+                    warn!(%error, request = name, "cannot answer certificate request; retrying");
+                }
                 failed.insert(name);
             }
         }
@@ -74,6 +79,7 @@ async fn answer(
     name: &str,
     setup_account: &str,
     trust: &Trust,
+    lines: &mut Allowance,
 ) -> Result<(), kube::Error> {
     // Read again, because the event may be older than an answer that was already written.
     let Some(request) = requests.get_opt(name).await? else {
@@ -109,7 +115,10 @@ async fn answer(
             requests.patch_status(name, &params, &status).await?;
             info!(node, "certificate issued");
         }
-        Err(why) => warn!(request = name, "certificate request denied: {why}"),
+        Err(why) if lines.take(1, Instant::now().into_std()) => {
+            warn!(request = name, "certificate request denied: {why}");
+        }
+        Err(why) => debug!(request = name, "certificate request denied: {why}"),
     }
     Ok(())
 }
