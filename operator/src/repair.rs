@@ -9,7 +9,7 @@
 //! Each replica does this for the nodes that it keeps, because it alone has their sessions.
 //!
 //! A host may have a packet filter that drops probes and nothing else. So the condition becomes true only if the host has answered before: this replica
-//! has seen it, or the reason of the node's condition records it.
+//! has seen it, or the node's condition records it.
 //!
 //! Must not: know how a host is probed or set up.
 

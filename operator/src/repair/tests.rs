@@ -150,6 +150,20 @@ async fn a_host_that_has_never_answered_is_only_reported() {
 }
 
 #[tokio::test]
+async fn a_boot_does_not_erase_whether_a_host_has_answered() {
+    for (reason, expected) in [
+        ("WeftHostAnswers", "True WeftHostSilent"),
+        ("WeftIsSetUp", "False WeftIsSetUp"),
+    ] {
+        let server = Server::new(reason, done());
+        condition::set_missing(server.repair().nodes, "n1".to_owned()).await;
+        condition::clear(server.repair().nodes, "n1".to_owned()).await;
+        let found = settle(&server, &mut Repairs::default(), &silent()).await;
+        assert_eq!(found.0, expected);
+    }
+}
+
+#[tokio::test]
 async fn a_running_job_is_not_deleted() {
     let server = Server::new("WeftHostAnswers", json!({"active": 1}));
     let found = settle(&server, &mut Repairs::default(), &silent()).await;

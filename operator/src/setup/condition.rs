@@ -7,6 +7,8 @@
 //! | true | `WeftHostMissing` | the host is not connected to the network, for example after a boot |
 //! | true | `WeftHostSilent` | the host no longer answers probes ([`repair`](crate::repair)) |
 //!
+//! The messages of `WeftHostMissing` and `WeftIsSetUp` record whether the host has answered before, so that a boot does not erase it.
+//!
 //! Some clouds create nodes with this condition set to true. A taint keeps pods away while it is true.
 //!
 //! A completed Job shows that the node was set up, not whether its network still works. So a Job does not end `WeftHostSilent`; an answer does.
@@ -58,9 +60,9 @@ pub(crate) async fn clear(nodes: Api<Node>, node: String) {
 }
 
 /// Records that a node has booted, so its host is no longer connected.
-pub(super) async fn set_missing(nodes: Api<Node>, node: String) {
+pub(crate) async fn set_missing(nodes: Api<Node>, node: String) {
     let fault = Fault::missing(&node);
-    if let Err(error) = set(&nodes, &node, &fault, true).await {
+    if let Err(error) = set(&nodes, &node, &fault, false).await {
         warn!(%error, node, "cannot write Node condition {CONDITION} after a boot");
     }
 }
@@ -82,15 +84,31 @@ pub(crate) fn job_selector(node: &Node) -> String {
     format!("{NODE}={}", SetupNode::of(node).label())
 }
 
+/// Returns whether a condition says that the node's host no longer answers.
+pub(super) fn is_silent(condition: &NodeCondition) -> bool {
+    condition.type_ == CONDITION && condition.reason.as_deref() == Some(SILENT)
+}
+
+/// Returns whether the condition records that the host has ever answered.
+fn has_answered(condition: &NodeCondition) -> bool {
+    let message = condition.message.as_deref().unwrap_or_default();
+    matches!(condition.reason.as_deref(), Some(ANSWERS | SILENT)) || message.ends_with(HAS_ANSWERED)
+}
+
+/// Returns the message for a reason that does not show itself whether the host has answered.
+fn with_history(message: &str, has_answered: bool) -> String {
+    [message, if has_answered { HAS_ANSWERED } else { "" }].concat()
+}
+
 async fn end_setup(nodes: &Api<Node>, name: &str) -> Result<(), kube::Error> {
     let Some(current) = read(nodes, name).await? else {
         return Ok(());
     };
-    if current.status == "False" || current.reason.as_deref() == Some(SILENT) {
+    if current.status == "False" || is_silent(&current) {
         return Ok(());
     }
-    let message = "weft has set this node up";
-    write(nodes, name, &current, ("False", SET_UP, message)).await
+    let message = with_history("weft has set this node up", has_answered(&current));
+    write(nodes, name, &current, ("False", SET_UP, &message)).await
 }
 
 /// Records that the node's host answers.
@@ -116,18 +134,18 @@ pub(crate) async fn set(
     let Some(current) = read(nodes, name).await? else {
         return Ok(true);
     };
-    let reason = current.reason.as_deref();
-    let has_worked = has_worked || matches!(reason, Some(ANSWERS | SILENT));
+    let has_worked = has_worked || has_answered(&current);
     if fault.reason == SILENT && !has_worked {
         // The host is connected, so it is no longer missing.
         end_setup(nodes, name).await?;
         return Ok(false);
     }
+    let message = with_history(&fault.message, has_worked && fault.reason == MISSING);
     let is_written = current.status == "True"
-        && reason == Some(fault.reason)
-        && current.message.as_ref() == Some(&fault.message);
+        && current.reason.as_deref() == Some(fault.reason)
+        && current.message.as_ref() == Some(&message);
     if !is_written {
-        let value = ("True", fault.reason, &*fault.message);
+        let value = ("True", fault.reason, &*message);
         write(nodes, name, &current, value).await?;
     }
     Ok(true)
@@ -174,3 +192,5 @@ const SET_UP: &str = "WeftIsSetUp";
 const ANSWERS: &str = "WeftHostAnswers";
 const MISSING: &str = "WeftHostMissing";
 const SILENT: &str = "WeftHostSilent";
+/// End of a message, if the host has answered at an earlier time.
+const HAS_ANSWERED: &str = "; its host has answered before";

@@ -12,8 +12,9 @@
 //!
 //! A node is ready if its kubelet says so and its host answers. The next nodes have their turn when all earlier ones are set up and
 //! ready, and the first one has been so for [`PROVEN_AFTER`]. So a version that fails stops at its first nodes.
-//! Nodes do not wait for a node that was not ready before its setup began: it is down, or it is joining. If the nodes are to trust
-//! other CAs, they wait for a setup that fails no longer than [`AWAITED_MAX`].
+//! Nodes do not wait for a node that was not ready before its setup began: it is down, or it is joining. They do wait for a silent
+//! host, because its repair begins another setup. If the nodes are to trust other CAs,
+//! they wait for a setup that fails no longer than [`AWAITED_MAX`].
 //!
 //! Invariant: a node never has two Jobs at a time, because they would undo each other's work.
 //!
@@ -36,6 +37,8 @@ pub(super) struct SetupNode {
     pub(super) addresses: Vec<String>,
     /// Time since which the node is not ready, in seconds since 1970. `None` if it is ready.
     pub(super) unready_since: Option<i64>,
+    /// True if its host has stopped answering probes.
+    pub(super) is_silent: bool,
 }
 
 /// An existing setup Job.
@@ -139,6 +142,7 @@ impl SetupNode {
                 true => since.min(),
                 false => Some(0),
             },
+            is_silent: conditions.iter().any(super::condition::is_silent),
         }
     }
 
@@ -185,6 +189,8 @@ struct Progress {
     begun: i64,
     /// [`SetupNode::unready_since`].
     unready_since: Option<i64>,
+    /// [`SetupNode::is_silent`].
+    is_silent: bool,
 }
 
 impl Progress {
@@ -205,7 +211,7 @@ impl Progress {
             None => !replaces_authorities || !is_late(self.begun, now),
             // The setup may have cut the node off, or the node has broken down meanwhile. Only the first must stop the others, and both
             // look the same. So the wait has a limit.
-            Some(since) => since > self.begun && !is_late(since, now),
+            Some(since) => (since > self.begun || self.is_silent) && !is_late(since, now),
         }
     }
 }
@@ -286,6 +292,7 @@ pub(super) fn plan<'a>(
             succeeded: current.and_then(|job| job.succeeded),
             begun: begun.unwrap_or(now),
             unready_since: node.unready_since,
+            is_silent: node.is_silent,
         };
         if progress.is_awaited(replaces_authorities, now) {
             plan.awaited.insert(&node.name);

@@ -33,6 +33,7 @@ impl Cluster {
             boot: "boot-1".to_owned(),
             addresses: Vec::new(),
             unready_since: None,
+            is_silent: false,
         };
         self.nodes.insert(name.to_owned(), node);
     }
@@ -274,6 +275,26 @@ fn a_node_that_its_setup_cuts_off_delays_the_others_for_an_hour() {
     assert_eq!(cluster.settle("v2"), [""; 0]);
     cluster.now += AWAITED_MAX;
     // No node is known to work with this version, so one node is next.
+    assert_eq!(cluster.step("v2"), ["delete n2"]);
+}
+
+#[test]
+fn repairs_of_a_host_that_another_version_has_broken_do_not_release_the_next_node() {
+    let mut cluster = Cluster::of(&["n1", "n2", "n3"]);
+    cluster.settle("v1");
+    for _ in 0..2 {
+        cluster.step("v2");
+    }
+    cluster.now += 40;
+    let (now, node) = (cluster.now, cluster.node("n1"));
+    (node.unready_since, node.is_silent) = (Some(now), true);
+    let label = node.label();
+    for _ in 0..3 {
+        cluster.now += 120;
+        cluster.jobs.retain(|job| job.node != label);
+        assert_eq!(cluster.settle("v2"), ["create n1"]);
+    }
+    cluster.now += AWAITED_MAX;
     assert_eq!(cluster.step("v2"), ["delete n2"]);
 }
 
