@@ -429,7 +429,7 @@ fn observe(
                 lease = name,
                 format = latest.format,
                 own = FORMAT_NUMBER,
-                "a replica of another version has another format; it shares no nodes with this one until all replicas are upgraded"
+                "a replica of another version has another format; a leader of this version gives it no nodes"
             );
         }
         observed.insert(name.to_owned(), latest);

@@ -4,7 +4,7 @@
 //! ```text
 //!  change of Nodes or the CronJob, Job succeeded or deleted, hourly ─▶ list Jobs ─▶ plan (pure) ─▶ create and delete Jobs
 //!  Job succeeded ────────────────────────────────────────────────────▶ Node condition NetworkUnavailable: false
-//!  Job takes too long ───────────────────────────────────────────────▶ Event on the Node
+//!  Job takes too long, or the API server refuses it ─────────────────▶ Event on the Node
 //! ```
 //!
 //! Jobs are made from the suspended CronJob `weft-setup`, as `kubectl create job --from` does. Each gets the name of its node,
@@ -18,6 +18,7 @@
 //!
 //! Must not: know what a Job does on the node.
 
+mod admission;
 mod authorities;
 pub(crate) mod condition;
 mod late;
@@ -40,7 +41,7 @@ use tracing::{info, warn};
 
 use self::authorities::Reports;
 use self::late::WatchedJobs;
-use self::plan::{SetupJob, SetupNode, Step, Target, plan};
+use self::plan::{Missing, SetupJob, SetupNode, Step, Target, plan};
 use crate::Configuration;
 use crate::signing::answer_requests;
 use crate::trust::Trust;
@@ -67,6 +68,7 @@ pub async fn run_setup(
         () = cancel.cancelled() => {}
         () = setup.run(client.clone()) => {}
         () = answer_requests(client.clone(), &namespace, trust) => {}
+        () = admission::watch(client.clone(), &namespace) => {}
     }
 }
 
@@ -180,7 +182,7 @@ impl Setup<'_> {
         }
     }
 
-    /// Creates and deletes Jobs as planned. If there is nothing to do, ends a change of the CAs as soon as possible.
+    /// Creates and deletes Jobs as planned. If no step can be taken, ends a change of the CAs as soon as possible.
     async fn settle(
         &self,
         client: &Client,
@@ -192,7 +194,13 @@ impl Setup<'_> {
             warn!(
                 "CronJob {TEMPLATE} is missing, so no node can be set up; apply weft's manifests again"
             );
-            return Ok(Next::Wait(CHECK_PERIOD));
+            if !self.trust.is_changing() {
+                return Ok(Next::Wait(CHECK_PERIOD));
+            }
+            let missing = nodes.keys().map(|node| (&**node, Missing::Begun));
+            return self
+                .end_change(client, &missing.collect(), reports, now())
+                .await;
         };
         let template = template.spec.map(|spec| spec.job_template);
         let template = template.unwrap_or_default();
@@ -225,38 +233,28 @@ impl Setup<'_> {
         };
         let jobs: Vec<SetupJob> = jobs.items.iter().map(setup_job).collect();
         let now = now();
-        let plan = plan(nodes, &target, &jobs, now);
+        let mut plan = plan(nodes, &target, &jobs, now);
         watched.set_waiting(&plan);
-        if plan.steps.is_empty() {
-            return match (self.trust.is_changing(), plan.waiting()) {
-                (true, _) => self.end_change(client, &plan.missing, reports, now).await,
-                (false, 0) => Ok(Next::Wait(CHECK_PERIOD)),
-                (false, _) => Ok(Next::Wait(TURN_PERIOD)),
-            };
+        let steps = std::mem::take(&mut plan.steps);
+        let count = steps.len();
+        if count > 0 {
+            self.publish(trusted).await?;
+            // Added after `version` was computed: another API server is no reason to set all nodes up again.
+            variables.push(("API_SERVERS", api_servers(client).await?));
         }
-        self.publish(trusted).await?;
-        // Added after `version` was computed: another API server is no reason to set all nodes up again.
-        variables.push(("API_SERVERS", api_servers(client).await?));
-        for step in plan.steps {
-            match step {
-                Step::Create { node, job } => {
-                    let job = job_for(node, job, &target, &template, &variables);
-                    match self.jobs.create(&PostParams::default(), &job).await {
-                        Err(kube::Error::Api(status)) if status.code == 409 => {}
-                        created => {
-                            created?;
-                            info!(node = node.name, "node setup started");
-                        }
-                    }
-                }
-                Step::Delete(name) => {
-                    // Foreground deletion keeps the Job until its pod is gone. So the next Job cannot run at the same time as that pod.
-                    let params = DeleteParams::foreground();
-                    self.jobs.delete_opt(&name, &params).await?;
-                }
-            }
+        let job_for = |node, name| job_for(node, name, &target, &template, &variables);
+        let refused = take_steps(&self.jobs, steps, job_for).await?;
+        watched.report_refusals(client, &refused).await;
+        if refused.len() < count {
+            return Ok(Next::Continue);
         }
-        Ok(Next::Continue)
+        let stuck = refused.keys().map(|node| (*node, Missing::Stuck));
+        plan.missing.extend(stuck);
+        match (self.trust.is_changing(), plan.waiting(), refused.len()) {
+            (true, ..) => self.end_change(client, &plan.missing, reports, now).await,
+            (false, 0, 0) => Ok(Next::Wait(CHECK_PERIOD)),
+            (false, ..) => Ok(Next::Wait(TURN_PERIOD)),
+        }
     }
 
     /// Publishes the controllers' CA certificates for the nodes, in a ConfigMap.
@@ -274,6 +272,36 @@ impl Setup<'_> {
         self.config_maps.patch(CONTROLLERS, &params, &map).await?;
         Ok(())
     }
+}
+
+/// Creates and deletes Jobs. Returns the nodes with a Job that the API server refuses, each with the reason.
+async fn take_steps<'a>(
+    jobs: &Api<Job>,
+    steps: Vec<Step<'a>>,
+    job_for: impl Fn(&'a SetupNode, String) -> Job,
+) -> Result<BTreeMap<&'a str, String>, kube::Error> {
+    let mut refused = BTreeMap::new();
+    for step in steps {
+        match step {
+            Step::Create { node, job } => {
+                let job = job_for(node, job);
+                match jobs.create(&PostParams::default(), &job).await {
+                    Ok(_) => info!(node = node.name, "node setup started"),
+                    Err(kube::Error::Api(status)) if status.code == 409 => {}
+                    // A policy, a quota or a webhook. 429 is an API server under load.
+                    Err(kube::Error::Api(status)) if status.code != 429 => {
+                        refused.insert(&*node.name, status.message);
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+            Step::Delete(name) => {
+                // Foreground deletion keeps the Job until its pod is gone. So the next Job cannot run at the same time as that pod.
+                jobs.delete_opt(&name, &DeleteParams::foreground()).await?;
+            }
+        }
+    }
+    Ok(refused)
 }
 
 /// Returns the time in seconds since 1970.
@@ -428,6 +456,46 @@ const RETRY_PERIOD: Duration = Duration::from_secs(5);
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_refused_job_is_returned_with_its_node_and_stops_no_other_step() {
+        let nodes = ["n1", "n2", "n3"].map(|name| SetupNode {
+            name: name.to_owned(),
+            ..SetupNode::of(&core::Node::default())
+        });
+        let steps = nodes.iter().map(|node| Step::Create {
+            node,
+            job: node.name.clone(),
+        });
+        let job_for = |_, name| Job {
+            metadata: ObjectMeta {
+                name: Some(name),
+                ..ObjectMeta::default()
+            },
+            ..Job::default()
+        };
+        let client = admitting(|_, job| job["metadata"]["name"] == "n2");
+        let jobs = Api::default_namespaced(client);
+        let refused = take_steps(&jobs, steps.collect(), job_for).await.unwrap();
+        let denied = |node| (node, "denied".to_owned());
+        assert_eq!(refused, ["n1", "n3"].map(denied).into());
+    }
+
+    /// Returns a client of an API server that creates only some objects. `is_admitted` gets the query and the object.
+    pub(super) fn admitting(is_admitted: fn(&str, &serde_json::Value) -> bool) -> Client {
+        let answer = move |request: http::Request<kube::client::Body>| async move {
+            let (head, body) = request.into_parts();
+            let object = serde_json::from_slice(&body.collect_bytes().await?).unwrap();
+            let denied = serde_json::json!({"kind": "Status", "status": "Failure", "code": 403, "reason": "Forbidden", "message": "denied"});
+            let (code, answer) = match is_admitted(head.uri.query().unwrap_or_default(), &object) {
+                true => (201, object),
+                false => (403, denied),
+            };
+            let body = kube::client::Body::from(answer.to_string().into_bytes());
+            Ok::<_, kube::Error>(http::Response::builder().status(code).body(body).unwrap())
+        };
+        Client::new(tower::service_fn(answer), "weft-system")
+    }
 
     #[test]
     fn only_another_boot_of_the_same_node_counts_as_a_boot() {

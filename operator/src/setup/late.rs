@@ -3,6 +3,7 @@
 //!
 //! Must not: retry a Job. The kubelet does that.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::batch::v1::Job;
@@ -30,6 +31,8 @@ pub(super) struct WatchedJobs {
     awaited: BTreeSet<String>,
     /// Number of the nodes that wait for them.
     waiting: usize,
+    /// Nodes with a Job that the API server refuses, each with the time of its next report.
+    refused: BTreeMap<String, Instant>,
 }
 
 struct Unfinished {
@@ -81,6 +84,25 @@ impl WatchedJobs {
     /// Time at which [`WatchedJobs::report`] is due. `None` if no Job is unfinished.
     pub(super) fn next_report(&self) -> Option<Instant> {
         self.unfinished.values().map(|job| job.report_at).min()
+    }
+
+    /// Reports the nodes with a Job that the API server refuses, unless they were reported recently. `refused` has the reasons.
+    pub(super) async fn report_refusals(
+        &mut self,
+        client: &Client,
+        refused: &BTreeMap<&str, String>,
+    ) {
+        let now = Instant::now();
+        self.refused.retain(|_, report_at| *report_at > now);
+        for (node, reason) in refused {
+            if let Entry::Vacant(report_at) = self.refused.entry((*node).to_owned()) {
+                report_at.insert(after(REPORT_PERIOD));
+                let note = format!(
+                    "weft: the API server refuses the Job that sets this node up: {reason}"
+                );
+                warn_about_node(client, node, "NotSetUp", &note).await;
+            }
+        }
     }
 
     /// Reports the Jobs that are due.
