@@ -613,6 +613,7 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   labels:
+    app.kubernetes.io/component: setup
     app.kubernetes.io/name: weft
   name: weft-setup
   namespace: weft-system

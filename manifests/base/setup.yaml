@@ -4,6 +4,8 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: weft-setup
+  # An upgrade from the first release leaves the template out by this label, until the controllers are new.
+  labels: {app.kubernetes.io/component: setup}
 spec:
   suspend: true
   schedule: "0 0 1 1 *"

@@ -10,23 +10,31 @@ use crate::program::{program, run};
 
 pub fn an_upgrade_loses_no_packet(cluster: &Cluster) -> Result<()> {
     let (first, last) = shop::ends(cluster)?;
-    let before = set_ups(cluster)?;
     // Earlier versions store the CAs in another namespace.
     let authorities = "get secrets -A --field-selector=metadata.name=weft-authorities -o";
     let ca = format!("{authorities} jsonpath={{.items[*].data.nodes-ca\\.pem}}");
     let ca_before = cluster.kubectl(&ca)?;
+    let is_from_first_release = !cluster.previous_manifests()?.contains("networkpolicies");
     let upgrade = || {
         loses_nothing(cluster, first, &last.pod_address, || {
-            cluster.kubectl(&format!("apply -k {}", cluster.overlay("kind")))?;
-            cluster.wait("rollout status -n weft-system deployment/weft")?;
+            let apply = format!("apply -k {}", cluster.overlay("kind"));
+            let rollout = "rollout status -n weft-system deployment/weft";
+            if is_from_first_release {
+                // The documented order, in which nodes are set up in turn.
+                cluster.kubectl(&format!("{apply} -l app.kubernetes.io/component!=setup"))?;
+                cluster.wait(rollout)?;
+            }
+            let before = set_ups(cluster)?;
+            cluster.kubectl(&apply)?;
+            cluster.wait(rollout)?;
             set_ups_end(cluster, &before, cluster.nodes()?.len())
         })
     };
     // If the previous version ignores policies, the next case adds them. A pod's first policy drops the answer to a
     // ping that is under way, because conntrack has not seen the request.
-    match cluster.previous_manifests()?.contains("networkpolicies") {
-        true => Strangers::start(cluster)?.stay_out(upgrade)?,
-        false => upgrade()?,
+    match is_from_first_release {
+        false => Strangers::start(cluster)?.stay_out(upgrade)?,
+        true => upgrade()?,
     }
     new_pod_answers(cluster, first, &last.node)?;
     eventually(|| {
