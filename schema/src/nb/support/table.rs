@@ -164,7 +164,7 @@ tables! {
         "dhcp_relay"                                  Refused "DHCP is not relayed";
         "status"                                      Idle    "weft does not write it";
         "options"                                     Keys    "";
-        "options"["route_table"]                      Served  "";
+        "options"["route_table"]                      Served  "The port uses connected networks and the routes of its table. As in OVN's own flows, it does not use static routes without a table.";
         "options"["gateway_mtu"]                      Served  "";
         "options"["gateway_mtu_bypass"]               Served  "";
         "options"["reside-on-redirect-chassis"]       Idle    "the whole router is on the node of its gateway port";
