@@ -30,6 +30,7 @@
 use openflow_rs::{
     Action as OfAction, Ct, Field, Learn, LearnPart, LearnSource, Match, Nat, Subfield,
 };
+use weft_expr::Symbol;
 
 use crate::logical_flow::Scope;
 use crate::lowering::{look_up, port_zone, resubmit, subfield, track};
@@ -41,6 +42,7 @@ pub(super) fn compile(draft: &mut Draft, scope: &Scope) {
     let stage = Stage::LsOutPreLb;
     let on = stage.following().unwrap_or(stage).table();
     let is_tracked = subfield(access::is_tracked());
+    let label = subfield(Symbol::CtAclLabel.whole());
     let mut add = |table: TableId, priority, matches, actions| {
         let flow = physical_flow(table, priority, matches, actions);
         draft.physical(scope, flow);
@@ -98,13 +100,15 @@ pub(super) fn compile(draft: &mut Draft, scope: &Scope) {
                 vec![mark_ended(ENDED, Some(on))],
             );
         }
-        // The usual end needs no second pass through the datapath: ACLs pass every answer of a connection that is not blocked. With the highest priority,
-        // this flow also gives the datapath's flows of all answers one mask. The kernel tries the masks one after the other for each new connection.
+        // The usual end needs no second pass through the datapath. ACLs pass every answer of a connection that is not blocked, and log it only if the
+        // connection has a label. With the highest priority, this flow also gives the datapath's flows of all answers one mask. The kernel tries the
+        // masks one after the other for each new connection.
         let usual_end = all()
             .exact(Field::IpProto, TCP)
             .masked(Field::TcpFlags, FIN | ACK, FIN | SYN | RST | ACK)
             .masked(Field::CtState, REPLY | ESTABLISHED, REPLY | ESTABLISHED)
-            .masked(Field::CtMark, NATTED, of_balancer | BLOCKED);
+            .masked(Field::CtMark, NATTED, of_balancer | BLOCKED)
+            .masked(label.field, 0u8, label.mask());
         let past_acls = resubmit(Stage::LsOutCheckPortSec.table());
         let actions = vec![mark_ended(ENDED, None), past_acls];
         add(table::KNOWN, 130, usual_end, actions);
