@@ -134,8 +134,9 @@ impl Spec {
             };
             (it.at.address, origin)
         });
+        let given = self.given.iter().map(|it| (*it, Origin::Given));
         let assigned_pool = assigned.pool.iter().map(|it| (*it, Origin::Assigned));
-        for (address, origin) in external.chain(assigned_pool) {
+        for (address, origin) in external.chain(given).chain(assigned_pool) {
             // With this claim the Service hears of a cluster address that comes later.
             add(Claim::Address(address), origin);
             add(Claim::External(address), origin);

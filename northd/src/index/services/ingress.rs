@@ -7,7 +7,7 @@
 //!
 //! Must not: decide which addresses a Service has.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use k8s_openapi::api::core::v1 as core;
@@ -26,21 +26,23 @@ pub const LOAD_BALANCER_CLASS: &str = "weft.dev/load-balancer";
 pub(crate) struct Ingress {
     /// Addresses that weft has recorded as its own. Another controller may have removed them from the list since.
     pub(crate) recorded: BTreeSet<IpAddr>,
-    /// Since when, and why, the Service has the recorded addresses.
-    pub(crate) tenure: Tenure,
+    /// True if the Service had named the recorded addresses; false if weft has allocated them.
+    pub(crate) is_named: bool,
+    /// Time at which each of them was recorded.
+    since: BTreeMap<IpAddr, Timestamp>,
     /// Entries of recorded addresses.
     own: Vec<core::LoadBalancerIngress>,
     /// Entries of other controllers.
     pub(crate) others: Vec<core::LoadBalancerIngress>,
 }
 
-/// The right of a Service to its recorded addresses. Of two Services with the same address, the one with the lower value has had it first.
+/// The right of a Service to a recorded address. Of two Services with the same address, the one with the lower value has had it first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Tenure {
-    /// Time at which the last of the addresses was recorded, in whole seconds. `None` if an earlier version wrote them.
+    /// Time at which it was recorded, in whole seconds. `None` if it is not known.
     since: Option<Timestamp>,
-    /// True if the Service had named the addresses. weft allocates only addresses that no Service has, so this decides within a second.
-    pub(crate) is_named: bool,
+    /// True if the Service had named it. weft allocates only addresses that no Service has, so this decides within a second.
+    is_named: bool,
 }
 
 impl Ingress {
@@ -53,10 +55,6 @@ impl Ingress {
         let entries = entries.into_iter().flatten();
         let record = status.conditions.iter().flatten();
         let record = record.into_iter().find(|it| it.type_ == RECORD);
-        let tenure = record.map(|record| Tenure {
-            since: Some(record.last_transition_time.0),
-            is_named: record.reason != ALLOCATED,
-        });
         let recorded = match record {
             Some(record) => read(&record.message),
             None if is_from_earlier_version(service) => {
@@ -64,16 +62,40 @@ impl Ingress {
             }
             None => BTreeSet::new(),
         };
+        let changed = record.map(|record| &record.last_transition_time);
+        // The first release wrote no time.
+        let changed = changed.or(service.metadata.creation_timestamp.as_ref());
+        let since = recorded.iter().filter_map(|it| Some((*it, changed?.0)));
+        let earlier = record.into_iter().flat_map(|it| it.message.split(','));
+        let earlier = earlier.filter_map(|text| {
+            let (address, time) = text.split_once(SINCE)?;
+            address.parse().ok().zip(time.parse().ok())
+        });
         let is_own = |entry: &core::LoadBalancerIngress| {
             virtual_address(entry).is_some_and(|address| recorded.contains(&address))
         };
         let (own, others) = entries.cloned().partition(is_own);
         Self {
-            tenure: tenure.unwrap_or_default(),
+            is_named: record.is_some_and(|record| record.reason != ALLOCATED),
+            since: since.chain(earlier).collect(),
             recorded,
             own,
             others,
         }
+    }
+
+    /// The right of the Service to one of its recorded addresses.
+    pub(crate) fn tenure(&self, address: IpAddr) -> Tenure {
+        Tenure {
+            since: self.since.get(&address).copied(),
+            is_named: self.is_named,
+        }
+    }
+
+    /// Addresses that other controllers have added, also those of proxies.
+    pub(crate) fn all_of_others(&self) -> BTreeSet<IpAddr> {
+        let addresses = self.others.iter().filter_map(|entry| entry.ip.as_ref());
+        addresses.filter_map(|it| it.parse().ok()).collect()
     }
 
     /// Addresses that weft has added, and that are still there.
@@ -84,12 +106,6 @@ impl Ingress {
     /// Virtual addresses that other controllers have added.
     pub(crate) fn others(&self) -> BTreeSet<IpAddr> {
         self.others.iter().filter_map(virtual_address).collect()
-    }
-
-    /// Returns whether another controller has written that a proxy has this address.
-    pub(crate) fn is_of_a_proxy(&self, address: IpAddr) -> bool {
-        let mut proxies = self.others.iter().filter(|entry| is_proxy(entry));
-        proxies.any(|entry| entry.ip.as_ref().and_then(|it| it.parse().ok()) == Some(address))
     }
 
     /// Returns whether the status has to be written for these addresses of weft's.
@@ -129,15 +145,18 @@ pub(crate) fn status_with(
     let conditions = status.conditions.into_iter().flatten();
     let mut conditions: Vec<Condition> = conditions.filter(|it| it.type_ != RECORD).collect();
     if !addresses.is_empty() {
-        let texts: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+        let since = |address| known.since.get(address).copied().unwrap_or(now.0);
+        let latest = addresses.iter().map(since).max().unwrap_or(now.0);
+        let earlier = addresses.iter().filter(|address| since(address) < latest);
+        let earlier = earlier.map(|address| format!("{address}{SINCE}{}", since(address)));
+        let texts = addresses.iter().map(ToString::to_string);
+        let texts: Vec<String> = texts.chain(earlier).collect();
         let reason = match named(service).is_disjoint(addresses) {
             true => ALLOCATED,
             false => REQUESTED,
         };
-        let is_nothing_new = addresses.is_subset(&known.recorded);
-        let since = known.tenure.since.filter(|_| is_nothing_new);
         conditions.push(Condition {
-            last_transition_time: since.map_or(now, Time),
+            last_transition_time: Time(latest),
             message: texts.join(","),
             observed_generation: None,
             reason: reason.into(),
@@ -200,6 +219,8 @@ fn is_from_earlier_version(service: &core::Service) -> bool {
 
 /// Type of the condition that records weft's addresses. Its message has them separated by commas.
 const RECORD: &str = "weft.dev/LoadBalancer";
+/// Separates an address from its time, in further items of the message. These are for addresses that are older than the condition's last change.
+const SINCE: &str = " since ";
 /// Reason of the condition if weft has allocated the addresses.
 const ALLOCATED: &str = "Allocated";
 /// Reason of the condition if the Service names the addresses.

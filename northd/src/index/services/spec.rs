@@ -5,7 +5,7 @@
 mod external;
 mod read;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::ingress::Tenure;
@@ -27,6 +27,8 @@ pub(crate) struct Spec {
     pub(crate) wants_cluster: bool,
     /// Addresses from outside the cluster, without those that it still has to be assigned.
     pub(crate) external: Vec<External>,
+    /// Addresses that other controllers have written into its status. No other Service gets its ports there, even if weft does not serve them.
+    pub(crate) given: BTreeSet<IpAddr>,
     /// True if it needs load balancer addresses from the pool.
     pub(crate) wants_pool: bool,
     /// True if weft writes its load balancer addresses into the status.

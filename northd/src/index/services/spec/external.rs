@@ -85,7 +85,8 @@ impl Reading<'_> {
         let mut named = self.named(annotation, spec);
         let names_none = named.is_empty();
         // Clients have to pass the proxy, which may end TLS or add a header.
-        named.retain(|named| !ingress.is_of_a_proxy(named.address));
+        let proxies = &ingress.all_of_others() - &ingress.others();
+        named.retain(|named| !proxies.contains(&named.address));
         // weft fills an empty list again.
         let mut own = match ingress.others.is_empty() {
             true => ingress.recorded.clone(),
@@ -98,14 +99,18 @@ impl Reading<'_> {
             ingress.recorded.contains(&named.address)
                 && self.settings.refusal(named.address).is_none()
         });
-        addresses.extend(from(Source::Kept(ingress.tenure), recorded));
+        let kept = |at: Address| External {
+            source: Source::Kept(ingress.tenure(at.address)),
+            at,
+        };
+        addresses.extend(recorded.into_iter().map(kept));
         addresses.extend(from(Source::Named, named));
-        if names_none && !ingress.tenure.is_named {
-            let kept = own.into_iter().map(|address| Address {
+        if names_none && !ingress.is_named {
+            let own = own.into_iter().map(|address| Address {
                 address,
                 field: INGRESS.to_owned(),
             });
-            addresses.extend(from(Source::Kept(ingress.tenure), kept.collect()));
+            addresses.extend(own.map(kept));
         }
         // Without a class, the load balancer that has come first serves the Service.
         let is_served_elsewhere =

@@ -15,6 +15,7 @@ use super::external::Balancer;
 use super::{Address, Distribution, Family, NodePort, Policy, Port, Spec, Target, is_of_a_host};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::protocol::{Protocol, port_number};
+use crate::index::services::ingress::Ingress;
 use crate::index::settings::Settings;
 
 /// Reads a Service of a cluster that has these families, the first one first; `None` if weft serves no virtual address: it is headless, a name, or left to
@@ -69,6 +70,10 @@ pub(crate) fn read(
             .as_ref()
             .map(|time| time.0.to_string()),
         selector: spec.selector.clone().unwrap_or_default(),
+        given: match kind {
+            "LoadBalancer" => Ingress::of(service).all_of_others(),
+            _ => Default::default(),
+        },
         wants_pool: balancer.wants_pool,
         is_published: balancer.is_published,
         ports: reading.ports(spec, kind, has_node_ports),

@@ -263,7 +263,26 @@ fn a_named_address_is_left_to_the_proxy_that_another_controller_reports_there() 
         settle(&mut index, &mut web);
         assert_eq!(served(&index, "web"), [""; 0]);
         assert_eq!(web["status"]["loadBalancer"]["ingress"], proxy);
+        settle(&mut index, &mut balancer("old", 2001, named.clone()));
+        assert_eq!(served(&index, "old"), [""; 0]);
     }
+}
+
+#[test]
+fn a_service_that_gets_another_address_stays_the_first_at_its_earlier_one() {
+    let mut index = cluster(&[POOL], &[EXTERNAL]);
+    let mut web = annotated(balancer("web", 2012, json!({})), "198.51.100.7");
+    settle_at(10, &mut index, &mut web);
+    let sharing = balancer("old", 2001, json!({"ports": [{"port": 81}]}));
+    let mut old = annotated(sharing, "198.51.100.7,198.51.100.8");
+    settle_at(20, &mut index, &mut old);
+    let mut web = annotated(web, "198.51.100.7,198.51.100.8");
+    settle_at(30, &mut index, &mut web);
+    old["spec"]["ports"] = json!([{"port": 80}, {"port": 81}]);
+    index.apply(object(old));
+    index.translate();
+    assert_eq!(served(&index, "web"), ["198.51.100.7"]);
+    assert!(served(&index, "old").contains(&"198.51.100.8".to_owned()));
 }
 
 #[test]
