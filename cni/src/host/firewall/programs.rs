@@ -16,7 +16,8 @@ use std::ops::RangeInclusive;
 
 use super::{TABLE, TRANSLATION};
 
-/// Returns the commands that add this to weft's table. `dup` needs a table for each family.
+/// Returns the commands that add this to weft's table. `dup` needs a table for each family. That table also drops its copies, because an earlier version
+/// of the set-up replaces only `inet weft`.
 pub(super) fn text(node_ports: &RangeInclusive<u16>) -> String {
     let ports = format!("{}-{}", node_ports.start(), node_ports.end());
     let priority = TRANSLATION - 1;
@@ -27,12 +28,16 @@ pub(super) fn text(node_ports: &RangeInclusive<u16>) -> String {
         format!(
             r#"add set inet {TABLE} {set} {{ type {address} . inet_proto . inet_service; flags dynamic,timeout; timeout 10m; size 65535; }}
 {copy} socket wildcard {{ 0, 1 }} update @{set} {{ {key} }} drop
-{copy} delete @{set} {{ {key} }} drop
+{copy} delete @{set} {{ {key} }}
 insert rule inet {TABLE} own_node_ports {key} @{set} return
 table {family} {TABLE} {{
     chain programs {{
         type nat hook output priority {priority}; policy accept;
         meta mark 0 {family} daddr != {loopback} fib daddr type local meta l4proto {{ tcp, udp }} th dport {ports} meta mark set {COPY:#x} dup to {own} device "lo" meta mark set 0
+    }}
+    chain copies {{
+        type filter hook prerouting priority raw + 1; policy accept;
+        iifname "lo" meta mark {COPY:#x} drop
     }}
 }}
 "#
@@ -42,9 +47,7 @@ table {family} {TABLE} {{
         ("ip", "ipv4_addr", "127.0.0.0/8", "127.0.0.1"),
         ("ip6", "ipv6_addr", "::1", "::1"),
     ];
-    // An update fails if its set is full.
-    let rest = format!("add rule inet {TABLE} copies iifname \"lo\" meta mark {COPY:#x} drop\n");
-    families.map(of_family).concat() + &rest
+    families.map(of_family).concat()
 }
 
 /// Mark of the copies. The whole value is compared, because other programs may set single bits.
