@@ -215,6 +215,7 @@ impl Setup<'_> {
             authorities: trusted,
             replaces_authorities: self.trust.is_changing(),
             settings: &settings.collect::<String>(),
+            refused: &watched.refused.clone(),
         };
         // Only the metadata, because a cluster may have thousands of Jobs. The watch knows which ones have succeeded.
         let jobs = ListParams::default().labels(NODE);
@@ -248,8 +249,6 @@ impl Setup<'_> {
         if refused.len() < count {
             return Ok(Next::Continue);
         }
-        let stuck = refused.keys().map(|node| (*node, Missing::Stuck));
-        plan.missing.extend(stuck);
         match (self.trust.is_changing(), plan.waiting(), refused.len()) {
             (true, ..) => self.end_change(client, &plan.missing, reports, now).await,
             (false, 0, 0) => Ok(Next::Wait(CHECK_PERIOD)),

@@ -84,9 +84,9 @@ pub(crate) fn job_selector(node: &Node) -> String {
     format!("{NODE}={}", SetupNode::of(node).label())
 }
 
-/// Returns whether a condition says that the node's host no longer answers.
-pub(super) fn is_silent(condition: &NodeCondition) -> bool {
-    condition.type_ == CONDITION && condition.reason.as_deref() == Some(SILENT)
+/// Returns whether a condition says that the node's host has answered, and is silent or missing now.
+pub(super) fn has_lost_host(condition: &NodeCondition) -> bool {
+    condition.type_ == CONDITION && condition.status == "True" && has_answered(condition)
 }
 
 /// Returns whether the condition records that the host has ever answered.
@@ -104,7 +104,7 @@ async fn end_setup(nodes: &Api<Node>, name: &str) -> Result<(), kube::Error> {
     let Some(current) = read(nodes, name).await? else {
         return Ok(());
     };
-    if current.status == "False" || is_silent(&current) {
+    if current.status == "False" || current.reason.as_deref() == Some(SILENT) {
         return Ok(());
     }
     let message = with_history("weft has set this node up", has_answered(&current));

@@ -31,8 +31,10 @@ pub(super) struct WatchedJobs {
     awaited: BTreeSet<String>,
     /// Number of the nodes that wait for them.
     waiting: usize,
-    /// Nodes with a Job that the API server refuses, each with the time of its next report.
-    refused: BTreeMap<String, Instant>,
+    /// Nodes with a Job that the API server refuses, each with the time of the first refusal in seconds since 1970.
+    pub(super) refused: BTreeMap<String, i64>,
+    /// Nodes with a refusal that was reported, each with the time of its next report.
+    reported: BTreeMap<String, Instant>,
 }
 
 struct Unfinished {
@@ -93,9 +95,13 @@ impl WatchedJobs {
         refused: &BTreeMap<&str, String>,
     ) {
         let now = Instant::now();
-        self.refused.retain(|_, report_at| *report_at > now);
+        self.reported.retain(|_, report_at| *report_at > now);
+        self.refused.retain(|node, _| refused.contains_key(&**node));
         for (node, reason) in refused {
-            if let Entry::Vacant(report_at) = self.refused.entry((*node).to_owned()) {
+            self.refused
+                .entry((*node).to_owned())
+                .or_insert_with(super::now);
+            if let Entry::Vacant(report_at) = self.reported.entry((*node).to_owned()) {
                 report_at.insert(after(REPORT_PERIOD));
                 let note = format!(
                     "weft: the API server refuses the Job that sets this node up: {reason}"

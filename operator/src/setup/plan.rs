@@ -12,9 +12,9 @@
 //!
 //! A node is ready if its kubelet says so and its host answers. The next nodes have their turn when all earlier ones are set up and
 //! ready, and the first one has been so for [`PROVEN_AFTER`]. So a version that fails stops at its first nodes.
-//! Nodes do not wait for a node that was not ready before its setup began: it is down, or it is joining. They do wait for a silent
-//! host, because its repair begins another setup. If the nodes are to trust other CAs,
-//! they wait for a setup that fails no longer than [`AWAITED_MAX`].
+//! Nodes do not wait for a node that was not ready before its setup began: it is down, or it is joining. They do wait for a host that
+//! has stopped answering, because its repair or a boot begins another setup. If the nodes are to trust other CAs, they wait for a setup
+//! that fails no longer than [`AWAITED_MAX`].
 //!
 //! Invariant: a node never has two Jobs at a time, because they would undo each other's work.
 //!
@@ -37,8 +37,8 @@ pub(super) struct SetupNode {
     pub(super) addresses: Vec<String>,
     /// Time since which the node is not ready, in seconds since 1970. `None` if it is ready.
     pub(super) unready_since: Option<i64>,
-    /// True if its host has stopped answering probes.
-    pub(super) is_silent: bool,
+    /// True if its host has answered probes, and is silent or missing now.
+    pub(super) has_lost_host: bool,
 }
 
 /// An existing setup Job.
@@ -69,6 +69,8 @@ pub(super) struct Target<'a> {
     pub(super) replaces_authorities: bool,
     /// A text that changes with the configuration.
     pub(super) settings: &'a str,
+    /// Nodes with a Job that the API server refuses, each with the time of the first refusal in seconds since 1970.
+    pub(super) refused: &'a BTreeMap<String, i64>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -142,7 +144,7 @@ impl SetupNode {
                 true => since.min(),
                 false => Some(0),
             },
-            is_silent: conditions.iter().any(super::condition::is_silent),
+            has_lost_host: conditions.iter().any(super::condition::has_lost_host),
         }
     }
 
@@ -189,8 +191,8 @@ struct Progress {
     begun: i64,
     /// [`SetupNode::unready_since`].
     unready_since: Option<i64>,
-    /// [`SetupNode::is_silent`].
-    is_silent: bool,
+    /// [`SetupNode::has_lost_host`].
+    has_lost_host: bool,
 }
 
 impl Progress {
@@ -211,7 +213,7 @@ impl Progress {
             None => !replaces_authorities || !is_late(self.begun, now),
             // The setup may have cut the node off, or the node has broken down meanwhile. Only the first must stop the others, and both
             // look the same. So the wait has a limit.
-            Some(since) => (since > self.begun || self.is_silent) && !is_late(since, now),
+            Some(since) => (since > self.begun || self.has_lost_host) && !is_late(since, now),
         }
     }
 }
@@ -276,7 +278,7 @@ pub(super) fn plan<'a>(
                     node,
                     job: format!("{prefix}{now}"),
                 });
-                None
+                target.refused.get(&node.name).copied()
             }
             None if !node.is_down(now)
                 && own.iter().all(|job| job.is_usable(node, target, now)) =>
@@ -292,7 +294,7 @@ pub(super) fn plan<'a>(
             succeeded: current.and_then(|job| job.succeeded),
             begun: begun.unwrap_or(now),
             unready_since: node.unready_since,
-            is_silent: node.is_silent,
+            has_lost_host: node.has_lost_host,
         };
         if progress.is_awaited(replaces_authorities, now) {
             plan.awaited.insert(&node.name);

@@ -33,7 +33,7 @@ impl Cluster {
             boot: "boot-1".to_owned(),
             addresses: Vec::new(),
             unready_since: None,
-            is_silent: false,
+            has_lost_host: false,
         };
         self.nodes.insert(name.to_owned(), node);
     }
@@ -48,6 +48,7 @@ impl Cluster {
             authorities: self.authorities,
             replaces_authorities: false,
             settings: self.settings,
+            refused: const { &BTreeMap::new() },
         }
     }
 
@@ -287,7 +288,7 @@ fn repairs_of_a_host_that_another_version_has_broken_do_not_release_the_next_nod
     }
     cluster.now += 40;
     let (now, node) = (cluster.now, cluster.node("n1"));
-    (node.unready_since, node.is_silent) = (Some(now), true);
+    (node.unready_since, node.has_lost_host) = (Some(now), true);
     let label = node.label();
     for _ in 0..3 {
         cluster.now += 120;
@@ -308,6 +309,45 @@ fn a_node_whose_setup_fails_does_not_keep_the_others_from_new_authorities() {
     cluster.now += AWAITED_MAX;
     assert_eq!(cluster.settle("v2").len(), 4);
     assert_eq!(cluster.missing("v2"), [("n1".to_owned(), Missing::Stuck)]);
+}
+
+#[test]
+fn a_node_with_a_refused_job_does_not_keep_the_others_from_new_authorities() {
+    let mut cluster = Cluster::of(&["n1", "n2"]);
+    cluster.settle("v1");
+    cluster.authorities = "old and new";
+    assert_eq!(cluster.step("v2"), ["delete n1"]);
+    let target = Target {
+        refused: &[("n1".to_owned(), cluster.now)].into(),
+        ..cluster.target("v2")
+    };
+    for (wait, expected) in [
+        (AWAITED_MAX - 1, [Missing::Begun, Missing::Waiting]),
+        (AWAITED_MAX, [Missing::Stuck, Missing::Begun]),
+    ] {
+        let plan = plan(&cluster.nodes, &target, &cluster.jobs, cluster.now + wait);
+        assert_eq!(Vec::from_iter(plan.missing.into_values()), expected);
+    }
+}
+
+#[test]
+fn a_host_that_has_answered_counts_as_lost_also_after_a_boot() {
+    for (status, reason, message, expected) in [
+        ("True", "WeftHostSilent", "", true),
+        (
+            "True",
+            "WeftHostMissing",
+            "; its host has answered before",
+            true,
+        ),
+        ("True", "WeftHostMissing", "", false),
+        ("False", "WeftHostAnswers", "", false),
+    ] {
+        let condition = serde_json::json!({"type": "NetworkUnavailable", "status": status, "reason": reason, "message": message});
+        let node = serde_json::json!({"status": {"conditions": [condition]}});
+        let node = SetupNode::of(&serde_json::from_value(node).unwrap());
+        assert_eq!(node.has_lost_host, expected, "{condition}");
+    }
 }
 
 #[test]
