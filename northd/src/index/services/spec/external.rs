@@ -85,8 +85,8 @@ impl Reading<'_> {
         let mut named = self.named(annotation, spec);
         let names_none = named.is_empty();
         // Clients have to pass the proxy, which may end TLS or add a header.
-        let proxies = &ingress.all_of_others() - &ingress.others();
-        named.retain(|named| !proxies.contains(&named.address));
+        let (all, served) = (ingress.all_of_others(), ingress.others());
+        named.retain(|named| served.contains(&named.address) || !all.contains(&named.address));
         // weft fills an empty list again.
         let mut own = match ingress.others.is_empty() {
             true => ingress.recorded.clone(),
