@@ -38,7 +38,7 @@ use crate::operation::{Condition, Operation, OperationResult};
 use crate::row::Row;
 use crate::schema::DatabaseSchema;
 
-pub(crate) use condition::{check as check_condition, matches, value_of};
+pub(crate) use condition::{check as check_condition, column_value, matches};
 pub(crate) use delta::{Delta, History, RowDelta};
 pub(crate) use effort::{COMPARED_MAX, comparisons};
 pub(crate) use journal::{Converted, Snapshot};

@@ -25,7 +25,7 @@ use crate::value::Datum;
 
 use any_of::AnyOf;
 use rows::TableRows;
-pub(crate) use rows::{Columns, RowUpdates, column_value};
+pub(crate) use rows::{Columns, RowUpdates};
 
 /// The notation of a monitor's updates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use uuid::Uuid;
 
-use crate::database::{Layout, Refusal, StoredRow, Table};
+use crate::database::{Defaults, Layout, Refusal, StoredRow, Table};
 use crate::operation::{Condition, Function};
 use crate::schema::{BaseType, ColumnType};
 use crate::value::{AtomType, Datum};
@@ -73,7 +73,7 @@ pub(crate) fn matches(
     stored: &StoredRow,
     condition: &Condition,
 ) -> bool {
-    let value = &*value_of(table, uuid, stored, &condition.column);
+    let value = &*column_value(&table.defaults, uuid, stored, &condition.column);
     let order = || match (value.as_atom(), condition.value.as_atom()) {
         (Some(value), Some(limit)) => Some(value.cmp(limit)),
         // An absent optional number is neither less nor greater than any number.
@@ -106,8 +106,8 @@ pub(crate) fn matches(
 }
 
 /// The value of a column, `_uuid` and `_version` included.
-pub(crate) fn value_of<'a>(
-    table: &'a Layout,
+pub(crate) fn column_value<'a>(
+    defaults: &'a Defaults,
     uuid: Uuid,
     stored: &'a StoredRow,
     column: &str,
@@ -115,7 +115,7 @@ pub(crate) fn value_of<'a>(
     match column {
         "_uuid" => Cow::Owned(Datum::scalar(uuid)),
         "_version" => Cow::Owned(Datum::scalar(stored.version)),
-        column => Cow::Borrowed(table.value(&stored.row, column)),
+        column => Cow::Borrowed(defaults.value(&stored.row, column)),
     }
 }
 

@@ -9,12 +9,12 @@ use std::sync::Arc;
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::database::{Defaults, Output, Refusal, StoredRow};
+use crate::database::{Defaults, Output, Refusal, StoredRow, column_value};
 use crate::jsonrpc::write;
 use crate::server::core::Outcome;
 use crate::server::outbox::Pieces;
 use crate::value::Datum;
-use crate::watch::{Columns, column_value};
+use crate::watch::Columns;
 
 /// Results of a transaction's operations.
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use crate::database::{
-    COMPARED_MAX, Layout, Refusal, StoredRow, Table, comparisons, matches, value_of,
+    COMPARED_MAX, Layout, Refusal, StoredRow, Table, column_value, comparisons, matches,
 };
 use crate::operation::{Condition, Function};
 use crate::value::Datum;
@@ -55,11 +55,12 @@ impl AnyOf {
     /// Returns whether a condition holds for a row.
     pub(super) fn holds(&self, table: &Layout, uuid: Uuid, stored: &StoredRow) -> bool {
         let mut equal = self.equal.iter();
-        equal.any(|(column, values)| values.contains(&*value_of(table, uuid, stored, column)))
-            || self
-                .others
-                .iter()
-                .any(|it| matches(table, uuid, stored, it))
+        equal.any(|(column, values)| {
+            values.contains(&*column_value(&table.defaults, uuid, stored, column))
+        }) || self
+            .others
+            .iter()
+            .any(|it| matches(table, uuid, stored, it))
     }
 
     /// Memory that the conditions take, in bytes.

@@ -4,16 +4,14 @@
 //!
 //! Must not: read the database.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use uuid::Uuid;
 
-use crate::database::{Defaults, StoredRow, Table};
+use crate::database::{Defaults, StoredRow, Table, column_value};
 use crate::jsonrpc::write;
 use crate::server::outbox::Pieces;
-use crate::value::Datum;
 
 /// The `<table-updates>` of whole rows.
 #[derive(Debug)]
@@ -140,19 +138,5 @@ impl Serialize for Columns<'_> {
             }
         }
         object.end()
-    }
-}
-
-/// The value of a column, `_uuid` and `_version` included.
-pub(crate) fn column_value<'a>(
-    defaults: &'a Defaults,
-    uuid: Uuid,
-    stored: &'a StoredRow,
-    column: &str,
-) -> Cow<'a, Datum> {
-    match column {
-        "_uuid" => Cow::Owned(Datum::scalar(uuid)),
-        "_version" => Cow::Owned(Datum::scalar(stored.version)),
-        column => Cow::Borrowed(defaults.value(&stored.row, column)),
     }
 }
