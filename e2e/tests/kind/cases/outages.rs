@@ -283,7 +283,16 @@ fn late_pod_answers(cluster: &Cluster, from: &Place) -> Result<()> {
     cluster.wait("wait -n shop --for=condition=Ready pod/late")?;
     let address = cluster.kubectl("get pod -n shop late -o jsonpath={.status.podIP}")?;
     answers(cluster, from, &address)?;
-    cluster.kubectl("delete pod -n shop late").map(drop)
+    let node = cluster.kubectl("get pod -n shop late -o jsonpath={.spec.nodeName}")?;
+    let port = "ovs-vsctl --bare --columns=name find interface external_ids:iface-id=shop_late";
+    let has_port = || anyhow::Ok(!cluster.on_node(&node, port)?.trim().is_empty());
+    ensure!(has_port()?, "{node} has no port of the pod");
+    cluster.kubectl("delete pod -n shop late")?;
+    // The kubelet removes the port later, and the userspace datapath may then lose a packet that the case counts.
+    eventually(|| {
+        ensure!(!has_port()?, "{node} still has the port of the pod");
+        Ok(())
+    })
 }
 
 fn answers(cluster: &Cluster, from: &Place, address: &str) -> Result<()> {
