@@ -222,7 +222,15 @@ nsenter --net=$found {command}"
     /// Stops all these nodes, then starts them again.
     pub fn restart(&self, nodes: &[&str]) -> Result<()> {
         run(program("docker").arg("stop").args(nodes))?;
-        run(program("docker").arg("start").args(nodes)).map(drop)
+        run(program("docker").arg("start").args(nodes))?;
+        // A new interface leaves checksums to the receiver. So its kubelet would not reach the API server behind Open vSwitch.
+        for node in nodes {
+            let words = format!(
+                "run --rm --network container:{node} --cap-add NET_ADMIN weft-openvswitch:local ethtool -K eth0 tx off"
+            );
+            run(program("docker").args(words.split(' ')))?;
+        }
+        Ok(())
     }
 
     /// Runs a bash command in a new container on the nodes' network, as a client outside the cluster.
