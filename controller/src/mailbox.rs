@@ -75,6 +75,8 @@ pub struct Delivery {
     pub generation: Option<u64>,
     /// True if the session may read its switch now.
     pub(crate) has_turn: bool,
+    /// True if the switch has taken a portion of a long bundle, so that it cannot have answered yet.
+    pub(crate) is_taking: bool,
     /// Connect at once, because the switch is known to be reachable.
     pub dial: bool,
     /// Name of the bridge to connect to.

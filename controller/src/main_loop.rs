@@ -653,10 +653,7 @@ impl Main {
                 self.observer.set_silence(&node, None, now().epoch_ms);
                 self.handle(Event::Link(node, link));
             }
-            Report::Silent(since) => {
-                let silence = since.map(|it| it.elapsed());
-                self.observer.set_silence(&node, silence, now().epoch_ms);
-            }
+            Report::Silent(silence) => self.observer.set_silence(&node, silence, now().epoch_ms),
             Report::Refused(refused) => {
                 // While a compilation has the compiler, only empty lists get here.
                 let compiler = self.compiler.as_deref();

@@ -36,6 +36,7 @@ use crate::taps::Orders;
 mod openflow;
 mod ovsdb;
 mod turns;
+mod writer;
 
 /// State that the OpenFlow sessions of a controller share.
 #[derive(Clone, Debug, Default)]
@@ -56,8 +57,8 @@ pub(crate) enum Report {
     /// The entries of the host's table of connections, and their limit.
     Connections(Option<[u64; 2]>),
     Link(Link),
-    /// The switch is connected, but has not answered since this time. `None` once it does.
-    Silent(Option<std::time::Instant>),
+    /// The switch is connected, but has not answered for this time. `None` once it does.
+    Silent(Option<Duration>),
     Acknowledged(u64),
     /// All flows and groups that the switch refuses. Sent before the acknowledgement of the others.
     Refused(Vec<Refusal>),

@@ -421,6 +421,10 @@ impl Session {
         if delivery.has_turn {
             self.grant_turn();
         }
+        if delivery.is_taking {
+            // An echo request would wait behind the bundle.
+            (self.heard, self.answered, self.echo_asked) = (now, now, false);
+        }
         for (id, meter) in delivery.meters {
             self.punts.meter_changed(id, meter.is_some());
             self.meters.want(&id, meter);

@@ -13,6 +13,7 @@ use bytes::{Bytes, BytesMut};
 use futures::SinkExt;
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio_util::codec::{FramedRead, FramedWrite};
+use weft_stream::internal::wait_for_peer;
 pub use weft_stream::{DialError, OPENFLOW_PORT, Remote, Stream, TlsClient};
 
 use self::undecoded::{Splitter, receive_undecoded};
@@ -172,9 +173,8 @@ impl Connection {
             doing: "exchanging hellos",
             after: timeout,
         };
-        tokio::time::timeout(timeout, connection.exchange_hellos())
-            .await
-            .map_err(|_| late)??;
+        let hellos = wait_for_peer(timeout, connection.exchange_hellos());
+        hellos.await.ok_or(late)??;
         Ok(connection)
     }
 

@@ -21,6 +21,7 @@ use rand::RngExt;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{Instrument, debug, info, info_span, warn};
+use weft_stream::internal::{PeerClock, wait_for_peer};
 use weft_stream::{Remote, Stream, Trouble};
 use weft_untrusted::Allowance;
 
@@ -60,6 +61,7 @@ impl Handle {
         session.bound_replicas(options.replica_bytes_max);
         session.bound_messages(options.request_timeout);
         let task = Task {
+            clock: PeerClock::new(options.inactivity_probe.checked_div(2).unwrap_or_default()),
             remote,
             options,
             session,
@@ -149,21 +151,19 @@ impl Handle {
         let Some(timeout) = timeout else {
             return ask.await;
         };
-        tokio::time::timeout(timeout, ask)
-            .await
-            .unwrap_or_else(|_| {
-                let trouble = self.trouble.borrow().clone();
-                let reason = if trouble.is_empty() {
-                    "connected, but no answer came".to_owned()
-                } else {
-                    trouble
-                };
-                Err(Error::Timeout {
-                    remote: self.remote.to_string(),
-                    seconds: timeout.as_secs(),
-                    reason,
-                })
+        wait_for_peer(timeout, ask).await.unwrap_or_else(|| {
+            let trouble = self.trouble.borrow().clone();
+            let reason = if trouble.is_empty() {
+                "connected, but no answer came".to_owned()
+            } else {
+                trouble
+            };
+            Err(Error::Timeout {
+                remote: self.remote.to_string(),
+                seconds: timeout.as_secs(),
+                reason,
             })
+        })
     }
 }
 
@@ -171,6 +171,8 @@ struct Task {
     remote: Remote,
     options: ConnectOptions,
     session: Session,
+    /// The session's time.
+    clock: PeerClock,
     commands: mpsc::Receiver<Command>,
     trouble: watch::Sender<String>,
     /// True if the log shows no connection, so that the next one is logged.
@@ -250,7 +252,7 @@ impl Task {
                 }
             }
         };
-        self.session.connected(Instant::now());
+        self.session.connected(self.clock.now());
         match self.exchange(&mut stream).await {
             Ok(end) => end,
             Err(reason) => End::Lost(reason),
@@ -275,10 +277,12 @@ impl Task {
             if sent >= output.len() {
                 output = self.session.take_output();
                 sent = 0;
-                write_until = tokio::time::Instant::now().checked_add(write_time);
+                write_until = self.clock.now().checked_add(write_time);
             }
             let rest = output.get(sent..).unwrap_or_default();
+            let unread_at = write_until.filter(|_| !rest.is_empty());
             let deadline = self.session.deadline();
+            let deadline = unread_at.map_or(deadline, |at| at.min(deadline));
             tokio::select! {
                 read = reader.read(&mut input) => {
                     let length = read.map_err(|error| error.to_string())?;
@@ -288,10 +292,10 @@ impl Task {
                     framer.push(input.get(..length).unwrap_or_default());
                     while let Some(text) = framer.next_text().map_err(|error| error.to_string())? {
                         let message = Message::parse(&text).map_err(|error| error.to_string())?;
-                        self.session.receive(message, Instant::now())?;
+                        self.session.receive(message, self.clock.now())?;
                     }
                     if framer.is_within_message() {
-                        self.session.received_part(Instant::now())?;
+                        self.session.received_part(self.clock.now())?;
                     }
                     if self.session.is_ready() && !self.trouble.borrow().is_empty() {
                         if std::mem::take(&mut self.is_loss_logged) {
@@ -311,9 +315,12 @@ impl Task {
                     Some(command) => self.session.command(command),
                     None => break,
                 },
-                () = tokio::time::sleep_until(deadline.into()) => self.session.tick(Instant::now())?,
-                () = sleep_until(write_until), if !rest.is_empty() => {
-                    return Err(format!("the server did not read for {} s", write_time.as_secs()));
+                () = self.clock.sleep_towards(deadline) => {
+                    let now = self.clock.now();
+                    self.session.tick(now)?;
+                    if unread_at.is_some_and(|at| now >= at) {
+                        return Err(format!("the server did not read for {} s", write_time.as_secs()));
+                    }
                 }
             }
         }
@@ -325,14 +332,6 @@ impl Task {
         };
         let _left = tokio::time::timeout(LEAVE, leave).await;
         Ok(End::Closed)
-    }
-}
-
-/// Sleeps until this time, or forever if there is none.
-async fn sleep_until(time: Option<tokio::time::Instant>) {
-    match time {
-        Some(time) => tokio::time::sleep_until(time).await,
-        None => std::future::pending().await,
     }
 }
 

@@ -33,6 +33,7 @@ mod dial;
 mod lasting;
 mod listen;
 mod log_limit;
+mod peer_clock;
 pub mod pki;
 mod places;
 mod remote;
@@ -51,4 +52,5 @@ pub use trouble::Trouble;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::lasting::{LastingProblems, forget_retries, lasting_problems, note_retry};
+    pub use crate::peer_clock::{PeerClock, wait_for_peer};
 }

@@ -33,6 +33,7 @@ use rustls::sign::SingleCertAndKey;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use tracing::{info, warn};
 
@@ -71,6 +72,8 @@ pub struct TlsClient {
 struct Inner {
     files: TlsFiles,
     state: Mutex<State>,
+    /// Places for the dials that run at the same time.
+    dials: Semaphore,
 }
 
 struct State {
@@ -104,7 +107,11 @@ impl Tls {
             logged_error: None,
         });
         Ok(Tls {
-            inner: Arc::new(Inner { files, state }),
+            inner: Arc::new(Inner {
+                files,
+                state,
+                dials: Semaphore::new(DIALS_MAX),
+            }),
             listeners: Arc::default(),
         })
     }
@@ -248,6 +255,12 @@ impl TlsClient {
         Ok(listener)
     }
 
+    /// Waits for a place among the dials with this key, in the order of calls.
+    pub(crate) async fn place_to_dial(&self) -> Option<SemaphorePermit<'_>> {
+        // The semaphore is never closed.
+        self.tls.inner.dials.acquire().await.ok()
+    }
+
     /// Performs the handshake with a peer that this process has dialled.
     pub(crate) async fn handshake(&self, stream: TcpStream) -> Result<Secured, TlsFailure> {
         let loaded = self.tls.refresh().await;
@@ -353,3 +366,6 @@ impl fmt::Debug for Tls {
 fn rustls_error(error: &io::Error) -> Option<&rustls::Error> {
     error.get_ref()?.downcast_ref()
 }
+
+/// Number of dials at a time. Each is followed by work such as reading a node's database.
+const DIALS_MAX: usize = 16;

@@ -1,6 +1,10 @@
 //! Peers that connect and then send nothing.
 
-use tokio::net::TcpStream;
+use std::time::Duration;
+
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
 use weft_stream::pki::Period;
 use weft_stream::{Listener, Passive, Remote, dial};
 
@@ -41,4 +45,29 @@ async fn silent_connections_lose_their_places_to_a_peer_with_a_certificate() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn dials_take_turns_and_each_has_its_whole_limit() {
+    let world = World::new();
+    let controller = load(&world.controller(Period::days(1)));
+    let silent = TcpListener::bind("127.0.0.1:0").await.expect("bound");
+    let remote = Remote::Ssl {
+        host: "127.0.0.1".to_owned(),
+        port: silent.local_addr().expect("an address").port(),
+    };
+    let (start, mut dials) = (Instant::now(), JoinSet::new());
+    for _ in 0..64 {
+        let (remote, client) = (remote.clone(), to(&controller, "n1"));
+        dials.spawn(async move {
+            assert!(dial(&remote, Some(&client), PATIENCE).await.is_err());
+            (start.elapsed() - PATIENCE).div_duration_f32(TURN) as usize
+        });
+    }
+    let mut by_turn = [0; 4];
+    for turn in dials.join_all().await {
+        by_turn[turn] += 1;
+    }
+    assert_eq!(by_turn, [16; 4]);
+}
+
+const TURN: Duration = Duration::from_millis(250);
 const PLACES_PER_ADDRESS: usize = 128;

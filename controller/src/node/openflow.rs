@@ -7,17 +7,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::FutureExt;
-use futures::future::BoxFuture;
-use openflow_rs::connection::{Connection, Remote, Sender, TlsClient};
+use openflow_rs::connection::{Connection, Remote, TlsClient};
 use openflow_rs::internal::receive_undecoded;
 use openflow_rs::{Header, Message};
 use weft_compiler::internal::NodeLayers;
 use weft_expr::Severity;
 use weft_stream::Trouble;
+use weft_stream::internal::PeerClock;
 use weft_untrusted::Allowance;
 
 use super::turns::Claim;
+use super::writer::Writer;
 use super::{Report, Reporter, Shared, TaskSettings, TrafficRequests, sleep_until};
 use crate::backoff::Backoff;
 use crate::cluster::Link;
@@ -36,6 +36,8 @@ pub(super) struct Task {
     /// Name of the integration bridge, once the node has reported it. Other bridges may belong to other programs.
     bridge: Option<String>,
     session: Session,
+    /// The session's time.
+    clock: PeerClock,
     probe: Duration,
     mailbox: Arc<Mailbox<Delivery>>,
     reporter: Reporter,
@@ -81,11 +83,13 @@ impl Task {
             probe,
             tls,
         } = settings;
-        let now = Instant::now();
+        let mut clock = PeerClock::new(probe / 2);
+        let now = clock.now();
         let mut session = Session::new(probe, spec.charge.term(), now);
         session.take_turns();
         Task {
             session,
+            clock,
             spec,
             tls,
             bridge: None,
@@ -200,8 +204,7 @@ impl Task {
     /// Runs the session until the connection ends. Returns the reason.
     async fn converse(&mut self, connection: Connection) -> String {
         let (sender, mut receiver) = connection.split();
-        let mut sender = Some(sender);
-        let mut writing: Option<BoxFuture<'static, Result<Sender, String>>> = None;
+        let mut writer = Writer::new(sender);
         // A session has at most one bundle and a few requests in flight. It limits the replies to echo requests. If a switch does not read them, the
         // connection is closed after a timeout.
         let mut queue: VecDeque<Outgoing> = VecDeque::new();
@@ -218,25 +221,34 @@ impl Task {
             if queue.len() > QUEUE_MAX {
                 return format!("the switch does not read: more than {QUEUE_MAX} messages wait");
             }
-            if !queue.is_empty()
-                && let Some(sender) = sender.take()
-            {
-                let queue = std::mem::take(&mut queue);
-                writing = Some(write(sender, queue, self.session.timeout()).boxed());
+            let now = self.clock.now();
+            writer.begin(&mut queue, now);
+            let limit = self.session.timeout();
+            let unread_at = writer.waits_since().map(|since| since + limit);
+            if unread_at.is_some_and(|at| now >= at) {
+                return format!("the switch did not read for {limit:?}");
             }
             let quiet_since = self.session.quiet_since();
             // Counted from the request, so that a controller that was held up does not blame the switch.
-            echo_due = quiet_since.map(|_| echo_due.unwrap_or_else(|| Instant::now() + self.probe));
-            if quiet_since.is_none() && std::mem::take(&mut is_silent) {
-                self.reporter.report(Report::Silent(None)).await;
+            echo_due = quiet_since.map(|_| echo_due.unwrap_or(now + self.probe));
+            if is_silent != echo_due.is_some_and(|due| now >= due) {
+                is_silent = !is_silent;
+                let silence = quiet_since.filter(|_| is_silent).map(|since| now - since);
+                self.reporter.report(Report::Silent(silence)).await;
             }
-            let deadline = self.session.deadline();
+            let deadlines = [
+                self.session.deadline(),
+                unread_at,
+                echo_due.filter(|_| !is_silent),
+            ];
+            let deadline = deadlines.into_iter().flatten().min();
             turn.update(self.session.need(), self.session.has_finished_turn());
             verdict = tokio::select! {
                 received = receive_undecoded(&mut receiver) => match received {
                     Ok(Some((Header { xid, length, .. }, bytes))) => {
                         // A switch may send faster than this task reads. Then it would never wait, and others would.
                         tokio::task::yield_now().await;
+                        turn.note_transfer(length.into());
                         if !taps.filters_lists()
                             && let Some(next) = self.handle_listing(xid, &bytes, &mut queue).await
                         {
@@ -263,22 +275,19 @@ impl Task {
                     Ok(None) => return "the switch closed the connection".to_owned(),
                     Err(error) => return error.to_string(),
                 },
-                written = async { writing.as_mut().expect("guarded").await }, if writing.is_some() => {
-                    writing = None;
-                    match written {
-                        Ok(back) => sender = Some(back),
-                        Err(error) => return error,
+                written = writer.written() => match written {
+                    Ok(written) => {
+                        turn.note_transfer(written.bytes);
+                        match written.has_more {
+                            true => self.deliver(Delivery { is_taking: true, ..Delivery::default() }, &mut queue).await,
+                            false => Verdict::Continue,
+                        }
                     }
-                    Verdict::Continue
-                }
+                    Err(error) => return error,
+                },
                 delivery = self.mailbox.take() => self.deliver(delivery, &mut queue).await,
                 () = turn.granted(self.progress.0.desired + self.progress.1.desired) => {
                     self.deliver(Delivery { has_turn: true, ..Delivery::default() }, &mut queue).await
-                }
-                () = sleep_until(echo_due), if !is_silent => {
-                    is_silent = true;
-                    self.reporter.report(Report::Silent(quiet_since)).await;
-                    Verdict::Continue
                 }
                 () = sleep_until(Some(count_at)), if self.link == Link::Up => {
                     count_at = Instant::now() + self.probe.saturating_mul(COUNT_PROBES);
@@ -302,7 +311,7 @@ impl Task {
                     asked.extend(requests);
                     Verdict::Continue
                 }
-                () = sleep_until(deadline) => self.handle(Event::Tick, &mut queue).await,
+                () = self.clock.sleep_towards(deadline.unwrap_or(now + limit)) => self.handle(Event::Tick, &mut queue).await,
             };
         }
     }
@@ -346,7 +355,7 @@ impl Task {
         message: Option<&Bytes>,
         queue: &mut VecDeque<Outgoing>,
     ) -> Verdict {
-        let now = Instant::now();
+        let now = self.clock.now();
         let is_recorded = self.track.is_some();
         let recorded = is_recorded
             .then(|| recording::session_event(&event, message, &mut self.recorded_layers));
@@ -371,7 +380,7 @@ impl Task {
             return None;
         }
         let (was_current, known) = (self.is_current(), &self.shared.known);
-        let effects = (self.session).handle_listing((xid, message), known, Instant::now())?;
+        let effects = (self.session).handle_listing((xid, message), known, self.clock.now())?;
         Some(self.execute(effects, was_current, queue).await)
     }
 
@@ -508,25 +517,6 @@ impl Task {
     }
 }
 
-/// Writes messages, and returns the sender. Fails if the switch does not read all of them within `limit`.
-async fn write(
-    mut sender: Sender,
-    queue: VecDeque<Outgoing>,
-    limit: Duration,
-) -> Result<Sender, String> {
-    let writing = async {
-        for message in queue.into_iter().flat_map(Outgoing::into_messages) {
-            sender.feed(message).await?;
-        }
-        sender.flush().await
-    };
-    match tokio::time::timeout(limit, writing).await {
-        Ok(Ok(())) => Ok(sender),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("the switch did not read for {limit:?}")),
-    }
-}
-
 /// Interval at which counters are read, in probe intervals.
 const COUNT_PROBES: u32 = 3;
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -624,6 +614,31 @@ mod tests {
         }
         // Sockets have buffers, and each connection gets one answer.
         assert!(taken < 4 << 20, "{taken} bytes");
+    }
+
+    #[tokio::test]
+    async fn a_switch_keeps_its_connection_while_the_controller_is_held_up() {
+        let mut switch = Switch::accept().await.stream;
+        let hello = encode(&Message::Hello(Hello::of_1_5()));
+        switch.write_all(&hello).await.expect("open");
+        // The session now waits for the switch's features.
+        while next_message(&mut switch).await != Message::FeaturesRequest {}
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(600)).await;
+        tokio::time::resume();
+        let echo = encode(&Message::EchoRequest(Bytes::new()));
+        for _ in 0..2 {
+            switch.write_all(&echo).await.expect("open");
+            while next_message(&mut switch).await != Message::EchoReply(Bytes::new()) {}
+        }
+    }
+
+    async fn next_message(switch: &mut UnixStream) -> Message {
+        let mut bytes = vec![0; 8];
+        switch.read_exact(&mut bytes).await.expect("open");
+        bytes.resize(u16::from_be_bytes([bytes[2], bytes[3]]).into(), 0);
+        switch.read_exact(&mut bytes[8..]).await.expect("open");
+        Message::decode(&bytes).expect("valid").1
     }
 
     #[tokio::test]

@@ -6,8 +6,10 @@
 //! | a new connection, or a change by another program | 12 | the same |
 //! | the regular read | 1 | after a time in proportion to the switch's entries |
 //!
-//! Invariant: a slow or dead switch holds a place for [`HOLD_MAX`] at most, and then continues
-//! without one.
+//! A turn also expires, and the session then continues without one. Bytes that are transferred
+//! postpone that. Otherwise a busy controller would admit ever more sessions, each slower than the last.
+//!
+//! Invariant: a silent switch holds a place for [`SILENCE_MAX`] at most, and any for [`HOLD_MAX`].
 //! Must not: decide when a read is needed (`session/turn.rs`).
 
 use std::sync::Arc;
@@ -37,8 +39,18 @@ pub(super) struct Claim {
 
 struct Held {
     _place: Option<OwnedSemaphorePermit>,
-    need: Need,
-    until: Instant,
+    /// When the turn ends if the session has finished it.
+    earliest: Instant,
+    /// When the turn expires if no more bytes are transferred. `None` once the session has finished it.
+    expires: Option<Instant>,
+    began: Instant,
+}
+
+impl Held {
+    fn until(&self) -> Instant {
+        self.expires
+            .map_or(self.earliest, |at| at.max(self.earliest))
+    }
 }
 
 impl Default for Turns {
@@ -78,11 +90,24 @@ impl Claim {
 
     /// Follows the session: its need for a turn, and whether it has finished the last one.
     pub(super) fn update(&mut self, need: Option<Need>, has_finished: bool) {
-        self.held
-            .take_if(|it| has_finished && it.need != Need::Audit);
+        if has_finished && let Some(held) = &mut self.held {
+            held.expires = None;
+            self.held.take_if(|held| held.earliest <= now());
+        }
         if self.request.as_ref().map(|(need, _)| *need) != need {
             let place = |need| Arc::clone(&self.turns).place(need).boxed();
             self.request = need.map(|need| (need, place(need)));
+        }
+    }
+
+    /// Extends the turn, because this number of bytes was read from the switch or written to it.
+    pub(super) fn note_transfer(&mut self, bytes: usize) {
+        if let Some(held) = &mut self.held
+            && let Some(expires) = &mut held.expires
+        {
+            let earned = BYTE_TIME.saturating_mul(bytes.try_into().unwrap_or(u32::MAX));
+            let latest = (now() + SILENCE_MAX).min(held.began + HOLD_MAX);
+            *expires = (*expires + earned).min(latest);
         }
     }
 
@@ -90,7 +115,7 @@ impl Claim {
     /// Meanwhile ends the last turn when its time is over. Cancel-safe.
     pub(super) async fn granted(&mut self, entries: usize) {
         loop {
-            let until = self.held.as_ref().map(|held| held.until);
+            let until = self.held.as_ref().map(Held::until);
             let granted = async {
                 match &mut self.request {
                     Some((need, place)) => (*need, place.await),
@@ -106,22 +131,32 @@ impl Claim {
             };
             let time = match need {
                 Need::Audit => AUDIT_TIME.saturating_mul(entries.try_into().unwrap_or(u32::MAX)),
-                Need::Ports | Need::Repair => HOLD_MAX,
+                Need::Ports | Need::Repair => Duration::ZERO,
             };
             self.request = None;
+            let began = now();
             self.held = Some(Held {
                 _place: place,
-                need,
-                // The clock of the runtime, which tests can pause.
-                until: tokio::time::Instant::now().into_std() + time,
+                earliest: began + time,
+                expires: Some(began + SILENCE_MAX),
+                began,
             });
             return;
         }
     }
 }
 
-/// Several times what a switch needs to list and to take the flows of 10,000 Services.
-const HOLD_MAX: Duration = Duration::from_secs(3);
+/// Reads the clock of the runtime, which tests can pause.
+fn now() -> Instant {
+    tokio::time::Instant::now().into_std()
+}
+
+/// Several times what a switch needs to begin its list of the flows of 10,000 Services, or to commit them.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// Time that one transferred byte adds to a turn. A session with 250 kB/s keeps its place.
+const BYTE_TIME: Duration = Duration::from_micros(4);
+/// Limit for a switch that sends without an end.
+const HOLD_MAX: Duration = Duration::from_secs(60);
 /// Length of an audit's turn for each flow and group. All audits together then read about 10 MB/s.
 const AUDIT_TIME: Duration = Duration::from_micros(20);
 
@@ -164,8 +199,27 @@ mod tests {
             .iter_mut()
             .for_each(|it| it.update(None, false));
         assert_eq!(granted(&mut claims), 0);
-        tokio::time::advance(HOLD_MAX * 2).await;
+        tokio::time::advance(SILENCE_MAX * 2).await;
         assert_eq!(granted(&mut claims), 12);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_turn_lasts_while_bytes_flow_but_not_for_a_trickle_or_for_ever() {
+        for (need, places) in [(Need::Repair, 12), (Need::Audit, 1)] {
+            for (bytes_per_second, expected) in [(1_000, 4), (500_000, 60)] {
+                let mut claims = claims(places * 2, need, &Arc::default());
+                assert_eq!(granted(&mut claims), places);
+                let mut seconds = 0;
+                while granted(&mut claims) == 0 {
+                    tokio::time::advance(Duration::from_millis(1_001)).await;
+                    seconds += 1;
+                    for claim in &mut claims {
+                        claim.note_transfer(bytes_per_second);
+                    }
+                }
+                assert_eq!(seconds, expected, "{need:?} at {bytes_per_second} B/s");
+            }
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -455,3 +455,20 @@ fn a_zone_is_flushed_before_the_flows_of_its_port_and_again_if_the_switch_discon
     assert_eq!(peer.steps, steps[2..]);
     assert_eq!(acknowledged(&peer.reported), [2, 3]);
 }
+
+#[test]
+fn the_time_for_an_answer_begins_when_the_switch_has_taken_a_long_bundle() {
+    let mut peer = Peer::ready();
+    peer.deliver(&["10.0.0.1"], 2);
+    peer.answers.clear();
+    for _ in 0..100 {
+        peer.now += Duration::from_secs(4);
+        peer.event(Event::Delivered(Delivery {
+            is_taking: true,
+            ..Delivery::default()
+        }));
+    }
+    assert_eq!(peer.reported, []);
+    peer.pass(peer.session.timeout());
+    assert!(matches!(peer.reported[..], [Effect::Close(_)]));
+}
