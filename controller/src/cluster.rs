@@ -49,6 +49,8 @@ use tally::Tally;
 use up::Unclaimed;
 use zones::Zones;
 
+pub(crate) use pending::Attempt;
+
 mod answers;
 mod binding;
 mod bound_ports;
@@ -58,6 +60,7 @@ mod installing;
 mod localnets;
 mod member;
 mod nested;
+mod pending;
 mod problems;
 mod silent;
 mod tally;
@@ -131,7 +134,7 @@ pub enum Effect {
 pub enum Link {
     /// Connected. `hv_cfg` waits for its acknowledgements.
     Up,
-    /// Not connected. `hv_cfg` waits for it only for a short time after its sessions were started.
+    /// Not connected. `hv_cfg` waits for it only for a short time after its sessions were started, or while it waits for its turn.
     Down,
 }
 
@@ -143,6 +146,8 @@ pub struct Cluster {
     members: BTreeMap<NodeName, Member>,
     /// Nodes of this controller that have not acknowledged their last generation, or have got none.
     behind: BTreeSet<NodeName>,
+    /// Nodes that have never reported.
+    unreported: BTreeSet<NodeName>,
     /// The `expected_by` of all members.
     expected: Tally<Instant>,
     /// The `underlay` of all members.
@@ -202,6 +207,7 @@ impl Default for Cluster {
             ports: Ports::default(),
             members: BTreeMap::new(),
             behind: BTreeSet::new(),
+            unreported: BTreeSet::new(),
             expected: Tally::default(),
             underlays: Tally::default(),
             localnets: None,
@@ -259,6 +265,7 @@ impl Cluster {
             Event::Link(node, link) => {
                 if let Some(member) = self.members.get_mut(&node) {
                     member.link = link;
+                    member.attempts.switch = false;
                     if link == Link::Up {
                         self.expected.set(&mut member.expected_by, None);
                     }

@@ -33,7 +33,7 @@ use weft_stream::Tls;
 use weft_untrusted::{ProblemQueue, ProblemReport};
 
 use crate::chassis::Configuration;
-use crate::cluster::{Cluster, Effect, Event, Now};
+use crate::cluster::{Attempt, Cluster, Effect, Event, Now};
 use crate::inspector::{QUERIES, Request};
 use crate::node::{NodeReport, NodeTasks, Report, SessionSettings, Shared};
 use crate::nodes::{NodeSpec, Nodes};
@@ -492,6 +492,7 @@ impl Main {
             },
         );
         self.nodes.insert(node.clone(), tasks);
+        self.cluster.note_attempt(&node, Attempt::Began);
         let fresh = NodeStatus {
             is_kept: spec.charge.is_ours(),
             ..NodeStatus::default()
@@ -638,12 +639,22 @@ impl Main {
             }
             Report::OvsdbConnected(is) => {
                 status.ovsdb = is;
+                if is {
+                    status.trouble.clear();
+                }
                 self.observer
                     .set_reachable(&node, queries::is_reachable(status), now().epoch_ms);
             }
             Report::Counters(counters) => self.observer.counted(&node, counters, now().epoch_ms),
             Report::Repaired(flows) => self.observer.repaired(&node, flows, now().epoch_ms),
-            Report::Trouble(reason) => status.trouble = reason,
+            Report::Trouble(reason) => {
+                status.trouble = reason;
+                if !status.trouble.is_empty() {
+                    self.cluster.note_attempt(&node, Attempt::DatabaseFailed);
+                    self.handle(Event::Tick);
+                }
+            }
+            Report::Queued => self.cluster.note_attempt(&node, Attempt::SwitchQueued),
             Report::Faults(faults) => self.observer.set_faults(&node, faults),
             Report::Connections(used) => set_connections(&mut self.observer, &node, used),
             Report::Link(link) => {
@@ -729,6 +740,11 @@ impl Main {
             others.send_if_modified(|last| std::mem::replace(last, own) != own);
         }
         let touched = std::mem::take(&mut self.touched);
+        for node in &touched {
+            if let Some(status) = self.current.nodes.get_mut(node.as_str()) {
+                status.explain_switch(self.cluster.is_pending(node));
+            }
+        }
         self.status
             .send_if_modified(|published| published.update(&self.current, &touched));
     }

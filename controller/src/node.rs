@@ -57,6 +57,8 @@ pub(crate) enum Report {
     /// The entries of the host's table of connections, and their limit.
     Connections(Option<[u64; 2]>),
     Link(Link),
+    /// The switch answers, and waits for its first read. Sent once until the link is up.
+    Queued,
     /// The switch is connected, but has not answered for this time. `None` once it does.
     Silent(Option<Duration>),
     Acknowledged(u64),

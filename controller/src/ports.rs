@@ -149,6 +149,9 @@ pub struct Ports {
     changed: BTreeSet<Arc<str>>,
 }
 
+/// Ports that only one node may have, each with its requested incarnation.
+pub(crate) type Requested = Vec<(Arc<str>, Option<Arc<str>>)>;
+
 /// The claims of a port, sorted by node and row.
 type Rivals = Vec<((NodeName, Uuid), Claim)>;
 
@@ -242,6 +245,22 @@ impl Ports {
         });
         its.map(|(port, terms)| (port.clone(), terms.version.clone()))
             .collect()
+    }
+
+    /// Like [`Ports::requested_by`] for each of these nodes, but reads all terms only once.
+    pub(crate) fn requested_by_each(
+        &self,
+        nodes: &BTreeSet<NodeName>,
+    ) -> Vec<(NodeName, Requested)> {
+        let mut found = BTreeMap::from_iter(nodes.iter().map(|it| (it.as_str(), Vec::new())));
+        for (port, terms) in &self.terms {
+            let node = terms.requested_chassis.as_deref();
+            if let Some(ports) = node.and_then(|node| found.get_mut(node)) {
+                ports.push((port.clone(), terms.version.clone()));
+            }
+        }
+        let found = found.into_iter();
+        found.map(|(node, ports)| (node.into(), ports)).collect()
     }
 
     /// Returns the holder of a port after the last [`Ports::settle`].

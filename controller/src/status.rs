@@ -71,7 +71,7 @@ pub struct NodeStatus {
     pub is_kept: bool,
     /// True if the node's OVSDB server is connected and its contents were read.
     pub ovsdb: bool,
-    /// Why the OVSDB server cannot be reached. Empty if it can.
+    /// Why the OVSDB server cannot be reached, or else the switch. Empty if both can, or if the node waits for its turn.
     #[serde(default)]
     pub trouble: String,
     /// True if the node's switch is connected.
@@ -99,6 +99,20 @@ pub struct NodeStatus {
     /// Number of times that the switch's flows were read: after each connection, and when another program has changed flows.
     pub reads: u64,
 }
+
+impl NodeStatus {
+    /// Sets or clears the trouble of a switch without a session, unless the database has one.
+    pub(crate) fn explain_switch(&mut self, is_pending: bool) {
+        let has_failed = self.is_kept && self.ovsdb && !self.openflow && !is_pending;
+        if has_failed && self.trouble.is_empty() {
+            NO_SESSION.clone_into(&mut self.trouble);
+        } else if !has_failed && self.trouble == NO_SESSION {
+            self.trouble.clear();
+        }
+    }
+}
+
+const NO_SESSION: &str = "no session with its switch; a firewall may block TCP port 6653 (firewall-cmd --add-port=6653/tcp, or ufw allow 6653/tcp); the controllers' log has the reason";
 
 /// Whether a node's host has its interface `weft0`, and everything else that the node's set-up creates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -206,6 +220,24 @@ mod tests {
         current.nodes.remove("n1");
         assert!(published.update(&current, &one));
         assert_eq!(published, current);
+    }
+
+    #[test]
+    fn only_a_switch_that_has_failed_is_a_trouble_and_that_of_the_database_comes_first() {
+        let mut node = NodeStatus {
+            is_kept: true,
+            ovsdb: true,
+            ..NodeStatus::default()
+        };
+        for (is_pending, expected) in [(true, ""), (false, NO_SESSION), (true, "")] {
+            node.explain_switch(is_pending);
+            assert_eq!(node.trouble, expected);
+        }
+        node.trouble = "Connection refused".to_owned();
+        for is_pending in [true, false] {
+            node.explain_switch(is_pending);
+            assert_eq!(node.trouble, "Connection refused");
+        }
     }
 
     #[tokio::test]

@@ -399,13 +399,13 @@ async fn a_node_recovers_from_a_deleted_bridge_and_a_killed_switch() {
     bench.nodes[0].kill_vswitchd();
     bench
         .await_status("the switch is disconnected", |status| {
-            !status.nodes["n1"].openflow
+            !status.nodes["n1"].openflow && status.nodes["n1"].trouble.contains("6653")
         })
         .await;
     bench.nodes[0].start_vswitchd();
     bench
         .await_status("the switch is connected", |status| {
-            status.nodes["n1"].openflow
+            status.nodes["n1"].openflow && status.nodes["n1"].trouble.is_empty()
         })
         .await;
     bench.await_flows(0, &before.0).await;

@@ -39,6 +39,9 @@ pub mod internal {
     /// Start of those [faults](crate::snapshot::Node::faults) that are about the node's host.
     pub const HOST_FAULT: &str = "host: ";
 
+    /// The [trouble](crate::snapshot::Node::trouble) of a node that only waits for the controller.
+    pub const PENDING: &str = "The controller has not read its switch yet.";
+
     /// Records the entries of a node's table of connections and their limit. `None`: not known.
     pub fn set_connections(observer: &mut Observer, node: &NodeName, used: Option<[u64; 2]>) {
         observer.set_connections(node, used);

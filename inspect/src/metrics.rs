@@ -17,6 +17,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use weft_untrusted::printable;
 
+use crate::internal::PENDING;
 use crate::snapshot::{ChangeKind, DropReason, Node, PacketKind, ProblemKind, Snapshot};
 
 /// Figures of a replica that only metrics need. Clones share their histograms.
@@ -92,11 +93,12 @@ fn of_nodes(out: &mut Output<'_>, snapshot: &Snapshot) -> fmt::Result {
     };
     let each =
         |value: fn(&Node) -> usize| nodes().map(move |(name, node)| ([name], gauge(value(node))));
-    let help = "1 if the node's ovsdb-server and ovs-vswitchd answer.";
+    let help =
+        "1 if the node's ovsdb-server and ovs-vswitchd answer, or the node waits for its turn.";
     out.add(
         "weft_node_connected",
         help,
-        each(|it| it.trouble.is_none().into()),
+        each(|it| it.trouble.as_deref().is_none_or(|it| it == PENDING).into()),
     )?;
     let help = "Age of the oldest change that the node has not acknowledged.";
     let behind = |node: &Node| ConstGauge::new(seconds(node.behind_ms.unwrap_or(0)));

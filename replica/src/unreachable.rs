@@ -68,16 +68,8 @@ impl Reports {
 
 /// Why a node is unreachable. `None`: it is reachable, another replica's, or still being connected to.
 fn reason(node: &NodeStatus) -> Option<String> {
-    let reason = match (node.ovsdb, node.openflow) {
-        _ if !node.is_kept => return None,
-        (true, true) => return None,
-        (true, false) => {
-            "no session with its switch; a firewall may block TCP port 6653 (firewall-cmd --add-port=6653/tcp, or ufw allow 6653/tcp); the controllers' log has the reason"
-        }
-        (false, _) if node.trouble.is_empty() => return None,
-        (false, _) => &node.trouble,
-    };
-    Some(format!("weft cannot reach its Open vSwitch: {reason}"))
+    let is_unreachable = node.is_kept && !(node.ovsdb && node.openflow) && !node.trouble.is_empty();
+    is_unreachable.then(|| format!("weft cannot reach its Open vSwitch: {}", node.trouble))
 }
 
 /// Time that a node must be unreachable before its first Event.
@@ -105,6 +97,14 @@ mod tests {
         let nodes = [
             ("ours", unreachable(true)),
             ("another's", unreachable(false)),
+            (
+                "waits for its turn",
+                NodeStatus {
+                    ovsdb: true,
+                    trouble: String::new(),
+                    ..unreachable(true)
+                },
+            ),
         ];
         let nodes = nodes.map(|(name, node)| (name.to_owned(), node)).into();
         let mut reports = Reports::default();

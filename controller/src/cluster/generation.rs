@@ -152,9 +152,8 @@ impl Cluster {
             }
             let Some(goal) = &self.reaching else { return };
             let mut members = goal.wanted.keys().filter_map(|name| self.members.get(name));
-            let waiting = members.any(|member| {
-                member.link == Link::Up || member.expected_by.is_some_and(|by| now.instant < by)
-            });
+            let waiting =
+                members.any(|member| member.link == Link::Up || member.is_expected(now.instant));
             if waiting {
                 return;
             }

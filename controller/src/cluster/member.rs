@@ -15,6 +15,7 @@ use crate::nodes::{NodeSpec, Nodes};
 
 use super::answers::Underlay;
 use super::identity::ReportedIdentity;
+use super::pending::Attempts;
 use super::{Cluster, Effect, Link};
 
 #[derive(Debug)]
@@ -39,7 +40,8 @@ pub(super) struct Member {
     /// The list of localnet ports that was last sent to it.
     pub(super) localnets: Option<Arc<Localnets>>,
     pub(super) link: Link,
-    /// End of the wait for its first report and connection.
+    pub(super) attempts: Attempts,
+    /// End of the wait for its first report and connection, unless it is pending.
     pub(super) expected_by: Option<Instant>,
     /// True once a compilation includes its own ports. Before that, the node gets no generation, so its session holds all changes back.
     pub(super) released: bool,
@@ -76,6 +78,7 @@ impl Cluster {
                 }
             }
             self.note_progress(&name);
+            self.unreported.remove(&name);
             self.unclaimed.suspect(&name);
             self.identities.leave(&name);
             self.zones.forget(&name);
@@ -104,6 +107,7 @@ impl Cluster {
                         self.inputs.push(Input::Kept(name.clone(), false));
                     }
                     self.members.insert(name.clone(), Member::new(spec.clone()));
+                    self.unreported.insert(name.clone());
                     self.expect(&name, now);
                     effects.push(Effect::Start(name, spec));
                 }
@@ -156,6 +160,7 @@ impl Cluster {
         member.wanted = 0;
         let refused = std::mem::take(&mut member.refused);
         member.link = Link::Down;
+        member.attempts = Attempts::default();
         member.answers.clear();
         member.localnets = None;
         effects.push(Effect::Stop(name.clone()));
@@ -191,6 +196,7 @@ impl Cluster {
             encap_ip: facts.encap_ip,
         };
         if member.facts.replace(facts).is_none() {
+            self.unreported.remove(name);
             self.unclaimed.suspect(name);
         }
         member.has_reported = true;
@@ -309,6 +315,11 @@ impl Cluster {
 }
 
 impl Member {
+    /// Returns whether the node may still report or connect for the first time.
+    pub(super) fn is_expected(&self, now: Instant) -> bool {
+        self.is_pending() || self.expected_by.is_some_and(|by| now < by)
+    }
+
     fn new(spec: NodeSpec) -> Member {
         Member {
             spec,
@@ -322,6 +333,7 @@ impl Member {
             plugs: BTreeMap::new(),
             localnets: None,
             link: Link::Down,
+            attempts: Attempts::default(),
             expected_by: None,
             released: false,
             wanted: 0,
@@ -336,5 +348,5 @@ impl Member {
 
 /// Number of log lines about bindings of a node in a minute. More than the pods that start there, unless its claims keep changing.
 const BINDING_LINES: usize = 1_000;
-/// Wait for a node's first report after it was added.
+/// Minimum wait for a node's first report after it was added.
 const FIRST_REPORT_TIMEOUT: Duration = Duration::from_secs(10);

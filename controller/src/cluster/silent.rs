@@ -12,38 +12,37 @@ use uuid::Uuid;
 use weft_compiler::{Input, Node, NodeName, Ofport, pipeline};
 
 use super::Cluster;
-use super::member::Member;
-use crate::ports::Claim;
+use crate::ports::{Claim, Requested};
 
 impl Cluster {
-    /// Ends the wait for the first reports, once all nodes have reported or their time is over.
+    /// Ends the wait for the first reports, once all nodes have reported or failed.
     pub(super) fn stop_waiting(&mut self, now: Instant) {
         let is_known = self.nb_known && self.is_filled && !self.held;
         if !self.awaits_nodes || !is_known || self.members.is_empty() {
             return;
         }
-        let silent = self.members.iter();
-        let silent = silent.filter(|(_, member)| member.facts.is_none());
-        let is_expected = |member: &Member| member.expected_by.is_some_and(|by| by > now);
-        if silent.clone().any(|(_, member)| is_expected(member)) {
+        let mut silent = self.unreported.iter().filter_map(|it| self.members.get(it));
+        if silent.any(|member| member.is_expected(now)) {
             return;
         }
         self.awaits_nodes = false;
-        let silent: Vec<NodeName> = silent.map(|(name, _)| name.clone()).collect();
-        for name in silent {
-            self.assume(&name);
+        for (name, wanted) in self.ports.requested_by_each(&self.unreported) {
+            self.assume_ports(&name, wanted);
         }
     }
 
     /// Passes the assumed state of a node to the compiler, if the node has not reported and the wait is over.
     pub(super) fn assume(&mut self, name: &NodeName) {
+        if !self.awaits_nodes && self.unreported.contains(name) {
+            self.assume_ports(name, self.ports.requested_by(name));
+        }
+    }
+
+    fn assume_ports(&mut self, name: &NodeName, wanted: Requested) {
         let own = self.identities.address_of(name);
         let Some(member) = self.members.get_mut(name) else {
             return;
         };
-        if self.awaits_nodes || member.facts.is_some() {
-            return;
-        }
         // Other nodes do not use the port numbers, so any value is valid.
         let Some(ofport) = Ofport::new(pipeline::TUNNEL_OFPORT) else {
             return;
@@ -55,7 +54,6 @@ impl Cluster {
             );
             return;
         };
-        let wanted = self.ports.requested_by(name);
         let claims: BTreeMap<Uuid, Claim> = (1..)
             .map(Uuid::from_u128)
             .zip(wanted)

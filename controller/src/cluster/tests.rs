@@ -169,6 +169,34 @@ fn a_node_that_does_not_report_in_time_is_assumed_to_have_its_requested_ports() 
 }
 
 #[test]
+fn nothing_is_assumed_or_acknowledged_for_a_node_that_waits_for_the_controller() {
+    let mut bench = Bench::new(&["n1", "n2"]);
+    let [n1, n2] = ["n1", "n2"].map(NodeName::from);
+    for node in [&n1, &n2] {
+        bench.cluster.note_attempt(node, Attempt::Began);
+    }
+    let mut rows = network();
+    rows.push(row(NbGlobal::NAME, 3, Row::new().with("nb_cfg", 70)));
+    bench.rows(rows);
+    bench.now.instant += Duration::from_secs(600);
+    let effects = bench.reports("n1", Some("192.0.2.1"));
+    assert!(inputs(&effects).is_none(), "n2 was not dialled yet");
+    bench.cluster.note_attempt(&n2, Attempt::DatabaseFailed);
+    assert!(inputs(&bench.handle(Event::Tick)).is_some());
+    bench.compiled();
+    assert!(bench.cluster.is_pending(&n1) && !bench.cluster.is_pending(&n2));
+    assert_eq!(bench.cluster.progress()[1], None, "n1 has no flows");
+    bench.handle(Event::Link(n1.clone(), Link::Down));
+    assert_eq!(bench.cluster.progress()[1], Some(70));
+    assert!(!bench.cluster.is_pending(&n1));
+    bench.cluster.note_attempt(&n1, Attempt::SwitchQueued);
+    assert!(bench.cluster.is_pending(&n1));
+    // Without an address its switch is never dialled.
+    bench.reports("n1", None);
+    assert!(!bench.cluster.is_pending(&n1));
+}
+
+#[test]
 fn a_node_that_returns_during_a_compilation_does_not_get_an_empty_set_of_flows() {
     let mut bench = Bench::new(&["n1"]);
     bench.rows(network());

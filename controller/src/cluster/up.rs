@@ -12,7 +12,6 @@ use weft_compiler::NodeName;
 
 use super::Cluster;
 use super::bound_ports::Stage;
-use super::member::Member;
 
 /// Ports that are `up` according to their rows, but not claimed yet.
 #[derive(Debug, Default)]
@@ -68,10 +67,9 @@ impl Cluster {
                 None => {}
             }
         }
-        let has_reported = |member: &Member| member.facts.is_some();
         let is_decided = |node: Option<&NodeName>| match node {
-            Some(node) => self.members.get(node).is_none_or(has_reported),
-            None => self.members.values().all(has_reported),
+            Some(node) => !self.unreported.contains(node),
+            None => self.unreported.is_empty(),
         };
         for (node, ports) in self.unclaimed.take_decided(is_decided) {
             for port in ports {

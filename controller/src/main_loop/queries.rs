@@ -10,6 +10,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use openflow_rs::PortNo;
 use tokio::sync::{mpsc, oneshot};
 use weft_compiler::NodeName;
+use weft_inspect::internal::PENDING;
 use weft_inspect::snapshot::{Node, Traffic};
 use weft_inspect::{Query, Snapshot};
 
@@ -51,7 +52,7 @@ impl Main {
         snapshot.revisions = [self.current.sb_cfg, self.current.hv_cfg];
         for (name, node) in &mut snapshot.nodes {
             if let Some(status) = self.current.nodes.get(name) {
-                complete(node, status);
+                complete(node, status, self.cluster.is_pending(&name.as_str().into()));
             }
         }
         if let Some(pod) = &mut snapshot.pod {
@@ -147,7 +148,7 @@ pub(super) fn is_reachable(status: &NodeStatus) -> bool {
     status.ovsdb && (status.openflow || !status.is_kept)
 }
 
-fn complete(node: &mut Node, status: &NodeStatus) {
+fn complete(node: &mut Node, status: &NodeStatus, is_pending: bool) {
     node.has_switch = status.openflow;
     node.flows_desired = status.flows_desired;
     node.flows_installed = status.flows_installed;
@@ -155,6 +156,7 @@ fn complete(node: &mut Node, status: &NodeStatus) {
     node.refused.clone_from(&status.refused);
     node.trouble = match status.ovsdb {
         _ if is_reachable(status) => node.trouble.take(),
+        _ if is_pending && status.trouble.is_empty() => Some(PENDING.to_owned()),
         true => Some(
             "Its ovsdb-server answers, but ovs-vswitchd does not. If it runs, a firewall may block TCP port 6653 (firewall-cmd --add-port=6653/tcp, or ufw allow 6653/tcp).".to_owned(),
         ),

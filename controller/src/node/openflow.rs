@@ -43,6 +43,9 @@ pub(super) struct Task {
     reporter: Reporter,
     backoff: Backoff,
     link: Link,
+    /// True if [`Report::Queued`] was sent since the link was last up. A switch that cannot be read
+    /// is then reported as unreachable, although it answers on each new connection.
+    was_queued: bool,
     progress: (Counts, Counts, Totals),
     trouble: Trouble,
     /// Limits the log lines about connections and about what was wrong on the switch.
@@ -98,6 +101,7 @@ impl Task {
             reporter,
             backoff: Backoff::new(),
             link: Link::Down,
+            was_queued: false,
             progress: <(Counts, Counts, Totals)>::default(),
             trouble: Trouble::after(GRACE),
             lines: Allowance::of_log_lines(),
@@ -437,8 +441,12 @@ impl Task {
                 })
                 .await;
         }
+        if self.link == Link::Down && !self.was_queued && self.session.need().is_some() {
+            self.was_queued = true;
+            self.reporter.report(Report::Queued).await;
+        }
         if self.link == Link::Down && self.session.is_up() {
-            self.link = Link::Up;
+            (self.link, self.was_queued) = (Link::Up, false);
             self.trouble.end();
             self.reporter.report(Report::Link(Link::Up)).await;
         }

@@ -95,7 +95,9 @@ impl Task {
                     self.watch(connection, monitor).await;
                 }
                 // The connection itself logs why it is not established.
-                Err(error @ weft_ovsdb::Error::Timeout { .. }) => {
+                Err(error @ weft_ovsdb::Error::Timeout { .. })
+                    if !connection.trouble().borrow().is_empty() =>
+                {
                     tracing::debug!(%error, "waiting for the node's database")
                 }
                 Err(error) => {
@@ -211,13 +213,12 @@ impl Task {
 /// Reports why the database is unreachable, whenever this changes. Never returns.
 async fn report_trouble(connection: &Connection, remote: &Remote, reporter: Reporter) {
     let mut trouble = connection.trouble();
-    loop {
+    // The initial value only says that the first attempt has not ended.
+    while trouble.changed().await.is_ok() {
         let reason = with_remedy(printable(&*trouble.borrow_and_update(), REASON_MAX), remote);
         reporter.report(Report::Trouble(reason)).await;
-        if trouble.changed().await.is_err() {
-            return std::future::pending().await;
-        }
     }
+    std::future::pending().await
 }
 
 /// Adds the commands that open the port, if a connection fails as it does at a firewall.

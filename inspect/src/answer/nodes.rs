@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{Answer, Exit};
 use crate::document::{Block, Finding, Level};
-use crate::internal::HOST_FAULT;
+use crate::internal::{HOST_FAULT, PENDING};
 use crate::snapshot::{Node, Snapshot};
 use crate::words::{count, duration};
 
@@ -14,6 +14,8 @@ use crate::words::{count, duration};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum State {
     Unreachable,
+    /// The controller has not come to it yet.
+    Pending,
     Refusing,
     Behind,
     NoHost,
@@ -26,6 +28,7 @@ pub(super) enum State {
 impl Node {
     pub(super) fn state(&self) -> State {
         match self {
+            _ if self.trouble.as_deref() == Some(PENDING) => State::Pending,
             _ if self.trouble.is_some() => State::Unreachable,
             _ if self.flows_refused > 0 || !self.refused.is_empty() => State::Refusing,
             _ if self.behind_ms > Some(BEHIND_MS) => State::Behind,
@@ -45,6 +48,7 @@ impl Node {
     pub(crate) fn predicate(&self) -> String {
         match self.state() {
             State::Unreachable => format!("has been unreachable for {}", duration(self.state_ms)),
+            State::Pending => "waits for the controller".to_owned(),
             State::Refusing => format!("refuses {}", count(self.flows_refused.max(1), "flow")),
             State::Behind => format!("is {} behind", duration(self.behind_ms.unwrap_or(0))),
             State::NoHost => "has a host that does not answer".to_owned(),
@@ -61,6 +65,7 @@ impl Node {
     pub(crate) fn summary(&self) -> String {
         let state = match self.state() {
             State::Unreachable => &format!("unreachable for {}", duration(self.state_ms)),
+            State::Pending => "waiting",
             State::Refusing => "refuses flows",
             State::Behind => "behind",
             State::NoHost => "host fails",
@@ -104,6 +109,7 @@ impl Node {
         );
         let remedy = match self.state() {
             State::Unreachable => "Check the node and its Open vSwitch.",
+            State::Pending => "If this lasts, check the load of the controller and its log.",
             State::Behind => "Check the load of its ovs-vswitchd.",
             State::NoHost => "weft-cni setup restores it. In Kubernetes, weft runs that by itself.",
             State::Refusing | State::Misconfigured | State::Elsewhere | State::Fine => {

@@ -36,6 +36,11 @@ fn the_replica_that_keeps_a_node_decides_about_paths_through_it() {
             "? Not known: n2 is 9 s behind.",
         ),
         (
+            kept("trouble", json!(weft_inspect::internal::PENDING)),
+            Exit::Unknown,
+            "? Not known: n2 waits for the controller.",
+        ),
+        (
             kept("flows_refused", json!(2)),
             Exit::Unknown,
             "? Not known: n2 refuses 2 flows.",
@@ -212,6 +217,16 @@ fn a_silent_node_is_unreachable_since_its_last_message() {
     observer.set_silence(&node, None, 75_000);
     let closed = &observer.answer(&Query::Nodes, None, 80_000).nodes["n1"];
     assert_eq!(closed.state_ms, 30_000);
+}
+
+#[test]
+fn a_node_that_waits_for_the_controller_raises_no_alert_about_its_connection() {
+    for (trouble, value) in [(weft_inspect::internal::PENDING, 1), ("No database.", 0)] {
+        let nodes = json!({"n1": {"is_kept": true, "trouble": trouble}});
+        let text = metrics::encode(replica(true, nodes));
+        let line = format!("weft_node_connected{{node=\"n1\"}} {value}\n");
+        assert!(text.contains(&line), "{text}");
+    }
 }
 
 #[test]
