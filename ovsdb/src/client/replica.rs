@@ -1,5 +1,8 @@
 //! A monitor's copy of the rows, kept current by the server's updates (RFC 7047 §4.1.6, ovsdb-server(7) §4.1.14).
 //!
+//! A copy with a limit is one of many, and its reader keeps little of each row. So it keeps short rows as
+//! JSON, which takes a third of the memory. Other copies share their rows with the reader.
+//!
 //! Must not: trust an update. One that does not fit the copy is an error, not a panic.
 
 use std::collections::{BTreeMap, HashMap};
@@ -16,11 +19,19 @@ use crate::value::Datum;
 /// The rows that a monitor shows.
 #[derive(Debug, Default)]
 pub(super) struct Replica {
-    tables: BTreeMap<Arc<str>, HashMap<Uuid, Arc<Row>>>,
+    tables: BTreeMap<Arc<str>, HashMap<Uuid, Stored>>,
     /// Most bytes of JSON that the rows may take. `None` means no limit.
     bytes_max: Option<usize>,
     /// Bytes of JSON that the rows take. Counted only if there is a limit.
     bytes: usize,
+}
+
+/// A row of a [`Replica`].
+#[derive(Debug, PartialEq)]
+enum Stored {
+    /// The row, and its bytes of JSON if they are counted.
+    Shared(Arc<Row>, usize),
+    Json(Box<[u8]>),
 }
 
 impl Replica {
@@ -36,19 +47,6 @@ impl Replica {
     pub(super) fn clear(&mut self) {
         self.tables.clear();
         self.bytes = 0;
-    }
-
-    /// All rows.
-    pub(super) fn snapshot(&self) -> Vec<RowChange> {
-        let tables = self.tables.iter();
-        let rows = tables
-            .flat_map(|(table, rows)| rows.iter().map(move |(uuid, row)| (table, *uuid, row)));
-        rows.map(|(table, uuid, row)| RowChange {
-            table: table.clone(),
-            uuid,
-            row: Some(row.clone()),
-        })
-        .collect()
     }
 
     /// Applies `<table-updates>` of either notation, and returns the rows that changed.
@@ -79,17 +77,24 @@ impl Replica {
                             let old = of_table.get(&uuid).ok_or_else(|| {
                                 at("modifies a row that was never sent".to_owned())
                             })?;
+                            let old = old.row(table).map_err(at)?;
                             Some(apply_difference(old, difference, table).map_err(at)?)
                         }
                         Change::Delete => None,
                     };
                 let row = row.map(Arc::new);
-                let old = match &row {
-                    Some(row) => of_table.insert(uuid, row.clone()),
+                let stored = row.as_ref().map(|row| match self.bytes_max {
+                    Some(_) => Stored::counted(row),
+                    None => Stored::Shared(Arc::clone(row), 0),
+                });
+                let has_changed = of_table.get(&uuid) != stored.as_ref();
+                let new = stored.as_ref().map_or(0, Stored::weight);
+                let old = match stored {
+                    Some(stored) => of_table.insert(uuid, stored),
                     None => of_table.remove(&uuid),
                 };
                 if let Some(most) = self.bytes_max {
-                    let (new, gone) = (weight(row.as_deref()), weight(old.as_deref()));
+                    let gone = old.as_ref().map_or(0, Stored::weight);
                     self.bytes = self.bytes.saturating_add(new).saturating_sub(gone);
                     if self.bytes > most {
                         return Err(format!(
@@ -97,7 +102,7 @@ impl Replica {
                         ));
                     }
                 }
-                if old != row {
+                if has_changed {
                     changes.push(RowChange {
                         table: name.clone(),
                         uuid,
@@ -110,13 +115,34 @@ impl Replica {
     }
 }
 
-/// Bytes of JSON of a row and its identity.
-fn weight(row: Option<&Row>) -> usize {
-    const UUID: usize = 36;
-    row.map_or(0, |row| {
-        let json = serde_json::to_vec(row).unwrap_or_default();
-        json.len().saturating_add(UUID)
-    })
+impl Stored {
+    fn counted(row: &Arc<Row>) -> Stored {
+        let json = serde_json::to_vec(&**row).unwrap_or_default();
+        match json.len() {
+            // A copy, because shrinking the vector would leave a hole in the heap.
+            1..=JSON_MAX => Stored::Json(json.as_slice().into()),
+            length => Stored::Shared(Arc::clone(row), length),
+        }
+    }
+
+    fn row(&self, table: &TableSchema) -> Result<Row, String> {
+        match self {
+            Stored::Shared(row, _) => Ok(Row::clone(row)),
+            Stored::Json(json) => {
+                let value = serde_json::from_slice(json).map_err(|error| error.to_string())?;
+                decode(&value, table)
+            }
+        }
+    }
+
+    /// Bytes of JSON of the row and its identity.
+    fn weight(&self) -> usize {
+        const UUID: usize = 36;
+        match self {
+            Stored::Shared(_, length) => length.saturating_add(UUID),
+            Stored::Json(json) => json.len().saturating_add(UUID),
+        }
+    }
 }
 
 enum Change<'a> {
@@ -144,16 +170,15 @@ fn decode(value: &Value, table: &TableSchema) -> Result<Row, String> {
     Ok(row)
 }
 
-fn apply_difference(old: &Row, difference: &Value, table: &TableSchema) -> Result<Row, String> {
+fn apply_difference(mut row: Row, difference: &Value, table: &TableSchema) -> Result<Row, String> {
     let difference =
         notation::row_from_json(difference, table, None).map_err(|error| error.to_string())?;
-    let mut row = old.clone();
     for (column, change) in &difference {
         let Some(schema) = table.column(column) else {
             continue;
         };
         let default = schema.kind.default_datum();
-        let new = match (old.get(column).unwrap_or(&default), change) {
+        let new = match (row.get(column).unwrap_or(&default), change) {
             (Datum::Set(old), Datum::Set(change)) if schema.kind.is_composite() => {
                 Datum::Set(old.symmetric_difference(change))
             }
@@ -175,6 +200,9 @@ fn leave_out_defaults(row: &mut Row, table: &TableSchema) {
             .is_some_and(|schema| schema.kind.is_default(datum))
     });
 }
+
+/// Longest row that is kept as JSON, in bytes. Longer ones would take long to parse for each change.
+const JSON_MAX: usize = 1024;
 
 #[cfg(test)]
 mod tests;

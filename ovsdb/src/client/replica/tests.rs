@@ -45,6 +45,30 @@ fn content(rows: impl IntoIterator<Item = RowChange>) -> Content {
     .collect()
 }
 
+fn stored(replica: &Replica) -> Content {
+    let (schema, mut content) = (schema(), Content::new());
+    for (table, rows) in &replica.tables {
+        for (uuid, row) in rows {
+            let row = row.row(&schema.tables[table]).expect("it was a row");
+            content.insert((table.to_string(), *uuid), row);
+        }
+    }
+    content
+}
+
+#[test]
+fn a_copy_with_a_limit_keeps_only_long_rows_parsed() {
+    for (length, references) in [(10, 1), (JSON_MAX, 2)] {
+        let mut replica = Replica::bounded(Some(usize::MAX));
+        let row = json!({"initial": {"name": "x".repeat(length)}});
+        let updates = json!({"Zoo": {Uuid::from_u128(1).to_string(): row}});
+        let changes = replica.apply(&updates, &schema()).expect("it fits");
+        let row = changes[0].row.as_ref().expect("a row");
+        assert_eq!(Arc::strong_count(row), references);
+        assert_eq!(replica.apply(&updates, &schema()), Ok(Vec::new()));
+    }
+}
+
 /// The database's content, with the columns and rows that a monitor shows.
 fn expected(zoo: &Served, only_large: bool) -> Content {
     let shown = zoo.core.database(0).rows("Zoo");
@@ -78,7 +102,7 @@ proptest! {
             ("monitor_cond", json!(["Zoo", 1, {"Zoo": {"columns": columns, "where": only_large}}])),
             ("monitor_cond_since", json!(["Zoo", 2, {"Zoo": {"columns": columns}}, Uuid::nil()])),
         ];
-        let mut replicas = [Replica::default(), Replica::default(), Replica::default()];
+        let mut replicas = [None, Some(usize::MAX), None].map(Replica::bounded);
         for ((method, params), replica) in monitors.into_iter().zip(&mut replicas) {
             let Value::Array(params) = params else { unreachable!("written above") };
             reader.receive(&mut zoo.core, Message::Request { method: method.into(), params, id: json!(1) }, zoo.now);
@@ -104,7 +128,7 @@ proptest! {
                 replicas[number].apply(params.last().expect("updates"), &schema).expect("an update fits");
             }
             for (number, replica) in replicas.iter().enumerate() {
-                prop_assert_eq!(content(replica.snapshot()), expected(&zoo, number == 1), "monitor {}", number);
+                prop_assert_eq!(stored(replica), expected(&zoo, number == 1), "monitor {}", number);
             }
             mailbox.push(Event::Disconnected { reason: "the end of what there is".to_owned() });
             loop {

@@ -184,10 +184,9 @@ impl Session {
             monitor.mailbox.push(Event::Changes(changes));
         } else {
             monitor.replica.clear();
-            monitor.take_in(updates, schema)?;
-            monitor
-                .mailbox
-                .push(Event::Snapshot(monitor.replica.snapshot()));
+            let mut rows = monitor.take_in(updates, schema)?;
+            rows.retain(|change| change.row.is_some());
+            monitor.mailbox.push(Event::Snapshot(rows));
         }
         if let Some(reply) = monitor.reply.take() {
             let _ = reply.send(Ok(monitor.mailbox.clone()));
