@@ -15,6 +15,7 @@
 //! Invariants:
 //! - At most one transaction is in flight, and its operations are safe even if the rows have changed since it was planned.
 //! - `ovn-installed` is never removed.
+//! - An event visits only the interfaces that it changes (`rows.rs`, `claims.rs`).
 //! - Facts stay valid after a disconnect, because the switch continues to forward.
 //! - Problems that change all the time are reported at a limited rate, and the latest ones are reported in the end.
 //!
@@ -28,25 +29,29 @@ use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 use weft_compiler::{Ofport, pipeline};
-use weft_ovsdb::{MonitorTable, Operation, RowChange};
+use weft_ovsdb::{MonitorTable, Operation};
 use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, OpenVSwitch, Port};
-use weft_schema::{ColumnError, Table, keys};
+use weft_schema::{Table, keys};
 use weft_untrusted::{Allowance, printable};
 
 use crate::nodes::ControllerTarget;
-use crate::ports::Claim;
+use crate::ports::{Claim, ClaimChanges};
 use crate::turn::Turn;
 
+use claims::Claims;
 use fence::Fence;
+use rows::Rows;
 
 pub use answer::Answer;
 pub use patch::Localnets;
 
 mod answer;
 mod bridge;
+mod claims;
 mod fence;
 mod host;
 mod patch;
+mod rows;
 
 /// An event that changes a chassis.
 #[derive(Debug)]
@@ -104,12 +109,13 @@ pub struct Facts {
 pub struct Chassis {
     configuration: Configuration,
     rows: Rows,
-    answers: BTreeMap<Uuid, Answer>,
+    claims: Claims,
     /// `None` until the list has arrived.
     localnets: Option<Arc<Localnets>>,
     believed: bool,
     synchronized: bool,
     transaction: Turn,
+    /// The last facts, without claims.
     facts: Option<Arc<Facts>>,
     /// Reported problems that still exist.
     complaints: BTreeSet<String>,
@@ -154,18 +160,6 @@ impl Configuration {
     }
 }
 
-#[derive(Debug, Default)]
-struct Rows {
-    open_vswitch: BTreeMap<Uuid, OpenVSwitch>,
-    bridges: BTreeMap<Uuid, Bridge>,
-    ports: BTreeMap<Uuid, Port>,
-    interfaces: BTreeMap<Uuid, Interface>,
-    flow_tables: BTreeMap<Uuid, FlowTable>,
-    controllers: BTreeMap<Uuid, Controller>,
-    managers: BTreeMap<Uuid, Manager>,
-    bad: BTreeMap<Uuid, String>,
-}
-
 impl Chassis {
     /// Creates a chassis that has not been read yet.
     #[must_use]
@@ -173,7 +167,7 @@ impl Chassis {
         Chassis {
             configuration,
             rows: Rows::default(),
-            answers: BTreeMap::new(),
+            claims: Claims::default(),
             localnets: None,
             believed: false,
             synchronized: false,
@@ -231,37 +225,65 @@ impl Chassis {
 
     /// Handles an event, and returns the actions to execute.
     pub fn handle(&mut self, event: Event, now: Instant) -> Vec<Effect> {
+        let (effects, _) = self.handle_incrementally(event, now);
+        effects
+            .into_iter()
+            .map(|it| self.with_all_claims(it))
+            .collect()
+    }
+
+    /// Adds the current claims to an effect of [`Chassis::handle_incrementally`].
+    pub(crate) fn with_all_claims(&self, effect: Effect) -> Effect {
+        match effect {
+            Effect::Facts(facts) => Effect::Facts(Arc::new(Facts {
+                claims: self.claims.all(),
+                ..Facts::clone(&facts)
+            })),
+            other => other,
+        }
+    }
+
+    /// Like [`Chassis::handle`], but [`Effect::Facts`] has no claims. Their changes are returned beside it.
+    pub(crate) fn handle_incrementally(
+        &mut self,
+        event: Event,
+        now: Instant,
+    ) -> (Vec<Effect>, ClaimChanges) {
         let mut effects = Vec::new();
         match event {
             Event::Database(weft_ovsdb::Event::Snapshot(rows)) => {
                 self.rows = Rows::default();
-                self.apply(&rows);
-                if !self.synchronized {
-                    effects.push(Effect::Connected(true));
-                }
-                self.synchronized = true;
+                self.claims.forget_interfaces();
+                self.rows.apply(&rows, &mut self.claims);
+                self.synchronize(&mut effects);
                 if self.transaction != Turn::InFlight {
                     self.transaction = Turn::Free;
                 }
             }
-            Event::Database(weft_ovsdb::Event::Changes(rows)) => self.apply(&rows),
+            Event::Database(weft_ovsdb::Event::Changes(rows)) => {
+                self.rows.apply(&rows, &mut self.claims);
+                // After a reconnect, a server that keeps its history sends only the missed changes.
+                if self.facts.is_some() {
+                    self.synchronize(&mut effects);
+                }
+            }
             Event::Database(weft_ovsdb::Event::Disconnected { .. }) => {
                 if self.synchronized {
                     effects.push(Effect::Connected(false));
                 }
                 self.synchronized = false;
-                return effects;
             }
             Event::Answers(answers) => {
                 for (row, answer) in answers {
-                    match answer {
-                        Some(answer) => self.answers.insert(row, answer),
-                        None => self.answers.remove(&row),
-                    };
+                    self.claims.set_answer(row, answer);
                 }
             }
             Event::Localnets(localnets) => self.localnets = Some(localnets),
-            Event::Believed(is) => self.believed = is,
+            Event::Believed(is) => {
+                if std::mem::replace(&mut self.believed, is) && !is {
+                    self.claims.mark_all();
+                }
+            }
             Event::TransactionEnded(outcome) => {
                 self.failure = outcome.err();
                 let pause = self.failure.as_ref().map(|_| RETRY_WAIT);
@@ -269,10 +291,11 @@ impl Chassis {
             }
             Event::Tick => {}
         }
-        if self.synchronized {
-            self.reconcile(now, &mut effects);
-        }
-        effects
+        let changes = match self.synchronized {
+            true => self.reconcile(now, &mut effects),
+            false => ClaimChanges::default(),
+        };
+        (effects, changes)
     }
 
     /// Returns the time for the next [`Event::Tick`], if one is needed.
@@ -293,13 +316,13 @@ impl Chassis {
         host::connections(&self.rows)
     }
 
-    fn apply(&mut self, changes: &[RowChange]) {
-        for change in changes {
-            self.rows.apply(change);
+    fn synchronize(&mut self, effects: &mut Vec<Effect>) {
+        if !std::mem::replace(&mut self.synchronized, true) {
+            effects.push(Effect::Connected(true));
         }
     }
 
-    fn reconcile(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+    fn reconcile(&mut self, now: Instant, effects: &mut Vec<Effect>) -> ClaimChanges {
         let mut complaints: BTreeSet<String> = self.rows.bad.values().cloned().collect();
         complaints.extend(self.failure.iter().cloned());
         host::check(&self.rows, &mut complaints);
@@ -330,7 +353,7 @@ impl Chassis {
                 operations = patches;
             }
             if operations.is_empty() {
-                operations = answer::plan(&self.rows.interfaces, &self.answers);
+                operations = self.claims.plan();
             }
             if !operations.is_empty() {
                 if let Some(term) = self.configuration.term.filter(|_| is_kept) {
@@ -340,7 +363,12 @@ impl Chassis {
                 effects.push(Effect::Transact(operations));
             }
         }
-        if self.facts.as_deref() != Some(&facts) {
+        let mut changes = self.claims.take_changes(&self.rows, self.believed);
+        if self.facts.is_none() {
+            // The cluster may have claims from an earlier session.
+            changes = ClaimChanges::All(self.claims.all());
+        }
+        if self.facts.as_deref() != Some(&facts) || changes != ClaimChanges::default() {
             let facts = Arc::new(facts);
             self.facts = Some(facts.clone());
             effects.push(Effect::Facts(facts));
@@ -348,6 +376,7 @@ impl Chassis {
         let faults = complaints.iter().take(FAULTS_MAX);
         self.faults = faults.map(|it| printable(it, COMPLAINT_MAX)).collect();
         self.complain(&complaints, now, effects);
+        changes
     }
 
     /// Reports problems that are new, as many as the limit allows. The others follow later if they still exist.
@@ -397,10 +426,6 @@ impl Chassis {
                 DEFAULT_MTU
             }
         };
-        let mut claims = self.rows.claims(&bridge, &self.answers);
-        for (row, claim) in &mut claims {
-            claim.is_installed = self.is_installed(row);
-        }
         let plugs = patch::plugs(&self.rows, &bridge);
         let encap_ip = encap_ip(&self.rows, &self.configuration, complaints);
         Facts {
@@ -409,22 +434,9 @@ impl Chassis {
             encap_ip,
             tunnel,
             underlay_mtu,
-            claims,
+            claims: BTreeMap::new(),
             plugs,
             bridge,
-        }
-    }
-
-    /// Returns whether the flows of an interface's port were installed when the interface was first read. Later changes are ignored while this controller
-    /// writes to the node, because it makes them itself.
-    fn is_installed(&self, row: &Uuid) -> bool {
-        let facts = self.facts.as_ref().filter(|_| self.believed);
-        match facts.and_then(|facts| facts.claims.get(row)) {
-            Some(claim) => claim.is_installed,
-            None => self.rows.interfaces.get(row).is_some_and(|interface| {
-                let installed = interface.external_ids.get(keys::OVN_INSTALLED);
-                installed.is_some_and(|installed| installed == "true")
-            }),
         }
     }
 }
@@ -467,78 +479,6 @@ fn encap_ip(
         ));
     }
     parsed
-}
-
-impl Rows {
-    fn apply(&mut self, change: &RowChange) {
-        self.bad.remove(&change.uuid);
-        let outcome = match &*change.table {
-            OpenVSwitch::NAME => store(&mut self.open_vswitch, change),
-            Bridge::NAME => store(&mut self.bridges, change),
-            Port::NAME => store(&mut self.ports, change),
-            Interface::NAME => store(&mut self.interfaces, change),
-            FlowTable::NAME => store(&mut self.flow_tables, change),
-            Controller::NAME => store(&mut self.controllers, change),
-            Manager::NAME => store(&mut self.managers, change),
-            _ => Ok(()),
-        };
-        if let Err(error) = outcome {
-            self.bad
-                .insert(change.uuid, printable(error, COMPLAINT_MAX));
-        }
-    }
-
-    fn bridge(&self, name: &str) -> Option<&Bridge> {
-        self.bridges.values().find(|bridge| bridge.name == name)
-    }
-
-    fn interfaces_of<'a>(
-        &'a self,
-        bridge: &'a Bridge,
-    ) -> impl Iterator<Item = (&'a Uuid, &'a Interface)> {
-        let ports = bridge.ports.iter().filter_map(|port| self.ports.get(port));
-        ports
-            .flat_map(|port| &port.interfaces)
-            .filter_map(|row| self.interfaces.get_key_value(row))
-    }
-
-    fn claims(&self, bridge: &str, answers: &BTreeMap<Uuid, Answer>) -> BTreeMap<Uuid, Claim> {
-        let Some(bridge) = self.bridge(bridge) else {
-            return BTreeMap::new();
-        };
-        let mut claims = BTreeMap::new();
-        for (row, interface) in self.interfaces_of(bridge) {
-            // If ofport is missing, the interface is not opened yet. If it is -1, it could not be opened. Flows can use neither.
-            let ofport = interface.ofport.and_then(ofport);
-            if let (Some(iface_id), Some(ofport)) =
-                (interface.external_ids.get(keys::IFACE_ID), ofport)
-            {
-                let version = interface.external_ids.get(keys::IFACE_ID_VER);
-                let assigned = answers.get(row).map(|answer| answer.mtu);
-                let is_exceeded = |assigned: &u16| interface.mtu > Some(i64::from(*assigned));
-                claims.insert(
-                    *row,
-                    Claim {
-                        iface_id: iface_id.as_str().into(),
-                        version: version.map(|text| text.as_str().into()),
-                        interface: interface.name.as_str().into(),
-                        ofport,
-                        enforced_mtu: assigned.filter(is_exceeded),
-                        is_installed: false,
-                    },
-                );
-            }
-        }
-        claims
-    }
-}
-
-fn store<T: Table>(rows: &mut BTreeMap<Uuid, T>, change: &RowChange) -> Result<(), ColumnError> {
-    rows.remove(&change.uuid);
-    if let Some(row) = &change.row {
-        rows.insert(change.uuid, T::from_row(change.uuid, row)?);
-    }
-    Ok(())
 }
 
 /// Converts a port number. `None` if flows cannot use it: it is not positive, or reserved by OpenFlow.

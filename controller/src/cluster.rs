@@ -36,8 +36,9 @@ use weft_schema::service;
 use crate::chassis::{Answer, Facts, Localnets};
 use crate::nodes::{NodeSpec, Nodes};
 use crate::northbound::{Northbound, Progress, Stamp};
-use crate::ports::{Ports, Refusal};
+use crate::ports::{ClaimChanges, Ports, Refusal};
 use crate::turn::Turn;
+use crate::visits::CountedMap;
 
 use answers::Underlay;
 use bound_ports::BoundPorts;
@@ -143,7 +144,7 @@ pub enum Link {
 pub struct Cluster {
     northbound: Northbound,
     ports: Ports,
-    members: BTreeMap<NodeName, Member>,
+    members: CountedMap<NodeName, Member>,
     /// Nodes of this controller that have not acknowledged their last generation, or have got none.
     behind: BTreeSet<NodeName>,
     /// Nodes that have never reported.
@@ -152,8 +153,10 @@ pub struct Cluster {
     expected: Tally<Instant>,
     /// The `underlay` of all members.
     underlays: Tally<Underlay>,
-    /// The list of localnet ports that every node has got. `None` if some have not.
+    /// The list of localnet ports that was last sent.
     localnets: Option<Arc<Localnets>>,
+    /// Nodes whose sessions have not got that list.
+    without_localnets: BTreeSet<NodeName>,
     identities: Identities,
     bound: BoundPorts,
     nested: Nested,
@@ -195,8 +198,8 @@ pub struct Cluster {
     stale_answers: BTreeSet<Arc<str>>,
     /// Interfaces that have lost their port, and get no more answers.
     retracted: Vec<(NodeName, Uuid)>,
-    /// Nodes of other controllers that have reported changes of their ports.
-    reported: BTreeSet<NodeName>,
+    /// Ports on nodes of other controllers that may be installed now, or no longer.
+    reported: BTreeSet<Arc<str>>,
 }
 
 impl Default for Cluster {
@@ -205,12 +208,13 @@ impl Default for Cluster {
         Cluster {
             northbound: Northbound::default(),
             ports: Ports::default(),
-            members: BTreeMap::new(),
+            members: CountedMap::default(),
             behind: BTreeSet::new(),
             unreported: BTreeSet::new(),
             expected: Tally::default(),
             underlays: Tally::default(),
             localnets: None,
+            without_localnets: BTreeSet::new(),
             identities: Identities::default(),
             bound: BoundPorts::default(),
             nested: Nested::default(),
@@ -260,7 +264,9 @@ impl Cluster {
             Event::Written(outcome) => self.written(outcome, now.instant),
             Event::Nodes(nodes) => self.set_nodes(nodes, now.instant, &mut effects),
             Event::Facts(node, facts) => {
-                self.set_facts(&node, facts, now.instant, &mut effects);
+                let mut facts = Arc::unwrap_or_clone(facts);
+                let claims = ClaimChanges::All(std::mem::take(&mut facts.claims));
+                return self.handle_report(&node, Arc::new(facts), claims, now);
             }
             Event::Link(node, link) => {
                 if let Some(member) = self.members.get_mut(&node) {
@@ -288,6 +294,25 @@ impl Cluster {
             Event::Others(reached) => self.others = reached,
             Event::Tick => {}
         }
+        self.proceed(now, effects)
+    }
+
+    /// Like [`Event::Facts`], with the claims beside the facts.
+    pub(crate) fn handle_report(
+        &mut self,
+        node: &NodeName,
+        facts: Arc<Facts>,
+        claims: ClaimChanges,
+        now: Now,
+    ) -> Vec<Effect> {
+        let mut effects = Vec::new();
+        self.set_claims(node, claims);
+        self.set_facts(node, facts, now.instant, &mut effects);
+        self.proceed(now, effects)
+    }
+
+    /// Adds the actions that are due after any event.
+    fn proceed(&mut self, now: Now, mut effects: Vec<Effect>) -> Vec<Effect> {
         self.stop_waiting(now.instant);
         self.settle_ports(now.instant);
         self.install_others(now.epoch_ms);

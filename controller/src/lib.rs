@@ -59,6 +59,7 @@ pub mod session;
 pub mod status;
 mod taps;
 mod turn;
+mod visits;
 
 pub use inspector::Inspector;
 pub use status::Status;

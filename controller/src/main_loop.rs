@@ -633,8 +633,9 @@ impl Main {
         self.touched.insert(node.clone());
         let status = self.current.nodes.entry(node.to_string()).or_default();
         match report {
-            Report::Facts(facts) => {
-                self.handle(Event::Facts(node.clone(), facts));
+            Report::Facts(facts, claims) => {
+                let effects = self.cluster.handle_report(&node, facts, claims, now());
+                self.execute(effects);
                 self.set_host(&node, None);
             }
             Report::OvsdbConnected(is) => {

@@ -27,6 +27,7 @@ use crate::chassis::{Configuration, Facts};
 use crate::cluster::Link;
 use crate::mailbox::{Delivery, Instructions, Mailbox};
 use crate::nodes::NodeSpec;
+use crate::ports::ClaimChanges;
 use crate::recording::{Recorder, Side, Track};
 use crate::session::ledger::Counts;
 use crate::session::{KnownEntries, Refusal, Totals};
@@ -48,7 +49,8 @@ pub(crate) struct Shared {
 /// Reports of a node's tasks to the main loop.
 #[derive(Debug)]
 pub(crate) enum Report {
-    Facts(Arc<Facts>),
+    /// Facts without claims, and the changes of the claims.
+    Facts(Arc<Facts>, ClaimChanges),
     OvsdbConnected(bool),
     /// Why the node's database cannot be reached. Empty once it can.
     Trouble(String),

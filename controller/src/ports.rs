@@ -22,6 +22,8 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_compiler::{NodeName, Ofport};
 
+use crate::visits::CountedMap;
+
 /// An interface of a node that claims a logical switch port (`external_ids:iface-id`) and has an OpenFlow port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
@@ -38,6 +40,21 @@ pub struct Claim {
     /// True if the port's flows were installed when this controller first read the interface (`external_ids:ovn-installed`). On a node that another
     /// controller keeps: true if they are installed now.
     pub is_installed: bool,
+}
+
+/// The claims in a node's report, by the row of their interface.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum ClaimChanges {
+    /// All claims of the node.
+    All(BTreeMap<Uuid, Claim>),
+    /// The claims that differ from the last report. `None`: the interface has none now.
+    Some(Vec<(Uuid, Option<Claim>)>),
+}
+
+impl Default for ClaimChanges {
+    fn default() -> ClaimChanges {
+        ClaimChanges::Some(Vec::new())
+    }
 }
 
 /// Conditions of the northbound database for the holder of a port.
@@ -140,10 +157,11 @@ impl fmt::Display for Refusal {
 /// All claims and terms. [`Ports::settle`] evaluates the changes of [`Ports::set_claims`] and [`Ports::set_terms`].
 #[derive(Debug, Default)]
 pub struct Ports {
-    terms: BTreeMap<Arc<str>, Terms>,
+    terms: CountedMap<Arc<str>, Terms>,
     /// Claims by port, sorted. A vector, because nearly all ports have one claim, and a tree would allocate space for eleven.
-    claims: BTreeMap<Arc<str>, Rivals>,
-    nodes: BTreeMap<NodeName, BTreeMap<Uuid, Claim>>,
+    claims: CountedMap<Arc<str>, Rivals>,
+    /// The port that each interface of a node claims.
+    nodes: BTreeMap<NodeName, CountedMap<Uuid, Arc<str>>>,
     bound: BTreeMap<Arc<str>, Bound>,
     refused: BTreeMap<Arc<str>, BTreeSet<Refusal>>,
     changed: BTreeSet<Arc<str>>,
@@ -167,30 +185,65 @@ pub struct Decisions {
 impl Ports {
     /// Replaces all claims of a node. An empty map removes the node.
     pub fn set_claims(&mut self, node: &NodeName, claims: &BTreeMap<Uuid, Claim>) {
-        let known = self.nodes.remove(node).unwrap_or_default();
-        for (row, claim) in &known {
-            if claims.get(row) != Some(claim) {
-                if let Some(rivals) = self.claims.get_mut(&claim.iface_id) {
-                    rivals.retain(|((of, at), _)| (of, at) != (node, row));
-                    if rivals.is_empty() {
-                        self.claims.remove(&claim.iface_id);
-                    }
-                }
-                self.changed.insert(claim.iface_id.clone());
+        for row in self.rows_of(node) {
+            if !claims.contains_key(&row) {
+                self.set_claim(node, row, None);
             }
         }
         for (row, claim) in claims {
-            if known.get(row) != Some(claim) {
-                let rivals = self.claims.entry(claim.iface_id.clone()).or_default();
-                rivals.reserve_exact(1);
-                rivals.push(((node.clone(), *row), claim.clone()));
-                rivals.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
-                self.changed.insert(claim.iface_id.clone());
+            if self.claim(node, row) != Some(claim) {
+                self.set_claim(node, *row, Some(claim.clone()));
             }
         }
-        if !claims.is_empty() {
-            self.nodes.insert(node.clone(), claims.clone());
+    }
+
+    /// Removes and returns all claims of a node.
+    pub(crate) fn take_claims(&mut self, node: &NodeName) -> BTreeMap<Uuid, Claim> {
+        let rows = self.rows_of(node).into_iter();
+        let taken = rows.filter_map(|row| Some((row, self.set_claim(node, row, None)?)));
+        taken.collect()
+    }
+
+    /// Sets or removes the claim of one interface. Returns the one before.
+    pub(crate) fn set_claim(
+        &mut self,
+        node: &NodeName,
+        row: Uuid,
+        claim: Option<Claim>,
+    ) -> Option<Claim> {
+        let ports = self.nodes.entry(node.clone()).or_default();
+        let before = ports.remove(&row).and_then(|port| {
+            let rivals = self.claims.get_mut(&port)?;
+            let (_, before) = rivals.remove(place_among(rivals, node, &row).ok()?);
+            if rivals.is_empty() {
+                self.claims.remove(&port);
+            }
+            self.changed.insert(port);
+            Some(before)
+        });
+        if let Some(claim) = claim {
+            ports.insert(row, claim.iface_id.clone());
+            self.changed.insert(claim.iface_id.clone());
+            let rivals = self.claims.get_or_default(claim.iface_id.clone());
+            let (Ok(at) | Err(at)) = place_among(rivals, node, &row);
+            rivals.reserve_exact(1);
+            rivals.insert(at, ((node.clone(), row), claim));
+        } else if ports.is_empty() {
+            self.nodes.remove(node);
         }
+        before
+    }
+
+    /// Returns the claim of an interface.
+    pub(crate) fn claim(&self, node: &NodeName, row: &Uuid) -> Option<&Claim> {
+        let rivals = self.claims.get(self.nodes.get(node)?.get(row)?)?;
+        let (_, claim) = rivals.get(place_among(rivals, node, row).ok()?)?;
+        Some(claim)
+    }
+
+    fn rows_of(&self, node: &NodeName) -> Vec<Uuid> {
+        let rows = self.nodes.get(node).into_iter().flat_map(CountedMap::keys);
+        rows.copied().collect()
     }
 
     /// Adds or changes a logical switch port that interfaces may claim. `None` removes it.
@@ -253,7 +306,7 @@ impl Ports {
         nodes: &BTreeSet<NodeName>,
     ) -> Vec<(NodeName, Requested)> {
         let mut found = BTreeMap::from_iter(nodes.iter().map(|it| (it.as_str(), Vec::new())));
-        for (port, terms) in &self.terms {
+        for (port, terms) in self.terms.iter() {
             let node = terms.requested_chassis.as_deref();
             if let Some(ports) = node.and_then(|node| found.get_mut(node)) {
                 ports.push((port.clone(), terms.version.clone()));
@@ -349,6 +402,11 @@ impl Ports {
         }
         (bound, refusals)
     }
+}
+
+/// Returns the index of an interface's claim, or else where it belongs.
+fn place_among(rivals: &Rivals, node: &NodeName, row: &Uuid) -> Result<usize, usize> {
+    rivals.binary_search_by(|((of, at), _)| (of, at).cmp(&(node, row)))
 }
 
 impl Terms {

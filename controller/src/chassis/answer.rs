@@ -6,7 +6,7 @@
 //!
 //! Must not: compute the answers.
 
-use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -35,27 +35,59 @@ pub struct Answer {
     pub installed_ms: Option<u64>,
 }
 
-pub(super) fn plan(
-    interfaces: &BTreeMap<Uuid, Interface>,
-    answers: &BTreeMap<Uuid, Answer>,
-) -> Vec<Operation> {
-    let answered = answers
-        .iter()
-        .filter_map(|(row, answer)| Some((row, interfaces.get(row)?, answer)));
-    answered
-        .filter_map(|(row, interface, answer)| operation(*row, interface, answer))
-        .collect()
+impl Answer {
+    /// Returns a hash of all fields.
+    pub(crate) fn digest(&self) -> u64 {
+        let Answer {
+            port,
+            mac,
+            addresses,
+            gateways,
+            further,
+            peers,
+            mtu,
+            installed_ms,
+        } = self;
+        digest((
+            port,
+            mac,
+            addresses,
+            gateways,
+            further,
+            peers,
+            mtu,
+            installed_ms,
+        ))
+    }
 }
 
-fn operation(row: Uuid, interface: &Interface, answer: &Answer) -> Option<Operation> {
-    if interface
-        .external_ids
-        .get(keys::IFACE_ID)
-        .map(String::as_str)
-        != Some(&*answer.port)
-    {
-        return None;
+/// Hashes of the values that an interface has for [`KEYS`]. A node that finds a collision only keeps
+/// a wrong value in its own row.
+#[derive(Debug)]
+pub(super) struct Written([u64; KEYS.len()]);
+
+impl Written {
+    pub(super) fn of(interface: &Interface) -> Written {
+        Written(KEYS.map(|key| digest(interface.external_ids.get(key).map(String::as_str))))
     }
+
+    pub(super) fn is_installed(&self) -> bool {
+        self.has(keys::OVN_INSTALLED, Some("true"))
+    }
+
+    /// Returns whether a key has this value. `None`: whether it is absent.
+    fn has(&self, key: &str, value: Option<&str>) -> bool {
+        let mut all = KEYS.iter().zip(self.0);
+        all.any(|(known, hash)| *known == key && hash == digest(value))
+    }
+}
+
+fn digest(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
+}
+
+/// Returns the operation that writes what an interface lacks of its answer. `None` if it lacks nothing.
+pub(super) fn operation(row: Uuid, written: &Written, answer: &Answer) -> Option<Operation> {
     let mut wanted: Vec<(&str, String)> = Vec::new();
     let mac = answer.mac.clone().unwrap_or_default();
     wanted.push((keys::ADDRESSES, answer.addresses.clone()));
@@ -70,21 +102,17 @@ fn operation(row: Uuid, interface: &Interface, answer: &Answer) -> Option<Operat
     ] {
         if !value.is_empty() {
             wanted.push((key, value.clone()));
-        } else if interface.external_ids.contains_key(key) {
+        } else if !written.has(key, None) {
             emptied.push(key);
         }
     }
     if let Some(installed_ms) = answer.installed_ms
-        && interface
-            .external_ids
-            .get(keys::OVN_INSTALLED)
-            .map(String::as_str)
-            != Some("true")
+        && !written.is_installed()
     {
         wanted.push((keys::OVN_INSTALLED, "true".to_owned()));
         wanted.push((keys::OVN_INSTALLED_TS, installed_ms.to_string()));
     }
-    wanted.retain(|(key, value)| interface.external_ids.get(*key) != Some(value));
+    wanted.retain(|(key, value)| !written.has(key, Some(value)));
     if wanted.is_empty() && emptied.is_empty() {
         return None;
     }
@@ -121,6 +149,18 @@ fn operation(row: Uuid, interface: &Interface, answer: &Answer) -> Option<Operat
     })
 }
 
+/// The keys of `external_ids` that answers have.
+const KEYS: [&str; 8] = [
+    keys::ADDRESSES,
+    keys::GATEWAYS,
+    keys::MTU,
+    keys::MAC,
+    keys::SECONDARY,
+    keys::PEERS,
+    keys::OVN_INSTALLED,
+    keys::OVN_INSTALLED_TS,
+];
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -150,13 +190,15 @@ mod tests {
             mtu: 1438,
             installed_ms: None,
         };
-        let Some(Operation::Mutate { mutations, .. }) = operation(row, &interface, &answer) else {
+        let Some(Operation::Mutate { mutations, .. }) =
+            operation(row, &Written::of(&interface), &answer)
+        else {
             panic!("the key has to go")
         };
         let keys: weft_ovsdb::Set = [Atom::from(keys::PEERS)].into_iter().collect();
         assert_eq!(mutations[0].value, Datum::Set(keys));
         assert_eq!(mutations[1].value, Datum::Map(weft_ovsdb::Map::default()));
         interface.external_ids.remove(keys::PEERS);
-        assert_eq!(operation(row, &interface, &answer), None);
+        assert_eq!(operation(row, &Written::of(&interface), &answer), None);
     }
 }

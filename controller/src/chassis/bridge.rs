@@ -17,7 +17,7 @@ use uuid::Uuid;
 use weft_compiler::Ofport;
 use weft_ovsdb::Operation;
 use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, OpenVSwitch, Port};
-use weft_schema::{RowId, Table, keys};
+use weft_schema::{RowId, Table};
 use weft_stream::{OPENFLOW_PORT, Passive, Remote};
 
 use super::{Configuration, Rows, encap_ip, ofport};
@@ -40,7 +40,7 @@ pub(super) fn plan(
 ) -> Plan {
     let mut plan = Plan {
         operations: Vec::new(),
-        bridge_name: keys::DEFAULT_BRIDGE.to_owned(),
+        bridge_name: rows.integration_name().to_owned(),
         exists: false,
         tunnel: None,
     };
@@ -51,9 +51,6 @@ pub(super) fn plan(
         );
         return plan;
     };
-    if let Some(name) = open_vswitch.external_ids.get(keys::OVN_BRIDGE) {
-        plan.bridge_name.clone_from(name);
-    }
     let mut builder = Builder {
         rows,
         configuration,
@@ -74,12 +71,14 @@ pub(super) fn plan(
     builder.set_controllers(&mut wanted, complaints);
     let local_ip = encap_ip(rows, configuration, &mut BTreeSet::new());
     let local_ip = local_ip.map(|ip| ip.to_string());
-    let is_ours = |interface: &Interface| interface.name == TUNNEL_NAME;
-    match known.and_then(|bridge| {
-        rows.interfaces_of(bridge)
-            .find(|(_, interface)| is_ours(interface))
-    }) {
-        Some((_, interface)) => {
+    let is_ours =
+        |interface: &Interface| interface.name == TUNNEL_NAME && rows.is_attached(&interface.uuid);
+    match rows
+        .interfaces
+        .values()
+        .find(|interface| is_ours(interface))
+    {
+        Some(interface) => {
             plan.tunnel = interface.ofport.and_then(ofport);
             let mut repaired = interface.clone();
             builder.configure_tunnel(&mut repaired, local_ip);

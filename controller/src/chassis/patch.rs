@@ -263,7 +263,8 @@ fn interface_of<'a>(rows: &'a Rows, port: &Port) -> Option<&'a Interface> {
     rows.interfaces.get(port.interfaces.first()?)
 }
 
-const PATCH: &str = "patch";
+/// Type of a patch interface, and the start of its name.
+pub(super) const PATCH: &str = "patch";
 
 #[cfg(test)]
 mod tests;

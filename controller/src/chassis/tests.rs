@@ -1,9 +1,11 @@
 //! Problems in the rows of a node.
 
-use weft_ovsdb::{Datum, Row};
+use weft_ovsdb::{Datum, Row, RowChange};
 use weft_schema::internal::CONNECTIONS;
 
 use super::*;
+
+mod claims;
 
 /// Returns the event after a change of the node's tunnel address.
 fn address(text: &str) -> Event {

@@ -93,8 +93,8 @@ impl Cluster {
                 mtu: self.mtu,
                 installed_ms,
             };
-            if member.answers.get(&bound.row) != Some(&answer) {
-                member.answers.insert(bound.row, answer.clone());
+            let digest = answer.digest();
+            if member.answers.insert(bound.row, digest) != Some(digest) {
                 batches
                     .entry(bound.node.clone())
                     .or_default()

@@ -66,7 +66,7 @@ impl Cluster {
                     self.take_zone(&port, &bound);
                     let member = self.members.get(&bound.node);
                     if member.is_some_and(|member| !member.spec.charge.is_ours()) {
-                        self.reported.insert(bound.node.clone());
+                        self.reported.insert(port.clone());
                     }
                     self.bound.insert(
                         port,
@@ -99,6 +99,7 @@ impl Cluster {
                         Some(before) if before.bound == bound => before.stage,
                         _ => Stage::Bound,
                     };
+                    self.reported.insert(port.clone());
                     self.bound.insert(port, BoundPort { bound, stage });
                 }
                 None if before.is_some() => self.northbound.set_up(&port, false),

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use weft_compiler::NodeName;
 
 use crate::ports::Bound;
+use crate::visits::visit;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -163,16 +164,4 @@ impl BoundPorts {
     pub(super) fn counts(&self) -> (usize, usize) {
         (self.ports.len(), self.installed)
     }
-}
-
-/// Counts a visit of a port.
-fn visit() {
-    #[cfg(test)]
-    VISITS.set(VISITS.get() + 1);
-}
-
-#[cfg(test)]
-thread_local! {
-    /// Number of ports that this thread has visited, to measure the work of an event.
-    pub(super) static VISITS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use weft_compiler::NodeName;
 
 use super::Cluster;
-use super::bound_ports::Stage;
+use super::bound_ports::{BoundPort, Stage};
 
 impl Cluster {
     /// Updates the ports of a node after an acknowledgement.
@@ -32,19 +32,17 @@ impl Cluster {
 
     /// Updates the ports of nodes that other controllers keep, from the rows of their interfaces.
     pub(super) fn install_others(&mut self, epoch_ms: u64) {
-        for node in std::mem::take(&mut self.reported) {
-            let member = self.members.get(&node);
-            let Some(facts) = member.and_then(|member| member.facts.as_ref()) else {
+        for port in std::mem::take(&mut self.reported) {
+            let Some(BoundPort { bound, stage }) = self.bound.get(&port) else {
                 continue;
             };
-            let changed = self.bound.on_node(&node).filter_map(|(name, port)| {
-                let claim = facts.claims.get(&port.bound.row);
-                let is_installed = claim.is_some_and(|claim| claim.is_installed);
-                let was_installed = matches!(port.stage, Stage::Installed(_));
-                (is_installed != was_installed).then(|| (name.clone(), is_installed))
-            });
-            let changed: Vec<(Arc<str>, bool)> = changed.collect();
-            for (port, is_installed) in changed {
+            let member = self.members.get(&bound.node);
+            if member.is_none_or(|it| it.facts.is_none() || it.spec.charge.is_ours()) {
+                continue;
+            }
+            let claim = self.ports.claim(&bound.node, &bound.row);
+            let is_installed = claim.is_some_and(|claim| claim.is_installed);
+            if is_installed != matches!(stage, Stage::Installed(_)) {
                 let stage = match is_installed {
                     true => Stage::Installed(epoch_ms),
                     false => Stage::Bound,

@@ -40,14 +40,10 @@ impl Cluster {
             return;
         }
         let localnets = self.northbound.localnets();
-        if self.localnets.replace(localnets.clone()).as_ref() == Some(localnets) {
-            return;
+        if self.localnets.replace(localnets.clone()).as_ref() != Some(localnets) {
+            self.without_localnets.extend(self.members.keys().cloned());
         }
-        for (name, member) in &mut self.members {
-            if member.localnets.as_ref() != Some(localnets) {
-                member.localnets = Some(localnets.clone());
-                effects.push(Effect::Localnets(name.clone(), localnets.clone()));
-            }
-        }
+        let nodes = std::mem::take(&mut self.without_localnets).into_iter();
+        effects.extend(nodes.map(|name| Effect::Localnets(name, localnets.clone())));
     }
 }

@@ -10,8 +10,9 @@ use uuid::Uuid;
 use weft_compiler::{Input, Node, NodeName, Ofport};
 use weft_untrusted::Allowance;
 
-use crate::chassis::{Answer, Facts, Localnets};
+use crate::chassis::Facts;
 use crate::nodes::{NodeSpec, Nodes};
+use crate::ports::{Claim, ClaimChanges};
 
 use super::answers::Underlay;
 use super::identity::ReportedIdentity;
@@ -21,8 +22,10 @@ use super::{Cluster, Effect, Link};
 #[derive(Debug)]
 pub(super) struct Member {
     pub(super) spec: NodeSpec,
-    /// Its latest report. Other nodes keep using it while the sessions with this node restart.
+    /// Its latest report, without claims. Other nodes keep using it while the sessions with this node restart.
     pub(super) facts: Option<Arc<Facts>>,
+    /// Its claims, while they are not in use. Otherwise [`Cluster::ports`] has them.
+    withheld: Option<BTreeMap<Uuid, Claim>>,
     /// True if the node has reported since its sessions started.
     pub(super) has_reported: bool,
     /// True if its latest report is used.
@@ -37,8 +40,6 @@ pub(super) struct Member {
     system_id: Option<Arc<str>>,
     /// Its patch ports to physical networks, as last passed to the compiler.
     pub(super) plugs: BTreeMap<Arc<str>, Ofport>,
-    /// The list of localnet ports that was last sent to it.
-    pub(super) localnets: Option<Arc<Localnets>>,
     pub(super) link: Link,
     pub(super) attempts: Attempts,
     /// End of the wait for its first report and connection, unless it is pending.
@@ -50,7 +51,8 @@ pub(super) struct Member {
     pub(super) acknowledged: u64,
     /// Ports with flows that its switch refuses. They are not installed, whatever it has acknowledged.
     pub(super) refused: BTreeSet<Arc<str>>,
-    pub(super) answers: BTreeMap<Uuid, Answer>,
+    /// Hashes of the answers that it has got, by interface.
+    pub(super) answers: BTreeMap<Uuid, u64>,
     /// Log lines about refused claims of the node, and about its identity.
     pub(super) lines: Allowance,
     /// Log lines about ports that were bound to the node or released.
@@ -79,6 +81,7 @@ impl Cluster {
             }
             self.note_progress(&name);
             self.unreported.remove(&name);
+            self.without_localnets.remove(&name);
             self.unclaimed.suspect(&name);
             self.identities.leave(&name);
             self.zones.forget(&name);
@@ -162,7 +165,6 @@ impl Cluster {
         member.link = Link::Down;
         member.attempts = Attempts::default();
         member.answers.clear();
-        member.localnets = None;
         effects.push(Effect::Stop(name.clone()));
         effects.push(Effect::Start(name.clone(), member.spec.clone()));
         let its = self.bound.on_node(name);
@@ -177,8 +179,40 @@ impl Cluster {
             let by = now + FIRST_REPORT_TIMEOUT;
             self.expected.set(&mut member.expected_by, Some(by));
         }
-        self.localnets = None;
+        self.without_localnets.insert(name.clone());
         self.note_progress(name);
+    }
+
+    /// Takes the claims of a report. [`Cluster::set_facts`] must follow, and decides whether they are used.
+    pub(super) fn set_claims(&mut self, name: &NodeName, claims: ClaimChanges) {
+        let Some(member) = self.members.get_mut(name) else {
+            return;
+        };
+        let is_ours = member.spec.charge.is_ours();
+        match (claims, &mut member.withheld) {
+            (ClaimChanges::All(all), withheld) => {
+                *withheld = Some(all);
+                if !is_ours {
+                    let ports = self.bound.on_node(name).map(|(port, _)| port.clone());
+                    self.reported.extend(ports);
+                }
+            }
+            (ClaimChanges::Some(changes), Some(withheld)) => {
+                for (row, claim) in changes {
+                    withheld.remove(&row);
+                    withheld.extend(claim.map(|claim| (row, claim)));
+                }
+            }
+            (ClaimChanges::Some(changes), None) => {
+                for (row, claim) in changes {
+                    if let Some(Claim { iface_id, .. }) = claim.as_ref().filter(|_| !is_ours) {
+                        let nested = self.nested.children(iface_id);
+                        self.reported.extend(nested.chain([iface_id]).cloned());
+                    }
+                    self.ports.set_claim(name, row, claim);
+                }
+            }
+        }
     }
 
     pub(super) fn set_facts(
@@ -200,9 +234,6 @@ impl Cluster {
             self.unclaimed.suspect(name);
         }
         member.has_reported = true;
-        if !member.spec.charge.is_ours() {
-            self.reported.insert(name.clone());
-        }
         self.identities.report(name, identity);
         self.update_trust(Some(name), now, effects);
     }
@@ -225,7 +256,7 @@ impl Cluster {
             member.has_reported && member.is_trusted != self.identities.believes(name)
         };
         let all = are_all_evaluated.then_some(&self.members);
-        let turned = all.into_iter().flatten().filter(turned);
+        let turned = all.into_iter().flat_map(|all| all.iter()).filter(turned);
         let mut affected: BTreeSet<NodeName> = turned.map(|(name, _)| name.clone()).collect();
         affected.extend(reporter.cloned());
         for name in affected {
@@ -246,7 +277,8 @@ impl Cluster {
         if std::mem::take(&mut member.is_trusted) {
             effects.push(Effect::Believe(name.clone(), false));
         }
-        self.ports.set_claims(name, &BTreeMap::new());
+        let used = self.ports.take_claims(name);
+        member.withheld.get_or_insert(used);
         if member.compiled.take().is_some() {
             self.inputs.push(Input::Node(name.clone(), None));
         }
@@ -271,7 +303,9 @@ impl Cluster {
         let Some(facts) = member.facts.clone() else {
             return;
         };
-        self.ports.set_claims(name, &facts.claims);
+        if let Some(claims) = member.withheld.take() {
+            self.ports.set_claims(name, &claims);
+        }
         (self.underlays).set(&mut member.underlay, Some(Underlay::of(&facts)));
         let node = match (facts.encap_ip, facts.tunnel) {
             (Some(encap_ip), Some(tunnel_ofport)) => Some(Node {
@@ -324,6 +358,7 @@ impl Member {
         Member {
             spec,
             facts: None,
+            withheld: None,
             has_reported: false,
             is_trusted: false,
             underlay: None,
@@ -331,7 +366,6 @@ impl Member {
             compiled: None,
             system_id: None,
             plugs: BTreeMap::new(),
-            localnets: None,
             link: Link::Down,
             attempts: Attempts::default(),
             expected_by: None,

@@ -45,6 +45,11 @@ impl Nested {
             .extend(self.children.get(port).into_iter().flatten().cloned());
     }
 
+    /// Returns the ports that are nested in this one.
+    pub(super) fn children(&self, port: &str) -> impl Iterator<Item = &Arc<str>> + use<'_> {
+        self.children.get(port).into_iter().flatten()
+    }
+
     /// Returns whether a port is nested in another.
     pub(super) fn contains(&self, port: &str) -> bool {
         self.parents.contains_key(port)

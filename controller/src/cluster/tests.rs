@@ -7,10 +7,10 @@ use weft_ovsdb::{Datum, Remote, Row, RowChange};
 use weft_schema::Table;
 use weft_schema::nb::{LogicalSwitch, LogicalSwitchPort, NbGlobal};
 
-use super::bound_ports::VISITS;
 use super::*;
 use crate::nodes::Keeper;
 use crate::ports::Claim;
+use crate::visits::VISITS;
 
 /// A cluster with a controlled clock.
 struct Bench {
@@ -444,8 +444,84 @@ fn an_event_visits_only_the_ports_that_it_changes() {
         visits
     };
     let visits = visits_among(1_000);
-    assert_eq!(visits[..2], [0, 0], "nothing waits");
+    assert_eq!(visits[..2], [0, 3], "no port waits: only n1 is looked up");
     assert_eq!(visits, visits_among(10));
+}
+
+#[test]
+fn a_new_pod_visits_no_other_node_and_no_other_port_of_its_node() {
+    let visits_among = |others: u8, charge: Keeper| {
+        let names = Vec::from_iter((1..=others).map(|node| format!("n{node}")));
+        let mut nodes = nodes_at(&Vec::from_iter(names.iter().map(String::as_str)), "192.0.2");
+        let node = NodeName::from("n1");
+        nodes.get_mut(&node).expect("the first node").charge = charge;
+        let mut bench = Bench::new(&[]);
+        bench.handle(Event::Nodes(nodes));
+        let (mut rows, claims) = numbered(10..10 + u16::from(others));
+        rows.extend(network());
+        bench.rows(rows);
+        bench.reports_ports("n1", Some("192.0.2.1"), claims, true);
+        for (name, host) in names.iter().zip(1..).skip(1) {
+            bench.reports(name, Some(&format!("192.0.2.{host}")));
+        }
+        bench.compiled();
+        for name in &names {
+            bench.handle(Event::Acknowledged(name.as_str().into(), 1));
+        }
+        let member = bench.cluster.members.get(&node).expect("a member");
+        let facts = member.facts.clone().expect("it has reported");
+        let report = |bench: &mut Bench, claim| {
+            let changes = ClaimChanges::Some(vec![(Uuid::from_u128(1), claim)]);
+            (bench.cluster).handle_report(&node, facts.clone(), changes, bench.now);
+            while bench.cluster.compiling {
+                bench.compiled();
+            }
+            let generation = bench.cluster.generation();
+            bench.handle(Event::Acknowledged(node.clone(), generation));
+            bench.cluster.port_counts().1 - usize::from(others)
+        };
+
+        let before = VISITS.get();
+        let (row, claim) = numbered(1..2);
+        bench.handle(Event::Northbound(weft_ovsdb::Event::Changes(row)));
+        let mut claim = claim.into_values().next().expect("a claim");
+        let is_ours = charge.is_ours();
+        assert_eq!(
+            report(&mut bench, Some(claim.clone())),
+            usize::from(is_ours)
+        );
+        claim.is_installed = !is_ours;
+        assert_eq!(report(&mut bench, Some(claim)), 1);
+        assert_eq!(report(&mut bench, None), 0);
+        VISITS.get() - before
+    };
+    for charge in [Keeper::Since(1), Keeper::Others] {
+        assert_eq!(visits_among(200, charge), visits_among(3, charge));
+    }
+}
+
+#[test]
+fn claims_that_change_while_their_node_is_not_trusted_are_used_afterwards() {
+    let mut bench = Bench::new(&["n1", "n2"]);
+    let (mut rows, mut claims) = numbered(1..5);
+    rows.extend(network().into_iter().take(1));
+    bench.rows(rows);
+    let late = claims.pop_last().map(|(row, claim)| (row, Some(claim)));
+    let changes = Vec::from_iter(late.into_iter().chain([(Uuid::from_u128(1), None)]));
+    for (id, claims, expected) in [
+        ("n1", ClaimChanges::All(claims), &["p1", "p2", "p3"][..]),
+        ("n2", ClaimChanges::default(), &[]),
+        ("n2", ClaimChanges::Some(changes), &[]),
+        ("n1", ClaimChanges::default(), &["p2", "p3", "p4"]),
+    ] {
+        let facts = Arc::new(Facts {
+            system_id: Some(id.into()),
+            ..Facts::default()
+        });
+        (bench.cluster).handle_report(&"n1".into(), facts, claims, bench.now);
+        let bound = bench.cluster.ports.bindings().map(|(port, _)| &**port);
+        assert_eq!(Vec::from_iter(bound), expected);
+    }
 }
 
 #[test]

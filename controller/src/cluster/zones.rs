@@ -111,11 +111,10 @@ impl Zones {
 impl Cluster {
     /// Adds a port that was bound to an interface.
     pub(super) fn take_zone(&mut self, port: &Arc<str>, bound: &Bound) {
-        let member = self.members.get(&bound.node);
-        let Some(facts) = member.and_then(|member| member.facts.as_ref()) else {
+        if self.unreported.contains(&bound.node) {
             return;
-        };
-        let claim = facts.claims.get(&bound.row);
+        }
+        let claim = self.ports.claim(&bound.node, &bound.row);
         let was_installed = claim.is_some_and(|claim| claim.is_installed);
         self.zones.bind(port, bound, was_installed);
     }

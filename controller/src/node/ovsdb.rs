@@ -15,6 +15,7 @@ use super::{Report, Reporter, TaskSettings, sleep_until};
 use crate::backoff::Backoff;
 use crate::chassis::{Chassis, Configuration, Effect, Event};
 use crate::mailbox::{Instructions, Mailbox};
+use crate::ports::ClaimChanges;
 use crate::recording::{self, Track};
 
 /// See the [module](self).
@@ -138,7 +139,8 @@ impl Task {
                 if let Event::Database(changes) = &event {
                     self.log(changes);
                 }
-                for effect in self.handle(event).await {
+                let (effects, mut claims) = self.handle(event).await;
+                for effect in effects {
                     match effect {
                         Effect::Transact(operations) => {
                             let connection = connection.clone();
@@ -151,7 +153,10 @@ impl Task {
                             };
                             transaction = Some(outcome.boxed());
                         }
-                        Effect::Facts(facts) => self.reporter.report(Report::Facts(facts)).await,
+                        Effect::Facts(facts) => {
+                            let report = Report::Facts(facts, std::mem::take(&mut claims));
+                            self.reporter.report(report).await;
+                        }
                         Effect::Connected(is) => {
                             self.reporter.report(Report::OvsdbConnected(is)).await;
                         }
@@ -163,13 +168,13 @@ impl Task {
     }
 
     /// Passes an event to the state machine, and writes both to the recording, if there is one.
-    async fn handle(&mut self, event: Event) -> Vec<Effect> {
+    async fn handle(&mut self, event: Event) -> (Vec<Effect>, ClaimChanges) {
         let now = Instant::now();
         let is_recorded = self.track.is_some();
         let recorded = is_recorded.then(|| recording::chassis_event(&event));
         let faults = self.chassis.faults().to_vec();
         let connections = self.chassis.connections();
-        let effects = self.chassis.handle(event, now);
+        let (effects, claims) = self.chassis.handle_incrementally(event, now);
         if self.chassis.connections() != connections {
             let report = Report::Connections(self.chassis.connections());
             self.reporter.report(report).await;
@@ -179,10 +184,13 @@ impl Task {
             self.reporter.report(Report::Faults(faults)).await;
         }
         if let (Some(track), Some(recorded)) = (&self.track, recorded) {
-            let effects = effects.iter().map(recording::chassis_effect).collect();
+            let complete = effects
+                .iter()
+                .map(|it| self.chassis.with_all_claims(it.clone()));
+            let effects = complete.map(|it| recording::chassis_effect(&it)).collect();
             track.write(now, recorded, effects).await;
         }
-        effects
+        (effects, claims)
     }
 
     fn log(&mut self, event: &weft_ovsdb::Event) {

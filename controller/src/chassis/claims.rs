@@ -1,0 +1,183 @@
+//! The interfaces of a node that name a logical switch port: their claims and their answers.
+//!
+//! ```text
+//! Interface row ─▶ Claimant ─dirty─▶ changed claims ─▶ cluster
+//!                     ▲  └─unverified─▶ operations that write the answer
+//! Answer ─────────────┘
+//! ```
+//!
+//! Invariant: an interface that is not dirty has the claim that was last reported.
+//! Must not: keep a row, or visit an interface that has not changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use uuid::Uuid;
+use weft_compiler::Ofport;
+use weft_ovsdb::Operation;
+use weft_schema::keys;
+use weft_schema::vswitch::Interface;
+
+use super::answer::{self, Answer, Written};
+use super::ofport;
+use super::rows::Rows;
+use crate::ports::{Claim, ClaimChanges};
+use crate::visits::CountedMap;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct Claims {
+    /// Boxed, because a tree leaves much room unused.
+    claimants: CountedMap<Uuid, Box<Claimant>>,
+    answers: CountedMap<Uuid, Box<Answer>>,
+    /// Interfaces whose claim may have changed, each with the claim that was last reported.
+    dirty: BTreeMap<Uuid, Option<Claim>>,
+    /// Interfaces that may lack a part of their answer.
+    unverified: BTreeSet<Uuid>,
+}
+
+/// The parts of an interface's row that the controller needs.
+#[derive(Debug)]
+struct Claimant {
+    iface_id: Arc<str>,
+    version: Option<Arc<str>>,
+    name: Arc<str>,
+    /// `None` if the interface is not opened yet, or could not be opened. Flows can use neither.
+    ofport: Option<Ofport>,
+    mtu: Option<i64>,
+    written: Written,
+    /// The rest of its claim. `None` if it has none, or is dirty.
+    reported: Option<Reported>,
+}
+
+/// The fields of a [`Claim`] that do not follow from the row alone.
+#[derive(Clone, Copy, Debug)]
+struct Reported {
+    enforced_mtu: Option<u16>,
+    is_installed: bool,
+}
+
+impl Claims {
+    /// Takes the new row of an interface. `None`: it was deleted.
+    pub(super) fn set_interface(&mut self, row: Uuid, interface: Option<&Interface>) {
+        self.mark(row);
+        let before = self.claimants.remove(&row);
+        if let Some(claimant) = interface.and_then(|it| Claimant::of(it, before.as_deref())) {
+            self.claimants.insert(row, Box::new(claimant));
+            self.unverified.extend(self.answers.get(&row).map(|_| row));
+        }
+    }
+
+    /// Forgets all interfaces, because all rows follow. Their answers stay.
+    pub(super) fn forget_interfaces(&mut self) {
+        self.mark_all();
+        self.claimants = CountedMap::default();
+    }
+
+    /// Sets the answer of an interface. `None`: nothing more is written to it.
+    pub(super) fn set_answer(&mut self, row: Uuid, answer: Option<Answer>) {
+        self.mark(row);
+        if let Some(answer) = answer {
+            self.answers.insert(row, Box::new(answer));
+            self.unverified.insert(row);
+        } else {
+            self.answers.remove(&row);
+            self.unverified.remove(&row);
+        }
+    }
+
+    /// Makes an interface dirty. Must be called before its claim changes.
+    pub(super) fn mark(&mut self, row: Uuid) {
+        self.dirty.entry(row).or_insert_with(|| {
+            let claimant = self.claimants.get_mut(&row)?;
+            let claim = claimant.claim();
+            claimant.reported = None;
+            claim
+        });
+    }
+
+    pub(super) fn mark_all(&mut self) {
+        for row in Vec::from_iter(self.claimants.keys().copied()) {
+            self.mark(row);
+        }
+    }
+
+    /// Returns the claims that have changed since the last call.
+    ///
+    /// While this controller `writes` to the node, it sets `ovn-installed` itself. A claim then keeps
+    /// the value that the interface had when it was first read.
+    pub(super) fn take_changes(&mut self, rows: &Rows, writes: bool) -> ClaimChanges {
+        let mut changes = Vec::new();
+        for (row, before) in std::mem::take(&mut self.dirty) {
+            let claimant = self.claimants.get_mut(&row);
+            let claim = claimant.filter(|_| rows.is_attached(&row)).and_then(|it| {
+                let assigned = self.answers.get(&row).map(|answer| answer.mtu);
+                let first = before.as_ref().filter(|_| writes);
+                it.reported = Some(Reported {
+                    enforced_mtu: assigned.filter(|mtu| it.mtu > Some(i64::from(*mtu))),
+                    is_installed: first.map_or(it.written.is_installed(), |it| it.is_installed),
+                });
+                it.claim()
+            });
+            if claim != before {
+                changes.push((row, claim));
+            }
+        }
+        ClaimChanges::Some(changes)
+    }
+
+    /// Returns all claims, as of the last [`Claims::take_changes`].
+    pub(super) fn all(&self) -> BTreeMap<Uuid, Claim> {
+        let claimants = self.claimants.iter();
+        let claims = claimants.filter_map(|(row, it)| Some((*row, it.claim()?)));
+        claims.collect()
+    }
+
+    /// Returns the operations that write missing answers. They are returned again until the rows have them.
+    pub(super) fn plan(&mut self) -> Vec<Operation> {
+        let mut operations = Vec::new();
+        self.unverified.retain(|row| {
+            let (Some(claimant), Some(answer)) = (self.claimants.get(row), self.answers.get(row))
+            else {
+                return false;
+            };
+            let operation = (claimant.iface_id == answer.port)
+                .then(|| answer::operation(*row, &claimant.written, answer));
+            operation.flatten().map(|it| operations.push(it)).is_some()
+        });
+        operations
+    }
+}
+
+impl Claimant {
+    /// Returns `None` if the interface names no port. Shares equal text with `before`, as the cluster does.
+    fn of(interface: &Interface, before: Option<&Claimant>) -> Option<Claimant> {
+        let shared = |text: &str, known: Option<&Arc<str>>| match known {
+            Some(known) if **known == *text => Arc::clone(known),
+            _ => Arc::from(text),
+        };
+        let id = |key| interface.external_ids.get(key);
+        let version = before.and_then(|it| it.version.as_ref());
+        Some(Claimant {
+            iface_id: shared(id(keys::IFACE_ID)?, before.map(|it| &it.iface_id)),
+            version: id(keys::IFACE_ID_VER).map(|text| shared(text, version)),
+            name: shared(&interface.name, before.map(|it| &it.name)),
+            ofport: interface.ofport.and_then(ofport),
+            mtu: interface.mtu,
+            written: Written::of(interface),
+            reported: None,
+        })
+    }
+
+    fn claim(&self) -> Option<Claim> {
+        let reported = self.reported?;
+        Some(Claim {
+            ofport: self.ofport?,
+            iface_id: Arc::clone(&self.iface_id),
+            version: self.version.clone(),
+            interface: Arc::clone(&self.name),
+            enforced_mtu: reported.enforced_mtu,
+            is_installed: reported.is_installed,
+        })
+    }
+}

@@ -1,0 +1,207 @@
+//! The rows of a node that configure its switch, and which interfaces the integration bridge has.
+//!
+//! Nearly all ports of a node belong to pods, and the controller configures none of them. So whole
+//! rows are kept only for *infrastructure*: the tunnel and patch ports. The other ports are UUIDs.
+//!
+//! Invariant: `ports` of a bridge in [`Rows::bridges`] lists only infrastructure. A transaction
+//! adds and removes single ports, so it keeps the others.
+//! Must not: visit a pod's port unless it has changed, come or gone.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use uuid::Uuid;
+use weft_ovsdb::RowChange;
+use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, OpenVSwitch, Port};
+use weft_schema::{Table, keys};
+use weft_untrusted::printable;
+
+use super::COMPLAINT_MAX;
+use super::bridge::TUNNEL_NAME;
+use super::claims::Claims;
+use super::patch::PATCH;
+use crate::visits::CountedMap;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct Rows {
+    pub(super) open_vswitch: BTreeMap<Uuid, OpenVSwitch>,
+    pub(super) bridges: BTreeMap<Uuid, Bridge>,
+    /// Only infrastructure.
+    pub(super) ports: BTreeMap<Uuid, Port>,
+    /// Only infrastructure.
+    pub(super) interfaces: BTreeMap<Uuid, Interface>,
+    pub(super) flow_tables: BTreeMap<Uuid, FlowTable>,
+    pub(super) controllers: BTreeMap<Uuid, Controller>,
+    pub(super) managers: BTreeMap<Uuid, Manager>,
+    /// Invalid rows, each with the reason. They count as deleted.
+    pub(super) bad: BTreeMap<Uuid, String>,
+    /// All ports of each bridge, sorted.
+    all_ports: BTreeMap<Uuid, Arc<[Uuid]>>,
+    /// The ports of the integration bridge that `attached` includes, sorted.
+    integrated: Arc<[Uuid]>,
+    /// The interfaces of every port.
+    interfaces_of: CountedMap<Uuid, Box<[Uuid]>>,
+    /// Interfaces of the integration bridge, each with the number of its ports that list it.
+    attached: CountedMap<Uuid, u32>,
+}
+
+impl Rows {
+    /// Applies changes. Passes changed interfaces to `claims`, and those that have come or gone.
+    pub(super) fn apply(&mut self, changes: &[RowChange], claims: &mut Claims) {
+        let mut lists_have_changed = false;
+        for change in changes {
+            let uuid = change.uuid;
+            self.bad.remove(&uuid);
+            match &*change.table {
+                OpenVSwitch::NAME => store(self.parse(change), uuid, &mut self.open_vswitch),
+                Bridge::NAME => {
+                    let mut bridge = self.parse::<Bridge>(change);
+                    let ports = bridge.as_mut().map(|it| std::mem::take(&mut it.ports));
+                    store(ports.map(sorted), uuid, &mut self.all_ports);
+                    store(bridge, uuid, &mut self.bridges);
+                    lists_have_changed = true;
+                }
+                Port::NAME => {
+                    let port = self.parse::<Port>(change);
+                    self.set_interfaces(uuid, port.as_ref(), claims);
+                    let port = port.filter(is_infrastructure_port);
+                    lists_have_changed |= port.is_some() || self.ports.contains_key(&uuid);
+                    store(port, uuid, &mut self.ports);
+                }
+                Interface::NAME => {
+                    let interface = self.parse::<Interface>(change);
+                    claims.set_interface(uuid, interface.as_ref());
+                    let interface = interface.filter(is_infrastructure_interface);
+                    store(interface, uuid, &mut self.interfaces);
+                }
+                FlowTable::NAME => store(self.parse(change), uuid, &mut self.flow_tables),
+                Controller::NAME => store(self.parse(change), uuid, &mut self.controllers),
+                Manager::NAME => store(self.parse(change), uuid, &mut self.managers),
+                _ => {}
+            }
+        }
+        if lists_have_changed {
+            self.list_infrastructure();
+        }
+        self.follow_integration_bridge(claims);
+    }
+
+    /// Returns the name of the integration bridge, which need not exist.
+    pub(super) fn integration_name(&self) -> &str {
+        let root = self.open_vswitch.values().next();
+        let name = root.and_then(|root| root.external_ids.get(keys::OVN_BRIDGE));
+        name.map_or(keys::DEFAULT_BRIDGE, String::as_str)
+    }
+
+    pub(super) fn bridge(&self, name: &str) -> Option<&Bridge> {
+        self.bridges.values().find(|bridge| bridge.name == name)
+    }
+
+    /// Returns whether an interface is in a port of the integration bridge.
+    pub(super) fn is_attached(&self, interface: &Uuid) -> bool {
+        self.attached.get(interface).is_some()
+    }
+
+    /// Returns `None` for a deleted or invalid row.
+    fn parse<T: Table>(&mut self, change: &RowChange) -> Option<T> {
+        let parsed = T::from_row(change.uuid, change.row.as_ref()?);
+        let note = |error| {
+            self.bad
+                .insert(change.uuid, printable(error, COMPLAINT_MAX))
+        };
+        parsed.map_err(note).ok()
+    }
+
+    fn set_interfaces(&mut self, uuid: Uuid, port: Option<&Port>, claims: &mut Claims) {
+        let is_integrated = self.integrated.binary_search(&uuid).is_ok();
+        if is_integrated {
+            self.count_interfaces(&uuid, -1, claims);
+        }
+        match port {
+            Some(port) => (self.interfaces_of).insert(uuid, port.interfaces.as_slice().into()),
+            None => self.interfaces_of.remove(&uuid),
+        };
+        if is_integrated {
+            self.count_interfaces(&uuid, 1, claims);
+        }
+    }
+
+    /// Adds the interfaces of a port to the attached ones (1), or removes them (-1).
+    fn count_interfaces(&mut self, port: &Uuid, step: i32, claims: &mut Claims) {
+        for interface in self.interfaces_of.get(port).into_iter().flatten() {
+            let ports = self.attached.get_or_default(*interface);
+            *ports = ports.saturating_add_signed(step);
+            if *ports == 0 {
+                self.attached.remove(interface);
+            }
+            claims.mark(*interface);
+        }
+    }
+
+    fn list_infrastructure(&mut self) {
+        for (bridge, all) in self.bridges.values_mut().zip(self.all_ports.values()) {
+            // The shorter list is searched in the longer one, since a node may have many bridges.
+            bridge.ports = if all.len() < self.ports.len() {
+                let listed = all.iter().filter(|it| self.ports.contains_key(it));
+                listed.copied().collect()
+            } else {
+                let listed = self.ports.keys().filter(|it| all.binary_search(it).is_ok());
+                listed.copied().collect()
+            };
+        }
+    }
+
+    /// Counts the interfaces of the ports that the integration bridge has gained or lost.
+    fn follow_integration_bridge(&mut self, claims: &mut Claims) {
+        let bridge = self.bridge(self.integration_name());
+        let current = bridge.and_then(|bridge| self.all_ports.get(&bridge.uuid));
+        let current = current.cloned().unwrap_or_default();
+        let before = std::mem::replace(&mut self.integrated, Arc::clone(&current));
+        if Arc::ptr_eq(&before, &current) {
+            return;
+        }
+        let (mut old, mut new) = (before.iter().peekable(), current.iter().peekable());
+        loop {
+            let order = match (old.peek(), new.peek()) {
+                (None, None) => return,
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
+                (Some(old), Some(new)) => old.cmp(new),
+            };
+            match (
+                old.next_if(|_| order.is_le()),
+                new.next_if(|_| order.is_ge()),
+            ) {
+                (Some(gone), None) => self.count_interfaces(gone, -1, claims),
+                (None, Some(come)) => self.count_interfaces(come, 1, claims),
+                _ => {}
+            }
+        }
+    }
+}
+
+fn store<T>(row: Option<T>, uuid: Uuid, rows: &mut BTreeMap<Uuid, T>) {
+    match row {
+        Some(row) => rows.insert(uuid, row),
+        None => rows.remove(&uuid),
+    };
+}
+
+fn sorted(mut ports: Vec<Uuid>) -> Arc<[Uuid]> {
+    ports.sort_unstable();
+    ports.into()
+}
+
+fn is_infrastructure_port(port: &Port) -> bool {
+    has_reserved_name(&port.name) || port.external_ids.contains_key(keys::OVN_LOCALNET_PORT)
+}
+
+fn is_infrastructure_interface(interface: &Interface) -> bool {
+    has_reserved_name(&interface.name) || interface.kind == PATCH
+}
+
+fn has_reserved_name(name: &str) -> bool {
+    name == TUNNEL_NAME || name.starts_with(PATCH)
+}

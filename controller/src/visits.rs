@@ -1,0 +1,73 @@
+//! Counts the ports and nodes that an event visits, for tests that bound the work of an event.
+//!
+//! Must not: cost anything outside tests.
+
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
+
+/// A map of ports or nodes. Each entry that is looked up or passed counts as a visit.
+#[derive(Debug)]
+pub(crate) struct CountedMap<K, V>(BTreeMap<K, V>);
+
+impl<K: Ord, V> CountedMap<K, V> {
+    pub(crate) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
+    where
+        K: Borrow<Q>,
+    {
+        visit();
+        self.0.get(key)
+    }
+
+    pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+        visit();
+        self.0.get_mut(key)
+    }
+
+    pub(crate) fn get_or_default(&mut self, key: K) -> &mut V
+    where
+        V: Default,
+    {
+        visit();
+        self.0.entry(key).or_default()
+    }
+
+    pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
+        visit();
+        self.0.insert(key, value)
+    }
+
+    pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
+        visit();
+        self.0.remove(key)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
+        self.0.iter().inspect(|_| visit())
+    }
+
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &K> {
+        self.iter().map(|(key, _)| key)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl<K, V> Default for CountedMap<K, V> {
+    fn default() -> Self {
+        CountedMap(BTreeMap::new())
+    }
+}
+
+/// Counts a visit of a port or a node.
+pub(crate) fn visit() {
+    #[cfg(test)]
+    VISITS.set(VISITS.get() + 1);
+}
+
+#[cfg(test)]
+thread_local! {
+    /// Number of visits in this thread.
+    pub(crate) static VISITS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
