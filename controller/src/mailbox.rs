@@ -77,6 +77,8 @@ pub struct Delivery {
     pub(crate) has_turn: bool,
     /// True if the switch has taken a portion of a long bundle, so that it cannot have answered yet.
     pub(crate) is_taking: bool,
+    /// True if this connection has had a tap (`taps.rs`).
+    pub(crate) has_taps: bool,
     /// Connect at once, because the switch is known to be reachable.
     pub dial: bool,
     /// Name of the bridge to connect to.

@@ -260,6 +260,9 @@ fn delivered(delivery: &Delivery, layers: &mut Arc<NodeLayers>) -> Value {
     if delivery.has_turn {
         set("turn", true.into());
     }
+    if delivery.has_taps {
+        set("taps", true.into());
+    }
     if delivery.is_taking {
         set("taking", true.into());
     }

@@ -184,6 +184,8 @@ pub struct Session {
     answered: Instant,
     /// True if another program has changed flows since they were read.
     disturbed: bool,
+    /// True if this connection has had a tap. Before that, entries of taps are leftovers.
+    has_taps: bool,
     turn: Turn,
     start: Start,
     /// False if the switch has refused a part of a bundle with whole layers since it connected.
@@ -251,6 +253,7 @@ impl Session {
             has_been_read: false,
             answered: now,
             disturbed: false,
+            has_taps: false,
             turn: Turn::Always,
             start: Start::Known,
             sends_whole_layers: true,
@@ -386,6 +389,7 @@ impl Session {
         self.heard = now;
         self.echo_asked = false;
         self.has_been_read = false;
+        self.has_taps = false;
         self.sends_whole_layers = true;
         self.answered = now;
         self.flows.forgive();
@@ -420,6 +424,10 @@ impl Session {
         }
         if delivery.has_turn {
             self.grant_turn();
+        }
+        self.has_taps |= delivery.has_taps;
+        if let Phase::Reading(reading) = &mut self.phase {
+            reading.ignores_taps = self.has_taps;
         }
         if delivery.is_taking {
             // An echo request would wait behind the bundle.

@@ -1,6 +1,6 @@
 //! Orders of examinations on a session's connection: requests to the switch, and taps that copy packets.
 //!
-//! They share that connection because some switches cannot be dialled. The session sees nothing of them.
+//! They share that connection because some switches cannot be dialled. The session only learns that there are taps, and then ignores their entries in its reads.
 //!
 //! | event | removes the tap |
 //! | --- | --- |
@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use openflow_rs::{
-    Action, Controller, Flow, FlowCommand, FlowMod, METER_BURST, METER_PKTPS, Message, Meter,
-    MeterBand, MeterCommand, MeterMod, MultipartReply, PacketIn2,
+    Action, Controller, Flow, FlowCommand, FlowDesc, FlowMod, METER_BURST, METER_PKTPS, Message,
+    Meter, MeterBand, MeterCommand, MeterMod, MultipartReply, PacketIn2,
 };
 use tokio::sync::oneshot;
 use weft_compiler::tap::{FIRST_METER, TAPS_MAX};
@@ -202,8 +202,8 @@ impl Taps {
         encoded.flatten().collect()
     }
 
-    /// Returns whether [`Taps::take`] removes entries from the lists of flows that the session reads.
-    pub(crate) fn filters_lists(&self) -> bool {
+    /// Returns whether this connection has had a tap. Entries of taps on its switch are then not stale.
+    pub(crate) fn was_used(&self) -> bool {
         self.was_used
     }
 
@@ -212,33 +212,25 @@ impl Taps {
         &mut self,
         xid: u32,
         length: usize,
-        mut message: Result<Message, String>,
+        message: Result<Message, String>,
         now: Instant,
     ) -> Option<Result<Message, String>> {
-        match &mut message {
-            Ok(Message::PacketIn2(packet)) if packet.userdata.starts_with(MARK) => {
-                let tap = self
-                    .taps
-                    .values_mut()
-                    .find(|it| packet.userdata == userdata(it.id))?;
-                tap.caught.bytes = tap
-                    .caught
-                    .bytes
-                    .saturating_add(length + size_of::<PacketIn2>());
-                match tap.caught.bytes {
-                    ..BUFFER_MAX => tap.caught.packets.push((now, (**packet).clone())),
-                    _ => tap.caught.missed += 1,
-                }
-                return None;
+        if let Ok(Message::PacketIn2(packet)) = &message
+            && packet.userdata.starts_with(MARK)
+        {
+            let tap = self
+                .taps
+                .values_mut()
+                .find(|it| packet.userdata == userdata(it.id))?;
+            tap.caught.bytes = tap
+                .caught
+                .bytes
+                .saturating_add(length + size_of::<PacketIn2>());
+            match tap.caught.bytes {
+                ..BUFFER_MAX => tap.caught.packets.push((now, (**packet).clone())),
+                _ => tap.caught.missed += 1,
             }
-            Ok(Message::MultipartReply(part)) if self.was_used => match &mut part.body {
-                MultipartReply::Flows(flows) => {
-                    flows.retain(|it| it.flow.cookie >> 32 != COOKIE >> 32 || it.hard_timeout == 0)
-                }
-                MultipartReply::Meters(meters) => meters.retain(|it| !METERS.contains(&it.id)),
-                _ => {}
-            },
-            _ => {}
+            return None;
         }
         let Some(Pending { result, .. }) = self.pending.front_mut().filter(|it| it.xid == xid)
         else {
@@ -249,7 +241,10 @@ impl Taps {
                 let done = self.pending.pop_front()?;
                 let _caller_is_gone = done.caller.send(done.result);
             }
-            (Ok(Message::MultipartReply(part)), Ok(outcome)) => {
+            (Ok(Message::MultipartReply(mut part)), Ok(outcome)) => {
+                if let MultipartReply::Flows(flows) = &mut part.body {
+                    flows.retain(|flow| !(self.was_used && is_tap_flow(flow)));
+                }
                 outcome.missed = outcome.missed.saturating_add(limited_packets(&part.body));
                 outcome.bytes += length + size_of::<MultipartReply>();
                 outcome.replies.push(part.body);
@@ -265,6 +260,16 @@ impl Taps {
         }
         None
     }
+}
+
+/// Returns whether a listed flow belongs to a tap.
+pub(crate) fn is_tap_flow(listed: &FlowDesc) -> bool {
+    listed.flow.cookie >> 32 == COOKIE >> 32 && listed.hard_timeout != 0
+}
+
+/// Returns whether the number of a meter is one for taps.
+pub(crate) fn is_tap_meter(meter: u32) -> bool {
+    METERS.contains(&meter)
 }
 
 /// The meter is an argument of the action, so it drops only copies.

@@ -253,8 +253,7 @@ impl Task {
                         // A switch may send faster than this task reads. Then it would never wait, and others would.
                         tokio::task::yield_now().await;
                         turn.note_transfer(length.into());
-                        if !taps.filters_lists()
-                            && let Some(next) = self.handle_listing(xid, &bytes, &mut queue).await
+                        if let Some(next) = self.handle_listing(xid, &bytes, &mut queue).await
                         {
                             verdict = next;
                             continue;
@@ -303,7 +302,7 @@ impl Task {
                     let orders = orders.into_iter().filter(|(_, caller)| !caller.is_closed());
                     let messages = orders.map(|(order, caller)| taps.begin(order, caller, xid, now));
                     queue.extend(messages.filter(|it| !it.is_empty()).map(Outgoing::from));
-                    Verdict::Continue
+                    self.deliver(Delivery { has_taps: taps.was_used(), ..Delivery::default() }, &mut queue).await
                 }
                 () = sleep_until(taps.deadline()) => {
                     queue.push_back(taps.expire(Instant::now()).into());

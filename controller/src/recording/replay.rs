@@ -170,6 +170,7 @@ fn session_event(event: &Value, layers: &mut Arc<NodeLayers>) -> Result<session:
     let mut delivery = Delivery {
         generation: delivered["generation"].as_u64(),
         has_turn: delivered["turn"] == true,
+        has_taps: delivered["taps"] == true,
         is_taking: delivered["taking"] == true,
         ..Delivery::default()
     };

@@ -17,6 +17,7 @@ use super::Note;
 use super::connections::Connections;
 use super::known::{Known, KnownEntries};
 use super::ledger::{ByKey, Keyed, Ledger};
+use crate::taps::{is_tap_flow, is_tap_meter};
 
 /// Destinations of the entries.
 pub(super) type Ledgers<'a> = (
@@ -37,11 +38,13 @@ pub(super) struct Reading {
     stale_bytes: usize,
     /// True if a part could not be decoded, or the switch has too many stale entries.
     pub(super) is_broken: bool,
+    /// True if flows and meters of taps are not stale.
+    pub(super) ignores_taps: bool,
 }
 
 impl Reading {
     /// Creates a reading that waits for replies to these requests.
-    pub(super) fn new(flows: u32, groups: u32, meters: u32) -> Reading {
+    pub(super) fn new([flows, groups, meters]: [u32; 3], ignores_taps: bool) -> Reading {
         Reading {
             flows: Some(flows),
             groups: Some(groups),
@@ -50,6 +53,7 @@ impl Reading {
             stale: 0,
             stale_bytes: 0,
             is_broken: false,
+            ignores_taps,
         }
     }
 
@@ -76,6 +80,9 @@ impl Reading {
             }
             MultipartReply::Meters(entries) if self.meters == Some(xid) => {
                 for entry in entries {
+                    if self.ignores_taps && is_tap_meter(entry.id) {
+                        continue;
+                    }
                     let is_same = meters.found(entry.id, |wanted| wanted.meter == entry);
                     self.count(is_same, ENTRY);
                 }
@@ -153,7 +160,7 @@ impl Reading {
         connections: &mut Connections,
     ) -> Option<EncodedKey> {
         // Flows that the switch has learnt itself are ignored.
-        if table::is_learnt(entry.flow.table) {
+        if table::is_learnt(entry.flow.table) || self.ignores_taps && is_tap_flow(&entry) {
             return None;
         }
         // A flow with a timeout is never weft's, even if it is otherwise equal.

@@ -91,7 +91,7 @@ impl Session {
         effects.push(Effect::Send(request::read_flows(flows)));
         effects.push(Effect::Send(request::read_groups(groups)));
         effects.push(Effect::Send(request::read_meters(meters)));
-        self.phase = Phase::Reading(Reading::new(flows, groups, meters));
+        self.phase = Phase::Reading(Reading::new([flows, groups, meters], self.has_taps));
         true
     }
 

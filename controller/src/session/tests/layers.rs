@@ -115,12 +115,15 @@ fn listed(flow: &CompiledFlow) -> FlowDesc {
     FlowDesc {
         flow: flow.flow(),
         idle_timeout: 0,
-        hard_timeout: 0,
+        hard_timeout: (flow.flow().cookie == TAP).into(),
         flags: 0,
         importance: 0,
         stats: FlowStats::default(),
     }
 }
+
+/// The cookie of a tap's flow.
+const TAP: u64 = u64::from_be_bytes(*b"taps\0\0\0\x01");
 
 fn flow(host: u8, cookie: u8) -> Arc<CompiledFlow> {
     let text = format!("cookie={cookie},table=8,ip,nw_dst=10.0.0.{host},actions=drop");
@@ -303,4 +306,36 @@ fn a_session_reads_in_its_turn_and_sends_changes_while_an_audit_waits() {
     assert_eq!((peer.reads, peer.session.need()), (2, Some(Need::Audit)));
     grant(&mut peer);
     assert_eq!(peer.reads, 3);
+}
+
+#[test]
+fn a_read_keeps_the_entries_of_a_tap_until_its_connection_ends() {
+    let mut switch = Switch::new();
+    let text = format!("cookie={TAP},table=8,actions=drop");
+    let tap = CompiledFlow::new(text.parse().expect("a flow")).expect("it encodes");
+    switch.table.insert(tap.key().clone(), tap);
+    switch.peer.meters.push(openflow_rs::Meter {
+        id: weft_compiler::tap::FIRST_METER,
+        flags: 0,
+        bands: Vec::new(),
+    });
+    let begin_read = |switch: &mut Switch| {
+        switch.peer.session.disturbed = true;
+        switch.peer.now += Duration::from_secs(1);
+        switch.event(Event::Tick);
+    };
+    begin_read(&mut switch);
+    switch.deliver(Delivery {
+        has_taps: true,
+        ..Delivery::default()
+    });
+    for (reads, entries) in [(2, 1), (3, 1), (4, 0)] {
+        switch.answer(usize::MAX);
+        let found = (switch.table.len(), switch.peer.meters.len());
+        assert_eq!((switch.peer.reads, found), (reads, (entries, entries)));
+        match reads {
+            2 => begin_read(&mut switch),
+            _ => switch.reconnect(),
+        }
+    }
 }
