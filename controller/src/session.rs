@@ -58,6 +58,7 @@ pub use refusals::{Refusal, RefusedKey};
 pub(crate) use turn::Need;
 
 mod announcements;
+mod bits;
 mod bundle;
 mod connections;
 mod disturbance;
@@ -521,12 +522,14 @@ impl Session {
 
     /// Uses what was read, once nothing more is needed.
     fn end_reading(&mut self, effects: &mut Vec<Effect>) {
-        let Phase::Reading(reading) = &self.phase else {
+        let Phase::Reading(reading) = &mut self.phase else {
             return;
         };
         if !reading.is_done() {
             return;
         }
+        let ledgers = (&mut self.flows, &mut self.groups, &mut self.meters);
+        reading.finish(ledgers, &mut self.connections);
         effects.push(Effect::Note(reading.note()));
         if reading.is_broken {
             self.start_over();

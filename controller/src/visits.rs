@@ -1,4 +1,4 @@
-//! Counts the ports and nodes that an event visits, for tests that bound the work of an event.
+//! Counts the ports, nodes and flows that an event visits, for tests that bound the work of an event.
 //!
 //! Must not: cost anything outside tests.
 
@@ -60,7 +60,7 @@ impl<K, V> Default for CountedMap<K, V> {
     }
 }
 
-/// Counts a visit of a port or a node.
+/// Counts a visit of a port, a node or a flow.
 pub(crate) fn visit() {
     #[cfg(test)]
     VISITS.set(VISITS.get() + 1);

@@ -1,16 +1,28 @@
-//! Entries of layers, by the bytes with which switches list them.
+//! Recognizes the entries of layers by the bytes with which switches list them.
 //!
-//! All sessions of a controller share one table. So an entry of a layer is decoded for the first
-//! switch that lists it, and looked up for all others.
+//! ```text
+//! listed bytes ─look-up─▶ number ─▶ bit in the read's set ─┐
+//! layer ──────────────────────────▶ the layer's set ───────┴─▶ missing and surplus entries
+//! ```
 //!
-//! Invariant: a session has the same effects with any contents of the table.
+//! All sessions of a controller share one table, which numbers entries by their contents. An entry of
+//! a layer is decoded for the first switch that lists it. For all others it costs one look-up and one
+//! bit. At the end of a read, the bits are compared with those of the layers, 64 at a time.
+//!
+//! Invariant: a switch gets the same entries with any contents of the table.
 //! Must not: grow without limit, whatever switches list.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockWriteGuard};
 
+use bytes::Bytes;
 use openflow_rs::internal::Listed;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
+use weft_compiler::internal::{Layer, LayerId, SharedMap};
 use weft_compiler::{CompiledFlow, CompiledGroup};
+
+use super::bits::Bits;
+use super::ledger::Keyed;
+use crate::visits::visit;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -19,63 +31,179 @@ pub(crate) struct KnownEntries {
     pub(super) groups: Known<CompiledGroup>,
 }
 
-/// The entries of one kind.
+/// A flow or a group.
+pub(super) trait Encoded: Keyed<Key: std::fmt::Debug> {
+    /// Returns the message that adds the entry. It differs between any two entries that a switch can tell apart.
+    fn message(&self) -> &Bytes;
+}
+
+/// The current table for one kind of entries.
 #[derive(Debug)]
-pub(super) struct Known<V>(RwLock<Table<V>>);
+pub(super) struct Known<V: Encoded>(Mutex<Arc<RwLock<Table<V>>>>);
+
+/// The known entries that one read has met.
+#[derive(Debug)]
+pub(super) struct Seen<V: Encoded> {
+    /// The same during the whole read, because numbers mean nothing in another table.
+    table: Arc<RwLock<Table<V>>>,
+    numbers: Bits,
+}
 
 #[derive(Debug)]
-struct Table<V> {
-    entries: FxHashMap<Box<[u8]>, Arc<V>>,
-    /// Sum of the lengths of all keys.
+struct Table<V: Encoded> {
+    by_listing: FxHashMap<Box<[u8]>, usize>,
+    by_message: FxHashMap<Bytes, usize>,
+    /// By number.
+    entries: Vec<Arc<V>>,
+    /// The version of each layer that was last compared, and the numbers of its entries.
+    layers: FxHashMap<LayerId, (SharedMap<V::Key, V>, Bits)>,
+    /// Estimate of the table's memory.
     bytes: usize,
 }
 
-impl<V> Known<V> {
-    /// Returns the known entry, if there is one, for each listed entry.
-    pub(super) fn look_up(&self, listed: &[Listed<'_>]) -> Vec<Option<Arc<V>>> {
-        // A panic cannot leave an entry incomplete, so a poisoned lock is safe to use.
-        let table = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        let mut key = Vec::new();
-        let look_up = |listed: &Listed<'_>| {
-            key.clear();
-            listed
-                .lasting
-                .iter()
-                .for_each(|it| key.extend_from_slice(it));
-            table.entries.get(key.as_slice()).cloned()
-        };
-        listed.iter().map(look_up).collect()
-    }
-
-    /// Adds an entry that the listed bytes were found to equal.
-    pub(super) fn learn(&self, listed: &Listed<'_>, entry: &Arc<V>) {
-        let key: Box<[u8]> = listed.lasting.concat().into();
-        let mut table = self.0.write().unwrap_or_else(PoisonError::into_inner);
+impl<V: Encoded> Known<V> {
+    /// Begins a read.
+    pub(super) fn begin(&self) -> Seen<V> {
+        let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // Entries that have left their layer end only this way. The next read fills the table again.
-        if table.bytes > BYTES_MAX {
-            *table = Table::default();
+        if write(&current).bytes > BYTES_MAX {
+            *current = Arc::default();
         }
-        let length = key.len();
-        if table.entries.insert(key, Arc::clone(entry)).is_none() {
-            table.bytes += length;
+        Seen {
+            table: Arc::clone(&current),
+            numbers: Bits::default(),
         }
     }
 }
 
-impl<V> Default for Known<V> {
+impl<V: Encoded> Seen<V> {
+    /// Notes the listed entries that are known. Returns the others.
+    pub(super) fn recognize<'a>(&mut self, listed: &[Listed<'a>]) -> Vec<Listed<'a>> {
+        let table = self.table.read().unwrap_or_else(PoisonError::into_inner);
+        let (mut key, mut unknown) = (Vec::new(), Vec::new());
+        for listed in listed {
+            key.clear();
+            for part in listed.lasting {
+                key.extend_from_slice(part);
+            }
+            match table.by_listing.get(key.as_slice()) {
+                Some(number) => self.numbers.insert(*number),
+                None => unknown.push(*listed),
+            }
+        }
+        unknown
+    }
+
+    /// Adds an entry of a layer that the listed bytes were found to equal.
+    pub(super) fn learn(&self, listed: &Listed<'_>, entry: &Arc<V>) {
+        let mut table = write(&self.table);
+        if table.bytes <= BYTES_MAX {
+            let (key, number) = (listed.lasting.concat(), table.number_of(entry));
+            table.bytes += key.len() + SLOT;
+            table.by_listing.insert(key.into(), number);
+        }
+    }
+
+    /// Removes the visible entries of a layer. Returns the keys of its other entries, or `None` if
+    /// these are all.
+    pub(super) fn take_layer(&mut self, layer: &Layer<V::Key, V>) -> Option<FxHashSet<V::Key>> {
+        if self.numbers.is_empty() {
+            return None;
+        }
+        let mut table = write(&self.table);
+        let all = table.numbers_of(layer);
+        let mut found = all.intersection(&self.numbers);
+        for hidden in layer.hidden.iter().filter_map(|key| layer.entries.get(key)) {
+            found.remove(table.number_of(hidden));
+        }
+        if found.is_empty() {
+            return None;
+        }
+        self.numbers = self.numbers.difference(&found);
+        let missing = all.difference(&found);
+        let entries = missing.iter().filter_map(|it| table.entries.get(it));
+        Some(entries.map(|entry| entry.key().clone()).collect())
+    }
+
+    /// Returns the entries that no layer has taken.
+    pub(super) fn into_rest(self) -> Vec<Arc<V>> {
+        let table = self.table.read().unwrap_or_else(PoisonError::into_inner);
+        let rest = self.numbers.iter();
+        rest.filter_map(|it| table.entries.get(it).cloned())
+            .collect()
+    }
+}
+
+impl<V: Encoded> Table<V> {
+    fn number_of(&mut self, entry: &Arc<V>) -> usize {
+        visit();
+        let number = self.by_message.entry(entry.message().clone());
+        *number.or_insert_with(|| {
+            self.bytes += entry.message().len() + SLOT;
+            self.entries.push(Arc::clone(entry));
+            self.entries.len() - 1
+        })
+    }
+
+    /// Returns the numbers of all entries of a layer. Visits only those that differ from the last version.
+    fn numbers_of(&mut self, layer: &Layer<V::Key, V>) -> Bits {
+        let (before, mut numbers) = self.layers.remove(&layer.id).unwrap_or_else(|| {
+            self.bytes += LAYER;
+            Default::default()
+        });
+        for (_, old, new) in before.differences(&layer.entries) {
+            if let Some(old) = old {
+                numbers.remove(self.number_of(old));
+            }
+            if let Some(new) = new {
+                numbers.insert(self.number_of(new));
+            }
+        }
+        let version = (layer.entries.clone(), numbers.clone());
+        self.layers.insert(layer.id, version);
+        numbers
+    }
+}
+
+fn write<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
+    // A panic cannot leave an entry incomplete, so a poisoned lock is safe to use.
+    lock.write().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Encoded for CompiledFlow {
+    fn message(&self) -> &Bytes {
+        self.add()
+    }
+}
+
+impl Encoded for CompiledGroup {
+    fn message(&self) -> &Bytes {
+        self.add()
+    }
+}
+
+impl<V: Encoded> Default for Known<V> {
     fn default() -> Self {
-        Known(RwLock::default())
+        Known(Mutex::default())
     }
 }
 
-impl<V> Default for Table<V> {
+impl<V: Encoded> Default for Table<V> {
     fn default() -> Self {
         Table {
-            entries: FxHashMap::default(),
+            by_listing: FxHashMap::default(),
+            by_message: FxHashMap::default(),
+            entries: Vec::new(),
+            layers: FxHashMap::default(),
             bytes: 0,
         }
     }
 }
 
-/// Limit of the keys of each kind, in bytes. Enough for about 200,000 flows.
-const BYTES_MAX: usize = 32 << 20;
+/// Size from which a table is replaced, in bytes. Enough for about 200,000 flows. While they are in
+/// a layer, their messages count but take no further memory.
+const BYTES_MAX: usize = 96 << 20;
+/// Bytes for an entry in a hash table.
+const SLOT: usize = 64;
+/// Bytes for a layer's shards and bits.
+const LAYER: usize = 16 << 10;

@@ -29,6 +29,8 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use weft_compiler::internal::Layer;
 use weft_compiler::{CompiledFlow, CompiledGroup, CompiledMeter};
 
+use crate::visits::visit;
+
 use layers::Layers;
 
 /// An entry of a switch, with a unique key.
@@ -172,13 +174,23 @@ where
     }
 
     /// Like [`Ledger::found`], but does nothing if the entry is not the desired one.
-    pub(super) fn found_desired(&mut self, key: &V::Key, is_same: impl FnOnce(&V) -> bool) -> bool {
+    fn found_desired(&mut self, key: &V::Key, is_same: impl FnOnce(&V) -> bool) -> bool {
+        visit();
         if let Some(own) = self.desired.get(key) {
             let own = is_same(&own.0).then(|| own.clone());
             return own.map(|own| self.installed.insert(own)).is_some();
         }
         let shared = self.layers.wanted(key).filter(|it| is_same(it)).cloned();
         shared.map(|shared| self.layers.found(shared)).is_some()
+    }
+
+    /// Adds entries of layers that were read from the switch. `others` returns the keys of a layer
+    /// that are not among them, or `None` for all keys.
+    pub(super) fn found_layers(
+        &mut self,
+        others: impl FnMut(&Layer<V::Key, V>) -> Option<FxHashSet<V::Key>>,
+    ) {
+        self.layers.found_all_but(others);
     }
 
     /// Returns the desired entry of a key, if it is in a layer.

@@ -15,8 +15,8 @@ use weft_compiler::{CompiledFlow, CompiledGroup, CompiledMeter};
 
 use super::Note;
 use super::connections::Connections;
-use super::known::{Known, KnownEntries};
-use super::ledger::{ByKey, Keyed, Ledger};
+use super::known::{Encoded, KnownEntries, Seen};
+use super::ledger::{ByKey, Ledger};
 use crate::taps::{is_tap_flow, is_tap_meter};
 
 /// Destinations of the entries.
@@ -32,6 +32,8 @@ pub(super) struct Reading {
     flows: Option<u32>,
     groups: Option<u32>,
     meters: Option<u32>,
+    seen_flows: Option<Seen<CompiledFlow>>,
+    seen_groups: Option<Seen<CompiledGroup>>,
     found: usize,
     stale: usize,
     /// Bytes that are needed to delete the stale entries one by one.
@@ -49,6 +51,8 @@ impl Reading {
             flows: Some(flows),
             groups: Some(groups),
             meters: Some(meters),
+            seen_flows: None,
+            seen_groups: None,
             found: 0,
             stale: 0,
             stale_bytes: 0,
@@ -106,26 +110,51 @@ impl Reading {
         known: &KnownEntries,
     ) {
         if listing.has_flows && self.flows == Some(xid) {
-            self.recognize(
-                &listing.entries,
-                (flows, &known.flows),
-                |reading, listed, flows| {
-                    let entry = reading.valid(listed.flow())?;
-                    reading.found_flow(entry, flows, connections)
-                },
-            );
+            let mut seen = self
+                .seen_flows
+                .take()
+                .unwrap_or_else(|| known.flows.begin());
+            self.recognize(listing, (flows, &mut seen), |reading, listed, flows| {
+                let entry = reading.valid(listed.flow())?;
+                reading.found_flow(entry, flows, connections)
+            });
+            self.seen_flows = Some(seen);
             self.flows = self.flows.filter(|_| listing.more);
         } else if !listing.has_flows && self.groups == Some(xid) {
-            self.recognize(
-                &listing.entries,
-                (groups, &known.groups),
-                |reading, listed, groups| {
-                    let entry = reading.valid(listed.group())?;
-                    reading.found_group(entry, groups, connections)
-                },
-            );
+            let mut seen = self
+                .seen_groups
+                .take()
+                .unwrap_or_else(|| known.groups.begin());
+            self.recognize(listing, (groups, &mut seen), |reading, listed, groups| {
+                let entry = reading.valid(listed.group())?;
+                reading.found_group(entry, groups, connections)
+            });
+            self.seen_groups = Some(seen);
             self.groups = self.groups.filter(|_| listing.more);
         }
+    }
+
+    /// Passes the recognized entries to the ledgers, after the last part.
+    pub(super) fn finish(
+        &mut self,
+        (flows, groups, _): Ledgers<'_>,
+        connections: &mut Connections,
+    ) {
+        // The rest were counted when they were listed.
+        let found = self.found;
+        if let Some(mut seen) = self.seen_flows.take() {
+            flows.found_layers(|layer| seen.take_layer(layer));
+            for flow in seen.into_rest() {
+                self.compare_flow(&flow, true, flows, connections);
+            }
+        }
+        if let Some(mut seen) = self.seen_groups.take() {
+            groups.found_layers(|layer| seen.take_layer(layer));
+            for group in seen.into_rest() {
+                self.found_group(group.group(), groups, connections);
+            }
+        }
+        self.found = found;
     }
 
     /// Handles a part of a reply that cannot be decoded.
@@ -166,9 +195,20 @@ impl Reading {
         // A flow with a timeout is never weft's, even if it is otherwise equal.
         let lasts = entry.idle_timeout == 0 && entry.hard_timeout == 0;
         let flow = self.valid(CompiledFlow::new(entry.flow))?;
-        let is_same = flows.found(flow.key().clone(), |wanted| lasts && *wanted == flow);
+        self.compare_flow(&flow, lasts, flows, connections)
+    }
+
+    /// Returns the flow's key if it is the desired one. `lasts`: it has no timeout.
+    fn compare_flow(
+        &mut self,
+        flow: &CompiledFlow,
+        lasts: bool,
+        flows: &mut Ledger<CompiledFlow>,
+        connections: &mut Connections,
+    ) -> Option<EncodedKey> {
+        let is_same = flows.found(flow.key().clone(), |wanted| lasts && wanted == flow);
         if !is_same {
-            connections.found_flow(&flow);
+            connections.found_flow(flow);
         }
         self.count(is_same, flow.add().len().saturating_add(ENTRY));
         is_same.then(|| flow.key().clone())
@@ -193,26 +233,23 @@ impl Reading {
         is_same.then_some(group.id)
     }
 
-    /// Counts the listed entries that are known and desired, and passes the others to `decode`.
+    /// Counts the listed entries that are known, and passes the others to `decode`.
     /// That function returns the key of an entry if it is the desired one.
-    fn recognize<V: Keyed>(
+    fn recognize<V: Encoded>(
         &mut self,
-        listed: &[Listed<'_>],
-        (ledger, known): (&mut Ledger<V>, &Known<V>),
+        listing: &Listing<'_>,
+        (ledger, seen): (&mut Ledger<V>, &mut Seen<V>),
         mut decode: impl FnMut(&mut Reading, &Listed<'_>, &mut Ledger<V>) -> Option<V::Key>,
     ) where
         ByKey<V>: Borrow<V::Key>,
     {
-        for (listed, entry) in listed.iter().zip(known.look_up(listed)) {
-            let is_desired = entry.is_some_and(|entry| {
-                ledger.found_desired(entry.key(), |it| std::ptr::eq(it, &*entry))
-            });
-            if is_desired {
-                self.count(true, 0);
-            } else if let Some(key) = decode(self, listed, ledger)
+        let unknown = seen.recognize(&listing.entries);
+        self.found += listing.entries.len() - unknown.len();
+        for listed in &unknown {
+            if let Some(key) = decode(self, listed, ledger)
                 && let Some(shared) = ledger.shared(&key)
             {
-                known.learn(listed, shared);
+                seen.learn(listed, shared);
             }
         }
     }

@@ -11,6 +11,8 @@ use std::sync::Arc;
 use rustc_hash::FxHashSet;
 use weft_compiler::internal::Layer;
 
+use crate::visits::visit;
+
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Layers<K, V> {
@@ -103,6 +105,16 @@ impl<K: Clone + Ord + Hash, V> Layers<K, V> {
         self.found.insert(ByAddress(entry));
     }
 
+    /// Notes that the switch has listed each layer, but for the keys that `others` returns.
+    pub(super) fn found_all_but(
+        &mut self,
+        mut others: impl FnMut(&Layer<K, V>) -> Option<FxHashSet<K>>,
+    ) {
+        for Tracked { layer, missing } in &mut self.all {
+            *missing = others(layer);
+        }
+    }
+
     /// Compares the layers with what was read. Returns the found entries that have left them since.
     pub(super) fn end_reading(&mut self) -> Vec<Arc<V>> {
         let mut found = std::mem::take(&mut self.found);
@@ -110,8 +122,15 @@ impl<K: Clone + Ord + Hash, V> Layers<K, V> {
             if found.is_empty() {
                 break;
             }
-            let entries = layer.entries.iter();
-            let lacking = entries.filter(|(_, it)| !found.remove(&ByAddress(Arc::clone(it))));
+            let mut was_found = |entry: &Arc<V>| {
+                visit();
+                found.remove(&ByAddress(Arc::clone(entry)))
+            };
+            if let Some(missing) = missing {
+                missing.retain(|key| !layer.entries.get(key).is_some_and(&mut was_found));
+                continue;
+            }
+            let lacking = layer.entries.iter().filter(|(_, it)| !was_found(it));
             let lacking: Vec<&K> = lacking.map(|(key, _)| key).collect();
             let has_any = lacking.len() < layer.entries.len();
             *missing = has_any.then(|| lacking.into_iter().cloned().collect());

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use weft_compiler::internal::{Layer, LayerId, NodeLayers, SharedMap};
 
 use super::*;
+use crate::visits::VISITS;
 
 /// A [`Peer`] whose switch applies the bundles that it commits, and lists its flows.
 struct Switch {
@@ -268,6 +269,33 @@ fn a_session_keeps_no_reference_to_the_flows_of_its_layers() {
             .iter()
             .all(|(_, it)| Arc::strong_count(it) == 1)
     );
+}
+
+#[test]
+fn a_read_visits_only_the_flows_of_a_layer_that_differ_and_repairs_them() {
+    let visits_among = |count: u8| {
+        let (mut switch, mut desired) = (Switch::new(), Desired::of_one_layer(count));
+        switch.deliver(desired.deliver().0);
+        // The flows are installed, decoded once, and numbered once.
+        for _ in 0..3 {
+            switch.answer(usize::MAX);
+            switch.reconnect();
+        }
+        // While the controller is away, flows are lost, edited by hand, changed and removed.
+        switch.table.remove(flow(0, 0).key());
+        let edited = Arc::into_inner(flow(1, 9)).expect("the only reference");
+        switch.table.insert(edited.key().clone(), edited);
+        desired.set(2, (None, [Some(2), None], false));
+        desired.set(3, (None, [None, None], false));
+        let (delivery, all) = desired.deliver();
+        switch.deliver(delivery);
+        let before = VISITS.get();
+        switch.answer(usize::MAX);
+        assert_eq!(switch.peer.bundles(), [count.into(), 4]);
+        assert!(switch.table.values().eq(all.iter().map(|it| &**it)));
+        VISITS.get() - before
+    };
+    assert_eq!(visits_among(250), visits_among(10));
 }
 
 #[test]
