@@ -155,7 +155,7 @@ pub struct Cluster {
     underlays: Tally<Underlay>,
     /// The list of localnet ports that was last sent.
     localnets: Option<Arc<Localnets>>,
-    /// Nodes whose sessions have not got that list.
+    /// Nodes that have not got that list since their sessions started.
     without_localnets: BTreeSet<NodeName>,
     identities: Identities,
     bound: BoundPorts,

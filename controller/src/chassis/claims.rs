@@ -30,7 +30,7 @@ pub(super) struct Claims {
     /// Boxed, because a tree leaves much room unused.
     claimants: CountedMap<Uuid, Box<Claimant>>,
     answers: CountedMap<Uuid, Box<Answer>>,
-    /// Interfaces whose claim may have changed, each with the claim that was last reported.
+    /// Interfaces that may have another claim now, each with the claim that was last reported.
     dirty: BTreeMap<Uuid, Option<Claim>>,
     /// Interfaces that may lack a part of their answer.
     unverified: BTreeSet<Uuid>,

@@ -173,7 +173,7 @@ impl Cluster {
         self.expect(name, now);
     }
 
-    /// Begins the wait for a node whose sessions start.
+    /// Begins the wait for a node, at the start of its sessions.
     fn expect(&mut self, name: &NodeName, now: Instant) {
         if let Some(member) = self.members.get_mut(name) {
             let by = now + FIRST_REPORT_TIMEOUT;
