@@ -9,7 +9,7 @@
 # vm: qemu, and tools to unpack a kernel.  fuzz: a C++ compiler.
 # browser: a headless Chromium.            machines: the tools for a cluster of virtual machines.
 # ovn: the daemons that measurements compare weft with.
-# apiserver: etcd and kube-apiserver.
+# apiserver: etcd and kube-apiserver.      debian: the tools that install a newer Debian into a folder.
 #
 # It runs on Debian and Ubuntu (apt), as root or with sudo. It needs no input, skips installed programs and starts no
 # daemon. This is the only logic outside Rust, because Rust may not be installed yet.
@@ -126,8 +126,8 @@ jobs=
 while [ $# -gt 0 ]; do
     case $1 in
     --) shift; break ;;
-    build | lint | fabric | test | browser | images | kind | vm | machines | fuzz | ovn | apiserver) jobs="$jobs $1 " ;;
-    *) die "unknown job '$1'; use build, lint, fabric, test, browser, images, kind, vm, machines, fuzz, ovn or apiserver, then -- and a command" ;;
+    build | lint | fabric | test | browser | images | kind | vm | machines | fuzz | ovn | apiserver | debian) jobs="$jobs $1 " ;;
+    *) die "unknown job '$1'; use build, lint, fabric, test, browser, images, kind, vm, machines, fuzz, ovn, apiserver or debian, then -- and a command" ;;
     esac
     shift
 done
@@ -184,9 +184,12 @@ case $jobs in *" images "* | *" kind "*)
     # The image has no C library, so busybox must be static.
     [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1 || packages="$packages busybox-static"
     want /usr/lib/cni/portmap containernetworking-plugins
+    want strip binutils
+    ;;
+esac
+case $jobs in *" debian "* | *" images "* | *" kind "*)
     want mmdebstrap mmdebstrap
     [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || packages="$packages debian-archive-keyring"
-    want strip binutils
     ;;
 esac
 case $jobs in *" vm "*)

@@ -14,6 +14,7 @@
 
 mod api;
 mod cargo;
+mod debian;
 mod e2e;
 mod fuzz;
 mod images;
@@ -104,6 +105,15 @@ enum Task {
         /// Names of cases, or parts of names
         cases: Vec<OsString>,
     },
+    /// Run a command as root with Debian's newest Open vSwitch and OVN, which are installed only for it
+    WithOvn {
+        /// The suite of Debian [default: the newest one that can be installed]
+        #[arg(long)]
+        suite: Option<String>,
+        /// The command and its arguments
+        #[arg(trailing_var_arg = true, required = true)]
+        command: Vec<OsString>,
+    },
     /// Create a cluster with kind and weft, and run the cluster tests
     E2e {
         /// Run the fault cases, in which components stop or hang, instead of the usual ones
@@ -180,6 +190,7 @@ fn main() -> ExitCode {
         Task::Manifests => manifests::write(&root),
         Task::Release(settings) => release::build(&root, &settings),
         Task::Newest { suite, cases } => newest::check(&root, suite.as_deref(), &cases),
+        Task::WithOvn { suite, command } => debian::with_ovn(&root, suite.as_deref(), &command),
         Task::E2e {
             faults,
             upgrade_from,

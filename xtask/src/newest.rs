@@ -5,18 +5,13 @@
 //!
 //! Must not: change the packages or the mounts of this machine.
 
-use std::{
-    ffi::OsString,
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{ffi::OsString, fs, path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
 use weft_ovsdb::DatabaseSchema;
 
 use crate::{
-    images,
+    debian::System,
     tasks::{output, run},
     vm,
 };
@@ -29,17 +24,15 @@ pub(crate) fn check(root: &Path, suite: Option<&str>, cases: &[OsString]) -> Res
         listed.contains(": test"),
         "no case has a name with {cases:?}"
     );
-    let system = match suite {
-        Some(suite) => System::install(root, suite)?,
-        None => System::install_newest(root)?,
-    };
+    let system = System::install(root, suite, PACKAGES)?;
     run(system.command().args(["ovs-vswitchd", "--version"]))?;
     let packets = run(system
         .command()
+        .current_dir(root.join("e2e"))
         .arg(program)
         .args(vm::WITHOUT_HEAVY)
         .args(cases));
-    let text = fs::read_to_string(system.folder.join(SCHEMA)).context(SCHEMA)?;
+    let text = fs::read_to_string(system.folder().join(SCHEMA)).context(SCHEMA)?;
     compare(
         &weft_schema::nb::database_schema(),
         &DatabaseSchema::parse(&text)?,
@@ -68,77 +61,6 @@ fn compare(served: &DatabaseSchema, ovn: &DatabaseSchema) -> Result<()> {
     Ok(())
 }
 
-/// An installation of Debian in a folder, which is removed on drop.
-struct System<'a> {
-    repository: &'a Path,
-    folder: PathBuf,
-}
-
-impl<'a> System<'a> {
-    fn install_newest(repository: &'a Path) -> Result<Self> {
-        // Packages of these suites are often broken for a few days.
-        for suite in ["sid", "testing"] {
-            match Self::install(repository, suite) {
-                Ok(system) => return Ok(system),
-                Err(error) => eprintln!(
-                    "warning: Debian {suite} cannot be installed, so an older suite is used: {error:#}"
-                ),
-            }
-        }
-        Self::install(repository, "stable")
-    }
-
-    fn install(repository: &'a Path, suite: &str) -> Result<Self> {
-        let folder = images::target(repository).join("newest");
-        let system = System { repository, folder };
-        system.remove()?;
-        let mut install = system.as_root();
-        install.args(["mmdebstrap", "--variant=apt", "--include", PACKAGES, suite]);
-        // The system is temporary, so dpkg need not wait for the disk.
-        install.arg("--dpkgopt=force-unsafe-io");
-        run(install.arg(&system.folder).arg(weft_lab::DEBIAN_MIRROR))?;
-        Ok(system)
-    }
-
-    /// A command that runs its arguments in the system, where the repository has its usual path.
-    fn command(&self) -> Command {
-        let mut command = self.as_root();
-        command.args(["unshare", "--mount", "sh", "-euc", ENTER, "sh"]);
-        command
-            .arg(&self.folder)
-            .arg(self.repository)
-            .arg(images::target(self.repository));
-        command
-    }
-
-    fn remove(&self) -> Result<()> {
-        run(self
-            .as_root()
-            .args(["rm", "-rf", "--one-file-system"])
-            .arg(&self.folder))
-    }
-
-    fn as_root(&self) -> Command {
-        Command::new(self.repository.join("xtask/as-root.sh"))
-    }
-}
-
-impl Drop for System<'_> {
-    fn drop(&mut self) {
-        if let Err(error) = self.remove() {
-            eprintln!("warning: {error:#}");
-        }
-    }
-}
-
-/// Uses pivot_root, because a process leaves a plain chroot when it enters a mount namespace.
-const ENTER: &str = r#"
-system=$1 repository=$2 target=$3; shift 3
-mount --bind "$system" "$system"; cd "$system"
-for folder in /dev /proc /sys; do mount --rbind $folder .$folder; done
-for folder in "$repository" "$target"; do mkdir -p ".$folder"; mount --bind "$folder" ".$folder"; done
-pivot_root . mnt; umount --lazy /mnt
-cd "$repository/e2e"; exec "$@""#;
 const PACKAGES: &str = "openvswitch-switch,ovn-central,busybox-static,containernetworking-plugins,iproute2,iputils-ping,mount,nftables,procps,tcpdump";
 const SCHEMA: &str = "usr/share/ovn/ovn-nb.ovsschema";
 
