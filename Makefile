@@ -6,7 +6,7 @@ SETUP := xtask/setup.sh
 SOURCES := $(shell find Cargo.toml Cargo.lock */Cargo.toml */src examples/quickstart manifests/chart/profiles.yaml -type f -not -path 'bench/*' -not -path 'e2e/*' -not -path 'lab/*' -not -path 'simulator/*' -not -path 'xtask/*')
 
 .DEFAULT_GOAL := help
-.PHONY: help demo build plugin test cases e2e e2e-faults e2e-upgrade e2e-migration e2e-kernel e2e-machines conformance images kind install render manifests release bench bench-scale fuzz fmt lint api docs nightly clean
+.PHONY: help demo build plugin test cases e2e e2e-faults e2e-upgrade e2e-migration e2e-kernel e2e-machines conformance images kind install render manifests release bench bench-scale bench-ovn fuzz fmt lint api docs nightly clean
 
 help: ## list the verbs
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -81,7 +81,17 @@ bench: build plugin ## the measurements behind the numbers in docs/performance (
 
 bench-scale: build ## how weft grows from 125 to 5,000 simulated nodes (SCALE="--nodes 125,250" passes options, SCALE=--help lists them)
 	@$(SETUP) build -- cargo build --release --locked --quiet --package weft-bench-scale --target-dir target
-	@$(SETUP) fabric $(if $(filter --real%,$(SCALE))$(if $(filter --nodes% --help -h,$(SCALE)),,default),apiserver) -- xtask/as-root.sh target/release/weft-bench-scale $(SCALE)
+	@$(SETUP) fabric $(if $(filter --real%,$(SCALE))$(if $(filter --nodes% --from% --help -h,$(SCALE)),,default),apiserver) -- xtask/as-root.sh target/release/weft-bench-scale $(SCALE)
+
+COMPARE = target/release/weft-bench compare $(OVN)
+# These options need neither OVN nor root.
+ONLY_PRINTS = $(filter --from% --dry-run --help -h,$(OVN))
+WITH_OVN = $(if $(filter host,$(OVN_FROM)),fabric ovn -- xtask/as-root.sh,build debian -- cargo xtask-light with-ovn $(OVN_FROM:%=--suite=%) --)
+
+bench-ovn: build ## the same work on weft and on Debian's newest OVN, with ratios (OVN="--nodes 3 --pods 30" passes options, OVN=--help lists them)
+	@$(SETUP) build -- cargo build --release --locked --quiet --package weft-bench --target-dir target
+	@$(COMPARE) $(if $(ONLY_PRINTS),,--dry-run)
+	@$(if $(ONLY_PRINTS),,$(SETUP) $(WITH_OVN) $(COMPARE))
 
 fuzz: ## every decoder with hostile bytes (FUZZ_SECONDS=30 for each, FUZZ_TARGETS=word selects some)
 	@$(SETUP) build fuzz -- cargo xtask fuzz

@@ -11,14 +11,12 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use weft_ovsdb::Operation;
-use weft_schema::nb::{LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort};
-use weft_schema::{RowId, Table as _};
 
-use crate::controller::{Controller, Ups, add_port, port};
+use crate::controller::{Controller, Ups};
+use crate::network::Address;
 use crate::report::{Report, milliseconds};
 use crate::size::Size;
-use crate::{compile, process};
+use crate::{compile, network, process};
 
 /// Pods that are added one by one to measure their processor time.
 const ADDED: usize = 100;
@@ -73,13 +71,16 @@ pub(crate) async fn from_yaml(weft: &Path, size: Size, report: &mut Report) -> R
 pub(crate) async fn by_hand(weft: &Path, size: Size, report: &mut Report) -> Result<()> {
     report.title(&format!("by hand, a /24 each: {}", size.text()))?;
     let mut controller = Controller::new(weft, size.nodes)?;
-    let id = |pod| (format!("pod{pod}"), None);
+    let id = |pod| (network::port_name(pod), None);
     attach(&controller, size, id);
     let begin = Instant::now();
     controller.start()?;
     let mut ups = controller.watch().await?;
     let nb = controller.northbound()?;
-    nb.transact(rows(size)).await?;
+    let address = |pod| Address::among(size.namespaces, pod);
+    let ports = (0..size.pods).map(|pod| (pod, address(pod)));
+    nb.transact(network::rows(size.namespaces, ports, None))
+        .await?;
     ups.reach(size.pods).await?;
     report.line(
         "from empty switches to acknowledged flows",
@@ -88,8 +89,7 @@ pub(crate) async fn by_hand(weft: &Path, size: Size, report: &mut Report) -> Res
     weigh(&controller, size, report)?;
     compile::measure(&controller, size, report).await?;
     add(&controller, &mut ups, size, report, id, async |pod| {
-        let (namespace, row) = hand_port(size, pod);
-        nb.transact(add_port(switch_uuid(namespace), &row)).await?;
+        nb.transact(network::add_pod(pod, address(pod))).await?;
         Ok(())
     })
     .await
@@ -204,61 +204,4 @@ fn manifest(size: Size, pod: usize) -> String {
         "---\napiVersion: v1\nkind: Pod\nmetadata: {{name: pod{pod}, namespace: ns{namespace}, uid: {}}}\nspec: {{nodeName: n{node}, containers: []}}\n",
         uid(pod)
     )
-}
-
-fn switch_uuid(namespace: usize) -> uuid::Uuid {
-    RowId::<LogicalSwitch>::derived(&format!("ls{namespace}")).uuid()
-}
-
-/// Returns the number of a pod's switch, and the pod's port.
-fn hand_port(size: Size, pod: usize) -> (usize, LogicalSwitchPort) {
-    let (namespace, host) = (pod % size.namespaces, pod / size.namespaces + 2);
-    let addresses = format!("0a:58:0a:00:{namespace:02x}:{host:02x} 10.0.{namespace}.{host}");
-    (namespace, port(&format!("pod{pod}"), addresses))
-}
-
-/// Returns the operations that create the switches, their ports and the router.
-fn rows(size: Size) -> Vec<Operation> {
-    let mut router = LogicalRouter {
-        uuid: RowId::<LogicalRouter>::derived("lr").uuid(),
-        name: "lr".to_owned(),
-        ..LogicalRouter::default()
-    };
-    let mut switches = Vec::new();
-    let mut operations = Vec::new();
-    for namespace in 0..size.namespaces {
-        let name = format!("lr-ls{namespace}");
-        let router_port = LogicalRouterPort {
-            uuid: RowId::<LogicalRouterPort>::derived(&name).uuid(),
-            mac: format!("0a:57:0a:00:{namespace:02x}:01"),
-            networks: [format!("10.0.{namespace}.1/24")].into(),
-            name: name.clone(),
-            ..LogicalRouterPort::default()
-        };
-        let side = format!("ls{namespace}-lr");
-        let side = LogicalSwitchPort {
-            uuid: RowId::<LogicalSwitchPort>::derived(&side).uuid(),
-            name: side,
-            kind: "router".to_owned(),
-            addresses: ["router".to_owned()].into(),
-            options: [("router-port".to_owned(), name)].into(),
-            ..LogicalSwitchPort::default()
-        };
-        router.ports.push(router_port.uuid);
-        switches.push(LogicalSwitch {
-            uuid: switch_uuid(namespace),
-            name: format!("ls{namespace}"),
-            ports: vec![side.uuid],
-            ..LogicalSwitch::default()
-        });
-        operations.extend([router_port.insert(), side.insert()]);
-    }
-    for pod in 0..size.pods {
-        let (namespace, port) = hand_port(size, pod);
-        switches[namespace].ports.push(port.uuid);
-        operations.push(port.insert());
-    }
-    operations.extend(switches.iter().map(LogicalSwitch::insert));
-    operations.push(router.insert());
-    operations
 }

@@ -11,13 +11,19 @@
 mod added;
 mod attached;
 mod changes;
+#[allow(dead_code, reason = "`make bench-scale` uses the other functions")]
+#[path = "../scale/src/child.rs"]
+mod child;
 mod cluster;
 mod compile;
 mod connections;
 mod controller;
 mod inputs;
 mod inspect;
+mod machine;
+mod network;
 mod ovn;
+mod picture;
 mod policies;
 mod process;
 mod report;
@@ -28,7 +34,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
-use clap::{Parser, ValueEnum};
+use clap::{Parser, Subcommand, ValueEnum};
 use weft_fabric::sandbox;
 
 use crate::report::Report;
@@ -36,11 +42,17 @@ use crate::size::Size;
 
 /// Measures weft on this machine.
 #[derive(Debug, Parser)]
-#[command(after_help = "Examples:
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_help = "Examples:
   make bench                        everything
   BENCH=added-pod make bench        one of the measurements
-  target/release/weft-bench --pods 500 cluster")]
+  target/release/weft-bench --pods 500 cluster"
+)]
 struct Arguments {
+    #[command(subcommand)]
+    verb: Option<Verb>,
+
     /// Measurements to run; all by default
     #[arg(value_enum)]
     only: Vec<Measurement>,
@@ -86,6 +98,11 @@ struct Arguments {
     system: Option<ovn::System>,
 }
 
+#[derive(Debug, Subcommand)]
+enum Verb {
+    Compare(ovn::Arguments),
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Measurement {
     /// One added pod on one node: time from commit to barrier
@@ -117,12 +134,15 @@ fn main() -> Result<ExitCode> {
         return Ok(code);
     }
     let arguments = Arguments::parse();
+    if let Some(Verb::Compare(arguments)) = &arguments.verb {
+        return ovn::run(arguments);
+    }
     let runtime = tokio::runtime::Runtime::new;
     if sandbox::is_inside() {
         let mut report = Report;
         let measured = async {
             match arguments.system {
-                Some(system) => ovn::measure(&arguments.weft, system).await,
+                Some(system) => ovn::connections::measure(&arguments.weft, system).await,
                 None => connections::measure(&arguments.weft, &mut report).await,
             }
         };
@@ -207,7 +227,7 @@ async fn measure(arguments: &Arguments) -> Result<()> {
     }
     // Not by default, because it needs OVN's programs.
     if arguments.only.contains(&Measurement::Ovn) {
-        ovn::compare(&arguments.weft, &mut report).await?;
+        ovn::connections::compare(&arguments.weft, &mut report).await?;
     }
     Ok(())
 }

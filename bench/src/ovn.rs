@@ -1,427 +1,161 @@
-//! Connections to a Service on weft and on OVN, from the same rows, on the same switches and in the same order.
+//! `make bench-ovn`: the same work on weft and on OVN, measured from outside.
 //!
 //! ```text
-//! weft-bench ovn ── for each turn ─┬─▶ a sandbox: weft nb, weft controller           ─┐
-//!                                  └─▶ a sandbox: ovsdb-server, northd, ovn-controller ├─▶ the same rows, pods and clients
+//!                    ┌─▶ weft run ─────────────────────────────────────────────┐
+//!  northbound rows ──┤                                                         ├─▶ real switches
+//!                    └─▶ ovsdb-server ─▶ northd ─▶ ovsdb-server ─▶ controllers ┘
 //! ```
 //!
-//! `make bench` runs this on the machine, and in a virtual machine with a kernel that has Open vSwitch's datapath.
+//! A *turn* measures one system with one workload, on new switches. A *round* gives both systems a
+//! turn with each workload. Everything runs in a sandbox, so no process or file stays behind.
+//! [`connections`] compares the same systems by their packets, for `make bench`.
 //!
-//! Must not: compare figures from different machines, or one system's first turn with the other's last.
+//! Must not: treat the systems differently, except in [`system`].
 
-use std::ffi::OsString;
+mod arguments;
+mod bars;
+pub(crate) mod connections;
+mod packets;
+mod results;
+mod switches;
+mod system;
+mod turn;
+mod workload;
+
 use std::io::{Write as _, stdout};
-use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::process::Command;
-use std::sync::Arc;
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
-use clap::ValueEnum;
-use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpStream, UnixStream};
-use tokio::task::JoinSet;
-use tokio::time::timeout;
-use weft_cni::netns::Netns;
-use weft_cni::offload::disable_transmit_checksums;
-use weft_fabric::fabric::{Fabric, FabricConfig};
-use weft_fabric::node::{Datapath, Node};
-use weft_fabric::responder::{ContainerPort, Responder, Transport};
+use anyhow::{Context, Result, anyhow};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::sleep;
 use weft_fabric::sandbox;
 
-use crate::report::Report;
+pub(crate) use self::arguments::Arguments;
+use self::results::{Pair, Results};
+pub(crate) use self::system::System;
+use self::turn::Progress;
+use crate::machine::{self, Observation};
 
-/// What computes the flows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum System {
-    /// weft's controller
-    Weft,
-    /// ovn-northd, and an ovn-controller on each node
-    Ovn,
-}
-
-/// Measures both systems in turns, each time in a new sandbox.
-pub(crate) async fn compare(weft: &Path, report: &mut Report) -> Result<()> {
-    let datapath = match Datapath::of_this_machine() {
-        Datapath::Kernel => "kernel",
-        Datapath::Userspace => "userspace",
+/// Compares both systems, or reports an earlier comparison.
+pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode> {
+    arguments.check()?;
+    if let Some(path) = &arguments.from {
+        report(arguments, &Results::read(path)?)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    if arguments.dry_run {
+        for workload in arguments.workloads() {
+            writeln!(stdout(), "To measure: {workload}")?;
+        }
+        return Ok(ExitCode::SUCCESS);
+    }
+    if !sandbox::is_inside() {
+        // Temporary files belong into the memory that ends with the sandbox.
+        let (words, variables) = (std::env::args_os().skip(1), [("TMPDIR", "/run")]);
+        return Ok(sandbox::run_inside_with(words, &variables, |_| {})?.code);
+    }
+    let mut results = Results {
+        machine: machine::description()?,
+        versions: system::versions(&arguments.weft)?,
+        pairs: Vec::new(),
+        notes: Vec::new(),
     };
-    report.title(&format!(
-        "TCP connections with one byte there and back, {CLIENTS} at a time, to a Service with endpoints on another node ({datapath} datapath)"
-    ))?;
-    let mut results = [Vec::new(), Vec::new()];
-    for _ in 0..TURNS {
-        for (system, results) in [System::Weft, System::Ovn].into_iter().zip(&mut results) {
-            results.push(in_sandbox(weft, system).await?);
-        }
-    }
-    for (name, results) in ["weft", "OVN"].into_iter().zip(&results) {
-        for (number, phase) in PHASES.into_iter().enumerate() {
-            let sorted = |key: &str| {
-                let values = results.iter().filter_map(|it| it[number][key].as_f64());
-                let mut values: Vec<f64> = values.collect();
-                values.sort_by(f64::total_cmp);
-                values
-            };
-            let middle = |key| sorted(key).get(TURNS / 2).copied().unwrap_or_default();
-            let (rate, upcalls, flows) = (middle(RATE), middle(UPCALLS), middle(FLOWS));
-            let (rates, lost) = (sorted(RATE), sorted(LOST).iter().sum::<f64>());
-            report.line(
-                &format!("{name}, {phase}"),
-                format_args!(
-                    "{rate:.0} a second of {rates:.0?}, {upcalls:.3} upcalls for each, {flows:.0} datapath flows, {lost} unanswered"
-                ),
-            )?;
-        }
-    }
-    Ok(())
+    let runtime = tokio::runtime::Runtime::new()?;
+    let code = runtime.block_on(measure_until_stopped(arguments, &mut results))?;
+    report(arguments, &results)?;
+    Ok(code)
 }
 
-async fn in_sandbox(weft: &Path, system: System) -> Result<Value> {
-    let name = system.to_possible_value().context("a name")?;
-    let mut arguments = ["ovn", "--system", name.get_name(), "--weft"]
-        .map(OsString::from)
-        .to_vec();
-    arguments.push(weft.as_os_str().to_owned());
-    let ended = sandbox::run_captured(arguments, Vec::new(), PATIENCE * 5).await?;
-    let errors = String::from_utf8_lossy(&ended.stderr);
-    ensure!(
-        ended.status.success(),
-        "{system:?}: {}: {errors}",
-        ended.status
-    );
-    serde_json::from_slice(&ended.stdout).with_context(|| format!("{system:?}: {errors}"))
-}
-
-/// Measures one system, and prints the result as JSON. Must run in a sandbox.
-pub(crate) async fn measure(weft: &Path, system: System) -> Result<()> {
-    let config = FabricConfig {
-        nodes: 2,
-        ..FabricConfig::default()
+/// Measures until the end, an error, a signal or the time limit. Returns the exit status.
+async fn measure_until_stopped(arguments: &Arguments, results: &mut Results) -> Result<ExitCode> {
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut hangup = signal(SignalKind::hangup())?;
+    let progress = Progress::new();
+    let minutes = arguments.time_limit;
+    let limit = Duration::from_mins(minutes.into());
+    let (error, code) = tokio::select! {
+        outcome = measure(arguments, Instant::now() + limit, &progress, results) => match outcome {
+            Ok(()) => return Ok(ExitCode::SUCCESS),
+            Err(error) => (error, 1),
+        },
+        () = sleep(limit) => (anyhow!("--time-limit {minutes} is reached"), 1),
+        _ = interrupt.recv() => (anyhow!("interrupted"), 130),
+        _ = terminate.recv() => (anyhow!("terminated"), 143),
+        _ = hangup.recv() => (anyhow!("the terminal was closed"), 129),
     };
-    let fabric = Fabric::start(&config, |_| {}).await?;
-    std::fs::create_dir_all(DIRECTORY)?;
-    match system {
-        System::Weft => start_weft(weft, &fabric)?,
-        System::Ovn => start_ovn(&fabric).await?,
-    }
-    await_socket(NORTHBOUND).await?;
-    nbctl(&ROWS.split_whitespace().collect::<Vec<_>>())?;
-    for pod in PODS {
-        let (switch, addresses) = (
-            format!("s{}", pod.subnet),
-            format!("{} {}", pod.mac(), pod.address()),
-        );
-        nbctl(&[
-            "lsp-add",
-            &switch,
-            pod.name,
-            "--",
-            "lsp-set-addresses",
-            pod.name,
-            &addresses,
-        ])?;
-    }
-    let mut responders = Vec::new();
-    let mut namespaces = Vec::new();
-    for pod in PODS {
-        let node = fabric.node(pod.node).context("a node")?;
-        let netns = attach(node, &pod).await?;
-        if pod.node != CLIENT.node {
-            let port = ContainerPort {
-                transport: Transport::Tcp,
-                port: 80,
-            };
-            responders.push(Responder::start(&netns, pod.name, &[port])?);
-        }
-        namespaces.push(netns);
-    }
-    for pod in PODS {
-        nbctl(&["wait-until", "Logical_Switch_Port", pod.name, "up=true"])?;
-    }
-    let client = namespaces.first().context("a client")?;
-    if let Err(error) = await_answer(client).await {
-        let mut flows = String::new();
-        for node in fabric.nodes() {
-            for command in ["dpctl/show", "upcall/show", "dpctl/dump-flows"] {
-                flows += &node.appctl(command, &[]).await?;
-            }
-        }
-        bail!("{error}; ports and flows of the datapaths:\n{flows}");
-    }
-    let mut phases = Vec::new();
-    for _ in PHASES {
-        phases.push(load(client, &fabric).await?);
-    }
-    Ok(writeln!(stdout(), "{}", Value::Array(phases))?)
+    let state = progress.state();
+    results
+        .notes
+        .push(format!("Ended in \"{state}\": {error:#}"));
+    Ok(ExitCode::from(code))
 }
 
-/// Connects for one [`TURN`], and returns what that has cost the nodes.
-async fn load(client: &Netns, fabric: &Fabric) -> Result<Value> {
-    let before = fabric.upcalls().await?;
-    let begin = Instant::now();
-    let (connections, lost) = connect(client).await?;
-    let rate = f64::from(connections) / begin.elapsed().as_secs_f64();
-    ensure!(connections > 0, "no connection was answered");
-    let upcalls = fabric.upcalls().await?.saturating_sub(before);
-    let mut flows = 0;
-    for node in fabric.nodes() {
-        flows += node.appctl("dpctl/dump-flows", &[]).await?.lines().count();
-    }
-    Ok(json!({
-        RATE: rate,
-        UPCALLS: upcalls as f64 / f64::from(connections),
-        FLOWS: flows,
-        LOST: lost,
-    }))
-}
-
-fn start_weft(weft: &Path, fabric: &Fabric) -> Result<()> {
-    let nodes = format!("{DIRECTORY}/nodes.yaml");
-    std::fs::write(&nodes, fabric.nodes_yaml())?;
-    std::fs::create_dir_all(format!("{DIRECTORY}/manifests"))?;
-    // The sandbox ends all processes in it.
-    Command::new(weft)
-        .args(["--log", "error", "run"])
-        .arg(format!("--manifests={DIRECTORY}/manifests"))
-        .arg(format!("--nodes={nodes}"))
-        .arg(format!("--nb-listen=punix:{NORTHBOUND}"))
-        .spawn()?;
-    Ok(())
-}
-
-async fn start_ovn(fabric: &Fabric) -> Result<()> {
-    for (database, socket) in [("nb", NORTHBOUND), ("sb", SOUTHBOUND)] {
-        let file = format!("{DIRECTORY}/{database}.db");
-        let schema = format!("/usr/share/ovn/ovn-{database}.ovsschema");
-        run("ovsdb-tool", &["create", &file, &schema])?;
-        let remote = format!("--remote=punix:{socket}");
-        run(
-            "ovsdb-server",
-            &[&file, &remote, &control(database), "--detach", "--no-chdir"],
-        )?;
-    }
-    let [nb, sb] = [NORTHBOUND, SOUTHBOUND].map(|socket| format!("unix:{socket}"));
-    run("ovn-nbctl", &[&format!("--db={nb}"), "init"])?;
-    run("ovn-sbctl", &[&format!("--db={sb}"), "init"])?;
-    let databases = [format!("--ovnnb-db={nb}"), format!("--ovnsb-db={sb}")];
-    let [nb, sb_option] = &databases;
-    run(
-        "ovn-northd",
-        &[nb, sb_option, &control("northd"), "--detach", "--no-chdir"],
-    )?;
-    for node in fabric.nodes() {
-        let remote = format!("external_ids:ovn-remote={sb}");
-        node.vsctl(&["set", "open_vswitch", ".", &remote]).await?;
-        let database = format!("unix:{}", node.ovsdb().display());
-        // It has no option for its control socket.
-        let folder = format!("OVN_RUNDIR={}", node.directory().display());
-        let pid = format!(
-            "--pidfile={}/ovn-controller.pid",
-            node.directory().display()
-        );
-        let arguments = [
-            &*folder,
-            "ovn-controller",
-            &database,
-            &pid,
-            "--detach",
-            "--no-chdir",
-        ];
-        node.run("env", &arguments).await?;
-    }
-    Ok(())
-}
-
-fn control(program: &str) -> String {
-    format!("--unixctl={DIRECTORY}/{program}.ctl")
-}
-
-/// Runs a program of OVN to its end.
-fn run(program: &str, arguments: &[&str]) -> Result<()> {
-    let output = Command::new(program)
-        .args(arguments)
-        .env("OVN_RUNDIR", DIRECTORY)
-        .env("OVS_RUNDIR", DIRECTORY)
-        .output()
-        .with_context(|| format!("{program}: install ovn-central and ovn-host"))?;
-    if !output.status.success() {
-        let errors = String::from_utf8_lossy(&output.stderr);
-        bail!("{program} {}: {}", arguments.join(" "), errors.trim());
-    }
-    Ok(())
-}
-
-fn nbctl(arguments: &[&str]) -> Result<()> {
-    let database = format!("--db=unix:{NORTHBOUND}");
-    let timeout = format!("--timeout={}", PATIENCE.as_secs());
-    let options = [database.as_str(), &timeout];
-    run("ovn-nbctl", &[&options[..], arguments].concat())
-}
-
-/// Creates a pod's network namespace and interface without weft's CNI plugin, which OVN would not answer.
-async fn attach(node: &Arc<Node>, pod: &Pod) -> Result<Netns> {
-    let netns = Netns::create(format!("/run/netns/{}", pod.name))?;
-    let Pod { name, subnet, .. } = pod;
-    let (address, mac) = (pod.address(), pod.mac());
-    let create = [
-        "link", "add", "name", name, "type", "veth", "peer", "name", "eth0", "netns", name,
-    ];
-    node.run("ip", &create).await?;
-    // CNI plugins give both ends the same MTU.
-    let up = ["link", "set", "dev", name, "mtu", MTU, "up"];
-    node.run("ip", &up).await?;
-    let (network, gateway) = (format!("{address}/24"), format!("10.0.{subnet}.1"));
-    let steps: [&[&str]; 4] = [
-        &["link", "set", "lo", "up"],
-        &["link", "set", "eth0", "address", &mac, "mtu", MTU, "up"],
-        &["address", "add", &network, "dev", "eth0"],
-        &["route", "add", "default", "via", &gateway],
-    ];
-    for step in steps {
-        node.run("ip", &[&["-netns", name], step].concat()).await?;
-    }
-    if node.datapath() == Datapath::Userspace {
-        netns.run(|| disable_transmit_checksums("eth0"))??;
-    }
-    let id = format!("external_ids:iface-id={name}");
-    let port = [
-        "--may-exist",
-        "add-port",
-        "br-int",
-        name,
-        "--",
-        "set",
-        "interface",
-        name,
-        &id,
-    ];
-    node.vsctl(&port).await?;
-    Ok(netns)
-}
-
-/// Waits until a server listens, because `ovn-nbctl` connects only once.
-async fn await_socket(path: &str) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
-    while UnixStream::connect(path).await.is_err() {
-        ensure!(Instant::now() < deadline, "no server listens on {path}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-    Ok(())
-}
-
-async fn await_answer(client: &Netns) -> Result<()> {
-    let answered = client.run_async(async || {
-        let deadline = Instant::now() + PATIENCE;
-        while Instant::now() < deadline {
-            if exchange().await {
-                return true;
-            }
-        }
-        false
-    });
-    ensure!(answered.await?, "{SERVICE} does not answer");
-    Ok(())
-}
-
-/// Returns the numbers of answered and of unanswered connections.
-async fn connect(client: &Netns) -> Result<(u32, u32)> {
-    let measured = client.run_async(async || {
+async fn measure(
+    arguments: &Arguments,
+    deadline: Instant,
+    progress: &Progress,
+    results: &mut Results,
+) -> Result<()> {
+    let mut longest = Duration::ZERO;
+    for round in 1..=arguments.rounds {
         let begin = Instant::now();
-        let mut clients = JoinSet::new();
-        for _ in 0..CLIENTS {
-            clients.spawn(async move {
-                let (mut answered, mut lost) = (0_u32, 0_u32);
-                while begin.elapsed() < TURN {
-                    match exchange().await {
-                        true => answered += 1,
-                        false => lost += 1,
-                    }
-                }
-                (answered, lost)
-            });
+        if begin + longest.mul_f64(1.2) > deadline {
+            let note = format!("Round {round} was skipped, because it would exceed --time-limit");
+            results.notes.push(note);
+            break;
         }
-        let counts = clients.join_all().await.into_iter();
-        counts.fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
-    });
-    Ok(measured.await?)
-}
-
-/// Connects, sends a byte and reads one. Returns whether that worked within a second.
-async fn exchange() -> bool {
-    let exchange = async {
-        let mut stream = TcpStream::connect(SERVICE).await?;
-        stream.write_all(b"x").await?;
-        stream.read_u8().await?;
-        // A reset leaves no connection behind that would occupy the client's port.
-        stream.set_zero_linger()
-    };
-    matches!(timeout(Duration::from_secs(1), exchange).await, Ok(Ok(())))
-}
-
-/// A pod and its logical switch port.
-struct Pod {
-    name: &'static str,
-    node: &'static str,
-    subnet: u8,
-    host: u8,
-}
-
-impl Pod {
-    const fn address(&self) -> Ipv4Addr {
-        Ipv4Addr::new(10, 0, self.subnet, self.host)
+        for workload in arguments.workloads() {
+            let observation = Observation::begin()?;
+            let measure = async |system: System| {
+                let title = format!("round {round}, {}, {}", workload.title(), system.name());
+                progress.begin_turn(title);
+                turn::measure(system, &workload, arguments, progress).await
+            };
+            // The order alternates, so that a drift of the machine favours neither system.
+            let (weft, ovn) = if round % 2 == 1 {
+                let weft = measure(System::Weft).await?;
+                (weft, measure(System::Ovn).await?)
+            } else {
+                let ovn = measure(System::Ovn).await?;
+                (measure(System::Weft).await?, ovn)
+            };
+            results.pairs.push(Pair {
+                workload,
+                weft,
+                ovn,
+                other_work_percent: observation.other_work()?,
+            });
+            // A later crash then loses only the current turn.
+            write_json(arguments, results)?;
+        }
+        longest = longest.max(begin.elapsed());
     }
+    Ok(())
+}
 
-    fn mac(&self) -> String {
-        format!("0a:58:0a:00:{:02x}:{:02x}", self.subnet, self.host)
+/// Prints the tables, and writes the requested files. A run without figures overwrites no file.
+fn report(arguments: &Arguments, results: &Results) -> Result<()> {
+    write!(stdout(), "{}", results.text())?;
+    if results.pairs.is_empty() {
+        return Ok(());
+    }
+    write_json(arguments, results)?;
+    match &arguments.svg {
+        Some(path) => write(path, bars::draw(results)?),
+        None => Ok(()),
     }
 }
 
-const CLIENT: Pod = Pod {
-    name: "a",
-    node: "n1",
-    subnet: 0,
-    host: 10,
-};
-const PODS: [Pod; 3] = [
-    CLIENT,
-    Pod {
-        name: "b",
-        node: "n2",
-        subnet: 0,
-        host: 11,
-    },
-    Pod {
-        name: "c",
-        node: "n2",
-        subnet: 1,
-        host: 10,
-    },
-];
-const SERVICE: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::new(10, 96, 0, 1)), 80);
-/// Two switches, a router, and a load balancer with an endpoint on each switch: arguments of ovn-nbctl.
-const ROWS: &str = "
-lr-add r
--- ls-add s0 -- lrp-add r r-s0 0a:00:00:00:00:01 10.0.0.1/24
--- lsp-add s0 s0-r -- lsp-set-type s0-r router -- lsp-set-addresses s0-r router -- lsp-set-options s0-r router-port=r-s0
--- ls-add s1 -- lrp-add r r-s1 0a:00:00:00:00:02 10.0.1.1/24
--- lsp-add s1 s1-r -- lsp-set-type s1-r router -- lsp-set-addresses s1-r router -- lsp-set-options s1-r router-port=r-s1
--- lb-add lb 10.96.0.1:80 10.0.0.11:80,10.0.1.10:80 -- ls-lb-add s0 lb
-";
-const MTU: &str = "1400";
-const CLIENTS: usize = 16;
-const TURNS: usize = 3;
-/// The first connections create the datapath flows that later ones share.
-const PHASES: [&str; 2] = ["first 8 s", "next 8 s"];
-const TURN: Duration = Duration::from_secs(8);
-const PATIENCE: Duration = Duration::from_secs(60);
-const DIRECTORY: &str = "/run/weft/bench";
-const NORTHBOUND: &str = "/run/weft/bench/nb.sock";
-const SOUTHBOUND: &str = "/run/weft/bench/sb.sock";
-/// Keys of a result.
-const RATE: &str = "connections a second";
-const UPCALLS: &str = "upcalls for each connection";
-const LOST: &str = "unanswered connections";
-const FLOWS: &str = "datapath flows";
+fn write_json(arguments: &Arguments, results: &Results) -> Result<()> {
+    match &arguments.json {
+        Some(path) => write(path, serde_json::to_string_pretty(results)? + "\n"),
+        None => Ok(()),
+    }
+}
+
+fn write(path: &Path, text: String) -> Result<()> {
+    std::fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
+}

@@ -49,3 +49,15 @@ pub(crate) fn memory_kib(pid: u32) -> Result<(u64, u64)> {
         .zip(field("VmHWM:"))
         .with_context(|| format!("{path} has no memory fields"))
 }
+
+/// Proportional set size of processes together, in KiB. A page that they share counts once.
+pub(crate) fn proportional_memory_kib(pids: &[u32]) -> Result<u64> {
+    let of_one = |pid| {
+        let path = format!("/proc/{pid}/smaps_rollup");
+        let text = read_to_string(&path).with_context(|| path.clone())?;
+        let line = text.lines().find_map(|line| line.strip_prefix("Pss:"));
+        let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
+        kib.with_context(|| format!("{path} has no field Pss"))
+    };
+    pids.iter().map(of_one).sum()
+}

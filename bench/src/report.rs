@@ -8,17 +8,16 @@ use std::time::Duration;
 
 use anyhow::Result;
 
+use crate::machine;
+
 /// Writes each line to stdout at once.
 pub(crate) struct Report;
 
 impl Report {
     /// Starts a report with a description of the machine.
     pub(crate) fn new() -> Result<Report> {
-        let cores = std::thread::available_parallelism()?;
-        let version = std::fs::read_to_string("/proc/version")?;
-        let kernel = version.split_whitespace().nth(2).unwrap_or("unknown");
         let mut report = Report;
-        report.line("machine", format_args!("{cores} cores, Linux {kernel}"))?;
+        report.line("machine", machine::description()?)?;
         Ok(report)
     }
 
@@ -35,18 +34,20 @@ impl Report {
     /// Prints a series of times.
     pub(crate) fn times(&mut self, name: &str, mut times: Vec<Duration>) -> Result<()> {
         times.sort_unstable();
-        let at = |hundredth: usize| {
-            let index = (times.len() * hundredth).div_ceil(100).saturating_sub(1);
-            times.get(index).copied().unwrap_or_default()
-        };
         let text = format!(
             "p50 {}  p99 {}  ({} times)",
-            milliseconds(at(50)),
-            milliseconds(at(99)),
+            milliseconds(percentile(&times, 50)),
+            milliseconds(percentile(&times, 99)),
             times.len()
         );
         self.line(name, text)
     }
+}
+
+/// Returns the smallest of the sorted times that is at least as long as `percent` of them.
+pub(crate) fn percentile(sorted: &[Duration], percent: usize) -> Duration {
+    let index = (sorted.len() * percent).div_ceil(100).saturating_sub(1);
+    sorted.get(index).copied().unwrap_or_default()
 }
 
 /// Formats a time in milliseconds.
