@@ -26,7 +26,9 @@ use crate::workload::Workload;
   SCALE="--nodes 250 --pods-per-node 240 --kubeadm --steps start" make bench-scale
       60,000 pods in kubeadm's /16
   SCALE="--nodes 1000 --steps churn --churn-seconds 330 --logs /tmp/logs" make bench-scale
-      pods come and go for longer than the time between two audits"#)]
+      pods come and go for longer than the time between two audits
+  SCALE="--from scale.json --svg docs/performance/growth.svg" make bench-scale
+      draws the figures that an earlier run has written with --json"#)]
 pub(crate) struct Arguments {
     /// Sizes to measure with a stand-in for the API server [default: 125,250,500,1000,5000]
     #[arg(long, value_name = "NODES", value_delimiter = ',', value_parser = value_parser!(u16).range(2..=20_000))]
@@ -95,6 +97,14 @@ pub(crate) struct Arguments {
     /// Also write the figures to this file, as JSON
     #[arg(long, value_name = "FILE")]
     pub(crate) json: Option<PathBuf>,
+
+    /// Also draw the growth into this file, as SVG
+    #[arg(long, value_name = "FILE")]
+    pub(crate) svg: Option<PathBuf>,
+
+    /// Measure nothing, and read the figures from files of --json. For a size in several files, the last one counts
+    #[arg(long, value_name = "FILES", value_delimiter = ',', conflicts_with_all = ["nodes", "real", "steps"])]
+    pub(crate) from: Vec<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -122,10 +132,12 @@ impl Arguments {
     pub(crate) fn check(&self) -> Result<()> {
         let weft = self.weft.display();
         ensure!(self.weft.is_file(), "{weft} does not exist; run make build");
-        let directory = self.json.as_deref().and_then(|file| file.parent());
-        if let Some(directory) = directory.filter(|it| !it.as_os_str().is_empty()) {
-            let name = directory.display();
-            ensure!(directory.is_dir(), "--json: create the directory {name}");
+        for (option, file) in [("--json", &self.json), ("--svg", &self.svg)] {
+            let directory = file.as_deref().and_then(|file| file.parent());
+            if let Some(directory) = directory.filter(|it| !it.as_os_str().is_empty()) {
+                let name = directory.display();
+                ensure!(directory.is_dir(), "{option}: create the directory {name}");
+            }
         }
         let workloads = self.workloads();
         ensure!(

@@ -17,8 +17,13 @@ mod arguments;
 mod child;
 mod churn;
 mod cluster;
+mod growth;
 mod guard;
+#[path = "../../src/machine.rs"]
+mod machine;
 mod objects;
+#[path = "../../src/picture.rs"]
+mod picture;
 mod preparation;
 #[allow(dead_code, reason = "`make bench` uses the other functions")]
 #[path = "../../src/process.rs"]
@@ -45,6 +50,7 @@ use crate::api::{Api, Server};
 use crate::arguments::Arguments;
 use crate::cluster::Cluster;
 use crate::guard::{Guard, Progress};
+use crate::machine::Observation;
 use crate::replicas::Replicas;
 use crate::table::Column;
 
@@ -53,6 +59,10 @@ fn main() -> Result<ExitCode> {
         return Ok(code);
     }
     let arguments = Arguments::parse();
+    if !arguments.from.is_empty() {
+        report(&arguments, &table::read(&arguments.from)?)?;
+        return Ok(ExitCode::SUCCESS);
+    }
     if !sandbox::is_inside() {
         arguments.check()?;
         // Temporary files belong into the memory that ends with the sandbox.
@@ -76,21 +86,33 @@ fn main() -> Result<ExitCode> {
         } else if is_too_large {
             Some("not measured, because a smaller cluster did not finish".to_owned())
         } else {
+            let observation = Observation::begin()?;
             let outcome = measure(&arguments, &runtime, &mut guard, &mut column);
+            column.machine = Some((machine::description()?, observation.other_work()?));
             outcome.err().map(|error| format!("{error:#}"))
         };
         columns.push(column);
     }
-    write!(stdout(), "{}", table::text(&columns))?;
-    if let Some(path) = &arguments.json {
-        let written = std::fs::write(path, format!("{:#}\n", table::json(&columns)));
-        written.with_context(|| format!("cannot write {}", path.display()))?;
-    }
+    report(&arguments, &columns)?;
     Ok(match columns.iter().all(|column| column.ended.is_none()) {
         true => ExitCode::SUCCESS,
         false if guard.is_interrupted() => ExitCode::from(130),
         false => ExitCode::FAILURE,
     })
+}
+
+/// Prints the table, and writes the requested files.
+fn report(arguments: &Arguments, columns: &[Column]) -> Result<()> {
+    write!(stdout(), "{}", table::text(columns))?;
+    if let Some(path) = &arguments.json {
+        let written = std::fs::write(path, format!("{:#}\n", table::json(columns)));
+        written.with_context(|| format!("cannot write {}", path.display()))?;
+    }
+    if let Some(path) = &arguments.svg {
+        let written = std::fs::write(path, growth::draw(columns)?);
+        written.with_context(|| format!("cannot write {}", path.display()))?;
+    }
+    Ok(())
 }
 
 /// Measures one cluster. The column keeps the figures of all steps before an error.

@@ -7,9 +7,12 @@
 //! Must not: measure.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
+use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
+use crate::api::ServerKind;
 use crate::guard::Progress;
 use crate::workload::Workload;
 
@@ -19,6 +22,8 @@ pub(crate) struct Column {
     /// Why it did not finish.
     pub(crate) ended: Option<String>,
     pub(crate) notes: Vec<String>,
+    /// The machine, and the percentage of it that other programs used. `None` if not recorded.
+    pub(crate) machine: Option<(String, f64)>,
     figures: BTreeMap<Figure, f64>,
 }
 
@@ -87,6 +92,7 @@ impl Column {
             workload,
             ended: None,
             notes: Vec::new(),
+            machine: None,
             figures: sizes.map(|(figure, count)| (figure, count as f64)).into(),
         }
     }
@@ -106,6 +112,12 @@ impl Column {
 
     pub(crate) fn get(&self, figure: Figure) -> Option<f64> {
         self.figures.get(&figure).copied()
+    }
+}
+
+impl Figure {
+    pub(crate) fn label(self) -> &'static str {
+        ROWS[self as usize].2
     }
 }
 
@@ -148,12 +160,55 @@ pub(crate) fn json(columns: &[Column]) -> Value {
             "figures": by_label(&|figure| column.get(figure)),
             "ended": column.ended,
             "notes": column.notes,
+            "machine": column.machine.as_ref().map(|it| &it.0),
+            "otherWorkPercent": column.machine.as_ref().map(|it| it.1),
         })
     };
     json!({
         "clusters": Vec::from_iter(columns.iter().map(cluster)),
         "exponents": by_label(&|figure| exponent(columns, figure)),
     })
+}
+
+/// Reads files that [`json()`] has written. For a size in several files, the last one counts.
+pub(crate) fn read(paths: &[PathBuf]) -> Result<Vec<Column>> {
+    let mut columns = BTreeMap::new();
+    for path in paths {
+        let name = path.display();
+        let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {name}"))?;
+        let found = serde_json::from_str(&text).ok().and_then(|it| parse(&it));
+        for column in found.with_context(|| format!("{name} was not written by --json"))? {
+            columns.insert((column.workload.server, column.workload.nodes), column);
+        }
+    }
+    Ok(columns.into_values().collect())
+}
+
+fn parse(json: &Value) -> Option<Vec<Column>> {
+    let column = |cluster: &Value| {
+        let rows = ROWS.iter();
+        let figures = rows.filter_map(|row| Some((row.0, cluster["figures"][row.2].as_f64()?)));
+        let figures: BTreeMap<Figure, f64> = figures.collect();
+        let count = |figure| Some(*figures.get(&figure)? as usize);
+        let text = |value: &Value| value.as_str().map(str::to_owned);
+        let mut servers = [ServerKind::StandIn, ServerKind::Real].into_iter();
+        let notes = cluster["notes"].as_array()?.iter();
+        Some(Column {
+            workload: Workload {
+                server: servers.find(|it| cluster["apiServer"] == format!("{it:?}"))?,
+                nodes: cluster["nodes"].as_u64().filter(|it| *it > 0)? as usize,
+                pods: count(Figure::Pods)?,
+                services: count(Figure::Services)?,
+                policies: count(Figure::Policies)?,
+                is_kubeadm: false,
+            },
+            ended: text(&cluster["ended"]),
+            notes: notes.filter_map(text).collect(),
+            machine: text(&cluster["machine"]).zip(cluster["otherWorkPercent"].as_f64()),
+            figures,
+        })
+    };
+    json["clusters"].as_array()?.iter().map(column).collect()
 }
 
 /// Returns the smallest value that is at least as large as this share of all. There must be one.
@@ -163,7 +218,7 @@ pub(crate) fn quantile(values: &mut [f64], share: f64) -> f64 {
     values[rank.max(1) - 1]
 }
 
-fn exponent(columns: &[Column], figure: Figure) -> Option<f64> {
+pub(crate) fn exponent(columns: &[Column], figure: Figure) -> Option<f64> {
     let first = &columns.first()?.workload;
     let point = |column: &Column| {
         let value = column.get(figure).filter(|it| *it > 0.0)?;
@@ -189,11 +244,11 @@ fn cell(value: f64, style: Style) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use crate::workload::tests::workload;
 
-    fn column(nodes: usize, pods: usize, seconds: f64) -> Column {
+    pub(crate) fn column(nodes: usize, pods: usize, seconds: f64) -> Column {
         let mut column = Column::new(workload(nodes, pods));
         column.figures.insert(Figure::StartProcessor, seconds);
         column
@@ -220,6 +275,17 @@ mod tests {
         let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let end = "| start, processor seconds | 1.5 | – | | - 20 nodes: too large";
         assert!(words.ends_with(end), "{text}");
+    }
+
+    #[test]
+    fn columns_survive_a_round_trip_through_json() {
+        let mut columns = [column(10, 1_000, 1.5), column(20, 2_000, 3.5)];
+        columns[0].machine = Some(("2 cores".to_owned(), 3.0));
+        columns[1].workload.server = ServerKind::Real;
+        columns[1].ended = Some("too large".to_owned());
+        let written = json(&columns);
+        assert_eq!(json(&parse(&written).unwrap()), written);
+        assert!(parse(&json!({"clusters": [{"nodes": 1}]})).is_none());
     }
 
     #[test]
