@@ -217,6 +217,8 @@ macro_rules! table {
     relation NetworkClaims(router: Uuid, network: IpNet) -> Uuid;
     /// Ports of a router.
     relation PortsOfRouter(router: Uuid) -> Uuid;
+    /// Switches to which a router has host routes.
+    relation HostRoutedOf(router: Uuid) -> Uuid;
     /// Ports of a router that only some nodes may have.
     relation GatewaysOf(router: Uuid) -> Uuid;
 
@@ -253,6 +255,8 @@ macro_rules! table {
     computed Component(datapath: Uuid) -> Uuid = domain::component;
     /// Networks that are connected to a switch, longest first.
     computed Subnets(switch: Uuid) -> Arc<Vec<ConnectedNetwork>> = domain::subnets;
+    /// The router port with host routes to the addresses of a switch. `None` if there is none.
+    computed HostRoutes(switch: Uuid) -> Arc<model::HostRoutes> = host_route::of_switch;
     /// Checks whether a router port allows a plain domain.
     computed PortShape(port: Uuid) -> () = domain::port_shape;
     /// Ports of a router that prevent a plain domain.
@@ -331,7 +335,7 @@ macro_rules! table {
     relation SwitchedNetworks(port: Uuid) -> IpNet;
     /// Location prefixes of a node in the domain of a router.
     relation LocationPrefixes(router: Uuid, node: NodeName) -> IpNet;
-    /// Addresses that two ports of the domain of a router have.
+    /// Addresses that two ports of the domain of a router have, or that have a host route within a connected network.
     relation DuplicateAddresses(router: Uuid) -> IpAddr;
     /// Nodes on which a localnet port is in use.
     relation NodesOfLocalnet(port: Uuid) -> NodeName;

@@ -31,7 +31,7 @@ pub(crate) use location::{Fact, LocationChange, Locations};
 pub(crate) use nat::{Nat, Others};
 pub(crate) use place::{FloodReach, Place, SubnetPlacement};
 pub(crate) use route::{NextHop, Route, RouteTable, Side};
-pub(crate) use router_port::{Link, ParsedRouterPort, PlainRouter, RouterPort};
+pub(crate) use router_port::{HostRoutes, Link, ParsedRouterPort, PlainRouter, RouterPort};
 pub(crate) use switch_port::{
     Localnet, Nest, ParsedSwitchPort, PortKind, ProbeOptions, SwitchPort,
 };

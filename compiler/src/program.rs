@@ -6,8 +6,8 @@ use crate::cell::{Context, Contribution, Key, Member, Reader, Value, table};
 use crate::diagnostic::Diagnostic;
 use crate::engine::{Consequence, Kind, Program};
 use crate::topology::{
-    acl, balancer, domain, flood, identity, localnet, named_sets, nat, neighbour, place, residence,
-    route, router_port, row, switch_port, unserved,
+    acl, balancer, domain, flood, host_route, identity, localnet, named_sets, nat, neighbour,
+    place, residence, route, router_port, row, switch_port, unserved,
 };
 use crate::unit;
 

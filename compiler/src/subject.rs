@@ -70,6 +70,9 @@ impl Compiler {
         match unit {
             Unit::Common => Subject::Everything,
             Unit::Node(node) => Subject::Node(node.clone()),
+            Unit::Gateway(uuid, _) if engine.get(cell::RouterRow(*uuid)).is_some() => {
+                self.subject(&Unit::BalancedRouter(*uuid))
+            }
             Unit::RouterPort(uuid) | Unit::Gateway(uuid, _) => {
                 let port = engine.get(cell::RouterPortRow(*uuid));
                 row(

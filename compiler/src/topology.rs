@@ -13,6 +13,7 @@ pub(crate) mod acl;
 pub(crate) mod balancer;
 pub(crate) mod domain;
 pub(crate) mod flood;
+pub(crate) mod host_route;
 pub(crate) mod identity;
 mod listed;
 pub(crate) mod localnet;

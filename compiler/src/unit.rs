@@ -17,6 +17,7 @@ mod fragments;
 mod gateway;
 mod groups;
 mod host;
+mod host_route;
 mod identity;
 mod localnet;
 mod location;
@@ -77,6 +78,9 @@ fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
         }
         Unit::Node(node) => node::compile(reader, &mut draft, node),
         Unit::RouterPort(port) => router_port::compile(reader, &mut draft, *port),
+        Unit::Gateway(router, own) if is_router(reader, *router) => {
+            host_route::compile_gateway(reader, &mut draft, *router, own.addr());
+        }
         Unit::Gateway(port, network) => gateway::compile(reader, &mut draft, *port, *network),
         Unit::Route(route) => route::compile(reader, &mut draft, *route),
         Unit::Location(router, node) => location::compile(reader, &mut draft, *router, node),
@@ -102,6 +106,12 @@ fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
         Unit::Localnet(port) => localnet::compile(reader, &mut draft, *port),
     };
     draft
+}
+
+/// Returns true if a UUID is that of a router, and not of a router port.
+fn is_router(reader: &mut Reader<'_>, uuid: Uuid) -> bool {
+    // The units of a port read this cell anyway.
+    reader.read(cell::RouterPort(uuid)).is_none() && reader.is(cell::RouterIsOn(uuid))
 }
 
 /// The name of a switch or router; empty if it has none.

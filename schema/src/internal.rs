@@ -16,6 +16,11 @@ pub const CONNECTIONS: &str = "weft-connections";
 /// Key of `Logical_Switch.external_ids`. With `false`, floods stay on the sender's node.
 pub const MULTICAST: &str = "weft-multicast";
 
+/// Key of `Logical_Router_Port.options`. With `true`, the router has a route to each address of the
+/// switch's ports that is in no network. The port's /32 and /128 are the gateways of these
+/// addresses, and other ports of the router may have the same ones.
+pub const HOST_ROUTES: &str = "weft-host-routes";
+
 /// Source addresses that Istio's ambient mode gives the kubelet's probes. They count as the
 /// host's own, so hosts forward no packet from them to pods.
 pub const MESH_PROBES: [IpAddr; 2] = [

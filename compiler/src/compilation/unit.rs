@@ -23,7 +23,8 @@ pub enum Unit {
     Node(NodeName),
     /// A router port, and the port of the switch or router it is joined to.
     RouterPort(Uuid),
-    /// A network of a router port, and the port's address in it.
+    /// A network of a router port, and the port's address in it. With the UUID of a router, a
+    /// gateway of host routes that its ports share.
     Gateway(Uuid, IpNet),
     /// A static route.
     Route(Uuid),

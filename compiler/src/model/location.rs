@@ -46,6 +46,8 @@ pub(crate) enum Fact {
     Switched(IpNet),
     /// An address is on a node. The UUID is that of the port with the address.
     At(IpAddr, NodeName, Uuid),
+    /// The same for an address with a host route, which counts as a connected network too.
+    Host(IpAddr, NodeName, Uuid),
 }
 
 /// A change that follows from a fact.
@@ -76,7 +78,7 @@ impl Locations {
             | Fact::Static(network)
             | Fact::Discarded(network)
             | Fact::Switched(network) => *network,
-            Fact::At(address, ..) => IpNet::from(*address),
+            Fact::At(address, ..) | Fact::Host(address, ..) => IpNet::from(*address),
         };
         let prefix = prefix_of(network);
         let is_ipv4 = network.addr().is_ipv4();

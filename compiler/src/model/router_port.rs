@@ -2,6 +2,7 @@
 //!
 //! Must not: know on which node a port is.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
@@ -15,6 +16,8 @@ pub(crate) struct RouterPort {
     pub(crate) router: Uuid,
     pub(crate) mac: Mac,
     pub(crate) link: Link,
+    /// As [`ParsedRouterPort::gateways`].
+    pub(crate) gateways: Vec<IpAddr>,
     /// True if it has an IPv6 network, and therefore a link-local address.
     pub(crate) has_ipv6: bool,
     /// As [`ParsedRouterPort::mtu`].
@@ -33,6 +36,8 @@ pub(crate) struct ParsedRouterPort {
     pub(crate) networks: Vec<IpNet>,
     /// More addresses in the same networks.
     pub(crate) secondary: Vec<IpNet>,
+    /// Its addresses without a network: the gateways of [`HostRoutes`]. Empty without these.
+    pub(crate) gateways: Vec<IpAddr>,
     pub(crate) link: Link,
     /// True if only some nodes may host it.
     pub(crate) is_gateway: bool,
@@ -72,4 +77,21 @@ pub(crate) struct PlainRouter {
     /// The router's port on the switch.
     pub(crate) port: Uuid,
     pub(crate) mac: Mac,
+}
+
+/// The router port that routes each address of a switch by itself, unless it is in a subnet.
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) struct HostRoutes {
+    pub(crate) port: Uuid,
+    pub(crate) router_port: Arc<RouterPort>,
+    /// True if a network is connected to the switch too.
+    pub(crate) has_subnets: bool,
+}
+
+impl RouterPort {
+    /// Returns the gateway for an address. `None` if the port has none of that family.
+    pub(crate) fn gateway_of(&self, address: IpAddr) -> Option<IpAddr> {
+        let mut gateways = self.gateways.iter().copied();
+        gateways.find(|gateway| gateway.is_ipv4() == address.is_ipv4())
+    }
 }

@@ -17,6 +17,7 @@ use uuid::Uuid;
 use weft_schema::keys;
 
 use super::derived_port;
+use super::host_route::{Reach, reach};
 use crate::cell::{self, Reader};
 use crate::model::{Identified, Identity, Sender, SwitchPort};
 
@@ -40,9 +41,10 @@ pub(crate) fn read(reader: &mut Reader<'_>, port: Uuid) -> Option<Identified> {
 /// Returns true if tunnels can replace the source MAC of all packets from a port, and of all routed packets to it.
 fn carries_identities(reader: &mut Reader<'_>, port: &SwitchPort) -> bool {
     // Routers reach a subnet on several nodes by switching. The source MAC is the router's then, and the receiver could not restore it.
-    let is_on_one_node = |reader: &mut Reader<'_>, ip| {
-        let subnet = reader.read(cell::SubnetOf(port.switch, ip)).copied();
-        subnet.is_some_and(|it| reader.count(cell::NodesOfSubnet(port.switch, it.network)) <= 1)
+    let is_on_one_node = |reader: &mut Reader<'_>, ip| match reach(reader, port.switch, ip) {
+        Reach::Subnet(it) => reader.count(cell::NodesOfSubnet(port.switch, it.network)) <= 1,
+        Reach::HostRoute(..) => true,
+        Reach::None => false,
     };
     !port.is_unguarded()
         && derived_port(reader, port).is_some()

@@ -10,6 +10,7 @@ use uuid::Uuid;
 use weft_schema::keys;
 
 use super::domain::nodes_of_domain;
+use super::host_route::{self, Reach};
 use super::residence::{CHASSIS, residence};
 use super::switch_port::derived_port;
 use crate::cell::{self, ConnectedNetwork, Contribution, Reader};
@@ -58,14 +59,19 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
     let is_apart = derived_port(reader, &switch_port).is_none();
     let mut is_in_no_subnet = switch_port.ips().next().is_none() || switch_port.takes_unknown;
     for (mac, ip) in switch_port.ips() {
-        let subnet = reader.read(cell::SubnetOf(switch, ip)).copied();
-        let Some(ConnectedNetwork {
+        let ConnectedNetwork {
             network,
             port: router_port,
-        }) = subnet
-        else {
-            is_in_no_subnet = true;
-            continue;
+        } = match host_route::reach(reader, switch, ip) {
+            Reach::Subnet(subnet) => subnet,
+            Reach::HostRoute(routes, _) => {
+                host_route::locate(reader, routes.router_port.router, (port, ip), &node);
+                continue;
+            }
+            Reach::None => {
+                is_in_no_subnet = true;
+                continue;
+            }
         };
         reader.put(cell::NodesOfSubnet(switch, network), node.clone());
         if is_apart {

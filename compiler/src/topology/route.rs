@@ -222,7 +222,10 @@ fn port_to(
     let why = match connected_to(reader, router, address) {
         Some(best) if best.network.addr() == address => "is the router's own address",
         Some(best) => return Ok(best.port),
-        None => "is in no network of the router's ports",
+        None => match super::host_route::port_to(reader, router, address) {
+            Some(port) => return Ok(port),
+            None => "is in no network of the router's ports",
+        },
     };
     let message = format!("{address} {why}; use the address of another host in such a network");
     Err(("nexthop", message))

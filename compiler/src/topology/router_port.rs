@@ -9,10 +9,12 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::Mac;
-use weft_schema::nb;
+use weft_schema::internal::HOST_ROUTES;
+use weft_schema::{keys, nb};
 
 use super::listed::listed_twice;
 use crate::cell::{self, Claim, ConnectedNetwork, Contribution, Joined, Reader, Relation};
+use crate::compilation::unit::Unit;
 use crate::diagnostic::Diagnostic;
 use crate::model::address;
 use crate::model::{Fact, Link, ParsedRouterPort, RouterPort};
@@ -31,21 +33,36 @@ pub(crate) fn diagnostic(
     }
 }
 
-/// The first address of a row in each network, its other addresses, and messages about invalid ones.
-pub(super) fn networks(row: &nb::LogicalRouterPort) -> (Vec<IpNet>, Vec<IpNet>, Vec<String>) {
-    let (mut good, mut secondary, mut bad) = (Vec::<IpNet>::new(), Vec::new(), Vec::new());
+/// The column `networks`, parsed.
+#[derive(Default)]
+pub(super) struct Addresses {
+    /// The first address in each network.
+    pub(super) networks: Vec<IpNet>,
+    secondary: Vec<IpNet>,
+    gateways: Vec<IpAddr>,
+    /// Messages about invalid elements.
+    problems: Vec<String>,
+}
+
+/// Parses the addresses of a row.
+pub(super) fn addresses(row: &nb::LogicalRouterPort) -> Addresses {
+    let has_host_routes = keys::is_true(&row.options, HOST_ROUTES);
+    let mut all = Addresses::default();
     for text in &row.networks {
         match address::parse_interface(text) {
-            Some(network) if good.iter().any(|known| known.trunc() == network.trunc()) => {
-                secondary.push(network);
+            Some(own) if has_host_routes && own.prefix_len() == own.max_prefix_len() => {
+                all.gateways.push(own.addr());
             }
-            Some(network) => good.push(network),
-            None => bad.push(format!(
+            Some(own) if all.networks.iter().any(|it| it.trunc() == own.trunc()) => {
+                all.secondary.push(own);
+            }
+            Some(own) => all.networks.push(own),
+            None => all.problems.push(format!(
                 "{text:?} is ignored; write a host's address with its prefix length, such as 10.0.0.1/24"
             )),
         }
     }
-    (good, secondary, bad)
+    all
 }
 
 /// Returns true if only some nodes may host a port.
@@ -76,8 +93,13 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedRou
             return None;
         }
     };
-    let (networks, secondary, bad) = networks(&row);
-    for message in bad {
+    let Addresses {
+        networks,
+        secondary,
+        gateways,
+        problems,
+    } = addresses(&row);
+    for message in problems {
         reader.diagnose(diagnostic(&row, "networks", message));
     }
     let link = link(reader, &row);
@@ -95,11 +117,12 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedRou
     }
     emit(reader, port, router, mac, &networks, &link);
     if let Link::Switch { switch, .. } = link {
-        for own in &secondary {
-            reader.put(
-                cell::AddressClaims(switch, own.addr()),
-                Claim::RouterPort(port),
-            );
+        for own in secondary.iter().map(IpNet::addr).chain(gateways.clone()) {
+            reader.put(cell::AddressClaims(switch, own), Claim::RouterPort(port));
+        }
+        for gateway in &gateways {
+            reader.put(cell::HostRoutedOf(router), switch);
+            reader.demand(cell::PlacedUnit(Unit::Gateway(router, (*gateway).into())));
         }
     }
     Some(Arc::new(ParsedRouterPort {
@@ -108,6 +131,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedRou
         mac,
         networks,
         secondary,
+        gateways,
         link,
         is_gateway,
         mtu,
@@ -233,7 +257,9 @@ pub(crate) fn summarize(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<Route
         router: port.router,
         mac: port.mac,
         link: port.link.clone(),
-        has_ipv6: port.networks.iter().any(|network| network.addr().is_ipv6()),
+        gateways: port.gateways.clone(),
+        has_ipv6: port.networks.iter().any(|network| network.addr().is_ipv6())
+            || port.gateways.iter().any(IpAddr::is_ipv6),
         mtu: port.mtu,
         route_table: port.route_table.clone(),
     }))

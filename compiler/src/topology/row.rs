@@ -294,7 +294,7 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                 Emission::demand(cell::Connected(row.uuid)),
                 Emission::demand(cell::PlacedUnit(Unit::RouterPort(row.uuid))),
             ];
-            for network in router_port::networks(row).0 {
+            for network in router_port::addresses(row).networks {
                 let network = network.trunc();
                 all.push(Emission::demand(cell::SubnetPlacement(row.uuid, network)));
                 all.push(Emission::demand(cell::PlacedUnit(Unit::Gateway(

@@ -81,11 +81,13 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, ne
             resolve(draft, &other, router_port.mac, own.addr(), &domain);
         }
     }
-    if let Link::Switch { switch, name, .. } = &router_port.link
+    if let Link::Switch { switch, .. } = &router_port.link
         && is_located
         && reader.options().derived_ports
     {
-        locate(reader, draft, &router_port, (*switch, name), own);
+        let scope = on(NodeSet::Subnets(*switch, vec![network]));
+        let source = derived::can_store_source(own).then(|| own.addr());
+        locate(reader, draft, &router_port, (network, source), &scope);
     }
     // Errors to hosts that are located get their source on the host's node. Others get it where they leave by the router port.
     if let (Some(switch), true) = (switch, is_located) {
@@ -94,13 +96,20 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, ne
             true => NodeSet::Apart(switch, network),
             false => NodeSet::Subnets(switch, vec![network]),
         });
-        own_errors(draft, router, "", own, &here);
+        own_errors(draft, router, "", (network, own.addr()), &here);
     }
     if !is_located || !reader.is_empty(cell::RoutesThrough(port)) {
-        own_errors(draft, router, &router_port.name, own, &domain);
+        own_errors(
+            draft,
+            router,
+            &router_port.name,
+            (network, own.addr()),
+            &domain,
+        );
     }
     if let Some(switch) = switch {
-        answer(reader, draft, &router_port, switch, network, own.addr());
+        let askers = NodeSet::Subnets(switch, vec![network]);
+        answer(reader, draft, &router_port, switch, askers, own.addr());
         own_sources(draft, router, &router_port, own, switch);
         announce::of_router(reader, draft, &router_port, (router_port.mac, own.addr()));
         neighbour::look_up(reader, draft, port, &router_port, own);
@@ -144,8 +153,14 @@ fn overlap_of(reader: &mut Reader<'_>, router: Uuid, own: IpNet) -> Overlap {
 }
 
 /// Sets the source of the router's errors to hosts of the network: the router's address there.
-fn own_errors(draft: &mut Draft, router: Datapath, port: &str, own: IpNet, scope: &Scope) {
-    let (open, fill) = match own.addr() {
+pub(super) fn own_errors(
+    draft: &mut Draft,
+    router: Datapath,
+    port: &str,
+    (network, own): (IpNet, IpAddr),
+    scope: &Scope,
+) {
+    let (open, fill) = match own {
         IpAddr::V4(own) => (
             Symbol::Ip4Src.is(Ipv4Addr::UNSPECIFIED),
             Symbol::Ip4Src.set(own),
@@ -157,7 +172,7 @@ fn own_errors(draft: &mut Draft, router: Datapath, port: &str, own: IpNet, scope
     };
     let stage = Stage::LrOutLocate;
     let again = Action::next_stage(stage.pipeline(), stage.number());
-    let matches = outport(port) & open & destined_to(own.trunc());
+    let matches = outport(port) & open & destined_to(network);
     draft.add(NewFlow {
         datapath: router,
         stage,
@@ -193,7 +208,8 @@ fn secondary(
             if reader.first(cell::AddressClaims(switch, own)) != Some(Claim::RouterPort(port)) {
                 continue;
             }
-            answer(reader, draft, router_port, switch, network, own);
+            let askers = NodeSet::Subnets(switch, vec![network]);
+            answer(reader, draft, router_port, switch, askers, own);
             announce::of_router(reader, draft, router_port, (router_port.mac, own));
             let datapath = Datapath::One(DatapathRef::router(router));
             own_sources(draft, datapath, router_port, own.into(), switch);
@@ -206,7 +222,7 @@ fn secondary(
 }
 
 /// Finds packets to an address of the router. `home`: the only node that answers, if there is one.
-fn local(
+pub(super) fn local(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     router: Uuid,
@@ -249,23 +265,22 @@ fn local(
 }
 
 /// Delivers routed packets that have reached the node of their destination's port. The switch finds the port. Ports that are not derived have flows
-/// of higher priority.
-fn locate(
+/// of higher priority. `source`: the source of the router's errors, unless other flows set it.
+pub(super) fn locate(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     router_port: &RouterPort,
-    (switch, side): (Uuid, &Arc<str>),
-    own: IpNet,
+    (network, source): (IpNet, Option<IpAddr>),
+    scope: &Scope,
 ) {
-    let network = own.trunc();
+    let Link::Switch { switch, name, .. } = &router_port.link else {
+        return;
+    };
     let mut actions = vec![Action::DecrementTtl, Symbol::EthSrc.set(router_port.mac)];
-    if derived::can_store_source(own) {
-        actions.push(derived::store_source(own.addr()));
-    }
-    let switch_name = super::datapath_name(reader, switch);
-    actions.push(Action::locate(switch_name, side.clone()));
+    actions.extend(source.map(derived::store_source));
+    let switch_name = super::datapath_name(reader, *switch);
+    actions.push(Action::locate(switch_name, name.clone()));
     let matches = outport("") & destined_to(network);
-    let scope = on(NodeSet::Subnets(switch, vec![network]));
     let router = Datapath::One(DatapathRef::router(router_port.router));
     draft.add(NewFlow {
         datapath: router,
@@ -273,18 +288,18 @@ fn locate(
         priority: 40,
         matches,
         actions,
-        scope: &scope,
+        scope,
     });
 }
 
-/// Answers ARP and ND requests for an address of the router, on nodes with ports that may send them. If the router is on one node alone, that node also
+/// Answers ARP and ND requests for an address of the router, on the nodes of `askers`. If the router is on one node alone, that node also
 /// answers hosts of physical networks.
 pub(super) fn answer(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     router_port: &RouterPort,
     switch: Uuid,
-    network: IpNet,
+    askers: NodeSet,
     own: IpAddr,
 ) {
     let stage = Stage::LsInArpRsp;
@@ -315,7 +330,7 @@ pub(super) fn answer(
             }
         }
     };
-    add(50, None, &on(NodeSet::Subnets(switch, vec![network])));
+    add(50, None, &on(askers));
     let Some(node) = residence(reader, router_port.router) else {
         return;
     };
@@ -328,7 +343,7 @@ pub(super) fn answer(
 }
 
 /// Drops packets with the router's own address, or a broadcast address, as source. Only ports without port security can send them.
-fn own_sources(
+pub(super) fn own_sources(
     draft: &mut Draft,
     router: Datapath,
     router_port: &RouterPort,

@@ -349,8 +349,8 @@ pub(super) fn answer_on(
         complain(reader, message);
         return;
     }
-    let network = network.trunc();
-    gateway::answer(reader, draft, &router_port, switch, network, external);
+    let askers = NodeSet::Subnets(switch, vec![network.trunc()]);
+    gateway::answer(reader, draft, &router_port, switch, askers, external);
 }
 
 /// Priorities of rows with a condition. They are above all rows without one, two for each, up to those of the router's load balancers. Rows from

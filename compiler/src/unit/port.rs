@@ -6,6 +6,7 @@
 //! | answers to ARP and ND for its addresses | those with ports in the same subnet, because others do not ask |
 //! | look-up of its MAC | the same nodes, or every node of the domain if these may route to the port by MAC |
 //! | delivery of routed packets, in a plain domain | its node |
+//! | its [host route](host_route), outside plain domains | every node of the domain |
 //! | its address as next hop, if it may be one | every node of the domain. Its own node, if only routes of that node use it |
 //! | the path to it, in a switch with physical networks | every node of the domain |
 //!
@@ -24,13 +25,17 @@ use uuid::Uuid;
 use weft_expr::{Action, Mac, Pipeline, Symbol, outport};
 
 use super::draft::{Draft, NewFlow, Target, datapath_key, from_port, port_flow, port_key};
-use super::{announce, derived, host, localnet, packet_length, policy, port_security, responder};
+use super::{
+    announce, derived, gateway, host, host_route, localnet, packet_length, policy, port_security,
+    responder,
+};
 use crate::cell::{self, ConnectedNetwork, Reader};
 use crate::host_probe;
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::{Derived, Place, PlainRouter, RouterPort, SubnetPlacement, SwitchPort};
 use crate::pipeline::{DatapathKey, DatapathKind, PortKey, Stage, UNKNOWN, register, table};
 use crate::topology::derived_port;
+use crate::topology::host_route::{Reach, reach};
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     let Some(switch_port) = reader.read(cell::SwitchPort(port)).cloned() else {
@@ -208,19 +213,26 @@ impl PortUnit<'_, '_, '_> {
         let mut subnets = Vec::new();
         let (mut is_in_none, mut is_wanted_everywhere) = (ips.is_empty(), false);
         for ip in ips {
-            let subnet = self.reader.read(cell::SubnetOf(self.port.switch, *ip));
-            let subnet = subnet.copied();
+            let reach = reach(self.reader, self.port.switch, *ip);
+            let subnet = match reach {
+                Reach::Subnet(subnet) => Some(subnet),
+                Reach::HostRoute(..) | Reach::None => None,
+            };
             let network = subnet.map(|subnet| subnet.network);
             subnets.extend(network);
             let is_switched = self.is_switched(subnet);
-            is_in_none |= network.is_none();
-            let askers = self.asking(network.as_slice(), network.is_none());
+            let is_unrouted = matches!(reach, Reach::None);
+            is_in_none |= is_unrouted;
+            let askers = self.asking(network.as_slice(), is_unrouted);
             match (&self.derived, ip) {
                 (None, _) => {
                     responder::answer(self.draft, self.port, (mac, *ip), &askers, Some(&self.here));
                 }
                 (Some(_), IpAddr::V4(_)) => {}
                 (Some(_), IpAddr::V6(ip)) => self.find_by_ipv6(*ip, &askers),
+            }
+            if let Reach::HostRoute(routes, gateway) = reach {
+                self.host_route(&routes.router_port, (mac, *ip), gateway);
             }
             let is_next_hop = self.route(mac, *ip, network.is_some(), is_switched);
             is_wanted_everywhere |= is_next_hop || is_switched;
@@ -282,6 +294,8 @@ impl PortUnit<'_, '_, '_> {
         let switch = self.port.switch;
         let nodes = match is_in_none {
             true => NodeSet::Switch(switch),
+            // Ports with host routes have no neighbours.
+            false if subnets.is_empty() => return self.here.clone(),
             false => {
                 let mut subnets = subnets.to_vec();
                 subnets.sort();
@@ -323,12 +337,28 @@ impl PortUnit<'_, '_, '_> {
                 _ if is_in_subnet && self.routed.is_none() => self.resolve(&router_port, mac, ip),
                 Hops::OfAll => self.resolve(&router_port, mac, ip),
                 Hops::OfThisNode => {
-                    super::gateway::resolve(self.draft, &router_port, mac, ip, &self.here);
+                    gateway::resolve(self.draft, &router_port, mac, ip, &self.here);
                 }
                 Hops::None => {}
             }
         }
         is_next_hop
+    }
+
+    /// Adds the flows by which the router reaches an address with a host route.
+    fn host_route(&mut self, router_port: &RouterPort, (mac, ip): (Mac, IpAddr), own: IpAddr) {
+        let Some(routed) = self.routed else {
+            let domain = self.domain();
+            host_route::route(self.draft, router_port, ip, &domain);
+            return self.resolve(router_port, mac, ip);
+        };
+        if self.derived.is_some() && host_route::is_near(ip, own) {
+            let host = (ip.into(), Some(own));
+            return gateway::locate(self.reader, self.draft, router_port, host, &self.here);
+        }
+        self.locate(routed, mac, ip);
+        let router = Datapath::One(DatapathRef::router(routed.router));
+        gateway::own_errors(self.draft, router, "", (ip.into(), own), &self.here);
     }
 
     /// The routes that name the address as next hop.
@@ -374,7 +404,7 @@ impl PortUnit<'_, '_, '_> {
 
     fn resolve(&mut self, router_port: &RouterPort, mac: Mac, ip: IpAddr) {
         let scope = self.domain();
-        super::gateway::resolve(self.draft, router_port, mac, ip, &scope);
+        gateway::resolve(self.draft, router_port, mac, ip, &scope);
     }
 
     /// Sends frames with unknown MACs to the ports that take them.

@@ -88,7 +88,8 @@ pub(super) fn virtual_addresses(
                         .read(cell::SubnetOf(switch, ip))
                         .is_some_and(|first| first.port == on.port)
                 {
-                    gateway::answer(reader, draft, &port, switch, on.network.trunc(), ip);
+                    let askers = NodeSet::Subnets(switch, vec![on.network.trunc()]);
+                    gateway::answer(reader, draft, &port, switch, askers, ip);
                 }
             }
         }

@@ -7,6 +7,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use ipnet::IpNet;
 use openflow_rs::Field;
 use uuid::Uuid;
 use weft_expr::{Action, Pipeline, Symbol, inport, outport, reply};
@@ -34,6 +35,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     if let Some(mtu) = router_port.mtu {
         super::packet_length::compile(reader, draft, (port, &router_port), mtu);
     }
+    super::host_route::gateways(reader, draft, &router_port);
     super::announce::listed(reader, draft, &router_port);
     super::route::select_table(reader, draft, &router_port);
     match &router_port.link {
@@ -216,17 +218,19 @@ fn out(
     }
 }
 
-/// Sets the source of the router's errors to destinations beyond the port that are in none of its networks: the port's first address.
+/// Sets the source of the router's errors to destinations beyond the port that are in none of its networks: the gateway of its host routes, or else its first address.
 fn own_errors(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPort, port: Uuid) {
     let connected = reader.read(cell::Connected(port)).cloned();
     let Some(networks) = connected else { return };
     let stage = Stage::LrOutLocate;
     let again = Action::next_stage(stage.pipeline(), stage.number());
-    let first4 = networks.iter().find_map(|network| match network.addr() {
+    let gateways = router_port.gateways.iter().copied();
+    let mut addresses = gateways.chain(networks.iter().map(IpNet::addr));
+    let first4 = addresses.clone().find_map(|own| match own {
         IpAddr::V4(own) => Some(own),
         IpAddr::V6(_) => None,
     });
-    let first6 = networks.iter().find_map(|network| match network.addr() {
+    let first6 = addresses.find_map(|own| match own {
         IpAddr::V4(_) => None,
         IpAddr::V6(own) => Some(own),
     });

@@ -148,6 +148,10 @@ fn apply(network: &mut Network, (what, a, b, c): Step) {
             if let Some(port) = pick(network.router_ports.keys().copied(), a) {
                 let row = network.router_ports.get_mut(&port).expect("picked");
                 row.networks = networks(b).into_iter().collect();
+                if b % 5 < 2 {
+                    row.networks.retain(|_| b % 5 == 0);
+                    crate::host_routes::route_hosts(row, "fd00::a9fe:4d01");
+                }
                 row.enabled = (c % 4 == 0).then_some(false);
                 match a % 3 {
                     0 => {

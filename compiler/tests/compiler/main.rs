@@ -7,6 +7,7 @@ mod client_acls;
 mod derived;
 mod golden;
 mod health_check;
+mod host_routes;
 mod hosts;
 mod identities;
 mod incremental;

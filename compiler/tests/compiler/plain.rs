@@ -9,6 +9,7 @@ use weft_compiler::interpret::{Delivery, Outlet, interpret};
 use weft_expr::{Mac, Packet, Symbol};
 
 use crate::derived::is_answer;
+use crate::host_routes::route_hosts;
 use crate::network::{Network, node_name};
 
 /// A port: its switch, its host number, its node, and whether it may send only from its own addresses.
@@ -21,9 +22,20 @@ type Route = (u8, u8, u8, bool, Vec<Option<Index>>, Option<u8>, Option<u8>);
 #[derive(Clone, Debug)]
 pub(crate) struct Shape {
     pub ports: Vec<Port>,
-    /// For each switch: whether its networks are blocks of eight, whether it has a router, and the route table of the router's port.
-    switches: Vec<(bool, bool, Option<u8>)>,
+    /// For each switch: its networks, whether it has a router, and the route table of the router's port.
+    switches: Vec<(Networks, bool, Option<u8>)>,
     routes: Vec<Route>,
+}
+
+/// The networks of a switch's router port.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Networks {
+    Subnet,
+    /// Blocks of eight, which leave some ports out.
+    Blocks,
+    HostRoutes,
+    /// The IPv6 gateway of these host routes is in another /96 than the ports.
+    BlocksAndHostRoutes,
 }
 
 pub(crate) const SWITCHES: u8 = 3;
@@ -34,7 +46,12 @@ pub(crate) fn shape() -> impl Strategy<Value = Shape> {
         prop::collection::vec((0..SWITCHES, 2..HOSTS, 1u8..4, any::<bool>()), 2..14),
         prop::collection::vec(
             (
-                any::<bool>(),
+                select(vec![
+                    Networks::Subnet,
+                    Networks::Blocks,
+                    Networks::HostRoutes,
+                    Networks::BlocksAndHostRoutes,
+                ]),
                 prop::bool::weighted(0.9),
                 prop::option::weighted(0.1, 0u8..2),
             ),
@@ -93,7 +110,7 @@ pub(crate) fn build(shape: &Shape) -> Network {
     }
     let router = network.router("r");
     let mut switches = Vec::new();
-    for (number, (is_blocks, is_joined, table)) in (0u8..).zip(&shape.switches) {
+    for (number, (kind, is_joined, table)) in (0u8..).zip(&shape.switches) {
         let switch = network.switch(&format!("s{number}"));
         switches.push(switch);
         if *is_joined {
@@ -108,13 +125,18 @@ pub(crate) fn build(shape: &Shape) -> Network {
                 let table = format!("t{table}");
                 row.options.insert("route_table".to_owned(), table);
             }
+            row.networks.clear();
+            match kind {
+                Networks::HostRoutes => route_hosts(row, &format!("fd00:{number}::a9fe:4d01")),
+                Networks::BlocksAndHostRoutes => route_hosts(row, "fd69::1"),
+                Networks::Subnet | Networks::Blocks => {}
+            }
             let networks = &mut row.networks;
-            networks.clear();
-            if *is_blocks {
+            if matches!(kind, Networks::Blocks | Networks::BlocksAndHostRoutes) {
                 networks.extend([0u8, 8, 16].map(|low| format!("{}/29", ipv4(number, low + 1))));
                 networks.insert(format!("{}/125", ipv6(number, 1)));
                 networks.insert(format!("{}/125", ipv6(number, 9)));
-            } else {
+            } else if *kind == Networks::Subnet {
                 networks.insert(format!("{}/24", ipv4(number, 1)));
                 networks.insert(format!("{}/64", ipv6(number, 1)));
             }
@@ -470,7 +492,11 @@ fn two_nodes() -> Network {
     let ports = vec![(0, 2, 1, true), (1, 10, 2, true), (0, 20, 3, true)];
     build(&Shape {
         ports,
-        switches: vec![(true, true, None), (true, true, None), (false, false, None)],
+        switches: vec![
+            (Networks::Blocks, true, None),
+            (Networks::Blocks, true, None),
+            (Networks::Subnet, false, None),
+        ],
         routes: Vec::new(),
     })
 }

@@ -9,6 +9,7 @@ use ipnet::IpNet;
 use weft_compiler::interpret::Probe;
 use weft_compiler::logical_flow::DatapathRef;
 use weft_expr::{Mac, Packet, PortSymbol, Sets, Symbol, normalize, parse_match};
+use weft_schema::internal::HOST_ROUTES;
 use weft_schema::nb::{LoadBalancer, LogicalSwitchPort};
 use weft_schema::{keys, service};
 
@@ -162,7 +163,7 @@ pub(super) fn first_packet(
 }
 
 /// Returns the destination MAC that the sender uses: the receiver's within a subnet, else that of the router port with the smallest
-/// network that contains `source`.
+/// network that contains `source`, or with a host route to it.
 fn first_hop(
     directory: &Directory,
     (from, switch): (&LogicalSwitchPort, DatapathRef),
@@ -174,9 +175,14 @@ fn first_hop(
         let networks = port.networks.iter();
         networks.filter_map(|it| it.parse::<IpNet>().ok().zip(port.mac.parse::<Mac>().ok()))
     });
-    let gateway = networks
+    let subnet = networks
         .filter(|it| it.0.contains(&source))
         .max_by_key(|it| it.0.prefix_len());
+    let gateway = subnet.or_else(|| {
+        let mut ports = directory.gateways(switch).into_iter();
+        let port = ports.find(|port| keys::is_true(&port.options, HOST_ROUTES))?;
+        Some((IpNet::from(source), port.mac.parse().ok()?))
+    });
     // A pod with a /32 address has no neighbours, so it sends everything to the gateway.
     let own = from
         .external_ids

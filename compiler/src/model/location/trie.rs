@@ -218,24 +218,28 @@ impl<const BITS: u8> Trie<BITS> {
     /// Adds a fact to a trie node, or removes it.
     fn note(&mut self, index: u32, fact: &Fact, is_added: bool) {
         let number = match fact {
-            Fact::At(_, node, _) => self.number(node),
+            Fact::At(_, node, _) | Fact::Host(_, node, _) => self.number(node),
             _ => 0,
         };
         let node = self.node_mut(index);
+        if let Fact::At(.., row) | Fact::Host(.., row) = fact {
+            let owner = (*row, number);
+            match (node.owners.binary_search(&owner), is_added) {
+                (Ok(place) | Err(place), true) => {
+                    // Nearly every address has one owner.
+                    node.owners.reserve_exact(1);
+                    node.owners.insert(place, owner);
+                }
+                (Ok(place), false) => drop(node.owners.remove(place)),
+                (Err(_), false) => {}
+            }
+        }
         let count = match fact {
-            Fact::Connected(_) => &mut node.connected,
+            Fact::Connected(_) | Fact::Host(..) => &mut node.connected,
             Fact::Static(_) => &mut node.statics,
             Fact::Discarded(_) => &mut node.discards,
             Fact::Switched(_) => &mut node.switched,
-            Fact::At(_, _, row) => {
-                let owner = (*row, number);
-                match (node.owners.binary_search(&owner), is_added) {
-                    (Ok(place) | Err(place), true) => node.owners.insert(place, owner),
-                    (Ok(place), false) => drop(node.owners.remove(place)),
-                    (Err(_), false) => {}
-                }
-                return;
-            }
+            Fact::At(..) => return,
         };
         *count = if is_added {
             *count + 1
