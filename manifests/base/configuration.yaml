@@ -14,6 +14,10 @@
 # externalCIDRs     Networks of addresses that weft serves but does not allocate: externalIPs of Services, and addresses from another load balancer
 #                   such as MetalLB.
 # namespaceCIDRs    Networks in which namespaces without their own router may have their own subnets (annotation weft.dev/subnets).
+# podBlocks         "node": all namespaces share the addresses of a node. "namespace": each has its own blocks (docs/addresses.md).
+#                   Default: the last value; "node" in a new cluster, and "namespace" after an upgrade.
+# multicast         "true" lets broadcast and multicast cross nodes in all namespaces. Default: the last value; "false" in a new cluster, and
+#                   "true" after an upgrade.
 # nodePorts         Range of node ports, as in the API server's --service-node-port-range. Default: 30000-32767.
 # mtu               Largest packet between nodes, in bytes. Set it if a path has a smaller MTU than the nodes' interfaces, a VPN for example. Pods get
 #                   this value less the Geneve header. Default: the MTU of the interface with the node's address.

@@ -67,6 +67,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
 use uuid::Uuid;
+use weft_schema::internal::layout::Layout;
 
 use self::addresses::Addresses;
 use self::hosts::Hosts;
@@ -133,18 +134,22 @@ pub struct Index {
 }
 
 impl Index {
-    /// An index without objects.
+    /// An index without objects. Each namespace gets blocks of its own, and floods cross nodes.
     ///
     /// # Errors
     /// The networks of the configuration cannot be used.
     pub fn new(config: Config) -> Result<Self, ConfigError> {
-        Self::migrating(config, Vec::new())
+        Self::with(config, Layout::default(), Vec::new())
     }
 
-    /// Like [`Index::new`], beside another pod network with these addresses. An empty list means
-    /// that there is none.
-    pub(crate) fn migrating(config: Config, old_cidrs: Vec<IpNet>) -> Result<Self, ConfigError> {
-        let settings = Arc::new(Settings::new(config)?);
+    /// Like [`Index::new`], with a layout, and beside another pod network with the addresses
+    /// `old_cidrs`. An empty list means that there is none.
+    pub(crate) fn with(
+        config: Config,
+        layout: Layout,
+        old_cidrs: Vec<IpNet>,
+    ) -> Result<Self, ConfigError> {
+        let settings = Arc::new(Settings::new(config, layout)?);
         Ok(Self {
             labels: Labels::default(),
             hosts: Hosts::new(Arc::clone(&settings)),

@@ -258,6 +258,7 @@ impl Northbound {
                 row.name.clone_from(&desired.name);
                 row.mac.clone_from(&desired.mac);
                 row.networks.clone_from(&desired.networks);
+                merge(&mut row.options, &desired.options);
                 merge(&mut row.external_ids, &desired.external_ids);
                 row.into()
             }

@@ -12,6 +12,7 @@
 //! Must not: know what the networks are used for.
 
 pub(crate) mod defaults;
+mod layout;
 mod migration;
 pub(crate) mod node;
 
@@ -28,6 +29,7 @@ use kube::{Api, Client, Resource as _};
 use serde_json::json;
 use tokio::sync::watch;
 use tracing::{info, warn};
+use weft_schema::internal::layout::Layout;
 use weft_stream::internal::LastingProblems;
 
 use crate::events::{warn_about, warn_of_retry, warn_of_watch};
@@ -67,6 +69,8 @@ pub struct InForce {
     pub configuration: Configuration,
     /// Networks of the pods of another pod network that weft replaces; empty without a migration.
     pub migrate_from: Vec<IpNet>,
+    /// How namespaces share the nodes.
+    pub layout: Layout,
 }
 
 /// Reads and watches the ConfigMap.
@@ -135,7 +139,7 @@ impl Settings {
             *reported = None;
             return Ok(None);
         };
-        let data = map.data.clone().unwrap_or_default();
+        let data = layout::data_of(&map);
         let problem = match self.complete_and_check(&data).await? {
             Ok(all) => {
                 // The networks that the cluster supplied are saved too. Otherwise a change in the cluster could make the
@@ -200,7 +204,7 @@ impl Settings {
                 _ = polls.tick() => if known.metadata.name.is_none() { continue },
                 Ok(()) = leads.changed() => if known.metadata.name.is_none() { continue },
             }
-            let data = known.data.clone().unwrap_or_default();
+            let data = layout::data_of(&known);
             let unknown = unknown_keys(&data);
             of_keys.set(&unknown);
             if *leads.borrow() && unknown != reported_keys {
@@ -253,9 +257,12 @@ impl Settings {
         fill_join_cidrs(&mut configuration);
         let checked = (self.check)(&configuration);
         let migrate_from = checked.and_then(|()| migration::read(data, &configuration));
-        Ok(migrate_from.map(|migrate_from| InForce {
-            configuration,
-            migrate_from,
+        Ok(migrate_from.and_then(|migrate_from| {
+            Ok(InForce {
+                configuration,
+                migrate_from,
+                layout: layout::read(data)?,
+            })
         }))
     }
 
@@ -395,6 +402,7 @@ fn parse(data: &Data) -> Result<Configuration, String> {
                     "apiServer: \"{text}\" is not valid; write a URL such as https://192.0.2.1:6443"
                 ));
             }
+            layout::POD_BLOCKS | layout::MULTICAST => drop(layout::read(data)?),
             // For all others, see `unknown_keys`.
             _ => node::check(key, text)?,
         }
@@ -465,6 +473,8 @@ const KEYS: &[&str] = &[
     "loadBalancerPools",
     "externalCIDRs",
     "namespaceCIDRs",
+    layout::POD_BLOCKS,
+    layout::MULTICAST,
     "nodePorts",
     "mtu",
     "datapath",

@@ -2,6 +2,7 @@
 //!
 //! Must not: be used by other programs.
 
+pub mod layout;
 pub mod migration;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

@@ -5,13 +5,14 @@
 //!
 //! ```text
 //!   what pods ask for, and have stored ─▶ assign ─▶ Space of each network ─┬─▶ SubnetPool: one subnet for all nodes
-//!                                                                          └─▶ Domain of its router: blocks of each node
+//!                                                                          └─▶ Domain of its router: a part for each node
 //! ```
 //!
 //! Invariants: no index is in use twice in a domain or subnet. A released index is used again only when no fresh one is left,
 //! the first released one first.
 //! Must not: decide which networks exist.
 
+mod adoption;
 mod assign;
 mod domain;
 mod pool;
@@ -154,7 +155,11 @@ impl Addresses {
             let reserved = domain.reserve(network, indices);
             reserved.map_err(|error| (indices, error))?;
         }
-        let space = Space::new(network.clone(), spec.clone());
+        let space = Space::new(
+            network.clone(),
+            spec.clone(),
+            self.settings.layout.pod_blocks,
+        );
         self.networks.insert(network.clone(), space);
         Ok(())
     }
@@ -325,6 +330,12 @@ impl Addresses {
     pub(crate) fn has_router_port(&self, network: &NetworkId) -> bool {
         let space = self.space(network);
         space.is_some_and(|(space, domain)| space.has_gateway(domain))
+    }
+
+    /// Returns whether the router has a route to each single address of a network.
+    pub(crate) fn has_host_routes(&self, network: &NetworkId) -> bool {
+        let space = self.space(network);
+        space.is_some_and(|(space, domain)| space.has_host_routes(domain))
     }
 
     /// Addresses and lengths of a network's port on its router; empty if there is no port.

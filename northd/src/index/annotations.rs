@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | `weft.dev/subnets` | Namespace | `CIDR[,CIDR]`: one L2 overlay across nodes with these subnets, one of each family at most |
 //! | `weft.dev/router` | Namespace | name of a router of its own, shared by the namespaces that name it |
-//! | `weft.dev/multicast` | Namespace | `false`: broadcast and multicast stay on the sender's node |
+//! | `weft.dev/multicast` | Namespace | `true` or `false`: whether broadcast and multicast reach other nodes |
 //! | `weft.dev/addresses` | Pod | `ADDRESS[,ADDRESS]`: addresses that the pod asks for |
 //! | `weft.dev/mac` | Pod | MAC address that the pod asks for |
 //! | `k8s.v1.cni.cncf.io/networks` | Pod | `NAME[@INTERFACE][,…]`, or a list in JSON: secondary networks, each a NetworkAttachmentDefinition |
@@ -15,7 +15,7 @@
 //!
 //! | annotation | on | value |
 //! | --- | --- | --- |
-//! | `weft.dev/allocation` | Pod | `{"address":"10.128.1.9/29","mac":"…","uid":"…"}`: the assignment of the pod with this UID, the address with the length of its block |
+//! | `weft.dev/allocation` | Pod | `{"address":"10.128.1.9/32","mac":"…","uid":"…"}`: the assignment of the pod with this UID. If the address is in a block of its network, with the length of that |
 //! | | | with `"network":"red 10.0.0.0/24"`, its router and its subnets, if the network is not the cluster's |
 //! | `weft.dev/allocation.net1` | Pod | the same for a secondary interface |
 //! | `k8s.v1.cni.cncf.io/network-status` | Pod | its interfaces with their addresses, for other programs |

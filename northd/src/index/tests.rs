@@ -8,9 +8,11 @@ use proptest::prelude::*;
 use weft_schema::nb::{LogicalRouterPort, LogicalSwitch, LogicalSwitchPort};
 
 use weft_schema::RowId;
+use weft_schema::internal::layout::PodBlocks;
 
 use super::*;
 
+mod layout;
 mod model;
 mod remembered;
 mod secondary;

@@ -21,6 +21,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 use weft_ovsdb::Connection;
+use weft_schema::internal::layout::Layout;
 use weft_untrusted::ProblemQueue;
 
 use super::catch_up::{CatchUp, Progress};
@@ -100,6 +101,8 @@ pub struct Replica {
     /// Networks of the pods of another pod network that weft replaces; empty without a migration.
     /// They overlap no network of weft's pods and hosts.
     pub migrate_from: Vec<IpNet>,
+    /// How namespaces share the nodes.
+    pub layout: Layout,
 }
 
 /// Like [`run_kubernetes_with`], as a part of this replica.
@@ -136,7 +139,11 @@ pub async fn run_replica(
     let is_leader = *leads.borrow_and_update();
     let records = records_of(is_leader);
     let mut task = Task {
-        index: Index::migrating(index::Config { records, ..index }, replica.migrate_from)?,
+        index: Index::with(
+            index::Config { records, ..index },
+            replica.layout,
+            replica.migrate_from,
+        )?,
         is_leader,
         catch_up: CatchUp::new(client.clone(), replica.pod),
         listing: Listing::new(KINDS),

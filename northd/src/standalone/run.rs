@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use weft_files::{FolderWatch, Writers};
 use weft_ovsdb::Connection;
+use weft_schema::internal::layout::{Layout, PodBlocks};
 use weft_stream::LogLimit;
 use weft_stream::internal::LastingProblems;
 use weft_untrusted::ProblemQueue;
@@ -83,7 +84,11 @@ pub async fn run_standalone_with(
 ) -> Result<(), Error> {
     // Watch before reading, so that a change in between is noticed.
     let watch = files::watch(&config.manifests)?;
-    let index = Index::new(config.index)?;
+    let layout = Layout {
+        pod_blocks: PodBlocks::OfNode,
+        has_multicast: true,
+    };
+    let index = Index::with(config.index, layout, Vec::new())?;
     let mut manifests = Manifests::default();
     manifests.update(&files::read(&config.manifests, &watch.writers())?);
     let keeper = tokio::select! {

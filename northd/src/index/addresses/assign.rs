@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use super::domain::SINGLE;
 use super::space::{Held, Space};
 use super::{Addresses, Unassigned};
 use crate::index::annotations::{self, ADDRESSES, MAC};
@@ -64,8 +65,10 @@ impl Addresses {
             };
             class.push(port);
         }
+        let [_, _, running, ..] = &order;
+        let with_singles = self.nodes_with_singles(running, pods);
         let results = order.into_iter().flatten().map(|port| {
-            let result = self.assign_port(&port, pods, hosts, labels);
+            let result = self.assign_port(&port, (pods, hosts, labels), &with_singles);
             match result {
                 Ok(()) => self.waiting.remove(&port),
                 Err(_) => self.waiting.insert(port.clone()),
@@ -81,9 +84,8 @@ impl Addresses {
     fn assign_port(
         &mut self,
         port: &PortId,
-        pods: &Pods,
-        hosts: &Hosts,
-        labels: &Labels,
+        (pods, hosts, labels): (&Pods, &Hosts, &Labels),
+        nodes_with_singles: &BTreeSet<Arc<str>>,
     ) -> Result<(), Unassigned> {
         let Some(interface) = pods.interface(port) else {
             return Ok(());
@@ -92,12 +94,13 @@ impl Addresses {
             return self.check_request(port, interface);
         }
         let asked = || interface.request.clone().map_err(Unassigned::Refused);
-        let had = self.address_before(port, interface);
-        let had = had.or_else(|| Some((self.address_in_status(interface)?, None)));
         let mut request = match self.request_before(port, interface) {
             Some(request) => request,
             None => asked()?,
         };
+        let had = self.address_before(port, interface);
+        let length = nodes_with_singles.contains(&request.node).then_some(SINGLE);
+        let had = had.or_else(|| Some((self.address_in_status(interface)?, length)));
         if !hosts.has_node(&request.node) {
             let message = hosts.describe_missing(&request.node);
             let problem = port.interface.problem("spec.nodeName", message);
@@ -187,16 +190,6 @@ impl Addresses {
         };
         let is_same_pod = *record.uid == *interface.spec.uid();
         (is_wanted && is_same_pod).then_some((record.address, record.block_length))
-    }
-
-    /// The address of a pod that runs without a stored assignment, as after weft's removal. `None` if the pod asks for addresses itself.
-    fn address_in_status(&self, interface: &Interface) -> Option<IpAddr> {
-        let takes_any = interface
-            .request
-            .as_ref()
-            .is_ok_and(|it| it.addresses.is_empty());
-        let is_leader = self.settings.records == Records::Annotations;
-        interface.spec.shown.filter(|_| takes_any && is_leader)
     }
 
     /// The request with which a port gets its previous address again: any address, and the previous MAC address. `None` if the port had no address, or if its

@@ -3,23 +3,25 @@
 //! ```text
 //!   space                         10.128.0.0/14
 //!     aggregate of a node         10.128.1.0/24
+//!       single address of a pod   10.128.1.1
 //!       block of a network on it  10.128.1.8/29
 //!         address of a pod        10.128.1.9
 //! ```
 //!
-//! A node takes an aggregate when its first block is needed, and another one when that is full. So other nodes need few prefixes to
-//! reach all pods of a node. The first address of a block is the gateway of its pods. The last one stays unused, because
+//! A node takes an aggregate for its first pod, and another one when that is full. So other nodes need few prefixes to
+//! reach all pods of a node. A pod has a [single] address, or one in a block of its network. The first address of a block is the gateway of its pods. The last one stays unused, because
 //! routers (OVN's too) drop packets from a network's broadcast address.
 //!
 //! When no aggregate is left, blocks become smaller, down to a /30. A block is released with its last address.
 //!
 //! Pods in subnets without IPv4 get indices that no other pod of the domain has or can get.
 //!
-//! Invariants: a block lies in one aggregate, and an address in one block.
+//! Invariants: a block lies in one aggregate, and an address in at most one block.
 //! Must not: know what a network or node is, only its name.
 
 mod aggregates;
 mod error;
+mod single;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,6 +29,7 @@ use std::sync::Arc;
 use self::aggregates::Aggregates;
 pub(crate) use self::aggregates::Owner;
 pub(crate) use self::error::{DomainError, ReserveError};
+pub(super) use self::single::{GATEWAY, SINGLE};
 use super::Pool;
 use crate::index::addressing::Addressing;
 use crate::index::id::NetworkId;
@@ -41,9 +44,11 @@ pub(super) struct Domain {
     blocks: BTreeMap<u32, Block>,
     /// First indices of the blocks that a network has on a node.
     pairs: BTreeMap<(NetworkId, Arc<str>), BTreeSet<u32>>,
+    /// Number of single addresses of each network that has any.
+    singles: BTreeMap<NetworkId, usize>,
     /// Indices of pods in subnets without IPv4. They are counted, because no address determines them.
     counted: Pool,
-    /// Networks that took or released a block since [`Domain::take_changed`].
+    /// Networks that got or lost a gateway since [`Domain::take_changed`].
     changed: BTreeSet<NetworkId>,
 }
 
@@ -68,6 +73,17 @@ pub(super) struct BlockAddress {
     pub length: u8,
 }
 
+impl Block {
+    /// The error for a pod of another network or node that asks for an address in the block.
+    fn refusal(&self) -> DomainError {
+        DomainError::OtherBlock {
+            block: self.span,
+            network: self.network.clone(),
+            node: Arc::clone(&self.node),
+        }
+    }
+}
+
 impl Domain {
     /// An address space without any pods.
     #[must_use]
@@ -77,6 +93,7 @@ impl Domain {
             aggregates: Aggregates::new(space),
             blocks: BTreeMap::new(),
             pairs: BTreeMap::new(),
+            singles: BTreeMap::new(),
             counted: Pool::new(FIRST_COUNTED, u32::MAX),
             changed: BTreeSet::new(),
         }
@@ -133,11 +150,7 @@ impl Domain {
     ) -> Result<BlockAddress, DomainError> {
         let first = match self.block_of(index) {
             Some(block) if block.network != *network || block.node != *node => {
-                return Err(DomainError::OtherBlock {
-                    block: block.span,
-                    network: block.network.clone(),
-                    node: Arc::clone(&block.node),
-                });
+                return Err(block.refusal());
             }
             Some(block) => block.span.first(),
             None => self.claim_block(network, node, index, length)?,
@@ -190,7 +203,7 @@ impl Domain {
         next.is_some_and(|((owner, _), _)| owner == network)
     }
 
-    /// Networks that took or released a block since the last call.
+    /// Networks that got or lost a gateway since the last call.
     pub(super) fn take_changed(&mut self) -> BTreeSet<NetworkId> {
         std::mem::take(&mut self.changed)
     }
@@ -292,16 +305,7 @@ impl Domain {
         index: u32,
         length: Option<u8>,
     ) -> Result<u32, DomainError> {
-        let aggregate = match self.aggregates.containing(index) {
-            Some(aggregate) if aggregate.node != *node => {
-                return Err(DomainError::OtherAggregate {
-                    aggregate: aggregate.span,
-                    owner: Owner::Node(Arc::clone(&aggregate.node)),
-                });
-            }
-            Some(aggregate) => aggregate.span,
-            None => self.aggregates.claim(node, index)?,
-        };
+        let aggregate = self.claim_aggregate(node, index)?;
         let longest = MAX_BLOCK_LENGTH.max(aggregate.length());
         let wanted = length.unwrap_or(BLOCK_LENGTH);
         let wanted = wanted.clamp(aggregate.length(), longest);
@@ -312,10 +316,22 @@ impl Domain {
                 return Ok(span.first());
             }
             Some(span) => DomainError::Edge(span),
-            None => DomainError::UsedUp,
+            None => DomainError::Crowded,
         };
         self.aggregates.release_if_idle(aggregate.first());
         Err(error)
+    }
+
+    /// Returns the node's aggregate that contains an index, and takes it if no node has it.
+    fn claim_aggregate(&mut self, node: &Arc<str>, index: u32) -> Result<Span, DomainError> {
+        match self.aggregates.containing(index) {
+            Some(aggregate) if aggregate.node != *node => Err(DomainError::OtherAggregate {
+                aggregate: aggregate.span,
+                owner: Owner::Node(Arc::clone(&aggregate.node)),
+            }),
+            Some(aggregate) => Ok(aggregate.span),
+            None => self.aggregates.claim(node, index),
+        }
     }
 
     /// A free block in the node's aggregates: one that no network has had, else the one that was released first,
@@ -342,8 +358,11 @@ impl Domain {
     }
 
     fn is_free_block(&self, span: Span) -> bool {
-        let mut inside = self.blocks.range(span.first()..=span.last());
-        self.block_of(span.first()).is_none() && inside.next().is_none()
+        let aggregate = self.aggregates.containing(span.first());
+        let mut taken = aggregate
+            .into_iter()
+            .flat_map(|it| it.pool.taken_within(span.first(), span.last()));
+        self.block_of(span.first()).is_none() && taken.next().is_none()
     }
 
     fn add_block(&mut self, span: Span, network: &NetworkId, node: &Arc<str>) {
@@ -353,7 +372,7 @@ impl Domain {
             aggregate: self.aggregates.add_block(span),
             network: network.clone(),
             node: Arc::clone(node),
-            pool: Pool::new(first.saturating_add(1), span.last().saturating_sub(1)),
+            pool: Pool::within(span),
         };
         self.blocks.insert(first, block);
         self.changed.insert(network.clone());
@@ -381,6 +400,6 @@ impl Domain {
 /// Length of the smallest block: the gateway, two pods, and the broadcast address.
 const MAX_BLOCK_LENGTH: u8 = 30;
 /// Usual length of a block: the gateway, six pods, and the broadcast address.
-const BLOCK_LENGTH: u8 = 29;
+pub(super) const BLOCK_LENGTH: u8 = 29;
 /// First index that is counted. The one before it is the gateway's.
 const FIRST_COUNTED: u32 = 2;

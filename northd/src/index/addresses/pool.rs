@@ -6,6 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use crate::index::span::Span;
+
 /// Numbers from `first` to `last`, some of them taken.
 #[derive(Clone, Debug)]
 pub(crate) struct Pool {
@@ -34,6 +36,15 @@ impl Pool {
             resting_since: HashMap::new(),
             returns: 0,
         }
+    }
+
+    /// The numbers of a span except the first and the last.
+    #[must_use]
+    pub(super) fn within(span: Span) -> Self {
+        Self::new(
+            span.first().saturating_add(1),
+            span.last().saturating_sub(1),
+        )
     }
 
     /// Takes a number, or nothing if all are taken.

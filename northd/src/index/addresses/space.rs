@@ -7,8 +7,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use uuid::Uuid;
+use weft_schema::internal::layout::PodBlocks;
 
-use super::domain::{BlockAddress, Domain, DomainError};
+use super::domain::{BlockAddress, Domain, DomainError, GATEWAY, SINGLE};
 use super::subnet::{SubnetError, SubnetPool};
 use crate::diagnostic::Diagnostic;
 use crate::index::addressing::{Addressing, mac};
@@ -18,14 +19,17 @@ use crate::index::identity::Identity;
 use crate::index::network_spec::NetworkSpec;
 use crate::index::pods::Request;
 use crate::index::settings::{Settings, display_list};
+use crate::index::span::Span;
 
 /// The addresses of one network.
 #[derive(Debug)]
 pub(super) struct Space {
     id: NetworkId,
     pub(super) spec: NetworkSpec,
-    /// `None` if each node has blocks of its own in the router's domain.
+    /// `None` if the addresses come from the nodes' parts of the router's domain.
     subnets: Option<SubnetPool>,
+    /// True if new pods get single addresses, and not those of a block of this network.
+    takes_singles: bool,
     held: BTreeMap<InterfaceId, Held>,
 }
 
@@ -47,9 +51,9 @@ pub(super) struct Held {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Place {
     pub(super) index: u32,
-    /// First address of its block, or of the subnet's hosts.
+    /// Index of its gateway.
     gateway: u32,
-    /// Length of its block, in bits of the index; `None` in a subnet.
+    /// Length of its block, in bits of the index; [`SINGLE`] without a block; `None` in a subnet.
     pub(super) block_length: Option<u8>,
 }
 
@@ -71,8 +75,10 @@ impl From<BlockAddress> for Place {
 }
 
 impl Space {
-    pub(super) fn new(id: NetworkId, spec: NetworkSpec) -> Self {
+    pub(super) fn new(id: NetworkId, spec: NetworkSpec, pod_blocks: PodBlocks) -> Self {
         Self {
+            // The further interfaces of a pod need gateways that differ from that of its first one.
+            takes_singles: pod_blocks == PodBlocks::OfNode && matches!(id, NetworkId::Namespace(_)),
             id,
             subnets: SubnetPool::new(&spec.subnets),
             spec,
@@ -104,6 +110,9 @@ impl Space {
         };
         match &mut self.subnets {
             Some(pool) => pool.give_back(domain, held.place.index),
+            None if held.place.block_length == Some(SINGLE) => {
+                domain.give_back_single(&self.id, held.place.index);
+            }
             None => domain.give_back(held.place.index),
         }
         true
@@ -122,7 +131,10 @@ impl Space {
             return Some(in_subnet(pool, index));
         }
         let index = domain.addressing().index(address)?;
-        let claimed = domain.claim(&self.id, node, index, block_length);
+        let claimed = match block_length {
+            Some(SINGLE) => domain.claim_single(&self.id, node, index),
+            _ => domain.claim(&self.id, node, index, block_length),
+        };
         claimed.ok().map(Place::from)
     }
 
@@ -201,29 +213,37 @@ impl Space {
         settings: &Settings,
     ) -> Result<Place, Diagnostic> {
         if request.addresses.is_empty() {
-            return domain
-                .take(&self.id, &request.node)
-                .map(Place::from)
-                .map_err(|_| {
-                    let (whole, more) = settings.describe_space(&self.spec.router);
-                    let message = format!("no free address: {whole} is used up; {more}");
-                    interface.problem("", message)
-                });
+            let taken = match self.takes_singles {
+                true => domain.take_single(&self.id, &request.node),
+                false => domain.take(&self.id, &request.node),
+            };
+            return taken.map(Place::from).map_err(|_| {
+                let (whole, more) = settings.describe_space(&self.spec.router);
+                let message = format!("no free address: {whole} is used up; {more}");
+                interface.problem("", message)
+            });
         }
         let refuse = |message| interface.problem(annotations::field(ADDRESSES), message);
         let (whole, _) = settings.describe_space(&self.spec.router);
         let addressing = domain.addressing();
         let index = |address| addressing.index(address);
         let index = common_index(request, addressing, index, &whole).map_err(refuse)?;
-        let error = match domain.claim(&self.id, &request.node, index, None) {
+        let claimed = match self.takes_singles {
+            true => domain.claim_single(&self.id, &request.node, index),
+            false => domain.claim(&self.id, &request.node, index, None),
+        };
+        let error = match claimed {
             Ok(taken) => return Ok(taken.into()),
             Err(error) => error,
         };
         let address = display_list(&request.addresses);
         Err(refuse(match error {
             DomainError::Taken => format!(
-                "{address} is in use by pod {}; choose another, or let weft choose",
-                self.holder_of(index).unwrap_or_default()
+                "{address} is in use by {}; choose another, or let weft choose",
+                self.holder_of(index).map_or_else(
+                    || "a pod of another namespace".to_owned(),
+                    |pod| format!("pod {pod}")
+                )
             ),
             DomainError::Outside(_) => format!("{address} is outside {whole}"),
             DomainError::OtherBlock { network, node, .. } => format!(
@@ -287,15 +307,24 @@ impl Space {
 
     /// Returns whether the network has a gateway, and so a port on its router.
     pub(super) fn has_gateway(&self, domain: &Domain) -> bool {
-        self.subnets.is_some() || domain.has_blocks(&self.id)
+        self.subnets.is_some() || domain.has_blocks(&self.id) || domain.has_singles(&self.id)
     }
 
-    /// Addresses and lengths of the port on the router: the gateways of the subnets, or of the blocks.
+    /// Returns whether the port on the router has the gateway of single addresses. A pod that has
+    /// outlived weft's removal may use that gateway although it counts as part of a block.
+    pub(super) fn has_host_routes(&self, domain: &Domain) -> bool {
+        domain.has_singles(&self.id) || self.takes_singles && domain.has_blocks(&self.id)
+    }
+
+    /// Addresses and lengths of the port on the router: the gateways of the subnets, or of the blocks and single addresses.
     pub(super) fn router_networks(&self, domain: &Domain) -> BTreeSet<String> {
         if let Some(pool) = &self.subnets {
             return pool.prefixed(pool.gateway()).collect();
         }
-        let blocks = domain.blocks_of(&self.id).into_iter();
+        let shared = self
+            .has_host_routes(domain)
+            .then(|| Span::containing(GATEWAY, SINGLE));
+        let blocks = domain.blocks_of(&self.id).into_iter().chain(shared);
         let gateways = blocks.flat_map(|it| domain.addressing().prefixed(it.first(), it.length()));
         gateways.collect()
     }

@@ -289,6 +289,12 @@ enum Step {
         node: u8,
         offset: u32,
     },
+    /// Takes a single address: any, or that at an offset.
+    Single {
+        node: u8,
+        offset: Option<u32>,
+    },
+    GiveBackSingle(prop::sample::Index),
     GiveBack(prop::sample::Index),
     Reserve {
         owner: u8,
@@ -304,6 +310,8 @@ fn step() -> impl Strategy<Value = Step> {
         6 => (0..4_u8, 0..4_u8).prop_map(|(namespace, node)| Step::Take { namespace, node }),
         2 => (0..4_u8, 0..4_u8, 0..1024_u32)
             .prop_map(|(namespace, node, offset)| Step::Claim { namespace, node, offset }),
+        4 => (0..4_u8, prop::option::of(0..1024_u32)).prop_map(|(node, offset)| Step::Single { node, offset }),
+        2 => any::<prop::sample::Index>().prop_map(Step::GiveBackSingle),
         4 => any::<prop::sample::Index>().prop_map(Step::GiveBack),
         1 => (0..2_u8, 0..1024_u32).prop_map(|(owner, offset)| Step::Reserve { owner, offset }),
         1 => (0..2_u8).prop_map(|owner| Step::Release { owner }),
@@ -319,6 +327,7 @@ proptest! {
         let space = Span::containing(ipv4("10.0.0.0"), length);
         let mut domain = Domain::new(space, Addressing { ipv4: true, ipv6: None });
         let mut held: BTreeMap<u32, (NetworkId, Arc<str>)> = BTreeMap::new();
+        let mut singles: BTreeMap<u32, Arc<str>> = BTreeMap::new();
         let mut reserved: BTreeMap<u8, Span> = BTreeMap::new();
         for step in steps {
             match step {
@@ -333,6 +342,23 @@ proptest! {
                     let index = space.first() + offset;
                     if domain.claim(&namespace, &node, index, None).is_ok() {
                         prop_assert!(held.insert(index, (namespace, node)).is_none());
+                    }
+                }
+                Step::Single { node, offset } => {
+                    let node = self::node(node);
+                    let taken = match offset {
+                        Some(offset) => domain.claim_single(&numbered(0), &node, space.first() + offset),
+                        None => domain.take_single(&numbered(0), &node),
+                    };
+                    if let Ok(taken) = taken {
+                        prop_assert!(singles.insert(taken.index, node).is_none());
+                    }
+                }
+                Step::GiveBackSingle(which) => {
+                    if !singles.is_empty() {
+                        let index = *which.get(&singles.keys().copied().collect::<Vec<_>>());
+                        singles.remove(&index);
+                        domain.give_back_single(&numbered(0), index);
                     }
                 }
                 Step::GiveBack(which) => {
@@ -364,6 +390,12 @@ proptest! {
             for (aggregate, _) in &aggregates {
                 prop_assert!(space.contains(aggregate.first()) && space.contains(aggregate.last()));
                 prop_assert!(reserved.values().all(|subnet| !subnet.overlaps(*aggregate)));
+            }
+            prop_assert_eq!(domain.has_singles(&numbered(0)), !singles.is_empty());
+            for (index, node) in &singles {
+                prop_assert!(blocks.iter().all(|(block, ..)| !block.contains(*index)));
+                let (_, holder) = aggregates.iter().find(|(aggregate, _)| aggregate.contains(*index)).unwrap();
+                prop_assert_eq!(*holder, node);
             }
             let mut used = BTreeSet::new();
             for (index, (namespace, node)) in &held {

@@ -1,5 +1,8 @@
 //! The annotation `weft.dev/multicast`: whether the floods of a namespace reach other nodes.
 //!
+//! Without it, ovn-kubernetes' annotation can switch them on. Otherwise the cluster's layout
+//! decides, except that the floods of a network with subnets always cross nodes.
+//!
 //! Unlike subnets and router, it takes effect at once, so it is no part of a network's specification.
 //!
 //! Must not: remove a network or refuse a namespace.
@@ -11,6 +14,7 @@ use super::Networks;
 use crate::diagnostic::Diagnostic;
 use crate::index::annotations::MULTICAST;
 use crate::index::id::NetworkId;
+use crate::index::network_spec::NetworkSpec;
 
 impl Networks {
     /// Reads the annotations of a namespace. A deleted one has none.
@@ -19,7 +23,8 @@ impl Networks {
         name: &Arc<str>,
         annotations: &BTreeMap<String, String>,
     ) {
-        let value = annotations.get(MULTICAST).map(|value| value.trim());
+        let value_of = |key| annotations.get(key).map(|value: &String| value.trim());
+        let value = value_of(MULTICAST).or(value_of(OF_OVN_KUBERNETES).filter(|it| *it == "true"));
         if self.multicast.get(name).map(String::as_str) == value {
             return;
         }
@@ -37,7 +42,15 @@ impl Networks {
     pub(crate) fn floods_locally(&self, network: &NetworkId) -> bool {
         match network {
             NetworkId::Namespace(name) | NetworkId::Tenant(name) => {
-                self.multicast.get(name).is_some_and(|it| it == "false")
+                match self.multicast.get(name).map(String::as_str) {
+                    Some("true") => false,
+                    Some("false") => true,
+                    _ => {
+                        let has_subnets = |spec: &NetworkSpec| !spec.subnets.is_empty();
+                        !self.settings.layout.has_multicast
+                            && !self.spec(network).is_some_and(has_subnets)
+                    }
+                }
             }
             NetworkId::Attachment { .. } => false,
         }
@@ -53,3 +66,5 @@ impl Networks {
         (value != "true" && value != "false").then(|| network.problem(MULTICAST, message()))
     }
 }
+
+const OF_OVN_KUBERNETES: &str = "k8s.ovn.org/multicast-enabled";

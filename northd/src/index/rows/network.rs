@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_schema::internal::MULTICAST;
+use weft_schema::internal::{HOST_ROUTES, MULTICAST};
 use weft_schema::nb::{LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort};
 use weft_schema::{RowId, keys};
 
@@ -96,11 +96,14 @@ pub(super) fn router_pair(network: &NetworkId, cluster: &Cluster<'_>) -> Option<
         external_ids: owned([(keys::NAMESPACE, &*name)]),
         ..LogicalSwitchPort::default()
     };
+    let host_routes = cluster.addresses.has_host_routes(network);
+    let host_routes = host_routes.then(|| (HOST_ROUTES.to_owned(), "true".to_owned()));
     let router_side = LogicalRouterPort {
         uuid,
         name: router_port,
         mac: router_mac(uuid),
         networks: addresses,
+        options: host_routes.into_iter().collect(),
         external_ids: owned([(keys::NAMESPACE, &*name)]),
         ..LogicalRouterPort::default()
     };

@@ -158,8 +158,15 @@ fn records(index: &Index) -> Vec<Record> {
 proptest! {
     #[test]
     fn changes_add_up_to_valid_rows_and_a_restart_changes_none(
-        steps in prop::collection::vec(step(), 1..120)
+        steps in prop::collection::vec(step(), 1..120),
+        pod_blocks in prop::sample::select(vec![PodBlocks::OfNode, PodBlocks::OfNamespace]),
     ) {
+        let dual = || {
+            let layout = Layout { pod_blocks, ..Layout::default() };
+            let mut index = Index::with(Config::default(), layout, Vec::new()).unwrap();
+            index.set_nodes(["n1", "n2", "n3"]);
+            index
+        };
         let mut index = dual();
         let mut model = Model { nodes: vec!["n1".into(), "n2".into(), "n3".into()], ..Model::default() };
         let mut rows = BTreeMap::new();

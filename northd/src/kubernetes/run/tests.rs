@@ -111,6 +111,7 @@ impl Bench {
         };
         let replica = Replica {
             migrate_from: Vec::new(),
+            layout: Layout::default(),
             pod: own_pod.map(|name| ("shop".to_owned(), name.to_owned())),
         };
         let nb = Connection::local(&database, nb::DATABASE);

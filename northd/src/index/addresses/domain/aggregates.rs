@@ -1,16 +1,16 @@
 //! Aggregates: the parts of a router's address space that nodes hold, and the subnets that no node may hold.
 //!
-//! An aggregate without blocks stays with its node until another node or a subnet needs it, unless the node's
+//! An unused aggregate stays with its node until another node or a subnet needs it, unless the node's
 //! `spec.podCIDRs` names it.
 //!
 //! Invariants: aggregates overlap neither each other nor reserved subnets.
-//! Must not: know addresses of pods.
+//! Must not: know which pod or network has an address.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use super::{BLOCK_LENGTH, DomainError, Span};
+use super::{BLOCK_LENGTH, DomainError, Pool, Span};
 use crate::index::id::NetworkId;
 
 #[derive(Clone, Debug)]
@@ -36,8 +36,8 @@ pub(super) struct Aggregate {
     pub(super) node: Arc<str>,
     /// True if the node's `spec.podCIDRs` names it.
     is_fixed: bool,
-    /// First index of each of its blocks.
-    blocks: BTreeSet<u32>,
+    /// All its indices but the first and the last. Those of blocks count as taken.
+    pub(super) pool: Pool,
     /// Released blocks that nothing has taken since, with the time of their release.
     pub(super) released: BTreeMap<Span, u64>,
 }
@@ -63,7 +63,7 @@ impl fmt::Display for Owner {
 impl Aggregate {
     /// Returns whether another node may have it.
     fn is_idle(&self) -> bool {
-        !self.is_fixed && self.blocks.is_empty()
+        !self.is_fixed && self.pool.is_idle()
     }
 }
 
@@ -102,6 +102,20 @@ impl Aggregates {
         aggregate.span.contains(index).then_some(aggregate)
     }
 
+    /// The indices of the aggregate that contains an index.
+    pub(super) fn pool_mut(&mut self, index: u32) -> Option<&mut Pool> {
+        let (_, aggregate) = self.aggregates.range_mut(..=index).next_back()?;
+        let is_inside = aggregate.span.contains(index);
+        is_inside.then_some(&mut aggregate.pool)
+    }
+
+    /// Takes an index from a node's aggregates. Those that `spec.podCIDRs` names come first.
+    pub(super) fn take_index(&mut self, node: &str) -> Option<u32> {
+        let with_room = self.of_node(node).filter(|it| !it.pool.is_full());
+        let first = with_room.min_by_key(|it| !it.is_fixed)?.span.first();
+        self.pool_mut(first)?.take()
+    }
+
     /// Returns whether an index is in the address space or in a reserved subnet.
     pub(super) fn covers(&self, index: u32) -> bool {
         self.space.contains(index) || self.reserved.values().any(|subnet| subnet.contains(index))
@@ -134,7 +148,9 @@ impl Aggregates {
         let first = self.containing(block.first());
         let first = first.map_or(block.first(), |aggregate| aggregate.span.first());
         if let Some(aggregate) = self.aggregates.get_mut(&first) {
-            aggregate.blocks.insert(block.first());
+            for index in block.first()..=block.last() {
+                aggregate.pool.claim(index);
+            }
             aggregate
                 .released
                 .retain(|released, _| !released.overlaps(block));
@@ -146,7 +162,9 @@ impl Aggregates {
     pub(super) fn remove_block(&mut self, aggregate: u32, block: Span) {
         self.clock = self.clock.saturating_add(1);
         if let Some(aggregate) = self.aggregates.get_mut(&aggregate) {
-            aggregate.blocks.remove(&block.first());
+            for index in block.first()..=block.last() {
+                aggregate.pool.give_back(index);
+            }
             aggregate.released.insert(block, self.clock);
         }
     }
@@ -251,7 +269,7 @@ impl Aggregates {
             span,
             node: Arc::clone(node),
             is_fixed,
-            blocks: BTreeSet::new(),
+            pool: Pool::within(span),
             released: BTreeMap::new(),
         };
         self.aggregates.insert(span.first(), aggregate);

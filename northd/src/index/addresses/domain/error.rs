@@ -24,6 +24,9 @@ pub(crate) enum DomainError {
     /// In use.
     #[error("the address is held by another port")]
     Taken,
+    /// Single addresses leave no room for a block around it.
+    #[error("pods of other networks have addresses next to it")]
+    Crowded,
     /// In a block of another network or node.
     #[error("the address is in block {block} of namespace {network} on node {node}")]
     OtherBlock {
