@@ -10,13 +10,11 @@
 
 mod overlay;
 mod parts;
+mod slots;
 
-use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::slice;
 use std::sync::{Arc, OnceLock};
 
-use bytes::Bytes;
 use openflow_rs::EncodedKey;
 use rustc_hash::FxHashMap;
 
@@ -31,30 +29,8 @@ use super::{
 use crate::node::NodeName;
 
 pub(crate) use parts::MAX_PARTS;
-
-/// The unit that contributes a flow. The order of units decides between flows with the same key.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct Contributor {
-    unit: Arc<Unit>,
-    /// True if the flow is from a layer. The unit may also place the same flow on the node itself.
-    is_borrowed: bool,
-}
-
-impl Contributor {
-    pub(super) fn own(unit: Unit) -> Contributor {
-        Contributor {
-            unit: Arc::new(unit),
-            is_borrowed: false,
-        }
-    }
-
-    fn borrowed(unit: &Arc<Unit>) -> Contributor {
-        Contributor {
-            unit: Arc::clone(unit),
-            is_borrowed: true,
-        }
-    }
-}
+pub(super) use slots::Contributor;
+use slots::{Slot, Slots};
 
 /// The flows and groups that a node should have.
 #[derive(Default, Debug)]
@@ -68,7 +44,7 @@ pub struct NodeState {
     /// Contributions to `flows` that are from layers.
     borrowed: FxHashMap<EncodedKey, (Contributor, Arc<CompiledFlow>)>,
     /// The node's own flows.
-    flows: FxHashMap<EncodedKey, Slot>,
+    flows: Slots,
     /// Keys that only divided flows have, with the key of the slot, as of the last compilation.
     divided: FxHashMap<EncodedKey, EncodedKey>,
     /// The node's own groups. A group has one unit and one scope, so no layer has their numbers.
@@ -89,67 +65,6 @@ pub struct NodeState {
 /// Effective flows at an earlier time, by the key of their slot.
 type TouchedFlows = FxHashMap<EncodedKey, Vec<Arc<CompiledFlow>>>;
 
-#[derive(Debug)]
-enum Slot {
-    One(Contributor, Arc<CompiledFlow>),
-    /// Two or more.
-    Many(Contributions),
-}
-
-/// Flows with the same key, ordered by unit and encoded bytes.
-#[derive(Debug)]
-struct Contributions {
-    all: BTreeMap<(Contributor, Bytes), Arc<CompiledFlow>>,
-    /// The effective flows. Computed when they are first needed.
-    effective: OnceLock<Vec<Arc<CompiledFlow>>>,
-}
-
-impl Slot {
-    fn effective(&self) -> &[Arc<CompiledFlow>] {
-        match self {
-            Slot::One(_, flow) => slice::from_ref(flow),
-            Slot::Many(contributions) => contributions.effective(),
-        }
-    }
-
-    fn into_all(self) -> BTreeMap<(Contributor, Bytes), Arc<CompiledFlow>> {
-        match self {
-            Slot::One(unit, flow) => BTreeMap::from([((unit, flow.add().clone()), flow)]),
-            Slot::Many(contributions) => contributions.all,
-        }
-    }
-
-    fn of(mut all: BTreeMap<(Contributor, Bytes), Arc<CompiledFlow>>) -> Option<Slot> {
-        if all.len() > 1 {
-            let effective = OnceLock::new();
-            return Some(Slot::Many(Contributions { all, effective }));
-        }
-        let ((unit, _), flow) = all.pop_first()?;
-        Some(Slot::One(unit, flow))
-    }
-}
-
-impl Contributions {
-    fn effective(&self) -> &[Arc<CompiledFlow>] {
-        let find = || {
-            let mut ordinary = self.all.values().filter(|flow| !flow.is_conjunctive());
-            // The actions of an ordinary flow run even if no conjunctive match is complete, so it comes first.
-            match ordinary.next() {
-                Some(flow) => vec![Arc::clone(flow)],
-                None => parts::combined(self.all.values()),
-            }
-        };
-        self.effective.get_or_init(find)
-    }
-
-    /// Returns the unit of the effective flow. If that combines the flows of several units, returns the first of these.
-    fn contributor(&self) -> Option<&Unit> {
-        let mut ordinary = self.all.iter().filter(|(_, flow)| !flow.is_conjunctive());
-        let (contributor, _) = ordinary.next().or_else(|| self.all.iter().next())?.0;
-        Some(&contributor.unit)
-    }
-}
-
 impl NodeState {
     /// Returns every flow, in no particular order.
     pub fn flows(&self) -> impl Iterator<Item = &Arc<CompiledFlow>> {
@@ -168,10 +83,7 @@ impl NodeState {
 
     /// Returns the unit of the node's own effective flow with this key.
     pub(super) fn contributor(&self, key: &EncodedKey) -> Option<&Unit> {
-        match self.slot(key)? {
-            Slot::One(contributor, _) => Some(&contributor.unit),
-            Slot::Many(contributions) => contributions.contributor(),
-        }
+        self.slot(key)?.contributor()
     }
 
     /// Number of flows.
@@ -211,40 +123,17 @@ impl NodeState {
     }
 
     fn own_flows(&self) -> impl Iterator<Item = &Arc<CompiledFlow>> {
-        self.flows.values().flat_map(Slot::effective)
+        self.flows.iter().flat_map(Slot::effective)
     }
 
     pub(super) fn put(&mut self, contributor: &Contributor, flow: &Arc<CompiledFlow>) {
-        match self.flows.entry(flow.key().clone()) {
-            Entry::Vacant(vacant) => {
-                let touched = self.touched_flows.entry(flow.key().clone());
-                touched.or_default();
-                vacant.insert(Slot::One(contributor.clone(), Arc::clone(flow)));
-            }
-            Entry::Occupied(occupied) => {
-                let (key, known) = occupied.remove_entry();
-                let old = || known.effective().to_vec();
-                self.touched_flows.entry(key.clone()).or_insert_with(old);
-                let mut all = known.into_all();
-                all.insert((contributor.clone(), flow.add().clone()), Arc::clone(flow));
-                if let Some(slot) = Slot::of(all) {
-                    self.flows.insert(key, slot);
-                }
-            }
-        }
+        self.touch(flow.key());
+        self.flows.put(contributor, flow);
     }
 
     pub(super) fn remove(&mut self, contributor: &Contributor, flow: &CompiledFlow) {
-        let key = flow.key();
-        self.touch(key);
-        let Some(known) = self.flows.remove(key) else {
-            return;
-        };
-        let mut all = known.into_all();
-        all.remove(&(contributor.clone(), flow.add().clone()));
-        if let Some(slot) = Slot::of(all) {
-            self.flows.insert(key.clone(), slot);
-        }
+        self.touch(flow.key());
+        self.flows.remove(contributor, flow);
     }
 
     pub(super) fn put_group(&mut self, group: &Arc<CompiledGroup>) {
@@ -292,7 +181,7 @@ impl NodeState {
     fn update_generation(&mut self) {
         let mut generation = self.generation;
         for (key, old) in &self.touched_flows {
-            generation.replace(old, self.effective(key));
+            generation.replace(old, self.flows.effective(key));
         }
         let before = std::mem::replace(&mut self.generation, generation);
         if before != generation {
@@ -319,7 +208,7 @@ impl NodeState {
             for meter in old.iter().filter_map(|flow| flow.meter()) {
                 *shifts.entry(meter).or_default() -= 1;
             }
-            for meter in self.effective(key).iter().filter_map(|flow| flow.meter()) {
+            for meter in self.flows.effective(key).iter().filter_map(|flow| flow.meter()) {
                 *shifts.entry(meter).or_default() += 1;
             }
         }
@@ -343,21 +232,14 @@ impl NodeState {
     }
 
     fn touch(&mut self, key: &EncodedKey) {
-        if !self.touched_flows.contains_key(key) {
-            let old = self.effective(key).to_vec();
-            self.touched_flows.insert(key.clone(), old);
-        }
+        let old = || self.flows.effective(key).to_vec();
+        self.touched_flows.entry(key.clone()).or_insert_with(old);
     }
 
     /// Returns the slot with a flow of this key.
     fn slot(&self, key: &EncodedKey) -> Option<&Slot> {
         let known = self.flows.get(key);
         known.or_else(|| self.flows.get(self.divided.get(key)?))
-    }
-
-    /// Returns the flows of a slot.
-    fn effective(&self, slot: &EncodedKey) -> &[Arc<CompiledFlow>] {
-        self.flows.get(slot).map_or(&[], Slot::effective)
     }
 
     /// Adds the flows of a slot, before and after this compilation.
@@ -372,7 +254,7 @@ impl NodeState {
             let [before, _] = versions.entry(flow.key().clone()).or_default();
             *before = Some(flow);
         }
-        for flow in self.flows.get(slot).map_or(&[][..], Slot::effective) {
+        for flow in self.flows.effective(slot) {
             if flow.key() != slot {
                 self.divided.insert(flow.key().clone(), slot.clone());
             }

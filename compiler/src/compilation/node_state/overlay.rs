@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use openflow_rs::EncodedKey;
 
-use super::{Contributor, NodeState};
+use super::{Contributor, NodeState, Slot};
 use crate::compilation::CompiledFlow;
 use crate::compilation::layer::{self, FlowLayer, Layer, LayerId, NodeLayers};
 use crate::compilation::layers::{Encoded, Layers, Offers};
@@ -71,7 +71,7 @@ impl NodeState {
             return own.chain(in_layers.flatten()).cloned().collect();
         }
         let hidden = self.layers.flows.iter().flat_map(|it| it.hidden.iter());
-        let own = self.flows.keys().filter(is_offered);
+        let own = self.flows.iter().map(Slot::key).filter(is_offered);
         let keys = own.chain(hidden).chain(offers.irregular(node));
         keys.cloned().collect()
     }
@@ -89,7 +89,7 @@ impl NodeState {
         }
         let offered = layers.iter().map(|layer| offers.of(key, layer.id));
         let offered = offered.filter(|offers| !offers.is_empty());
-        let is_irregular = self.flows.contains_key(key)
+        let is_irregular = self.flows.get(key).is_some()
             || offers.excepts(node, key)
             || offered.clone().count() > 1;
         if is_irregular {
