@@ -326,6 +326,11 @@ pub(crate) struct Network {
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = cidr)]
     pub(crate) cluster_cidr: Vec<IpNet>,
 
+    /// Whether all namespaces share the addresses of a node, or each has its own blocks, as in earlier versions
+    /// [default: node; with --kubernetes, namespace]
+    #[arg(long, value_name = "OWNER", value_parser = ["node", "namespace"])]
+    pub(crate) pod_blocks: Option<String>,
+
     /// Network from which Services without a clusterIP get one; at most one of each address family
     /// [default: 10.96.0.0/16 and fd77:6566:7400:3::/112]
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = cidr)]
@@ -372,7 +377,10 @@ impl Network {
             &self.namespace_cidr,
             &self.join_cidr,
         ];
-        !self.hosts && self.node_ports.is_none() && lists.into_iter().all(Vec::is_empty)
+        !self.hosts
+            && self.node_ports.is_none()
+            && self.pod_blocks.is_none()
+            && lists.into_iter().all(Vec::is_empty)
     }
 }
 

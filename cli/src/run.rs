@@ -11,8 +11,10 @@ use weft_northd::{
     kubernetes,
 };
 use weft_ovsdb::{Passive, Remote};
+use weft_replica::internal::{run_alone, run_northd_alone};
 use weft_replica::{ClusterConfig, Config, NorthboundConfig};
 use weft_schema::host_ports;
+use weft_schema::internal::layout::{Layout, PodBlocks};
 
 use crate::{
     arguments::{Controller, Network, Northd, Run, Sessions, Source},
@@ -32,6 +34,7 @@ pub(crate) async fn run(mut arguments: Run) -> Result<()> {
     if arguments.source.kubernetes && certificates.private_key.is_none() {
         return Ok(weft_replica::run_in_cluster(cluster_config(arguments)?, cancel).await?);
     }
+    let layout = layout(&arguments.network, &arguments.source);
     let config = Config {
         northbound: NorthboundConfig {
             file: arguments.nb_db,
@@ -43,16 +46,17 @@ pub(crate) async fn run(mut arguments: Run) -> Result<()> {
         source: source(arguments.source),
         sessions: sessions(arguments.sessions),
     };
-    Ok(weft_replica::run(config, cancel).await?)
+    Ok(run_alone(config, layout, cancel).await?)
 }
 
 /// `weft northd`.
 pub(crate) async fn northd(arguments: Northd) -> Result<()> {
     let cancel = shutdown::on_signal()?;
     let northbound = nb::connect(arguments.nb, &arguments.certificates)?;
+    let layout = layout(&arguments.network, &arguments.source);
     let index = index_config(arguments.network, &arguments.source);
     let source = source(arguments.source);
-    Ok(weft_replica::run_northd(source, index, northbound, cancel).await?)
+    Ok(run_northd_alone(source, index, layout, northbound, cancel).await?)
 }
 
 /// `weft controller`.
@@ -114,6 +118,18 @@ fn sessions(sessions: Sessions) -> weft_replica::Sessions {
         record: sessions.record,
         status_socket: sessions.status_socket,
         metrics: sessions.metrics_listen,
+    }
+}
+
+/// Without its ConfigMap, weft cannot tell a new cluster from an upgraded one that may be rolled back.
+fn layout(network: &Network, source: &Source) -> Layout {
+    let pod_blocks = match (network.pod_blocks.as_deref(), source.kubernetes) {
+        (Some("node"), _) | (None, false) => PodBlocks::OfNode,
+        _ => PodBlocks::OfNamespace,
+    };
+    Layout {
+        pod_blocks,
+        ..Layout::default()
     }
 }
 

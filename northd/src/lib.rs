@@ -38,6 +38,7 @@ pub mod internal {
     pub use crate::kubernetes::client::connect_with_limits;
     pub use crate::kubernetes::kubelet::api_servers_of_kubelet;
     pub use crate::kubernetes::run::{Replica, run_replica};
+    pub use crate::standalone::run::run_from_files;
 
     /// Returns how far a migration from another network is, and its next step. `None` without one.
     #[must_use]

@@ -20,7 +20,7 @@ mod files;
 mod manifest;
 mod node;
 mod placement;
-mod run;
+pub(crate) mod run;
 mod yaml;
 
 pub use files::{Files, FilesError};

@@ -32,6 +32,7 @@
     )
 )]
 
+mod alone;
 mod assignment;
 mod cluster;
 mod error;
@@ -47,10 +48,10 @@ mod unreachable;
 
 use std::path::PathBuf;
 
-use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use weft_northd::{index, kubernetes};
-use weft_ovsdb::{Access, Connection};
+use weft_ovsdb::Connection;
+use weft_schema::internal::layout::Layout;
 use weft_stream::Tls;
 
 pub use cluster::{ClusterConfig, run_in_cluster};
@@ -60,12 +61,12 @@ pub use northbound::{Northbound, NorthboundConfig};
 pub use parts::Sessions;
 
 use inspection::{Inspection, Parts};
-use parts::Northd;
 use tasks::Tasks;
 
 /// Items for weft's other crates. They may change in any version.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::alone::{run_alone, run_northd_alone};
     pub use crate::networks::check as check_configuration;
 }
 
@@ -103,44 +104,7 @@ pub struct Config {
 /// # Errors
 /// A part cannot start, or failed.
 pub async fn run(config: Config, cancel: CancellationToken) -> Result<(), Error> {
-    let has_rows_by_hand = matches!(config.source, Source::Files { .. });
-    let access = match has_rows_by_hand {
-        true => Access::ReadWrite,
-        false => Access::ReadOnly,
-    };
-    let database = Northbound::start(config.northbound, access).await?;
-    let mut tasks = Tasks::new(cancel);
-    let (inspection, mut inspected) =
-        (Inspection::start(&config.sessions).await?, Parts::default());
-    if let Source::Kubernetes(way) = &config.source {
-        let unrecorded = kubernetes::Way {
-            record: None,
-            ..way.clone()
-        };
-        inspected.probe(&mut tasks, kubernetes::connect(&unrecorded).await?);
-    }
-    // The database starts empty or outdated. The controller changes no node before northd has updated it.
-    let (synchronized, is_synchronized) = watch::channel(false);
-    let (problems, known_problems) = watch::channel(Vec::new());
-    let northd = Northd {
-        index: config.index,
-        northbound: database.connect(),
-        synchronized: Some(synchronized),
-        problems: Some(problems),
-        inquiries: inspected.inquiries(),
-    };
-    let nodes = northd.start(&mut tasks, config.source).await?;
-    let mut controller = config.sessions.controller(nodes, config.nodes_tls);
-    controller.problems = Some(known_problems);
-    controller.northbound_ready = Some(is_synchronized);
-    parts::start_controller(&mut tasks, controller, database.connect(), &mut inspected);
-    inspection.attach(inspected);
-    if has_rows_by_hand {
-        parts::start_allocation(&mut tasks, database.connect());
-    }
-    let outcome = tasks.join().await;
-    database.stop().await;
-    outcome
+    alone::run_alone(config, Layout::default(), cancel).await
 }
 
 /// Runs northd alone until cancelled: it writes the rows of `source` to a northbound database.
@@ -153,16 +117,7 @@ pub async fn run_northd(
     northbound: Connection,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
-    let mut tasks = Tasks::new(cancel);
-    let northd = Northd {
-        index,
-        northbound,
-        synchronized: None,
-        problems: None,
-        inquiries: Parts::default().inquiries(),
-    };
-    northd.start(&mut tasks, source).await?;
-    tasks.join().await
+    alone::run_northd_alone(source, index, Layout::default(), northbound, cancel).await
 }
 
 /// Runs the controller alone until cancelled: it installs the flows of a northbound database on the nodes of a nodes file.

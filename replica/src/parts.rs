@@ -17,8 +17,9 @@ use weft_controller::{
     nodes::{self, Keeper, NodeSpec, Nodes},
 };
 use weft_northd::internal::{Replica, run_replica};
-use weft_northd::{allocation, index, inquiry::Inquiries, kubernetes, standalone};
+use weft_northd::{allocation, index, inquiry::Inquiries, kubernetes};
 use weft_ovsdb::{Connection, Remote};
+use weft_schema::internal::layout::Layout;
 use weft_stream::{OVSDB_PORT, Tls};
 
 use crate::{Error, Source, inspection::Parts, tasks::Tasks};
@@ -69,12 +70,19 @@ impl Northd {
         self,
         tasks: &mut Tasks,
         source: Source,
+        layout: Layout,
     ) -> Result<watch::Receiver<Nodes>, Error> {
         match source {
-            Source::Files { manifests, nodes } => self.start_from_files(tasks, manifests, nodes),
+            Source::Files { manifests, nodes } => {
+                self.start_from_files(tasks, (manifests, nodes), layout)
+            }
             Source::Kubernetes(way) => {
                 let leads = watch::channel(true).1;
-                self.start_from_kubernetes(tasks, &way, Replica::default(), leads)
+                let replica = Replica {
+                    layout,
+                    ..Replica::default()
+                };
+                self.start_from_kubernetes(tasks, &way, replica, leads)
                     .await
             }
         }
@@ -83,8 +91,8 @@ impl Northd {
     fn start_from_files(
         self,
         tasks: &mut Tasks,
-        manifests: PathBuf,
-        nodes: PathBuf,
+        (manifests, nodes): (PathBuf, PathBuf),
+        layout: Layout,
     ) -> Result<watch::Receiver<Nodes>, Error> {
         let nodes = nodes::watch(&nodes)?;
         let names = |nodes: &Nodes| nodes.keys().map(ToString::to_string).collect::<Vec<_>>();
@@ -95,8 +103,9 @@ impl Northd {
             synchronized: self.synchronized,
             problems: self.problems,
         };
-        let northd = standalone::run_standalone_with(
+        let northd = weft_northd::internal::run_from_files(
             config,
+            layout,
             self.northbound,
             names,
             self.inquiries,

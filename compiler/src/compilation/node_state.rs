@@ -208,7 +208,12 @@ impl NodeState {
             for meter in old.iter().filter_map(|flow| flow.meter()) {
                 *shifts.entry(meter).or_default() -= 1;
             }
-            for meter in self.flows.effective(key).iter().filter_map(|flow| flow.meter()) {
+            for meter in self
+                .flows
+                .effective(key)
+                .iter()
+                .filter_map(|flow| flow.meter())
+            {
                 *shifts.entry(meter).or_default() += 1;
             }
         }

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use weft_files::{FolderWatch, Writers};
 use weft_ovsdb::Connection;
-use weft_schema::internal::layout::{Layout, PodBlocks};
+use weft_schema::internal::layout::Layout;
 use weft_stream::LogLimit;
 use weft_stream::internal::LastingProblems;
 use weft_untrusted::ProblemQueue;
@@ -82,12 +82,23 @@ pub async fn run_standalone_with(
     inquiries: Inquiries,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
+    run_from_files(config, Layout::default(), nb, nodes, inquiries, cancel).await
+}
+
+/// Like [`run_standalone_with`], with this layout.
+///
+/// # Errors
+/// See [`run_standalone`].
+pub async fn run_from_files(
+    config: Config,
+    layout: Layout,
+    nb: Connection,
+    nodes: watch::Receiver<Vec<String>>,
+    inquiries: Inquiries,
+    cancel: CancellationToken,
+) -> Result<(), Error> {
     // Watch before reading, so that a change in between is noticed.
     let watch = files::watch(&config.manifests)?;
-    let layout = Layout {
-        pod_blocks: PodBlocks::OfNode,
-        has_multicast: true,
-    };
     let index = Index::with(config.index, layout, Vec::new())?;
     let mut manifests = Manifests::default();
     manifests.update(&files::read(&config.manifests, &watch.writers())?);

@@ -1,0 +1,86 @@
+//! weft without other replicas and without its ConfigMap: everything in one process, or northd alone.
+//!
+//! Must not: read a Lease.
+
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use weft_northd::{index, kubernetes};
+use weft_ovsdb::{Access, Connection};
+use weft_schema::internal::layout::Layout;
+
+use crate::inspection::{Inspection, Parts};
+use crate::parts::{self, Northd};
+use crate::tasks::Tasks;
+use crate::{Config, Error, Northbound, Source};
+
+/// Like [`run`](crate::run), with this layout.
+///
+/// # Errors
+/// A part cannot start, or failed.
+pub async fn run_alone(
+    config: Config,
+    layout: Layout,
+    cancel: CancellationToken,
+) -> Result<(), Error> {
+    let has_rows_by_hand = matches!(config.source, Source::Files { .. });
+    let access = match has_rows_by_hand {
+        true => Access::ReadWrite,
+        false => Access::ReadOnly,
+    };
+    let database = Northbound::start(config.northbound, access).await?;
+    let mut tasks = Tasks::new(cancel);
+    let (inspection, mut inspected) =
+        (Inspection::start(&config.sessions).await?, Parts::default());
+    if let Source::Kubernetes(way) = &config.source {
+        let unrecorded = kubernetes::Way {
+            record: None,
+            ..way.clone()
+        };
+        inspected.probe(&mut tasks, kubernetes::connect(&unrecorded).await?);
+    }
+    // The database starts empty or outdated. The controller changes no node before northd has updated it.
+    let (synchronized, is_synchronized) = watch::channel(false);
+    let (problems, known_problems) = watch::channel(Vec::new());
+    let northd = Northd {
+        index: config.index,
+        northbound: database.connect(),
+        synchronized: Some(synchronized),
+        problems: Some(problems),
+        inquiries: inspected.inquiries(),
+    };
+    let nodes = northd.start(&mut tasks, config.source, layout).await?;
+    let mut controller = config.sessions.controller(nodes, config.nodes_tls);
+    controller.problems = Some(known_problems);
+    controller.northbound_ready = Some(is_synchronized);
+    parts::start_controller(&mut tasks, controller, database.connect(), &mut inspected);
+    inspection.attach(inspected);
+    if has_rows_by_hand {
+        parts::start_allocation(&mut tasks, database.connect());
+    }
+    let outcome = tasks.join().await;
+    database.stop().await;
+    outcome
+}
+
+/// Like [`run_northd`](crate::run_northd), with this layout.
+///
+/// # Errors
+/// The source or the database cannot be used.
+pub async fn run_northd_alone(
+    source: Source,
+    index: index::Config,
+    layout: Layout,
+    northbound: Connection,
+    cancel: CancellationToken,
+) -> Result<(), Error> {
+    let mut tasks = Tasks::new(cancel);
+    let northd = Northd {
+        index,
+        northbound,
+        synchronized: None,
+        problems: None,
+        inquiries: Parts::default().inquiries(),
+    };
+    northd.start(&mut tasks, source, layout).await?;
+    tasks.join().await
+}
