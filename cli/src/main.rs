@@ -4,6 +4,10 @@
 
 use std::process::ExitCode;
 
+/// A controller holds hundreds of small blocks for each pod, and its threads free each other's.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     weft_cli::main_from(std::env::args_os())
 }

@@ -1,0 +1,182 @@
+//! Reads from a pod only the fields that [`index::Pod`](crate::index::Pod) keeps.
+//!
+//! Most of a pod's JSON is `managedFields`, containers and volumes. Building them only to drop them
+//! would take longer than everything else that northd does with a pod.
+//!
+//! Must not: interpret a field; the conversion to the index's pod does.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use serde::Deserialize;
+
+/// A pod in which all other fields are empty.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(from = "Fields")]
+pub(super) struct SparsePod(pub(super) core::Pod);
+
+#[derive(Deserialize)]
+struct Fields {
+    metadata: Option<Metadata>,
+    spec: Option<Spec>,
+    status: Option<Status>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Metadata {
+    namespace: Option<String>,
+    name: Option<String>,
+    uid: Option<String>,
+    resource_version: Option<String>,
+    deletion_timestamp: Option<Time>,
+    labels: Option<BTreeMap<String, String>>,
+    annotations: Option<BTreeMap<String, String>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Spec {
+    node_name: Option<String>,
+    host_network: Option<bool>,
+    containers: Option<Vec<Container>>,
+    init_containers: Option<Vec<Container>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Container {
+    ports: Option<Vec<core::ContainerPort>>,
+    restart_policy: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Status {
+    phase: Option<String>,
+    #[serde(rename = "podIPs")]
+    pod_ips: Option<Vec<core::PodIP>>,
+    conditions: Option<Vec<Condition>>,
+}
+
+#[derive(Deserialize)]
+struct Condition {
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    status: Option<String>,
+}
+
+impl From<Fields> for SparsePod {
+    fn from(fields: Fields) -> Self {
+        let metadata = fields.metadata.unwrap_or_default();
+        Self(core::Pod {
+            metadata: ObjectMeta {
+                namespace: metadata.namespace,
+                name: metadata.name,
+                uid: metadata.uid,
+                resource_version: metadata.resource_version,
+                deletion_timestamp: metadata.deletion_timestamp,
+                labels: metadata.labels,
+                annotations: metadata.annotations,
+                ..ObjectMeta::default()
+            },
+            spec: fields.spec.map(|spec| core::PodSpec {
+                node_name: spec.node_name,
+                host_network: spec.host_network,
+                containers: containers(spec.containers),
+                init_containers: Some(containers(spec.init_containers)),
+                ..core::PodSpec::default()
+            }),
+            status: fields.status.map(|status| core::PodStatus {
+                phase: status.phase,
+                pod_ips: status.pod_ips,
+                conditions: Some(conditions(status.conditions)),
+                ..core::PodStatus::default()
+            }),
+        })
+    }
+}
+
+fn containers(all: Option<Vec<Container>>) -> Vec<core::Container> {
+    let container = |it: Container| core::Container {
+        ports: it.ports,
+        restart_policy: it.restart_policy,
+        ..core::Container::default()
+    };
+    all.into_iter().flatten().map(container).collect()
+}
+
+fn conditions(all: Option<Vec<Condition>>) -> Vec<core::PodCondition> {
+    let condition = |it: Condition| core::PodCondition {
+        type_: it.kind.unwrap_or_default(),
+        status: it.status.unwrap_or_default(),
+        ..core::PodCondition::default()
+    };
+    all.into_iter().flatten().map(condition).collect()
+}
+
+impl k8s_openapi::Resource for SparsePod {
+    const API_VERSION: &'static str = core::Pod::API_VERSION;
+    const GROUP: &'static str = core::Pod::GROUP;
+    const KIND: &'static str = core::Pod::KIND;
+    const VERSION: &'static str = core::Pod::VERSION;
+    const URL_PATH_SEGMENT: &'static str = core::Pod::URL_PATH_SEGMENT;
+    type Scope = <core::Pod as k8s_openapi::Resource>::Scope;
+}
+
+impl k8s_openapi::Metadata for SparsePod {
+    type Ty = ObjectMeta;
+
+    fn metadata(&self) -> &ObjectMeta {
+        &self.0.metadata
+    }
+
+    fn metadata_mut(&mut self) -> &mut ObjectMeta {
+        &mut self.0.metadata
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::index::Pod;
+
+    #[test]
+    fn the_index_gets_the_same_pod_as_from_all_fields() {
+        let container = |port: u16, restarts: &str| {
+            let ports = json!([{"name": "http", "containerPort": port, "protocol": "UDP"}]);
+            json!({"name": "c", "image": "web", "ports": ports, "restartPolicy": restarts})
+        };
+        let complete = json!({
+            "metadata": {
+                "namespace": "shop", "name": "web", "uid": "1", "resourceVersion": "7",
+                "deletionTimestamp": "2025-01-01T00:00:00Z",
+                "labels": {"app": "web"},
+                "annotations": {"weft.dev/mac": "02:00:00:00:00:01", "kubernetes.io/config.mirror": "2"},
+                "managedFields": [{"manager": "kubelet", "fieldsV1": {"f:status": {}}}],
+            },
+            "spec": {
+                "nodeName": "n1", "hostNetwork": true,
+                "containers": [container(80, "")],
+                "initContainers": [container(81, "Always"), container(82, "")],
+            },
+            "status": {
+                "phase": "Failed", "podIPs": [{"ip": "10.0.0.1"}],
+                "conditions": [{"type": "Ready", "status": "False"}],
+            },
+        });
+        let empty = json!({"metadata": {}, "spec": {"containers": null}, "status": null});
+        for json in [complete, empty] {
+            let whole = core::Pod::deserialize(&json).unwrap();
+            let SparsePod(sparse) = SparsePod::deserialize(&json).unwrap();
+            assert_eq!(
+                sparse.metadata.resource_version,
+                whole.metadata.resource_version
+            );
+            assert_eq!(sparse.metadata.managed_fields, None);
+            assert_eq!(Pod::from(sparse), Pod::from(whole));
+        }
+    }
+}
