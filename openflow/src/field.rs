@@ -11,7 +11,9 @@
 //!
 //! Must not: know values (see `value.rs`) or matches (see `matches.rs`).
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::LazyLock;
 
 /// OXM class of `NXM_OF_*` fields (those of OpenFlow 1.0).
 pub(crate) const NXM_OF: u16 = 0x0000;
@@ -412,6 +414,21 @@ impl Field {
     /// Finds a field by its OXM or NXM class and number.
     #[must_use]
     pub fn from_number(class: u16, number: u8) -> Option<Field> {
+        // Every field of every flow that a switch lists is looked up here.
+        type ByNumber = [Option<Field>; 256];
+        static BY_CLASS: LazyLock<Vec<(u16, ByNumber)>> = LazyLock::new(|| {
+            let specs = Field::ALL.iter().map(|field| field.spec());
+            let numbers = specs.flat_map(|spec| [spec.oxm, spec.nxm]).flatten();
+            let classes: BTreeSet<u16> = numbers.map(|(class, _)| class).collect();
+            let search = |class, at| Field::search(class, u8::try_from(at).ok()?);
+            let table = |class| (class, std::array::from_fn(|at| search(class, at)));
+            classes.into_iter().map(table).collect()
+        });
+        let (_, fields) = BY_CLASS.iter().find(|(known, _)| *known == class)?;
+        *fields.get(usize::from(number))?
+    }
+
+    fn search(class: u16, number: u8) -> Option<Field> {
         Field::ALL.iter().find_map(|field| {
             let spec = field.spec();
             [spec.oxm, spec.nxm]
