@@ -226,3 +226,26 @@ fn a_discarding_route_keeps_location_prefixes_short_despite_a_default_route() {
     let one = (net("10.0.1.0/24"), NodeName::from("n1"));
     assert_eq!(model.prefixes, BTreeSet::from([one]));
 }
+
+#[test]
+fn the_default_route_of_one_more_node_searches_no_location_prefix() {
+    let mut locations = Locations::default();
+    let default = Fact::Static(IpNet::default());
+    locations.change(&default, true);
+    for number in 1..100u8 {
+        let (node, port) = (
+            NodeName::from(format!("n{number}")),
+            Uuid::from_u128(number.into()),
+        );
+        locations.change(&Fact::Host([10, 0, number, 1].into(), node, port), true);
+    }
+    let visits = |locations: &mut Locations, is_added| {
+        trie::VISITS.set(0);
+        let changes = locations.change(&default, is_added);
+        (changes.len(), trie::VISITS.get())
+    };
+    assert_eq!(visits(&mut locations, true), (0, 0));
+    assert_eq!(visits(&mut locations, false), (0, 0));
+    // Without the last default route, each /32 becomes a /24.
+    assert_eq!(visits(&mut locations, false).0, 2 * 99);
+}

@@ -127,6 +127,16 @@ impl TrieNode {
         }
     }
 
+    /// Returns true if another route of the same kind has this prefix, before and after the change.
+    fn is_repeated(&self, fact: &Fact, is_added: bool) -> bool {
+        let others = |count: u32| count > u32::from(!is_added);
+        match fact {
+            Fact::Static(_) => others(self.statics),
+            Fact::Discarded(_) => others(self.discards),
+            _ => false,
+        }
+    }
+
     fn is_double(&self) -> bool {
         let first = self.owners.first().map(|(row, _)| row);
         self.owners.iter().any(|(row, _)| Some(row) != first)
@@ -166,6 +176,13 @@ impl<const BITS: u8> Trie<BITS> {
     }
 
     pub(super) fn change(&mut self, at: Prefix, fact: &Fact, is_added: bool) -> Changes {
+        if let Some(index) = self.find(at)
+            && self.node(index).is_repeated(fact, is_added)
+        {
+            // Every node has a default route, and all location prefixes are below that one.
+            self.note(index, fact, is_added);
+            return Changes::default();
+        }
         let before = self.frontier(at);
         let (path, known) = self.path(at);
         let last = *path.last().expect("a path holds the root at least");
@@ -178,13 +195,26 @@ impl<const BITS: u8> Trie<BITS> {
             double: (was_double != is_double).then_some(is_double),
             ..Changes::default()
         };
-        for (prefix, number) in after.iter().filter(|entry| !before.contains(entry)) {
+        for (prefix, number) in after
+            .iter()
+            .filter(|entry| before.binary_search(entry).is_err())
+        {
             changes.prefixes.push((*prefix, self.name(*number), true));
         }
-        for (prefix, number) in before.iter().filter(|entry| !after.contains(entry)) {
+        for (prefix, number) in before
+            .iter()
+            .filter(|entry| after.binary_search(entry).is_err())
+        {
             changes.prefixes.push((*prefix, self.name(*number), false));
         }
         changes
+    }
+
+    /// Returns the trie node of a prefix, if it exists.
+    fn find(&self, at: Prefix) -> Option<u32> {
+        (0..at.length).try_fold(0, |index, depth| {
+            Some(self.node(index).children[at.bit(depth)]).filter(|child| *child != 0)
+        })
     }
 
     /// Returns the trie nodes from the root to `at`, and the number of those that existed before. Creates the others.
@@ -290,7 +320,7 @@ impl<const BITS: u8> Trie<BITS> {
         below[0].with(below[1])
     }
 
-    /// The location prefixes that a change at `at` may change: those on its path, next to it and below it.
+    /// The location prefixes that a change at `at` may change: those on its path, next to it and below it. They are sorted.
     fn frontier(&self, at: Prefix) -> Vec<(Prefix, u32)> {
         let mut found = Vec::new();
         self.collect(0, Prefix::ROOT, Decision::NoRoute, at, &mut found);
@@ -305,6 +335,8 @@ impl<const BITS: u8> Trie<BITS> {
         at: Prefix,
         found: &mut Vec<(Prefix, u32)>,
     ) {
+        #[cfg(test)]
+        VISITS.set(VISITS.get() + 1);
         let node = self.node(index);
         match node.sums[above as usize] {
             Sum::Nothing | Sum::Static => {}
@@ -349,4 +381,10 @@ impl<const BITS: u8> Trie<BITS> {
     fn node_mut(&mut self, index: u32) -> &mut TrieNode {
         &mut self.nodes[index as usize]
     }
+}
+
+#[cfg(test)]
+thread_local! {
+    /// Number of trie nodes that this thread has searched for location prefixes.
+    pub(super) static VISITS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }
