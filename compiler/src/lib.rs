@@ -59,6 +59,6 @@ pub mod internal {
     pub use crate::compilation::layer::{
         FlowLayer, GroupLayer, Layer, LayerId, NodeLayers, uses_groups,
     };
-    pub use crate::compilation::shared_map::{Difference, SHARDS, SharedMap};
+    pub use crate::compilation::shared_map::{Difference, Packed, SHARDS, SharedMap};
     pub use crate::compiler::{compile_layered, layered, take_inherited};
 }

@@ -50,13 +50,26 @@ impl<K: Clone + Ord + Hash, V> Layer<K, V> {
 
     /// Returns the entries that are not hidden.
     pub fn visible(&self) -> impl Iterator<Item = &Arc<V>> {
-        (0..SHARDS).flat_map(|number| self.visible_in(number))
+        let entries = self.entries.iter();
+        entries.filter_map(|(key, entry)| self.shows(key).then_some(entry))
     }
 
-    /// Like [`Layer::visible`], for one shard.
-    pub fn visible_in(&self, shard: usize) -> impl Iterator<Item = &Arc<V>> {
-        let entries = self.entries.shard(shard);
-        entries.filter_map(|(key, entry)| self.shows(key).then_some(entry))
+    /// Returns for each shard its number of entries, and the sorted positions of the hidden ones.
+    #[must_use]
+    pub fn shards(&self) -> Vec<(usize, Vec<usize>)> {
+        let shard = |number| (self.entries.shard(number).len(), Vec::new());
+        let mut shards: Vec<_> = (0..SHARDS).map(shard).collect();
+        let hidden = self
+            .hidden
+            .iter()
+            .filter_map(|key| self.entries.position(key));
+        for (shard, position) in hidden {
+            shards[shard].1.push(position);
+        }
+        shards
+            .iter_mut()
+            .for_each(|(_, hidden)| hidden.sort_unstable());
+        shards
     }
 
     /// Returns the number of entries that are not hidden.

@@ -8,7 +8,7 @@
 
 use std::cmp::Ordering;
 use std::hash::{BuildHasher, Hash};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use rustc_hash::FxBuildHasher;
 
@@ -18,12 +18,41 @@ pub const SHARDS: usize = 256;
 /// See the [module](self).
 #[derive(Debug)]
 pub struct SharedMap<K, V> {
-    shards: Arc<[Shard<K, V>; SHARDS]>,
+    shards: Arc<[Option<Arc<Shard<K, V>>>; SHARDS]>,
     len: usize,
 }
 
-/// Entries in the order of hash and key. `None` if there has never been one.
-type Shard<K, V> = Option<Arc<Vec<Slot<K, V>>>>;
+#[derive(Debug)]
+struct Shard<K, V> {
+    /// In the order of hash and key.
+    slots: Vec<Slot<K, V>>,
+    /// See [`SharedMap::packed`].
+    packed: OnceLock<Packed>,
+}
+
+/// The bytes of a shard's values, one after the other.
+#[derive(Default, Debug)]
+pub struct Packed {
+    bytes: Box<[u8]>,
+    /// Offset of the end of each value.
+    ends: Box<[usize]>,
+}
+
+impl Packed {
+    /// Returns the bytes of each value, in the order of [`SharedMap::shard`].
+    pub fn values(&self) -> impl Iterator<Item = &[u8]> {
+        let starts = [0].into_iter().chain(self.ends.iter().copied());
+        starts
+            .zip(&self.ends)
+            .map(|(start, end)| &self.bytes[start..*end])
+    }
+
+    /// Returns the number of bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.bytes.len()
+    }
+}
 
 #[derive(Debug)]
 struct Slot<K, V> {
@@ -60,9 +89,28 @@ impl<K, V> SharedMap<K, V> {
     }
 
     /// Returns the entries of one shard. Numbers from [`SHARDS`] on have none.
-    pub fn shard(&self, number: usize) -> impl Iterator<Item = (&K, &Arc<V>)> {
+    pub fn shard(&self, number: usize) -> impl ExactSizeIterator<Item = (&K, &Arc<V>)> {
         let slots = self.shards.get(number).map_or(&[][..], slots);
         slots.iter().map(|slot| (&slot.key, &slot.value))
+    }
+
+    /// Returns the values of a shard in one block of memory; `None` if it has never had any.
+    ///
+    /// The values themselves are scattered over the heap, so reading them for each node would
+    /// mostly wait for memory. The block is built once for all versions that share the shard, so
+    /// all callers must pass the same `bytes_of`.
+    pub fn packed(&self, number: usize, bytes_of: impl Fn(&V) -> &[u8]) -> Option<&Packed> {
+        let shard = self.shards.get(number)?.as_ref()?;
+        Some(shard.packed.get_or_init(|| {
+            let mut bytes = Vec::new();
+            let ends = shard.slots.iter().map(|slot| {
+                bytes.extend_from_slice(bytes_of(&slot.value));
+                bytes.len()
+            });
+            let ends = ends.collect();
+            let bytes = bytes.into();
+            Packed { bytes, ends }
+        }))
     }
 }
 
@@ -75,11 +123,20 @@ impl<K: Clone + Ord + Hash, V> SharedMap<K, V> {
         Some(&slots[find(slots, hash, key).ok()?].value)
     }
 
+    /// Returns the shard of a key, and its position there.
+    #[must_use]
+    pub fn position(&self, key: &K) -> Option<(usize, usize)> {
+        let hash = FxBuildHasher.hash_one(key);
+        let shard = shard_of(hash);
+        Some((shard, find(slots(&self.shards[shard]), hash, key).ok()?))
+    }
+
     /// Sets the value of a key. `None` removes it.
     pub fn set(&mut self, key: &K, value: Option<Arc<V>>) {
         let hash = FxBuildHasher.hash_one(key);
         let shard = &mut Arc::make_mut(&mut self.shards)[shard_of(hash)];
-        let slots = Arc::make_mut(shard.get_or_insert_default());
+        let Shard { slots, packed } = Arc::make_mut(shard.get_or_insert_default());
+        packed.take();
         match (find(slots, hash, key), value) {
             (Ok(at), Some(value)) => {
                 // The old key may share its bytes with the old value, and would keep them alive.
@@ -145,8 +202,8 @@ fn compare<'a, K: Ord, V>(
     differences.extend(new.iter().map(|it| (&it.key, None, Some(&it.value))));
 }
 
-fn slots<K, V>(shard: &Shard<K, V>) -> &[Slot<K, V>] {
-    shard.as_deref().map_or(&[], Vec::as_slice)
+fn slots<K, V>(shard: &Option<Arc<Shard<K, V>>>) -> &[Slot<K, V>] {
+    shard.as_ref().map_or(&[], |shard| &shard.slots)
 }
 
 fn find<K: Ord, V>(slots: &[Slot<K, V>], hash: u64, key: &K) -> Result<usize, usize> {
@@ -172,6 +229,25 @@ impl<K, V> Clone for SharedMap<K, V> {
         SharedMap {
             shards: Arc::clone(&self.shards),
             len: self.len,
+        }
+    }
+}
+
+impl<K, V> Default for Shard<K, V> {
+    fn default() -> Self {
+        Shard {
+            slots: Vec::new(),
+            packed: OnceLock::new(),
+        }
+    }
+}
+
+/// A shard is only cloned to be changed, so the clone is not packed.
+impl<K: Clone, V> Clone for Shard<K, V> {
+    fn clone(&self) -> Self {
+        Shard {
+            slots: self.slots.clone(),
+            packed: OnceLock::new(),
         }
     }
 }

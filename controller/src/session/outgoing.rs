@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use openflow_rs::internal::append_bundled;
 use openflow_rs::{BundleAdd, EncodeError};
-use weft_compiler::internal::{FlowLayer, GroupLayer, SHARDS};
+use weft_compiler::internal::{FlowLayer, GroupLayer, Packed};
 
 use super::after;
 
@@ -27,6 +27,8 @@ enum Piece {
         xid: u32,
         layer: WholeLayer,
         shard: usize,
+        /// Positions of the entries that are left out, sorted.
+        hidden: Vec<usize>,
     },
 }
 
@@ -38,11 +40,18 @@ pub(super) enum WholeLayer {
 }
 
 impl WholeLayer {
-    /// Calls `each` with the message of every visible entry in a shard.
-    fn messages(&self, shard: usize, each: impl FnMut(&Bytes)) {
+    fn shards(&self) -> Vec<(usize, Vec<usize>)> {
         match self {
-            WholeLayer::Flows(it) => it.visible_in(shard).map(|it| it.add()).for_each(each),
-            WholeLayer::Groups(it) => it.visible_in(shard).map(|it| it.add()).for_each(each),
+            WholeLayer::Flows(it) => it.shards(),
+            WholeLayer::Groups(it) => it.shards(),
+        }
+    }
+
+    /// Returns the messages of all entries in a shard.
+    fn messages(&self, shard: usize) -> Option<&Packed> {
+        match self {
+            WholeLayer::Flows(it) => it.entries.packed(shard, |flow| flow.add()),
+            WholeLayer::Groups(it) => it.entries.packed(shard, |group| group.add()),
         }
     }
 }
@@ -70,15 +79,16 @@ impl Outgoing {
 
     /// Appends a layer as part of a bundle. Its transaction IDs start at `xid`. Returns the next one.
     pub(super) fn push_layer(&mut self, bundle: u32, mut xid: u32, layer: &WholeLayer) -> u32 {
-        for shard in 0..SHARDS {
+        for (shard, (entries, hidden)) in layer.shards().into_iter().enumerate() {
             let first = xid;
-            layer.messages(shard, |_| xid = after(xid));
+            xid = (hidden.len()..entries).fold(xid, |xid, _| after(xid));
             if xid != first {
                 self.0.push(Piece::Shard {
                     bundle,
                     xid: first,
                     layer: layer.clone(),
                     shard,
+                    hidden,
                 });
             }
         }
@@ -97,13 +107,18 @@ impl Outgoing {
                 mut xid,
                 layer,
                 shard,
+                hidden,
             } => {
-                let mut messages = Vec::new();
-                layer.messages(shard, |inner| {
-                    append_bundled(&mut messages, bundle, xid, inner)
-                        .expect("a layer's entries fit");
-                    xid = after(xid);
-                });
+                let packed = layer.messages(shard).expect("the shard has entries");
+                // Each message gets a header of 16 bytes, and few are shorter than 64.
+                let mut messages = Vec::with_capacity(packed.size() + packed.size() / 4);
+                for (position, inner) in packed.values().enumerate() {
+                    if hidden.binary_search(&position).is_err() {
+                        append_bundled(&mut messages, bundle, xid, inner)
+                            .expect("a layer's entries fit");
+                        xid = after(xid);
+                    }
+                }
                 messages.into()
             }
         })
