@@ -11,7 +11,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::change::NodeChange;
 use super::layers::Layers;
 use super::node_state::Contributor;
-use super::unit::{PlacedUnit, Unit};
+use super::unit::{Part, PlacedUnit, Unit};
 use super::{CompiledFlow, CompiledGroup, NodeState};
 use crate::node::NodeName;
 
@@ -102,7 +102,9 @@ pub(super) fn fill(unit: &Unit, placed: &PlacedUnit, states: &mut States) {
 
 /// Applies the differences between two versions of a unit.
 fn carry_over(contributor: &Contributor, old: &PlacedUnit, new: &PlacedUnit, states: &mut States) {
-    let (old, new) = (by_node(old), by_node(new));
+    let moved = moved_nodes(old, new);
+    let is_affected = |node: &NodeName| moved.as_ref().is_none_or(|it| it.contains(node));
+    let (old, new) = (by_node(old, is_affected), by_node(new, is_affected));
     let mut touched: BTreeSet<&NodeName> = old.keys().copied().collect();
     touched.extend(new.keys().copied());
     let nothing = Share::default();
@@ -144,11 +146,27 @@ fn carry_over(contributor: &Contributor, old: &PlacedUnit, new: &PlacedUnit, sta
     }
 }
 
-/// The flows and groups of a unit, by node.
-fn by_node(placed: &PlacedUnit) -> BTreeMap<&NodeName, Share<'_>> {
+/// Returns the nodes that have joined or left a part, as when a switch gets its first port on a
+/// node. `None` if the flows or groups of a part have changed too.
+fn moved_nodes<'a>(old: &'a PlacedUnit, new: &'a PlacedUnit) -> Option<BTreeSet<&'a NodeName>> {
+    let pairs = || old.parts.iter().zip(&new.parts);
+    let is_same =
+        old.parts.len() == new.parts.len() && pairs().all(|(old, new)| old.has_entries_of(new));
+    let differing = |(old, new): (&'a Part, &'a Part)| {
+        let [old, new] = [old, new].map(|part| BTreeSet::from_iter(&part.nodes));
+        Vec::from_iter(old.symmetric_difference(&new).copied())
+    };
+    is_same.then(|| pairs().flat_map(differing).collect())
+}
+
+/// The flows and groups of a unit on some nodes.
+fn by_node(
+    placed: &PlacedUnit,
+    is_wanted: impl Fn(&NodeName) -> bool,
+) -> BTreeMap<&NodeName, Share<'_>> {
     let mut by_node: BTreeMap<&NodeName, Share<'_>> = BTreeMap::new();
     for part in &placed.parts {
-        for node in &part.nodes {
+        for node in part.nodes.iter().filter(|node| is_wanted(node)) {
             let share = by_node.entry(node).or_default();
             share.flows.extend(&part.flows);
             let groups = part.groups.iter().map(|group| (group.id, group));

@@ -72,7 +72,8 @@ pub(crate) struct CompiledUnit {
     pub(crate) logical: Vec<LogicalFlow>,
     /// Sorted. Traces find the unit by them.
     pub(crate) clues: Box<[Clue]>,
-    pub(crate) flows: Vec<(Scope, Arc<CompiledFlow>)>,
+    /// Flows with an equal scope share it, because a scope takes eight words.
+    pub(crate) flows: Vec<(Arc<Scope>, Arc<CompiledFlow>)>,
     /// Flows that belong to a conjunctive match: the index in `flows`, and the match.
     pub(crate) conjunctions: Vec<(usize, Conjunction)>,
     pub(crate) groups: Vec<(Scope, Arc<CompiledGroup>)>,
@@ -112,11 +113,11 @@ impl PartialEq for PlacedUnit {
     fn eq(&self, other: &PlacedUnit) -> bool {
         self.shared == other.shared
             && self.parts.len() == other.parts.len()
-            && self.parts.iter().zip(&other.parts).all(|(one, two)| {
-                one.nodes == two.nodes
-                    && same(&one.flows, &two.flows)
-                    && same(&one.groups, &two.groups)
-            })
+            && self
+                .parts
+                .iter()
+                .zip(&other.parts)
+                .all(|(one, two)| one.nodes == two.nodes && one.has_entries_of(two))
     }
 }
 
@@ -154,6 +155,11 @@ pub(crate) struct Part {
 }
 
 impl Part {
+    /// Returns whether both parts have the same flows and groups, by address in memory.
+    pub(crate) fn has_entries_of(&self, other: &Part) -> bool {
+        same(&self.flows, &other.flows) && same(&self.groups, &other.groups)
+    }
+
     /// Releases spare capacity, because there are very many parts.
     pub(crate) fn shrunk(mut self) -> Part {
         self.flows.shrink_to_fit();

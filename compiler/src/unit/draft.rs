@@ -294,6 +294,9 @@ impl Finish<'_> {
                     reader.count_encoded();
                     Arc::new(flow)
                 });
+                let mut recent = self.unit.flows.iter().rev().take(RECENT_SCOPES);
+                let shared = recent.find(|(known, _)| **known == scope);
+                let scope = shared.map_or_else(|| Arc::new(scope), |(it, _)| Arc::clone(it));
                 self.unit.flows.push((scope, Arc::clone(flow)));
             }
             Err(error) => self.complain(reader, error.to_string()),
@@ -552,3 +555,6 @@ impl Names for ReaderNames<'_, '_> {
         tunnel_address(self.0, &NodeName::from(node))
     }
 }
+
+/// Number of preceding flows among which a flow looks for its scope. Some units have thousands.
+const RECENT_SCOPES: usize = 4;

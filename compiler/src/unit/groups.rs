@@ -24,43 +24,28 @@ use crate::pipeline::{DatapathKey, GroupId, PortKey, register, table};
 
 /// Adds the group of nodes that all nodes of the switch share.
 pub(super) fn compile_shared(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid) {
-    let Some(datapath) = datapath_key(reader, switch) else {
+    let Some(datapath) = begin(reader, draft, switch) else {
         return;
     };
-    draft.own(
-        "Logical_Switch",
-        switch,
-        &super::datapath_name(reader, switch),
-    );
     let nodes = reader.members(cell::NodesOfSwitch(switch));
-    let mut flood = Multicast {
-        draft,
-        at: Scope::On {
-            nodes: NodeSet::Switch(switch),
-            except: None,
-        },
-        datapath,
-        others: None,
-        here: None,
+    let all = Scope::On {
+        nodes: NodeSet::Switch(switch),
+        except: None,
     };
+    let mut flood = Multicast::new(draft, all, datapath);
     flood.add(GroupId::remote(datapath), copies(reader, nodes));
 }
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid, node: &NodeName) {
-    let Some(datapath) = datapath_key(reader, switch) else {
+    let Some(datapath) = begin(reader, draft, switch) else {
         return;
     };
-    draft.own(
-        "Logical_Switch",
-        switch,
-        &super::datapath_name(reader, switch),
-    );
     let uplink = Uplink::of(reader, switch, node);
     let mut ports = reader.members(cell::PortsAt(switch, node.clone()));
     let has_ports = !ports.is_empty();
     ports.extend(uplink.as_ref().map(|uplink| uplink.port));
     let ports = local_buckets(reader, switch, ports);
-    let mut flood = Multicast::new(draft, node, datapath);
+    let mut flood = Multicast::new(draft, Scope::At(node.clone()), datapath);
     let remote = GroupId::remote(datapath);
     flood.others = match reader.read(cell::FloodReach(switch)).copied() {
         None | Some(FloodReach::OwnNode) => None,
@@ -81,7 +66,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid, 
     flood.finish(PortKey::FLOOD, uplink.is_some());
     if let Some(asking) = reader.read(cell::AskingNodes(switch)).cloned() {
         let nodes = remote_buckets(reader, asking.iter().cloned(), node, None);
-        let mut learners = Multicast::new(draft, node, datapath);
+        let mut learners = Multicast::new(draft, Scope::At(node.clone()), datapath);
         let to_others = learners.add(GroupId::learners(datapath), nodes);
         neighbour::learn_from_ports(reader, draft, (switch, datapath), node, to_others);
     }
@@ -93,6 +78,13 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid, 
     unknown(reader, draft, switch, node, datapath, uplink.as_ref());
 }
 
+/// Makes the switch the owner of a draft, and returns its key.
+fn begin(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid) -> Option<DatapathKey> {
+    let name = super::datapath_name(reader, switch);
+    draft.own("Logical_Switch", switch, &name);
+    datapath_key(reader, switch)
+}
+
 /// Adds the groups and flows for ports that take unknown MACs.
 fn unknown(
     reader: &mut Reader<'_>,
@@ -102,13 +94,16 @@ fn unknown(
     datapath: DatapathKey,
     uplink: Option<&Uplink>,
 ) {
-    let mut ports = reader.members(cell::UnknownPortsAt(switch, node.clone()));
+    let nodes = reader.members(cell::NodesOfUnknown(switch));
+    let mut ports = match nodes.contains(node) {
+        true => reader.members(cell::UnknownPortsAt(switch, node.clone())),
+        false => Vec::new(),
+    };
     ports.extend(uplink.map(|uplink| uplink.port));
     let ports = local_buckets(reader, switch, ports);
-    let nodes = reader.members(cell::NodesOfUnknown(switch));
     let nodes = remote_buckets(reader, nodes, node, uplink);
     let is_bridged = !reader.is_empty(cell::LocalnetsOf(switch));
-    let mut unknown = Multicast::new(draft, node, datapath);
+    let mut unknown = Multicast::new(draft, Scope::At(node.clone()), datapath);
     unknown.others = unknown.add(GroupId::remote_unknown(datapath), nodes);
     unknown.here = unknown.add(GroupId::local_unknown(datapath), ports);
     unknown.finish(PortKey::UNKNOWN, is_bridged);
@@ -124,6 +119,10 @@ struct Uplink {
 
 impl Uplink {
     fn of(reader: &mut Reader<'_>, switch: Uuid, node: &NodeName) -> Option<Uplink> {
+        // Each read keeps a cell alive, so ask first what all nodes of the switch share.
+        if reader.is_empty(cell::LocalnetsOf(switch)) {
+            return None;
+        }
         let port = reader.first(cell::Uplink(switch, node.clone()))?;
         let read = reader.read(cell::SwitchPort(port));
         Some(Uplink {
@@ -145,10 +144,10 @@ struct Multicast<'a> {
 }
 
 impl<'a> Multicast<'a> {
-    fn new(draft: &'a mut Draft, node: &NodeName, datapath: DatapathKey) -> Multicast<'a> {
+    fn new(draft: &'a mut Draft, at: Scope, datapath: DatapathKey) -> Multicast<'a> {
         Multicast {
             draft,
-            at: Scope::At(node.clone()),
+            at,
             datapath,
             others: None,
             here: None,

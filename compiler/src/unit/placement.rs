@@ -121,7 +121,7 @@ fn part_of<'a, 'b>(scopes: &'b mut Vec<(&'a Scope, Part)>, scope: &'a Scope) -> 
 fn numbered(
     unit: &CompiledUnit,
     mut number: impl FnMut(Uuid) -> Option<u32>,
-) -> Option<Vec<(Scope, Arc<CompiledFlow>)>> {
+) -> Option<Vec<(Arc<Scope>, Arc<CompiledFlow>)>> {
     let mut flows = None;
     for (index, conjunction) in &unit.conjunctions {
         let (from, Some(to)) = (conjunction.number, number(conjunction.identity)) else {
@@ -152,7 +152,8 @@ fn resolve(reader: &mut Reader<'_>, scope: &Scope) -> BTreeSet<NodeName> {
     let relations = relations(scope, component);
     let mut nodes = BTreeSet::new();
     for relation in relations {
-        nodes.extend(nodes_in(reader.relation(relation)));
+        // Members are sorted, so this takes no search for each node.
+        nodes.append(&mut nodes_in(reader.relation(relation)).collect());
     }
     without_exception(nodes, scope)
 }
@@ -247,7 +248,7 @@ mod tests {
     use crate::key_table::KeyTable;
     use crate::lowering::Conjunction;
 
-    fn compiled(matches: Match, actions: Vec<Action>) -> (Scope, Arc<CompiledFlow>) {
+    fn compiled(matches: Match, actions: Vec<Action>) -> (Arc<Scope>, Arc<CompiledFlow>) {
         let (table, priority, cookie) = (8, 1, 0);
         let flow = Flow {
             table,
@@ -257,7 +258,7 @@ mod tests {
             actions,
         };
         (
-            Scope::Everywhere,
+            Arc::new(Scope::Everywhere),
             Arc::new(CompiledFlow::new(flow).unwrap()),
         )
     }
