@@ -90,7 +90,8 @@ pub struct Northbound {
     router_ports: BTreeMap<Uuid, Arc<LogicalRouterPort>>,
     router_port_names: BTreeMap<String, Uuid>,
     switches: BTreeMap<Uuid, Arc<LogicalSwitch>>,
-    switch_of: BTreeMap<Uuid, Uuid>,
+    /// Each port with a switch that lists it. By mistake, several may.
+    listings: BTreeSet<(Uuid, Uuid)>,
     /// Switch ports, by the router port that they are connected to.
     peers: BTreeMap<String, BTreeSet<Uuid>>,
     localnets: Arc<Localnets>,
@@ -222,7 +223,7 @@ impl Northbound {
     pub fn addressing(&self, port: &str) -> Option<Addressing> {
         let port = self.ports.get(self.port_names.get(port)?)?;
         let given = |key| port.external_ids.get(key).cloned();
-        let switch = self.switch_of.get(&port.uuid);
+        let switch = self.switch_of(port.uuid);
         let switch = switch.and_then(|switch| self.switches.get(switch));
         // The search for networks reads all ports of the switch, and given addresses need none.
         let networks = || match port.external_ids.contains_key(keys::ADDRESSES) {
@@ -265,10 +266,11 @@ impl Northbound {
     pub fn write_back(&mut self, progress: &Progress) -> Vec<Operation> {
         let mut operations = Vec::new();
         for uuid in &self.up_pending {
-            if let (Some(port), Some(up)) = (self.ports.get(uuid), self.up.get(uuid)) {
+            if let (true, Some(up)) = (self.ports.contains_key(uuid), self.up.get(uuid)) {
                 let with = |up| LogicalSwitchPort {
+                    uuid: *uuid,
                     up,
-                    ..LogicalSwitchPort::clone(port)
+                    ..LogicalSwitchPort::default()
                 };
                 let stored = with(self.stored_up.get(uuid).copied().flatten());
                 operations.extend(with(Some(*up)).update_from(&stored));
@@ -299,10 +301,17 @@ impl Northbound {
 
     fn apply_row(&mut self, change: RowChange, update: &mut Update) {
         let key = key_of(&change);
-        match &change.row {
+        let old = match &change.row {
             Some(row) => self.known.insert(key, row.clone()),
             None => self.known.remove(&key),
         };
+        if let (Some(old), Some(new), true) =
+            (old, &change.row, self.ports.contains_key(&change.uuid))
+            && *change.table == *LogicalSwitchPort::NAME
+            && let Some(up) = new_up(&old, new)
+        {
+            return self.store_up(change.uuid, Some(up));
+        }
         let typed = match Change::from_row_change(&change) {
             None => return,
             Some(Ok(typed)) => {
@@ -374,7 +383,6 @@ impl Northbound {
         update: &mut Update,
     ) -> Relevance {
         let old = self.ports.remove(&uuid);
-        self.stored_up.remove(&uuid);
         if let Some(peer) = old
             .as_ref()
             .and_then(|old| old.options.get(keys::ROUTER_PORT))
@@ -403,7 +411,6 @@ impl Northbound {
             }
         }
         if let Some(row) = row {
-            self.stored_up.insert(uuid, row.up);
             let same = old
                 .as_ref()
                 .filter(|old| without_up(old) == without_up(row));
@@ -429,13 +436,25 @@ impl Northbound {
         {
             self.answers_of_switch_of(uuid, update);
         }
+        match row {
+            Some(row) => self.store_up(uuid, row.up),
+            None => {
+                self.stored_up.remove(&uuid);
+                self.up_pending.remove(&uuid);
+            }
+        }
+        relevance
+    }
+
+    /// Records the value of `up` that the database has for a port.
+    fn store_up(&mut self, uuid: Uuid, stored: Option<bool>) {
+        self.stored_up.insert(uuid, stored);
         let wanted = self.up.get(&uuid).copied();
-        if wanted.is_some() && row.is_some_and(|row| row.up != wanted) {
+        if wanted.is_some() && stored != wanted {
             self.up_pending.insert(uuid);
         } else {
             self.up_pending.remove(&uuid);
         }
-        relevance
     }
 
     fn apply_localnet(
@@ -485,23 +504,41 @@ impl Northbound {
     }
 
     fn apply_switch(&mut self, uuid: Uuid, row: Option<&Arc<LogicalSwitch>>, update: &mut Update) {
-        if let Some(old) = self.switches.remove(&uuid) {
-            for port in &old.ports {
-                if self.switch_of.get(port) == Some(&uuid) {
-                    self.switch_of.remove(port);
-                }
-            }
+        let old = match row {
+            Some(row) => self.switches.insert(uuid, row.clone()),
+            None => self.switches.remove(&uuid),
+        };
+        let [before, after] = [old.as_ref(), row].map(|row| {
+            let ports = row.into_iter().flat_map(|row| &row.ports);
+            ports.copied().collect::<BTreeSet<Uuid>>()
+        });
+        for port in before.difference(&after) {
+            self.listings.remove(&(*port, uuid));
         }
-        if let Some(row) = row {
-            self.switch_of
-                .extend(row.ports.iter().map(|port| (*port, uuid)));
-            self.switches.insert(uuid, row.clone());
-            self.answers_of_switch(uuid, update);
+        let added = || after.difference(&before);
+        self.listings.extend(added().map(|port| (*port, uuid)));
+        // Most changes of a switch add or remove a pod, which changes no answer of another port.
+        let is_router = |port| self.ports.get(port).is_some_and(|port| port.kind == ROUTER);
+        let has_other_networks = old
+            .zip(row)
+            .is_none_or(|(old, new)| old.other_config != new.other_config)
+            || before.symmetric_difference(&after).any(is_router);
+        match has_other_networks {
+            true => self.answers_of_ports(after.iter(), update),
+            false => self.answers_of_ports(added(), update),
         }
     }
 
+    /// Returns the first switch that lists a port.
+    fn switch_of(&self, port: Uuid) -> Option<&Uuid> {
+        let mut listings = self
+            .listings
+            .range((port, Uuid::nil())..=(port, Uuid::max()));
+        listings.next().map(|(_, switch)| switch)
+    }
+
     fn answers_of_switch_of(&self, port: Uuid, update: &mut Update) {
-        if let Some(switch) = self.switch_of.get(&port) {
+        if let Some(switch) = self.switch_of(port) {
             self.answers_of_switch(*switch, update);
         }
     }
@@ -513,6 +550,10 @@ impl Northbound {
             .get(&switch)
             .into_iter()
             .flat_map(|switch| &switch.ports);
+        self.answers_of_ports(ports, update);
+    }
+
+    fn answers_of_ports<'a>(&self, ports: impl Iterator<Item = &'a Uuid>, update: &mut Update) {
         let derived = ports
             .filter_map(|port| self.ports.get(port))
             .filter(|port| {
@@ -525,8 +566,7 @@ impl Northbound {
 
     fn router_networks(&self, port: Uuid) -> Vec<String> {
         let switch = self
-            .switch_of
-            .get(&port)
+            .switch_of(port)
             .and_then(|switch| self.switches.get(switch));
         let siblings = switch
             .into_iter()
@@ -585,6 +625,14 @@ fn terms(port: &LogicalSwitchPort) -> Option<Terms> {
         requested_chassis: option(keys::REQUESTED_CHASSIS),
         version: option(keys::IFACE_ID_VER),
     })
+}
+
+/// Returns the value of `up`, if no other column of a port has changed. The controller's own write
+/// returns in this way for every port, and needs no typed row.
+fn new_up(old: &Row, new: &Row) -> Option<bool> {
+    let is_other = |(column, _): &(&Arc<str>, _)| !matches!(&***column, "up" | "_version");
+    let is_same = old.iter().filter(is_other).eq(new.iter().filter(is_other));
+    new.get("up").filter(|_| is_same)?.as_bool()
 }
 
 fn without_up(port: &LogicalSwitchPort) -> LogicalSwitchPort {

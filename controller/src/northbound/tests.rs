@@ -1,5 +1,6 @@
 //! Changes for the compiler when a database disconnects, returns, or returns empty.
 
+use weft_ovsdb::Set;
 use weft_schema::nb::LogicalRouter;
 
 use super::*;
@@ -102,4 +103,21 @@ fn an_nb_global_row_in_an_empty_database_does_not_delete_the_known_rows() {
     // In the same database, clients may delete all rows while the controller is disconnected.
     let update = northbound.apply(Event::Snapshot(vec![global(12, 8)]));
     assert_eq!(names(&update), ["gone"]);
+}
+
+#[test]
+fn one_more_port_of_a_switch_gets_an_answer_and_the_others_do_not() {
+    let port = |number: u128| row(LogicalSwitchPort::NAME, number, &format!("p{number}"));
+    let switch = |last: u128| {
+        let ports = Set::from_iter((10..=last).map(Uuid::from_u128));
+        RowChange {
+            row: Some(Arc::new(Row::new().with("ports", ports))),
+            ..row(LogicalSwitch::NAME, 2, "")
+        }
+    };
+    let mut northbound = Northbound::default();
+    let rows = (10..=50).map(port).chain([switch(49)]);
+    northbound.apply(Event::Snapshot(rows.collect()));
+    let update = northbound.apply(Event::Changes(vec![switch(50)]));
+    assert_eq!(update.answers, ["p50".into()].into());
 }
