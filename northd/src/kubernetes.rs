@@ -25,6 +25,7 @@ pub(crate) mod kubelet;
 mod listing;
 mod notes;
 mod optional;
+mod pod;
 mod recording;
 mod removal;
 mod revision;

@@ -197,6 +197,7 @@ impl From<core::Pod> for Object {
     }
 }
 
+// A field that is read here must also be in `kubernetes/pod.rs`.
 impl From<core::Pod> for Pod {
     fn from(pod: core::Pod) -> Self {
         let metadata = pod.metadata;

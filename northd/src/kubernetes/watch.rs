@@ -8,7 +8,7 @@
 use std::fmt::Debug;
 
 use futures::stream::{self, BoxStream, SelectAll, Stream, StreamExt as _};
-use k8s_openapi::api::core::v1::{Namespace, Node, Pod, Service};
+use k8s_openapi::api::core::v1::{Namespace, Node, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::serde::de::DeserializeOwned;
@@ -23,6 +23,7 @@ use weft_stream::internal::note_retry;
 use super::catalog::{Catalog, watch_catalog};
 use super::listing::Change;
 use super::optional::{Optional, Role, until_removed};
+use super::pod::SparsePod;
 use super::revision;
 use crate::index::{
     ClusterPolicy, FOREIGN_KINDS, ForeignKind, ForeignPolicy, NetworkDefinition, Object, PolicyKind,
@@ -59,7 +60,7 @@ pub(super) fn changes(client: &Client) -> SelectAll<BoxStream<'static, Revised>>
         follow(client, all(), |it: Namespace| {
             Object::Namespace(Box::new(it))
         }),
-        follow(client, all().fields(PODS), |it: Pod| it.into()),
+        follow(client, all().fields(PODS), |it: SparsePod| it.0.into()),
         follow(client, all(), |it: Service| Object::Service(Box::new(it))),
         follow(client, all(), |it: EndpointSlice| {
             Object::EndpointSlice(Box::new(it))
