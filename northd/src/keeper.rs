@@ -235,10 +235,32 @@ static INVALID_ROWS: LogLimit = LogLimit::new(10, Duration::from_secs(10));
 #[cfg(test)]
 mod tests {
     use weft_ovsdb::{Database, Server};
-    use weft_schema::nb;
+    use weft_schema::{RowId, Table as _, nb};
 
     use super::*;
     use crate::index::{Config, Index, Object};
+
+    #[tokio::test]
+    async fn a_switch_of_another_program_that_lists_a_group_of_northd_blocks_no_change() {
+        let server = Server::new(vec![Database::new(nb::database_schema())]);
+        let connection = Connection::local(&server, nb::DATABASE);
+        let group = nb::LoadBalancerGroup {
+            uuid: RowId::<nb::LoadBalancerGroup>::derived("cluster").uuid(),
+            name: "cluster".to_owned(),
+            load_balancer: Vec::new(),
+        };
+        let switch = nb::LogicalSwitch {
+            uuid: Uuid::max(),
+            load_balancer_group: vec![group.uuid],
+            ..nb::LogicalSwitch::default()
+        };
+        let rows = vec![group.insert(), switch.insert()];
+        connection.transact(rows).await.unwrap();
+        let mut keeper = Keeper::new(connection, None).await.unwrap();
+        let (event, none) = (keeper.next().await.unwrap(), &BTreeMap::new());
+        keeper.observe(event, none);
+        assert!(keeper.submit(none, Vec::new()).await);
+    }
 
     #[tokio::test]
     async fn an_event_about_an_earlier_transaction_does_not_repeat_a_later_one() {

@@ -177,7 +177,8 @@ impl Northbound {
                     }
                 }
                 None => {
-                    if let Some(actual) = actual.filter(|actual| is_owned(actual)) {
+                    if let Some(actual) = actual.filter(|it| is_owned(it) && !self.is_borrowed(it))
+                    {
                         plan.operations.extend(actual.deletion());
                         plan.after.insert(*uuid, None);
                     }
@@ -185,6 +186,21 @@ impl Northbound {
             }
         }
         plan
+    }
+
+    /// Returns whether a row of another program lists a group of load balancers. The database would
+    /// refuse to delete that group, and with it every other change in the transaction.
+    fn is_borrowed(&self, row: &NbRow) -> bool {
+        let NbRow::LoadBalancerGroup(group) = row else {
+            return false;
+        };
+        self.rows.values().any(|other| match other {
+            NbRow::LogicalSwitch(it) if !is_owned(other) => {
+                it.load_balancer_group.contains(&group.uuid)
+            }
+            NbRow::LogicalRouter(it) => it.load_balancer_group.contains(&group.uuid),
+            _ => false,
+        })
     }
 
     /// Notes that the operations of a plan were carried out.
@@ -218,9 +234,11 @@ impl Northbound {
         let members = |desired: &[Uuid], actual: &[Uuid]| {
             let is_ours = |member: &Uuid| self.rows.get(member).is_some_and(is_owned);
             let ours = desired.iter().filter(|member| !clashing.contains(member));
+            // Nearly all members are desired, and need no look-up among all rows.
+            let wanted: BTreeSet<&Uuid> = desired.iter().collect();
             let theirs = actual
                 .iter()
-                .filter(|member| !is_ours(member) && !desired.contains(member));
+                .filter(|member| !wanted.contains(member) && !is_ours(member));
             let mut members: Vec<Uuid> = ours.chain(theirs).copied().collect();
             members.sort_unstable();
             members
