@@ -131,6 +131,8 @@ pub struct Index {
     policies: Policies,
     problems: Problems,
     rows: Rows,
+    /// True if a translation since [`Index::take_nodes`] has found changed nodes.
+    has_other_nodes: bool,
 }
 
 impl Index {
@@ -161,6 +163,7 @@ impl Index {
             policies: Policies::default(),
             problems: Problems::default(),
             rows: Rows::default(),
+            has_other_nodes: true,
             settings,
         })
     }
@@ -261,6 +264,11 @@ impl Index {
         nodes
             .map(|(name, node)| (Arc::clone(name), node.addresses.clone()))
             .collect()
+    }
+
+    /// Returns [`Index::nodes`] at the first call, and later only if they may have changed.
+    pub(crate) fn take_nodes(&mut self) -> Option<BTreeMap<Arc<str>, Vec<IpAddr>>> {
+        std::mem::take(&mut self.has_other_nodes).then(|| self.nodes())
     }
 
     /// Changes between [`Records::Annotations`] and [`Records::Others`], and keeps all objects.

@@ -95,6 +95,7 @@ impl Index {
         if nodes.is_empty() {
             return;
         }
+        self.has_other_nodes = true;
         let mut unassigned = BTreeMap::from_iter(self.hosts.assign(&nodes));
         for node in &nodes {
             let (spans, mut problems) = self.hosts.pod_spans(node);
@@ -111,7 +112,12 @@ impl Index {
         }
         self.addresses.retry();
         self.policies.suspect_nodes();
-        self.addresses.suspect(self.pods.on_nodes(&nodes));
+        // Only a removed node takes addresses away. The search reads all pods.
+        let removed = nodes.iter().filter(|node| !self.hosts.has_node(node));
+        let removed: BTreeSet<Arc<str>> = removed.cloned().collect();
+        if !removed.is_empty() {
+            self.addresses.suspect(self.pods.on_nodes(&removed));
+        }
         self.services.suspect_nodes(&nodes, &self.labels);
     }
 

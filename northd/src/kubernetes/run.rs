@@ -360,8 +360,9 @@ impl Task {
                 let _ = self.events.try_send(Change::Reported(problem));
             }
         }
-        if let Some(sender) = &self.nodes {
-            let nodes = self.index.nodes();
+        if let Some(sender) = &self.nodes
+            && let Some(nodes) = self.index.take_nodes()
+        {
             sender.send_if_modified(|known| {
                 let is_changed = *known != nodes;
                 *known = nodes;

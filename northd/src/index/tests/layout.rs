@@ -62,7 +62,9 @@ fn the_first_pod_of_a_namespace_on_a_node_changes_only_its_port_and_its_switch()
     index.apply(pod("shop", "db", "n1", &[]));
     index.translate();
     index.apply(pod("shop", "web", "n2", &[]));
+    assert!(index.take_nodes().is_some());
     assert_eq!(index.translate().changes.len(), 2);
+    assert_eq!(index.take_nodes(), None, "a pod lists no nodes");
     let expected = [
         "office_app: 10.128.0.1/32",
         "shop_db: 10.128.1.1/32",
