@@ -13,7 +13,7 @@ use weft_ovsdb::Database;
 use weft_schema::{Table as _, nb};
 
 use crate::compile::OPTIONS;
-use crate::inputs::Nodes;
+use crate::inputs::{self, Nodes};
 use crate::report::Report;
 
 /// Measures the first pod of a namespace and its second one, from the object to flows.
@@ -21,7 +21,7 @@ pub(crate) fn first_pod(services: u32, namespaces: u32, report: &mut Report) -> 
     report.title(&format!(
         "a pod is added to {services} Services in {namespaces} namespaces on {NODES} nodes: object → flows"
     ))?;
-    let mut index = Index::new(Config {
+    let mut index = inputs::index(Config {
         hosts: Some(HostConfig::default()),
         ..Config::default()
     })?;

@@ -7,8 +7,18 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 use weft_compiler::pipeline::TUNNEL_OFPORT;
 use weft_compiler::{Binding, Input, Node, NodeName, Ofport};
-use weft_northd::index::{NbRow, RowDelta};
+use weft_northd::index::{Config, Index, NbRow, RowDelta};
+use weft_schema::internal::layout::{Layout, PodBlocks};
 use weft_schema::{keys, nb::Change};
+
+/// Returns an index with the layout of a new Kubernetes cluster.
+pub(crate) fn index(config: Config) -> Result<Index> {
+    let layout = Layout {
+        pod_blocks: PodBlocks::OfNode,
+        has_multicast: false,
+    };
+    Ok(weft_northd::internal::index_with(config, layout)?)
+}
 
 /// Nodes on which every port that requests them is attached at once.
 #[derive(Default)]
@@ -28,14 +38,16 @@ impl Nodes {
         Ok(Input::Node(name.into(), Some(node)))
     }
 
-    /// Passes on the inputs for new and changed rows, and the bindings of their ports.
+    /// Passes on the inputs for changed rows, and the bindings of new ports.
     pub(crate) fn convert(
         &mut self,
         changes: Vec<RowDelta>,
         mut apply: impl FnMut(Input),
     ) -> Result<()> {
-        for row in changes.into_iter().filter_map(|change| change.new) {
-            if let NbRow::LogicalSwitchPort(port) = &row
+        for RowDelta { old, new, .. } in changes {
+            let (is_new, exists) = (old.is_none(), new.is_some());
+            let Some(row) = new.or(old) else { continue };
+            if let (NbRow::LogicalSwitchPort(port), true) = (&row, is_new)
                 && let Some(node) = port.options.get(keys::REQUESTED_CHASSIS)
                 && let Some(last) = self.last_ofports.get_mut(node)
             {
@@ -47,23 +59,25 @@ impl Nodes {
                 };
                 apply(Input::Binding(port.name.as_str().into(), Some(binding)));
             }
-            apply(Input::Nb(change_of(row)));
+            apply(Input::Nb(change_of(row, exists)));
         }
         Ok(())
     }
 }
 
-fn change_of(row: NbRow) -> Change {
+fn change_of(row: NbRow, exists: bool) -> Change {
     let uuid = row.uuid();
     match row {
-        NbRow::LogicalSwitch(row) => Change::LogicalSwitch(uuid, Some(row)),
-        NbRow::LogicalSwitchPort(row) => Change::LogicalSwitchPort(uuid, Some(row)),
-        NbRow::LogicalRouter(row) => Change::LogicalRouter(uuid, Some(row)),
-        NbRow::LogicalRouterPort(row) => Change::LogicalRouterPort(uuid, Some(row)),
-        NbRow::LogicalRouterStaticRoute(row) => Change::LogicalRouterStaticRoute(uuid, Some(row)),
-        NbRow::LoadBalancer(row) => Change::LoadBalancer(uuid, Some(row)),
-        NbRow::LoadBalancerGroup(row) => Change::LoadBalancerGroup(uuid, Some(row)),
-        NbRow::PortGroup(row) => Change::PortGroup(uuid, Some(row)),
-        NbRow::Acl(row) => Change::Acl(uuid, Some(row)),
+        NbRow::LogicalSwitch(row) => Change::LogicalSwitch(uuid, exists.then_some(row)),
+        NbRow::LogicalSwitchPort(row) => Change::LogicalSwitchPort(uuid, exists.then_some(row)),
+        NbRow::LogicalRouter(row) => Change::LogicalRouter(uuid, exists.then_some(row)),
+        NbRow::LogicalRouterPort(row) => Change::LogicalRouterPort(uuid, exists.then_some(row)),
+        NbRow::LogicalRouterStaticRoute(row) => {
+            Change::LogicalRouterStaticRoute(uuid, exists.then_some(row))
+        }
+        NbRow::LoadBalancer(row) => Change::LoadBalancer(uuid, exists.then_some(row)),
+        NbRow::LoadBalancerGroup(row) => Change::LoadBalancerGroup(uuid, exists.then_some(row)),
+        NbRow::PortGroup(row) => Change::PortGroup(uuid, exists.then_some(row)),
+        NbRow::Acl(row) => Change::Acl(uuid, exists.then_some(row)),
     }
 }

@@ -18,6 +18,8 @@ mod cluster;
 mod compile;
 mod connections;
 mod controller;
+#[cfg(test)]
+mod guards;
 mod inputs;
 mod inspect;
 mod machine;

@@ -11,7 +11,7 @@ use weft_northd::index::{Config, Index, NbRow, Object, RowDelta};
 use weft_schema::keys;
 
 use crate::compile::OPTIONS;
-use crate::inputs::Nodes;
+use crate::inputs::{self, Nodes};
 use crate::process;
 use crate::report::{Report, milliseconds};
 
@@ -124,7 +124,7 @@ pub(crate) fn peers(report: &mut Report) -> Result<()> {
 }
 
 fn index(nodes: u32) -> Result<Index> {
-    let mut index = Index::new(Config::default())?;
+    let mut index = inputs::index(Config::default())?;
     let nodes: Vec<String> = (0..nodes).map(|number| format!("n{number}")).collect();
     index.set_nodes(nodes.iter().map(String::as_str));
     Ok(index)

@@ -40,6 +40,17 @@ pub mod internal {
     pub use crate::kubernetes::run::{Replica, run_replica};
     pub use crate::standalone::run::run_from_files;
 
+    /// Like [`Index::new`](crate::index::Index::new), with a layout.
+    ///
+    /// # Errors
+    /// The networks of the configuration cannot be used.
+    pub fn index_with(
+        config: crate::index::Config,
+        layout: weft_schema::internal::layout::Layout,
+    ) -> Result<crate::index::Index, crate::index::ConfigError> {
+        crate::index::Index::with(config, layout, Vec::new())
+    }
+
     /// Returns how far a migration from another network is, and its next step. `None` without one.
     #[must_use]
     pub fn migration_progress(index: &crate::index::Index) -> Option<String> {

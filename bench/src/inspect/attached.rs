@@ -13,11 +13,11 @@ use weft_compiler::{Compiler, Input, NodeName};
 use weft_e2e::browser::Browser;
 use weft_inspect::snapshot::Counters;
 use weft_inspect::{Observer, Query, metrics};
-use weft_northd::index::{Config, Index, Object};
+use weft_northd::index::{Config, Object};
 
 use super::{Prompt, ROUNDS, objects, time};
 use crate::compile::OPTIONS;
-use crate::inputs::Nodes;
+use crate::inputs::{self, Nodes};
 use crate::report::Report;
 
 pub(super) async fn measure(weft: &Path, nodes: usize, report: &mut Report) -> Result<()> {
@@ -95,7 +95,7 @@ async fn paint(prompt: &Prompt<'_>, report: &mut Report) -> Result<()> {
 
 fn cluster(count: usize) -> Result<(Observer, Compiler)> {
     let names = Vec::from_iter((1..=count).map(|number| NodeName::from(format!("n{number}"))));
-    let mut index = Index::new(Config::default())?;
+    let mut index = inputs::index(Config::default())?;
     index.set_nodes(names.iter().map(NodeName::as_str));
     for object in (0..count).flat_map(|number| objects(number, count)) {
         index.apply(match object["kind"].as_str() {
