@@ -281,13 +281,13 @@ pub(crate) fn new_pod_answers(cluster: &Cluster, from: &Place, node: &str) -> Re
     late_pod_answers(cluster, from)
 }
 
-fn late_pod(cluster: &Cluster, node: &str) -> Result<()> {
+pub(crate) fn late_pod(cluster: &Cluster, node: &str) -> Result<()> {
     cluster.kubectl("delete pod -n shop late --ignore-not-found")?;
     cluster.apply(&LATE.replace("NODE", node))
 }
 
 /// Waits until the pod is ready and answers, then deletes it.
-fn late_pod_answers(cluster: &Cluster, from: &Place) -> Result<()> {
+pub(crate) fn late_pod_answers(cluster: &Cluster, from: &Place) -> Result<()> {
     cluster.wait("wait -n shop --for=condition=Ready pod/late")?;
     let address = cluster.kubectl("get pod -n shop late -o jsonpath={.status.podIP}")?;
     answers(cluster, from, &address)?;
