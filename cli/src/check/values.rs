@@ -52,13 +52,13 @@ impl Values {
             explicit: BTreeMap::new(),
             is_upgrade: cluster.has_weft(),
         };
-        for (name, value) in installed(cluster) {
-            if values.get(&name).as_ref() != Some(&value) {
-                values.explicit.insert(name, value);
+        let kept = installed(cluster);
+        for (name, value) in &kept {
+            if values.get(name).as_ref() != Some(value) {
+                values.explicit.insert(name.clone(), value.clone());
             }
         }
         // The profile may be new to an installed weft, and must not change what that has left unset.
-        let kept = installed(cluster);
         for name in profile.values.keys().filter(|_| cluster.has_weft()) {
             if !kept.contains_key(name) {
                 values.set(name, default_of(name).to_owned());
