@@ -18,9 +18,12 @@ pub const SHARDS: usize = 256;
 /// See the [module](self).
 #[derive(Debug)]
 pub struct SharedMap<K, V> {
-    shards: Arc<[Option<Arc<Shard<K, V>>>; SHARDS]>,
+    shards: Arc<[Shared<K, V>; SHARDS]>,
     len: usize,
 }
+
+/// `None` if the shard has never had an entry.
+type Shared<K, V> = Option<Arc<Shard<K, V>>>;
 
 #[derive(Debug)]
 struct Shard<K, V> {
@@ -202,7 +205,7 @@ fn compare<'a, K: Ord, V>(
     differences.extend(new.iter().map(|it| (&it.key, None, Some(&it.value))));
 }
 
-fn slots<K, V>(shard: &Option<Arc<Shard<K, V>>>) -> &[Slot<K, V>] {
+fn slots<K, V>(shard: &Shared<K, V>) -> &[Slot<K, V>] {
     shard.as_ref().map_or(&[], |shard| &shard.slots)
 }
 
