@@ -117,11 +117,24 @@ spec:
         })
     };
     let places: Result<Vec<Place>> = nodes.iter().enumerate().map(place).collect();
+    let places = places?;
+    resolve_neighbours(cluster, &places)?;
     Ok(Shop {
-        places: places?,
+        places,
         service: cluster_ip(cluster, "web", 0)?,
         service6: cluster_ip(cluster, "web", 1)?,
     })
+}
+
+/// Sends a ping each way between all nodes. The userspace datapath loses the first packet to a node,
+/// because it has to resolve that node's address (docs/datapaths.md).
+fn resolve_neighbours(cluster: &Cluster, places: &[Place]) -> Result<()> {
+    let ping = |to: &Place| format!("ping -c 1 -W 1 {} || true\n", to.pod_address);
+    let script: String = places.iter().map(ping).collect();
+    for from in places {
+        cluster.in_pod("shop", &from.pod, &script)?;
+    }
+    Ok(())
 }
 
 fn cluster_ip(cluster: &Cluster, service: &str, family: usize) -> Result<String> {
