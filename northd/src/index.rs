@@ -379,7 +379,7 @@ impl Index {
         let name = metadata.name.as_deref().unwrap_or_default();
         if let Some(network) = NetworkId::attachment(namespace_of(metadata), name) {
             let declared = Declaration::of_attachment(&network, &definition.spec.config);
-            self.pods.suspect_users_of(&network);
+            self.pods.mark_users_dirty(&network);
             self.networks.declare(network, declared);
         }
     }

@@ -108,7 +108,7 @@ impl Keeper {
             Wake::Event(event) => event,
             Wake::Retry => {
                 self.retry.at = None;
-                return self.northbound.suspect_all(desired);
+                return self.northbound.mark_all_dirty(desired);
             }
         };
         match &event {
@@ -142,13 +142,13 @@ impl Keeper {
     }
 
     /// Notes that the index has changed these rows.
-    pub(crate) fn suspect(&mut self, rows: impl IntoIterator<Item = Uuid>) {
-        self.northbound.suspect(rows);
+    pub(crate) fn mark_dirty(&mut self, rows: impl IntoIterator<Item = Uuid>) {
+        self.northbound.mark_dirty(rows);
     }
 
     /// Notes that any row may have changed.
-    pub(crate) fn suspect_all(&mut self, desired: &BTreeMap<Uuid, NbRow>) {
-        self.northbound.suspect_all(desired);
+    pub(crate) fn mark_all_dirty(&mut self, desired: &BTreeMap<Uuid, NbRow>) {
+        self.northbound.mark_all_dirty(desired);
     }
 
     /// Submits what is missing, together with other operations, as one transaction. Does nothing while it waits to retry a failed one. Returns whether the
@@ -278,11 +278,11 @@ mod tests {
         for desired in [all, none] {
             let event = keeper.next().await.unwrap();
             keeper.observe(event, desired);
-            keeper.suspect_all(desired);
+            keeper.mark_all_dirty(desired);
             assert!(keeper.submit(desired, Vec::new()).await);
         }
         let deletion = keeper.next().await.unwrap();
-        keeper.suspect_all(all);
+        keeper.mark_all_dirty(all);
         assert!(keeper.submit(all, Vec::new()).await);
         keeper.observe(deletion, all);
         assert!(keeper.submit(all, Vec::new()).await);

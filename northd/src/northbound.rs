@@ -29,7 +29,7 @@ pub(crate) struct Northbound {
     /// Rows by table and name, for tables with unique names. A clash is noticed before the database refuses the transaction.
     port_names: BTreeMap<(&'static str, String), Uuid>,
     /// Rows that may differ from the index.
-    suspects: BTreeSet<Uuid>,
+    dirty: BTreeSet<Uuid>,
     /// True after the first snapshot.
     is_known: bool,
     /// True if the last plan found a row of another program with the name of one of northd's.
@@ -68,7 +68,7 @@ impl Northbound {
     ) -> Vec<ColumnError> {
         let changes = match event {
             Event::Snapshot(changes) => {
-                self.suspect_all(desired);
+                self.mark_all_dirty(desired);
                 self.rows.clear();
                 self.port_names.clear();
                 self.is_known = true;
@@ -79,11 +79,11 @@ impl Northbound {
         };
         if self.has_clashes && !changes.is_empty() {
             // The name may be free now. Then the port is written, and all rows that refer to it.
-            self.suspect_all(desired);
+            self.mark_all_dirty(desired);
         }
         let mut errors = Vec::new();
         for change in changes {
-            self.suspects.insert(change.uuid);
+            self.dirty.insert(change.uuid);
             match NbRow::read(&change) {
                 Ok(row) => self.put(change.uuid, row),
                 Err(error) => {
@@ -140,21 +140,21 @@ impl Northbound {
     }
 
     /// Compares these rows again in the next plan.
-    pub(crate) fn suspect(&mut self, rows: impl IntoIterator<Item = Uuid>) {
-        self.suspects.extend(rows);
+    pub(crate) fn mark_dirty(&mut self, rows: impl IntoIterator<Item = Uuid>) {
+        self.dirty.extend(rows);
     }
 
     /// Compares all rows again in the next plan.
-    pub(crate) fn suspect_all(&mut self, desired: &BTreeMap<Uuid, NbRow>) {
-        self.suspects.extend(self.rows.keys());
-        self.suspects.extend(desired.keys());
+    pub(crate) fn mark_all_dirty(&mut self, desired: &BTreeMap<Uuid, NbRow>) {
+        self.dirty.extend(self.rows.keys());
+        self.dirty.extend(desired.keys());
     }
 
-    /// Computes what is missing for the suspects.
+    /// Computes the operations that bring the dirty rows up to date.
     pub(crate) fn plan(&self, desired: &BTreeMap<Uuid, NbRow>) -> Plan {
         let mut plan = Plan::default();
         let mut clashing = BTreeSet::new();
-        for row in self.suspects.iter().filter_map(|uuid| desired.get(uuid)) {
+        for row in self.dirty.iter().filter_map(|uuid| desired.get(uuid)) {
             let name = (row.table(), row.name().to_owned());
             let holder = self
                 .port_names
@@ -165,7 +165,7 @@ impl Northbound {
                 plan.clashes.push(name);
             }
         }
-        for uuid in &self.suspects {
+        for uuid in &self.dirty {
             let actual = self.rows.get(uuid);
             match desired.get(uuid).filter(|_| !clashing.contains(uuid)) {
                 Some(row) if clashing.is_empty() && actual == Some(row) => {}
@@ -205,7 +205,7 @@ impl Northbound {
 
     /// Notes that the operations of a plan were carried out.
     pub(crate) fn carried_out(&mut self, plan: Plan) {
-        self.suspects.clear();
+        self.dirty.clear();
         self.has_clashes = !plan.clashes.is_empty();
         for (uuid, row) in plan.after {
             self.put(uuid, row);

@@ -206,7 +206,7 @@ impl Stored {
         };
         let found =
             DatabaseSchema::from_json(&found).map_err(|error| no_database(error.to_string()))?;
-        judge(path, &found, &schema)?;
+        check_schema(path, &found, &schema)?;
         let mut database = Database::new(found);
         let replayed = replay(&mut database, bytes, start);
         let mut file =
@@ -340,7 +340,7 @@ fn keep(path: &Path, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Refuses the file of another database, or of a newer schema.
-fn judge(
+fn check_schema(
     path: &Path,
     found: &DatabaseSchema,
     expected: &DatabaseSchema,

@@ -52,7 +52,7 @@ pub(crate) struct Addresses {
     /// Identities that ports had before a restart, by UUID of the port.
     identities: BTreeMap<Uuid, String>,
     /// Ports that may need another address, some more than once.
-    suspects: Vec<PortId>,
+    dirty: Vec<PortId>,
     /// Ports that have no address, or not the one that their pod asks for. They are tried again when an address was released.
     waiting: BTreeSet<PortId>,
     has_released: bool,
@@ -94,7 +94,7 @@ impl Addresses {
             networks: HashMap::new(),
             records: BTreeMap::new(),
             identities: BTreeMap::new(),
-            suspects: Vec::new(),
+            dirty: Vec::new(),
             waiting: BTreeSet::new(),
             has_released: false,
             unstored: BTreeSet::new(),
@@ -176,7 +176,7 @@ impl Addresses {
                 interface,
             };
             self.release(&port);
-            self.suspects.push(port);
+            self.dirty.push(port);
         }
         if let Some(space) = self.networks.remove(network)
             && let Some(domain) = self.domains.get_mut(&space.spec.router)
@@ -187,12 +187,12 @@ impl Addresses {
     }
 
     /// Looks at these ports again at the next [`Addresses::assign`].
-    pub(crate) fn suspect(&mut self, ports: impl IntoIterator<Item = PortId>) {
-        self.suspects.extend(ports);
+    pub(crate) fn mark_dirty(&mut self, ports: impl IntoIterator<Item = PortId>) {
+        self.dirty.extend(ports);
     }
 
     /// Compares the assignments of these ports again with what their pods have stored.
-    pub(crate) fn suspect_stored(&mut self, ports: impl IntoIterator<Item = PortId>) {
+    pub(crate) fn mark_stored_dirty(&mut self, ports: impl IntoIterator<Item = PortId>) {
         self.unstored.extend(ports);
     }
 
@@ -209,7 +209,7 @@ impl Addresses {
                 let both = self.allocation(&port).zip(stored);
                 if !both.is_some_and(|(has, stored)| has.is(stored)) {
                     self.unstored.insert(port.clone());
-                    self.suspects.push(port);
+                    self.dirty.push(port);
                 }
             }
         }

@@ -38,7 +38,7 @@ pub(crate) struct Networks {
     /// Routers that got or lost a subnet in this translation.
     resized: BTreeSet<Arc<str>>,
     /// Networks with changes of their object or pods.
-    suspects: BTreeSet<NetworkId>,
+    dirty: BTreeSet<NetworkId>,
 }
 
 /// A network that has an object or pods.
@@ -70,7 +70,7 @@ impl Networks {
             subnets: BTreeMap::new(),
             multicast: HashMap::new(),
             resized: BTreeSet::new(),
-            suspects: BTreeSet::new(),
+            dirty: BTreeSet::new(),
         }
     }
 
@@ -79,7 +79,7 @@ impl Networks {
         let entry = self.entries.entry(network.clone()).or_default();
         if entry.declared.as_ref() != Some(&declaration) {
             entry.declared = Some(declaration);
-            self.suspects.insert(network);
+            self.dirty.insert(network);
         }
     }
 
@@ -87,15 +87,15 @@ impl Networks {
     pub(crate) fn withdraw(&mut self, network: &NetworkId) {
         let entry = self.entries.get_mut(network);
         if entry.is_some_and(|entry| entry.declared.take().is_some()) {
-            self.suspects.insert(network.clone());
+            self.dirty.insert(network.clone());
         }
     }
 
     /// Checks these networks in the next [`Networks::translate`], because their pods have changed.
-    pub(crate) fn suspect(&mut self, networks: BTreeSet<NetworkId>) {
+    pub(crate) fn mark_dirty(&mut self, networks: BTreeSet<NetworkId>) {
         for network in networks {
             self.entries.entry(network.clone()).or_default();
-            self.suspects.insert(network);
+            self.dirty.insert(network);
         }
     }
 
@@ -104,7 +104,7 @@ impl Networks {
         self.settings = Arc::clone(settings);
         for (network, entry) in &self.entries {
             if self.wanted(network, pods).and_then(Result::ok) != entry.spec {
-                self.suspects.insert(network.clone());
+                self.dirty.insert(network.clone());
             }
         }
     }
@@ -167,7 +167,7 @@ impl Networks {
         problems: &mut Problems,
     ) -> NetworkChanges {
         let mut changes = NetworkChanges {
-            networks: std::mem::take(&mut self.suspects),
+            networks: std::mem::take(&mut self.dirty),
             ..NetworkChanges::default()
         };
         let mut is_any_removed = false;
@@ -280,7 +280,7 @@ impl Networks {
             network: network.clone(),
             interface: interface.clone(),
         });
-        addresses.suspect(ports);
+        addresses.mark_dirty(ports);
         let router = Arc::clone(&spec.router);
         let networks = self.on_router.entry(Arc::clone(&router)).or_default();
         networks.insert(network.clone());

@@ -241,7 +241,7 @@ impl Pods {
     }
 
     /// Notes that weft or another plugin may provide a network now. The rows of its pods name only the interfaces that weft provides.
-    pub(crate) fn suspect_users_of(&mut self, network: &NetworkId) {
+    pub(crate) fn mark_users_dirty(&mut self, network: &NetworkId) {
         let pods = self.secondary.iter();
         let users = pods.filter(|(_, networks)| networks.values().any(|it| it == network));
         let users = users.map(|(pod, _)| pod.clone());

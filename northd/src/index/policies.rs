@@ -52,7 +52,7 @@ pub(crate) struct Policies {
     /// Pods with other named ports than before.
     renamed: BTreeSet<PodId>,
     /// Policies to look at again, some more than once.
-    suspects: Vec<PolicyId>,
+    dirty: Vec<PolicyId>,
     /// ACL rows that may have changed, in the order of their changes.
     changed: Vec<(Uuid, Option<NbRow>)>,
     /// Routers that have networks. Policies of administrators apply to all of them.
@@ -120,7 +120,7 @@ impl Policies {
         {
             if entry.problems != problems {
                 entry.problems = problems;
-                self.suspects.push(id);
+                self.dirty.push(id);
             }
             return;
         }
@@ -155,7 +155,7 @@ impl Policies {
         entry.flows = entry.estimate(&id.namespace, &self.naming);
         self.budget.replace(&id.namespace, 0, entry.flows);
         self.entries.insert(id.clone(), Box::new(entry));
-        self.suspects.push(id);
+        self.dirty.push(id);
     }
 
     pub(crate) fn remove(&mut self, id: &PolicyId, labels: &mut Labels, problems: &mut Problems) {
@@ -205,10 +205,10 @@ impl Policies {
     }
 
     /// Looks again at policies that name nodes.
-    pub(crate) fn suspect_nodes(&mut self) {
+    pub(crate) fn mark_node_policies_dirty(&mut self) {
         let entries = self.entries.iter();
         let naming = entries.filter(|(_, entry)| entry.spec.names_nodes());
-        self.suspects.extend(naming.map(|(id, _)| id.clone()));
+        self.dirty.extend(naming.map(|(id, _)| id.clone()));
     }
 
     /// Brings rows up to date. `selected`: pods that selectors have begun or ceased to match. `networks` and `ports`: those that may have changed.
@@ -226,7 +226,7 @@ impl Policies {
                 self.routers = routers;
                 let ids = self.entries.keys();
                 let of_cluster = ids.filter(|id| id.kind != PolicyKind::Network);
-                self.suspects.extend(of_cluster.cloned());
+                self.dirty.extend(of_cluster.cloned());
             }
         }
         if networks.iter().any(|it| matches!(it, NetworkId::Tenant(_))) {
@@ -234,7 +234,7 @@ impl Policies {
                 .entries
                 .iter()
                 .filter(|(_, it)| it.spec.names_networks());
-            self.suspects.extend(naming.map(|(id, _)| id.clone()));
+            self.dirty.extend(naming.map(|(id, _)| id.clone()));
         }
         for network in networks {
             if let NetworkId::Namespace(namespace) | NetworkId::Tenant(namespace) = network {
@@ -242,7 +242,7 @@ impl Policies {
                     .entries
                     .range(PolicyId::all_in(namespace))
                     .map(|(id, _)| id);
-                self.suspects.extend(policies.cloned());
+                self.dirty.extend(policies.cloned());
             }
         }
         let labels = cluster.labels;
@@ -269,10 +269,10 @@ impl Policies {
                 self.groups.update(*selector, pod, cluster);
             }
         }
-        for namespace in self.budget.take_disputed() {
+        for namespace in self.budget.take_dirty() {
             self.share_flows(&namespace);
         }
-        for id in BTreeSet::from_iter(std::mem::take(&mut self.suspects)) {
+        for id in BTreeSet::from_iter(std::mem::take(&mut self.dirty)) {
             self.draft(&id, cluster, problems);
         }
         self.groups.fill(cluster);
@@ -284,7 +284,7 @@ impl Policies {
             let flows = entry.estimate(&id.namespace, &self.naming);
             let before = std::mem::replace(&mut entry.flows, flows);
             self.budget.replace(&id.namespace, before, flows);
-            self.suspects.push(id);
+            self.dirty.push(id);
         }
     }
 
@@ -300,7 +300,7 @@ impl Policies {
             let rest = left.checked_sub(entry.flows);
             left = rest.unwrap_or(left);
             if std::mem::replace(&mut entry.fits, rest.is_some()) != entry.fits {
-                self.suspects.push(id.clone());
+                self.dirty.push(id.clone());
             }
         }
     }

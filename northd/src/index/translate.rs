@@ -38,9 +38,9 @@ impl Index {
         let mut touched = Touched::default();
         self.translate_nodes();
         let pods = self.pods.take_changes();
-        self.networks.suspect(pods.networks);
-        self.addresses.suspect(pods.requests);
-        self.addresses.suspect_stored(pods.stored);
+        self.networks.mark_dirty(pods.networks);
+        self.addresses.mark_dirty(pods.requests);
+        self.addresses.mark_stored_dirty(pods.stored);
 
         let networks = self
             .networks
@@ -111,12 +111,12 @@ impl Index {
             self.problems.set(Subject::Node(Arc::clone(node)), problems);
         }
         self.addresses.retry();
-        self.policies.suspect_nodes();
+        self.policies.mark_node_policies_dirty();
         // Only a removed node takes addresses away. The search reads all pods.
         let removed = nodes.iter().filter(|node| !self.hosts.has_node(node));
         let removed: BTreeSet<Arc<str>> = removed.cloned().collect();
         if !removed.is_empty() {
-            self.addresses.suspect(self.pods.on_nodes(&removed));
+            self.addresses.mark_dirty(self.pods.on_nodes(&removed));
         }
         self.services.suspect_nodes(&nodes, &self.labels);
     }

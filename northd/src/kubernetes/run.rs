@@ -248,7 +248,7 @@ impl Task {
                 self.report_problems();
                 if !std::mem::replace(&mut self.has_compared, true) {
                     // Rows of objects that were deleted before this index started are not among its changes.
-                    self.keeper.suspect_all(self.index.rows());
+                    self.keeper.mark_all_dirty(self.index.rows());
                 }
                 let revision = self.revision.as_ref().map(Revision::operations);
                 let rows = self.index.rows();
@@ -334,7 +334,7 @@ impl Task {
             );
         }
         self.keeper
-            .suspect(translation.changes.iter().map(|change| change.uuid));
+            .mark_dirty(translation.changes.iter().map(|change| change.uuid));
         if self.is_leader {
             for note in translation.notes {
                 self.notes.want(note);

@@ -235,7 +235,7 @@ impl Task {
             );
         }
         self.keeper
-            .suspect(translation.changes.iter().map(|change| change.uuid));
+            .mark_dirty(translation.changes.iter().map(|change| change.uuid));
         problems.extend(self.index.diagnostics().map(|problem| {
             let file = problem
                 .object

@@ -33,20 +33,20 @@ impl Addresses {
         hosts: &Hosts,
         labels: &Labels,
     ) -> Vec<(PortId, Result<(), Unassigned>)> {
-        let mut suspects = BTreeSet::from_iter(std::mem::take(&mut self.suspects));
+        let mut dirty = BTreeSet::from_iter(std::mem::take(&mut self.dirty));
         if std::mem::take(&mut self.has_released) {
-            suspects.append(&mut self.waiting);
+            dirty.append(&mut self.waiting);
         }
-        for port in &suspects {
+        for port in &dirty {
             if !self.is_kept(port, pods, hosts) {
                 self.release(port);
             }
         }
         if std::mem::take(&mut self.has_released) {
-            suspects.append(&mut self.waiting);
+            dirty.append(&mut self.waiting);
         }
         let mut order: [Vec<PortId>; 5] = Default::default();
-        for port in suspects {
+        for port in dirty {
             let interface = pods.interface(&port);
             let request = interface.and_then(|it| it.request.as_ref().ok());
             let asks = request.is_some_and(|it| !it.addresses.is_empty());

@@ -35,7 +35,7 @@ impl Networks {
         let networks = [NetworkId::Namespace, NetworkId::Tenant].map(|id| id(Arc::clone(name)));
         let networks = networks.into_iter();
         let known = networks.filter(|network| self.entries.contains_key(network));
-        self.suspects.extend(known);
+        self.dirty.extend(known);
     }
 
     /// Returns whether broadcast and multicast of a network stay on the sender's node.

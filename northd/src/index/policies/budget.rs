@@ -17,7 +17,7 @@ use crate::index::labels::PodSelector;
 pub(super) struct Budget {
     asked: HashMap<Arc<str>, usize>,
     /// Namespaces that were above the limit before or after a change.
-    disputed: BTreeSet<Arc<str>>,
+    dirty: BTreeSet<Arc<str>>,
 }
 
 impl Budget {
@@ -29,13 +29,13 @@ impl Budget {
             self.asked.insert(Arc::clone(namespace), now);
         }
         if before.max(now) > NAMESPACE_FLOWS && !namespace.is_empty() {
-            self.disputed.insert(Arc::clone(namespace));
+            self.dirty.insert(Arc::clone(namespace));
         }
     }
 
     /// Namespaces in which other policies may fit than at the last call.
-    pub(super) fn take_disputed(&mut self) -> BTreeSet<Arc<str>> {
-        std::mem::take(&mut self.disputed)
+    pub(super) fn take_dirty(&mut self) -> BTreeSet<Arc<str>> {
+        std::mem::take(&mut self.dirty)
     }
 }
 

@@ -165,7 +165,7 @@ impl Drafting<'_, '_> {
         let name = number.to_string();
         if numbered.as_ref().is_none_or(|ports| !ports.is_empty()) {
             let ports = numbered.as_deref().map(ports_text);
-            self.judge(about, &name, rule.peers.as_deref(), ports, None, verdict);
+            self.add_for_peers(about, &name, rule.peers.as_deref(), ports, None, verdict);
         }
         // A name may stand for other numbers in each pod. So each set of numbers gets an ACL of its own, for the pods that have it.
         for port in ports.into_iter().flatten() {
@@ -189,7 +189,7 @@ impl Drafting<'_, '_> {
             for port in numbers(self.selector) {
                 let ports = ports_text(&port.ranges());
                 let (name, about) = (with(&port), self.group(self.selector, Some(port)));
-                self.judge(about, &name, peers, Some(ports), None, verdict);
+                self.add_for_peers(about, &name, peers, Some(ports), None, verdict);
             }
             return;
         }
@@ -204,7 +204,7 @@ impl Drafting<'_, '_> {
                 let ports = ports_text(&port.ranges());
                 let (name, about) = (with(&port), self.group(self.selector, None));
                 let (name, peers) = (format!("{name}:{at}"), std::slice::from_ref(peer));
-                self.judge(about, &name, Some(peers), Some(ports), Some(&port), verdict);
+                self.add_for_peers(about, &name, Some(peers), Some(ports), Some(&port), verdict);
             }
         }
     }
@@ -241,7 +241,7 @@ impl Drafting<'_, '_> {
     }
 
     /// Judges packets of these peers and ports. `port`: only peers that have this port.
-    fn judge(
+    fn add_for_peers(
         &mut self,
         about: GroupKey,
         name: &str,
