@@ -49,7 +49,7 @@ e2e-migration: ## the same cluster, moved from a routed network with kube-proxy 
 e2e-machines: ## tests on Kubernetes clusters of virtual machines, with the released manifest and the kernel datapath (CASES=word selects some)
 	@$(SETUP) build kind vm machines -- cargo xtask e2e-machines $(CASES)
 
-conformance: ## the same cluster, with the suites of the Kubernetes project for networks and their policies (docs/tooling.md)
+conformance: ## the same cluster, with the suites of the Kubernetes project for networks and their policies (docs/design/tooling.md)
 	@$(SETUP) build kind -- cargo xtask e2e --conformance $(CASES)
 
 images: ## the container images, with the tag local

@@ -1,4 +1,4 @@
-# A tag publishes images, the chart and the files of `make release` (docs/tooling.md).
+# A tag publishes images, the chart and the files of `make release` (docs/design/tooling.md).
 name: Release
 on:
   push:

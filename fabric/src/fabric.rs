@@ -343,7 +343,7 @@ impl Fabric {
     async fn plug_in(&self, name: &str) -> anyhow::Result<Netns> {
         let netns = Netns::create(Path::new("/run/netns").join(name))?;
         // Duplicate address detection would end a second later and add a route then. With the userspace datapath, tunnel
-        // packets can be lost while the routes of a node change (docs/datapaths.md).
+        // packets can be lost while the routes of a node change (docs/reference/datapaths.md).
         netns.run(|| set_ipv6_setting("default", "accept_dad", "0"))??;
         let (peer, port, mtu) = (netns.clone(), format!("to-{name}"), self.mtu);
         let outside = self.underlay.run_async(async move || {

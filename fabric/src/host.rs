@@ -138,7 +138,7 @@ impl Fabric {
         let all = [OUTSIDE4.to_string(), OUTSIDE6.to_string()];
         let narrow = match node.datapath() {
             Datapath::Kernel => &all[..],
-            // The userspace datapath damages ICMPv6 "packet too big" errors (docs/datapaths.md).
+            // The userspace datapath damages ICMPv6 "packet too big" errors (docs/reference/datapaths.md).
             Datapath::Userspace => &all[..1],
         };
         for address in narrow {

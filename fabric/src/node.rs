@@ -547,7 +547,7 @@ fn search_path() -> String {
 
 const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/sbin:/sbin:/usr/bin:/bin";
 
-/// Waits until the machine has run for ten seconds. Before that, Open vSwitch 3.1.0 opens a datapath that loses every packet (docs/datapaths.md).
+/// Waits until the machine has run for ten seconds. Before that, Open vSwitch 3.1.0 opens a datapath that loses every packet (docs/reference/datapaths.md).
 async fn await_uptime() -> anyhow::Result<()> {
     let text = fs::read_to_string("/proc/uptime")?;
     let seconds = text.split('.').next().unwrap_or_default().parse();

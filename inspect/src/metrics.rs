@@ -1,4 +1,4 @@
-//! The metrics of a replica, as OpenMetrics text. `docs/monitoring.md` lists them.
+//! The metrics of a replica, as OpenMetrics text. `docs/reference/metrics.md` lists them.
 //!
 //! Each scrape is written from a snapshot, so the series of a node end with the node. A replica reports the nodes that it keeps. The
 //! leader also reports problems and addresses, which all replicas know.

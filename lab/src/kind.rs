@@ -162,7 +162,7 @@ mount --bind /kind/boot-id /proc/sys/kernel/random/boot_id && systemctl restart 
 }
 
 /// Makes the container engine's bridge compute checksums, because the nodes' Open vSwitch does not
-/// (docs/installation.md).
+/// (docs/guide/installation.md).
 fn make_checksums() -> Result<()> {
     let network = ["network", "inspect", "kind", "-f", "{{slice .Id 0 12}}"];
     let network = run(program("docker").args(network))?;

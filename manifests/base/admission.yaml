@@ -1,4 +1,4 @@
-# Limits of what the service account weft can do with its permissions. RBAC knows kinds and verbs, but not what a request changes. docs/security.md
+# Limits of what the service account weft can do with its permissions. RBAC knows kinds and verbs, but not what a request changes. docs/reference/security.md
 # lists what remains.
 #
 # The controller may create a Job only from the template weft-setup, for any node. Otherwise its right to create Jobs in this namespace would allow any

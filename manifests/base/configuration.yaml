@@ -14,7 +14,7 @@
 # externalCIDRs     Networks of addresses that weft serves but does not allocate: externalIPs of Services, and addresses from another load balancer
 #                   such as MetalLB.
 # namespaceCIDRs    Networks in which namespaces without their own router may have their own subnets (annotation weft.dev/subnets).
-# podBlocks         "node": all namespaces share the addresses of a node. "namespace": each has its own blocks (docs/addresses.md).
+# podBlocks         "node": all namespaces share the addresses of a node. "namespace": each has its own blocks (docs/reference/addresses.md).
 #                   Default: the last value; "node" in a new cluster, and "namespace" after an upgrade.
 # multicast         "true" lets broadcast and multicast cross nodes in all namespaces. Default: the last value; "false" in a new cluster, and
 #                   "true" after an upgrade.
@@ -27,8 +27,8 @@
 # cniBinDir         Directory of CNI plugins on the nodes. Default: the one that the node's container runtime reports, or /opt/cni/bin.
 # cniConfDir        Directory of CNI networks on the nodes. Default: the one that the node's container runtime reports, or /etc/cni/net.d.
 # firewall          "manual" keeps node setup from changing firewalld and ufw. Default: "auto", which opens weft's ports and allows its forwarding.
-# apiServer         URL of the API server that the controller uses, such as https://192.0.2.1:6443. Default: the controller finds it (docs/kubernetes.md).
-# migrateFrom       Networks of the pods of another pod network that weft replaces node by node (docs/migration.md). Any number of them.
+# apiServer         URL of the API server that the controller uses, such as https://192.0.2.1:6443. Default: the controller finds it (docs/design/kubernetes.md).
+# migrateFrom       Networks of the pods of another pod network that weft replaces node by node (docs/guide/migration.md). Any number of them.
 # certificateAuthorities
 #                   Any text, such as a date. If you change it, weft creates new certificate authorities. The old ones stay trusted until every node has a
 #                   new certificate, or for a day if a node is down.

@@ -1,5 +1,5 @@
 # Answers the health checks of external load balancers on kube-proxy's port, 10256. busybox listens, and starts weft-cni for each connection. The
-# answers come from the node's flows, so the pod has no credentials (docs/services.md).
+# answers come from the node's flows, so the pod has no credentials (docs/reference/services.md).
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

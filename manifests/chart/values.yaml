@@ -4,13 +4,13 @@
 # hostPaths. weft check prints it.
 profile: generic
 
-# Keys of the ConfigMap weft (docs/configuration.md), such as mtu: 1400 or loadBalancerPools: [192.0.2.0/24].
+# Keys of the ConfigMap weft (docs/reference/configuration.md), such as mtu: 1400 or loadBalancerPools: [192.0.2.0/24].
 config: {}
 
 # install: false if the nodes run their own Open vSwitch.
 openvswitch: {}
 
-# true: helm template prints the objects that clean the nodes (docs/installation.md#removal).
+# true: helm template prints the objects that clean the nodes (docs/guide/installation.md#removal).
 removal: false
 
 # Folders of the nodes. The keys, with their defaults:

@@ -1,4 +1,4 @@
-# Removes from every node what node setup has installed, and from objects what the controllers have written. docs/installation.md describes when to apply it.
+# Removes from every node what node setup has installed, and from objects what the controllers have written. docs/guide/installation.md describes when to apply it.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: weft-system

@@ -11,7 +11,7 @@
 //!  ports without an interface ─▶ StrandedPods: restarts or reports the pods that run without a network
 //! ```
 //!
-//! The reasons for this design are in `docs/kubernetes.md`.
+//! The reasons for this design are in `docs/design/kubernetes.md`.
 //!
 //! Must not: know rows or flows; connect to a node.
 

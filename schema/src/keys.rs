@@ -122,7 +122,7 @@ pub const FORMAT: &str = "weft-format";
 /// Number of the format of everything that the controllers of a cluster share with each other and with the nodes: annotations of
 /// Leases, keys in the nodes' databases, and Geneve options.
 ///
-/// Increase it with a change that the previous version cannot read, and describe the change in `docs/formats.md`. Controllers with
+/// Increase it with a change that the previous version cannot read, and describe the change in `docs/reference/formats.md`. Controllers with
 /// different numbers do not share the nodes, and a controller does not change a node with a higher number.
 pub const FORMAT_NUMBER: u32 = 2;
 /// `network:bridge,…` for `localnet` ports.

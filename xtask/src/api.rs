@@ -72,7 +72,7 @@ fn report(findings: &[String]) -> Result<()> {
     }
     ensure!(
         findings.is_empty(),
-        "the public API has changed: see the messages above, and docs/tooling.md#the-public-api"
+        "the public API has changed: see the messages above, and docs/design/tooling.md#the-public-api"
     );
     Ok(())
 }
@@ -107,6 +107,6 @@ fn array(value: &Value) -> &[Value] {
 }
 
 const FOLDER: &str = "compat/api";
-const HEADER: &str = "// Written by `make api`. See docs/tooling.md#the-public-api.";
+const HEADER: &str = "// Written by `make api`. See docs/design/tooling.md#the-public-api.";
 /// Packages with `publish = false` that users could already depend on through git.
 const UNPUBLISHED: [&str; 3] = ["weft-e2e", "weft-fabric", "weft-fuzz"];

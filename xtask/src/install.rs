@@ -159,7 +159,7 @@ fn apply(root: &Path, values: &Values, folder: &Path, option: &str) -> Result<()
         "wait --for=condition=Ready nodes --all",
     ] {
         run(kubectl(wait).arg("--timeout=10m")).context(
-            "the manifests are applied, but the cluster is not ready; see kubectl get pods,events --namespace=weft-system, and docs/troubleshooting.md",
+            "the manifests are applied, but the cluster is not ready; see kubectl get pods,events --namespace=weft-system, and docs/guide/troubleshooting.md",
         )?;
     }
     Ok(())

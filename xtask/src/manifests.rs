@@ -217,13 +217,13 @@ const VALUES: &str = "
 # hostPaths. weft check prints it.
 profile: generic
 
-# Keys of the ConfigMap weft (docs/configuration.md), such as mtu: 1400 or loadBalancerPools: [192.0.2.0/24].
+# Keys of the ConfigMap weft (docs/reference/configuration.md), such as mtu: 1400 or loadBalancerPools: [192.0.2.0/24].
 config: {}
 
 # install: false if the nodes run their own Open vSwitch.
 openvswitch: {}
 
-# true: helm template prints the objects that clean the nodes (docs/installation.md#removal).
+# true: helm template prints the objects that clean the nodes (docs/guide/installation.md#removal).
 removal: false
 
 # Folders of the nodes. The keys, with their defaults:
@@ -236,7 +236,7 @@ const OBJECTS: &str = "{{ range (include \"weft.profile\" . | fromYaml).objects 
 ";
 /// An upgrade to the objects of the removal would delete Open vSwitch before the nodes are clean.
 const NO_UPGRADE: &str = "{{ if .Release.IsUpgrade -}}
-{{ fail \"removal=true is only for helm template: see docs/installation.md#removal\" }}
+{{ fail \"removal=true is only for helm template: see docs/guide/installation.md#removal\" }}
 {{ end -}}
 ";
 const CONFIGURATION: &str = "{{- with $values.config }}

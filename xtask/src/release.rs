@@ -59,7 +59,7 @@ pub(crate) fn build(root: &Path, settings: &Settings) -> Result<()> {
 fn check_tag(root: &Path, tag: &str) -> Result<()> {
     ensure!(
         tag == format!("v{VERSION}"),
-        "the tag is {tag}, but Cargo.toml has version {VERSION}: see Releases in docs/tooling.md"
+        "the tag is {tag}, but Cargo.toml has version {VERSION}: see Releases in docs/design/tooling.md"
     );
     for file in MANIFESTS {
         let text = fs::read_to_string(root.join("manifests").join(file))?;

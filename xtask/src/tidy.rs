@@ -78,8 +78,14 @@ pub(crate) fn run(root: &Path) -> Result<()> {
 #[cfg(feature = "libraries")]
 pub(crate) fn generated_documents() -> Result<Vec<(&'static str, String)>> {
     Ok(vec![
-        ("docs/columns.md", weft_schema::nb::support::markdown()),
-        ("docs/pipeline.md", weft_compiler::pipeline::markdown()),
+        (
+            "docs/reference/columns.md",
+            weft_schema::nb::support::markdown(),
+        ),
+        (
+            "docs/design/pipeline.md",
+            weft_compiler::pipeline::markdown(),
+        ),
     ])
 }
 #[cfg(not(feature = "libraries"))]

@@ -37,7 +37,7 @@ pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
         report.warning(
             &format!("With firewall=manual, firewalld may block weft on {nodes}."),
             &[
-                "If it runs, run on each node, and see docs/hosts.md for forwarding:",
+                "If it runs, run on each node, and see docs/reference/hosts.md for forwarding:",
                 "firewall-cmd --permanent --add-port={6640/tcp,6653/tcp,6081/udp}",
                 "firewall-cmd --reload",
             ],

@@ -21,7 +21,7 @@ pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
         return report.problem(
             &format!("Another pod network owns the bridge br-int: {sets}."),
             &[
-                "weft cannot share a node with it. Remove it first: docs/migration.md.",
+                "weft cannot share a node with it. Remove it first: docs/guide/migration.md.",
                 &profile.network,
             ],
         );
@@ -51,7 +51,7 @@ pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
         report.problem(
             &format!("The cluster has another pod network: {network}."),
             &[
-                "To move to weft without an outage, follow docs/migration.md, and check again with the networks of its pods:",
+                "To move to weft without an outage, follow docs/guide/migration.md, and check again with the networks of its pods:",
                 &format!("weft check --set config.migrateFrom={old}"),
                 &prefixed("For a new cluster: ", &profile.network),
             ],
@@ -59,7 +59,9 @@ pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
     }
     if let Some(proxy) = proxy {
         let advice = match network {
-            Some(_) => "Keep it until a migration has ended (docs/migration.md, migrateFrom).",
+            Some(_) => {
+                "Keep it until a migration has ended (docs/guide/migration.md, migrateFrom)."
+            }
             None => "weft balances Services itself, so remove it.",
         };
         let removal = prefixed("To remove it: ", &profile.kube_proxy);
@@ -85,7 +87,7 @@ fn check_migration(cluster: &Cluster, old: &str, has_proxy: bool, report: &mut R
         ),
         None => report.fine(
             &format!("weft runs next to the pod network {old}."),
-            &["docs/migration.md describes how to move the nodes."],
+            &["docs/guide/migration.md describes how to move the nodes."],
         ),
     }
     if !has_proxy {

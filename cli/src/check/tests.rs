@@ -245,7 +245,7 @@ fn another_network_and_kube_proxy_are_problems_outside_a_migration() {
             both,
             "",
             Exit::Problem,
-            "Keep it until a migration has ended (docs/migration.md",
+            "Keep it until a migration has ended (docs/guide/migration.md",
         ),
         (
             both,

@@ -1,7 +1,7 @@
 //! The network's configuration, which a runtime passes on standard input.
 //!
 //! `{"type": "weft-cni"}` is enough: every key has a default that fits a node with stock packages.
-//! [docs/cni.md](../../../docs/cni.md) lists them.
+//! [docs/reference/cni.md](../../../docs/reference/cni.md) lists them.
 //!
 //! Must not: refuse unknown keys. Runtimes and users add their own.
 

@@ -1,4 +1,4 @@
-//! Generates `docs/pipeline.md` from the tables of this folder.
+//! Generates `docs/design/pipeline.md` from the tables of this folder.
 //!
 //! Must not: describe a stage, table or register. The tables do that.
 
@@ -11,7 +11,7 @@ use super::{
     OPTION_TYPE, PortKey, Stage, TUNNEL_OFPORT, meter, register, table, zone,
 };
 
-/// Returns the text of `docs/pipeline.md`.
+/// Returns the text of `docs/design/pipeline.md`.
 #[must_use]
 pub fn markdown() -> String {
     let mut text = String::from(INTRODUCTION);
@@ -103,7 +103,7 @@ fn write_keys(text: &mut String) {
 
 fn write_meters(text: &mut String) {
     text.push_str(
-        "\n## Meters\n\nMeters limit the packets that a node sends to the controller. A node has only the meters that its flows use. Those from 2001 on belong to [taps](examining.md#what-stays-on-a-switch).\n\n\
+        "\n## Meters\n\nMeters limit the packets that a node sends to the controller. A node has only the meters that its flows use. Those from 2001 on belong to [taps](../reference/examining.md#what-stays-on-a-switch).\n\n\
          | number | packets per second | burst | packets |\n| --- | --- | --- | --- |\n",
     );
     for spec in meter::ALL {

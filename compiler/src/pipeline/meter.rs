@@ -42,7 +42,7 @@ pub struct MeterSpec {
     pub rate: u32,
     /// Packets that may exceed the rate at once, after a pause.
     pub burst: u32,
-    /// Description of these packets for `docs/pipeline.md`.
+    /// Description of these packets for `docs/design/pipeline.md`.
     pub meaning: &'static str,
 }
 

@@ -5,7 +5,7 @@
 /// A range of bits in an OpenFlow field that has one meaning in every table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RegisterField {
-    /// Name in `docs/pipeline.md`.
+    /// Name in `docs/design/pipeline.md`.
     pub name: &'static str,
     /// The field: `metadata`, or `reg` and a number.
     pub field: &'static str,

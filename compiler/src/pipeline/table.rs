@@ -33,7 +33,7 @@ impl fmt::Display for TableId {
 pub struct PhysicalTable {
     /// Number of the table.
     pub id: TableId,
-    /// Name in `docs/pipeline.md`.
+    /// Name in `docs/design/pipeline.md`.
     pub name: &'static str,
     /// Description of the table's job.
     pub job: &'static str,

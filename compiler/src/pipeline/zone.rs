@@ -11,7 +11,7 @@ use super::stage::DatapathKind;
 /// A range of zones.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Zones {
-    /// Owners of the zones, for `docs/pipeline.md`.
+    /// Owners of the zones, for `docs/design/pipeline.md`.
     pub name: &'static str,
     /// First zone.
     pub first: u16,

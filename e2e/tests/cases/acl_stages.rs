@@ -103,7 +103,7 @@ pub(super) async fn acls_and_load_balancers_share_the_connections_of_a_port() ->
             let talked = timeout(scaled(PATIENCE), talk_and_reset(a, port, target)).await;
             talked.with_context(|| format!("{target} from port {port}"))??;
         }
-        // If a client also asks the endpoint itself from the same port, one of the two connections works (docs/datapaths.md).
+        // If a client also asks the endpoint itself from the same port, one of the two connections works (docs/reference/datapaths.md).
         for target in datagrams {
             let (client, direct) = (
                 Client::new(a, SHORT)?,

@@ -76,7 +76,7 @@ pub(super) async fn fragments_open_connections_to_balancers_of_switches_and_rout
                 .context("thirty fragments")?;
         }
         for target in itself {
-            // That datapath damages later IPv4 fragments when a flow sets their address (docs/datapaths.md).
+            // That datapath damages later IPv4 fragments when a flow sets their address (docs/reference/datapaths.md).
             if target.is_ipv6() || a.node().datapath() == Datapath::Kernel {
                 let client = Client::new(a, LONG)?;
                 client.is_echoed(target).await.context("a new hairpin")?;

@@ -382,7 +382,7 @@ pub(super) fn streams(a: &Arc<Pod>, b: &Arc<Pod>) -> anyhow::Result<Vec<Steady>>
 
 /// Ends streams that ran while ports were added and removed on their nodes, and fails if a packet was lost.
 ///
-/// With the userspace datapath, Open vSwitch itself loses tunnel packets while a port changes (docs/datapaths.md). There,
+/// With the userspace datapath, Open vSwitch itself loses tunnel packets while a port changes (docs/reference/datapaths.md). There,
 /// a few short gaps are accepted for each change. A slow machine makes them longer, not more frequent.
 pub(super) async fn nothing_was_lost_to_flows(
     lab: &Lab,

@@ -114,7 +114,7 @@ async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
     .await
 }
 
-/// The userspace datapath of Open vSwitch 3.1.0 updates the wrong one of two cached flows that overlap (`flow_put_on_pmd`, docs/datapaths.md).
+/// The userspace datapath of Open vSwitch 3.1.0 updates the wrong one of two cached flows that overlap (`flow_put_on_pmd`, docs/reference/datapaths.md).
 pub(super) async fn forget_cached_flows(lab: &Lab) -> anyhow::Result<()> {
     for node in lab.fabric.nodes() {
         if node.datapath() != Datapath::Kernel

@@ -58,7 +58,7 @@ fn scrape() -> String {
 
 #[test]
 fn metrics_are_valid_with_any_name_of_a_node_and_are_documented() {
-    let (text, manual) = (scrape(), read("docs/monitoring.md"));
+    let (text, manual) = (scrape(), read("docs/reference/metrics.md"));
     assert!(!text.contains(|it: char| it.is_control() && it != '\n'));
     assert!(text.matches("{node=").count() <= 20);
     // promtool reads the older format, in which the description of a counter has the suffix too.

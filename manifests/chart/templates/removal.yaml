@@ -1,6 +1,6 @@
 {{ if .Values.removal -}}
 {{ if .Release.IsUpgrade -}}
-{{ fail "removal=true is only for helm template: see docs/installation.md#removal" }}
+{{ fail "removal=true is only for helm template: see docs/guide/installation.md#removal" }}
 {{ end -}}
 {{ $values := include "weft.values" . | fromYaml -}}
 # Generated from manifests/base by make manifests.

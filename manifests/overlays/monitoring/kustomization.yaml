@@ -1,4 +1,4 @@
-# weft with metrics, alerts and a dashboard. Needs the Prometheus Operator; see docs/monitoring.md.
+# weft with metrics, alerts and a dashboard. Needs the Prometheus Operator; see docs/reference/metrics.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A pod that comes or goes changes the groups that it is in, and no ACL. Policies with equal selectors share their groups.
-//! `docs/policies.md` describes the rows.
+//! `docs/reference/policies.md` describes the rows.
 //!
 //! Invariants: a policy that cannot be carried out fails closed, and affects only the pods that it selects. Groups never mix routers, because the addresses of
 //! tenants overlap.

@@ -6,7 +6,7 @@
 //!  Pod ───────────▶ Backend┴▶ endpoints of each port ──┘   groups: the rows of a router
 //! ```
 //!
-//! A changed endpoint affects only the rows of its Service. `docs/services.md` describes the rows.
+//! A changed endpoint affects only the rows of its Service. `docs/reference/services.md` describes the rows.
 //!
 //! Invariants: which Service has an address follows from the objects, not from their order, except for assigned addresses. A problem of one Service
 //! affects no other Service, and only the part that it is about.

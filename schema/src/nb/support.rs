@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   TABLES ──▶ unserved(row) ──▶ compiler: one message for each setting without effect
-//!          ──▶ markdown()    ──▶ docs/columns.md
+//!          ──▶ markdown()    ──▶ docs/reference/columns.md
 //!          ◀── tests: every column of the schema is here
 //! ```
 //!

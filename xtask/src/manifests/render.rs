@@ -35,7 +35,7 @@ pub(crate) fn parse(words: &[String]) -> Result<Values> {
                 ensure!(value.starts_with('/'), "{word}: write an absolute path");
             }
             _ => bail!(
-                "{name} is unknown, or needs Helm; docs/installation.md#values lists the values"
+                "{name} is unknown, or needs Helm; docs/guide/installation.md#values lists the values"
             ),
         }
         values.insert(name.to_owned(), value.to_owned());

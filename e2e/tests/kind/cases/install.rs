@@ -85,7 +85,7 @@ pub(crate) fn removal_leaves_nothing_on_the_nodes(cluster: &Cluster) -> Result<(
 /// the manifests of the installation and of the removal.
 pub(crate) fn remove(cluster: &Cluster, weft: &str, uninstall: &str) -> Result<()> {
     cluster.wait("wait --for=condition=Ready nodes --all")?;
-    // The steps of docs/installation.md.
+    // The steps of docs/guide/installation.md.
     cluster.kubectl("delete -n weft-system deployment/weft cronjob/weft-setup")?;
     cluster.kubectl(&format!("apply {uninstall}"))?;
     cluster.wait("rollout status -n weft-system daemonset/weft-uninstall")?;

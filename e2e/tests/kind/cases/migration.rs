@@ -1,4 +1,4 @@
-//! The move from another network, by the commands of `docs/migration.md`.
+//! The move from another network, by the commands of `docs/guide/migration.md`.
 //!
 //! A pod on every node requests a Service of three replicas, from before weft's installation until
 //! after the removal of kube-proxy. Clients write each result into a file of their node, because
@@ -248,10 +248,10 @@ fn status_shows(cluster: &Cluster, text: &str) -> Result<()> {
 
 /// Returns the manual's first script with this text.
 fn script(text: &str) -> Result<&'static str> {
-    let scripts = include_str!("../../../../docs/migration.md").split("```sh");
+    let scripts = include_str!("../../../../docs/guide/migration.md").split("```sh");
     let mut scripts = scripts.skip(1).filter_map(|it| it.split("```").next());
     let script = scripts.find(|script| script.contains(text));
-    script.with_context(|| format!("docs/migration.md has no script with {text:?}"))
+    script.with_context(|| format!("docs/guide/migration.md has no script with {text:?}"))
 }
 
 fn shell(cluster: &Cluster, script: &str, node: &str) -> Result<()> {

@@ -338,7 +338,7 @@ pub(crate) fn has_no_gap(
 }
 
 /// Fails if a ping between pods is lost during `happens` or shortly after it. `happens` must not add or remove ports: the
-/// userspace datapath of kind's nodes may then lose packets of other ports (docs/datapaths.md).
+/// userspace datapath of kind's nodes may then lose packets of other ports (docs/reference/datapaths.md).
 pub(crate) fn loses_nothing(
     cluster: &Cluster,
     from: &Place,

@@ -127,7 +127,7 @@ spec:
 }
 
 /// Sends a ping each way between all nodes. The userspace datapath loses the first packet to a node,
-/// because it has to resolve that node's address (docs/datapaths.md).
+/// because it has to resolve that node's address (docs/reference/datapaths.md).
 fn resolve_neighbours(cluster: &Cluster, places: &[Place]) -> Result<()> {
     let ping = |to: &Place| format!("ping -c 1 -W 1 {} || true\n", to.pod_address);
     let script: String = places.iter().map(ping).collect();

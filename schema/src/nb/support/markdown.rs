@@ -1,4 +1,4 @@
-//! `docs/columns.md`, generated from the table.
+//! `docs/reference/columns.md`, generated from the table.
 //!
 //! Must not: add anything to the table but the introduction.
 
@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 
 use super::{Setting, Support, TABLES};
 
-/// Returns the text of `docs/columns.md`.
+/// Returns the text of `docs/reference/columns.md`.
 #[must_use]
 pub fn markdown() -> String {
     let mut text = String::from(INTRODUCTION);
@@ -54,5 +54,5 @@ ovn-nb(5) describes.
 - **refused**: it has no effect, and the controller's log says so. One message reports each such column or option. It names the first row that sets it.
 - **no effect**: it needs none here.
 
-The controller also reports an option that this page does not list. Keys that start with `weft-` are weft's own ([load-balancing.md](load-balancing.md#the-rows-of-a-service)).
+The controller also reports an option that this page does not list. Keys that start with `weft-` are weft's own ([load-balancing.md](../design/load-balancing.md#the-rows-of-a-service)).
 ";
