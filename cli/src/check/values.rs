@@ -37,7 +37,7 @@ pub(super) fn parse(word: &str) -> Result<(String, String), String> {
         ("hostPaths", _) if !value.starts_with('/') => Err("write an absolute path".to_owned()),
         ("hostPaths", key) if HOST_PATHS.iter().any(|known| known.0 == key) => Ok(()),
         ("config" | "controller" | "images", key) if !key.is_empty() => Ok(()),
-        _ => Err("no such value; docs/guide/installation.md#values lists them".to_owned()),
+        _ => Err("no such value; docs/reference/values.md lists them".to_owned()),
     }?;
     // Helm writes a list as {a,b}.
     let list = value.strip_prefix('{').and_then(|it| it.strip_suffix('}'));

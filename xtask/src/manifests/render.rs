@@ -34,9 +34,9 @@ pub(crate) fn parse(words: &[String]) -> Result<Values> {
             ("hostPaths", key) if HOST_PATHS.iter().any(|known| known.0 == key) => {
                 ensure!(value.starts_with('/'), "{word}: write an absolute path");
             }
-            _ => bail!(
-                "{name} is unknown, or needs Helm; docs/guide/installation.md#values lists the values"
-            ),
+            _ => {
+                bail!("{name} is unknown, or needs Helm; docs/reference/values.md lists the values")
+            }
         }
         values.insert(name.to_owned(), value.to_owned());
     }

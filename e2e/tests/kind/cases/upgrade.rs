@@ -97,8 +97,8 @@ pub(crate) fn the_documented_rollback_loses_no_packet(cluster: &Cluster) -> Resu
     let (first, last) = shop::ends(cluster)?;
     start_late_pod(cluster, &last.node)?;
     let (before, manifests) = (set_ups(cluster)?, cluster.previous_manifests()?);
-    let (_, section) = include_str!("../../../../docs/guide/installation.md")
-        .split_once("### Return to an earlier version")
+    let (_, section) = include_str!("../../../../docs/guide/upgrade.md")
+        .split_once("## Return to an earlier version")
         .context("the section about a rollback")?;
     let scripts = section
         .split("```sh")
