@@ -33,11 +33,12 @@ use uuid::Uuid;
 use weft_expr::Mac;
 use weft_schema::nb::{self, support::Setting};
 
+use crate::acl::model::PortSet;
 use crate::compilation::unit;
 use crate::engine::Kind;
 use crate::logical_flow::NodeSet;
-use crate::model::{self, PortSet};
 use crate::node::{self, NodeName, Ofport};
+use crate::{acl, balancer, identity, model, nat, route};
 use define::{define_cells, implement, kind_of, value_of};
 
 pub(crate) use context::{Context, Contribution, Replaced};
@@ -177,13 +178,13 @@ macro_rules! table {
     /// Reports invalid members of a set of addresses.
     computed CheckedSet(set: Uuid) -> () = named_sets::check;
     /// An address translation.
-    computed Nat(nat: Uuid) -> Arc<model::Nat> = nat::parse;
+    computed Nat(nat: Uuid) -> Arc<nat::model::Nat> = nat::row::parse;
     /// A load balancer.
-    computed Balancer(balancer: Uuid) -> Arc<model::Balancer> = balancer::parse;
+    computed Balancer(balancer: Uuid) -> Arc<balancer::model::Balancer> = balancer::row::parse;
     /// Requests a number for a set: the load balancers of a switch, and of every other switch that lists the same ones.
-    computed BalancerSet(set: Uuid) -> () = balancer::set;
+    computed BalancerSet(set: Uuid) -> () = balancer::row::set;
     /// The set of load balancers that a switch has.
-    computed BalancerSetOf(switch: Uuid) -> Uuid = balancer::set_of;
+    computed BalancerSetOf(switch: Uuid) -> Uuid = balancer::row::set_of;
 
     // Numbers and relations that follow from parsed rows.
 
@@ -194,9 +195,9 @@ macro_rules! table {
     /// Number of a router that translates addresses. Its conntrack zones follow from it.
     number ZoneNumber(router: Uuid) -> u32;
     /// Translations of a router that match the same addresses: an outside address, or inside ones.
-    relation NatClaims(router: Uuid, side: model::Side, network: IpNet) -> Uuid;
+    relation NatClaims(router: Uuid, side: route::model::Side, network: IpNet) -> Uuid;
     /// Load balancers of a set, or of a router, that have the same virtual address.
-    relation VipClaims(set: Uuid, vip: model::Vip) -> Uuid;
+    relation VipClaims(set: Uuid, vip: balancer::model::Vip) -> Uuid;
     /// Hairpin addresses in a set of load balancers.
     relation HairpinsOf(set: Uuid) -> IpAddr;
     /// Ports of a router with a route table.
@@ -256,7 +257,7 @@ macro_rules! table {
     /// Networks that are connected to a switch, longest first.
     computed Subnets(switch: Uuid) -> Arc<Vec<ConnectedNetwork>> = domain::subnets;
     /// The router port with host routes to the addresses of a switch. `None` if there is none.
-    computed HostRoutes(switch: Uuid) -> Arc<model::HostRoutes> = host_route::of_switch;
+    computed HostRoutes(switch: Uuid) -> Arc<model::HostRoutes> = host_route::row::of_switch;
     /// Checks whether a router port allows a plain domain.
     computed PortShape(port: Uuid) -> () = domain::port_shape;
     /// Ports of a router that prevent a plain domain.
@@ -264,11 +265,11 @@ macro_rules! table {
     /// True if the datapaths of a router's domain allow a plain one. Addresses and routes may still prevent it.
     computed PlainShape(router: Uuid) -> bool = domain::plain_shape;
     /// A static route.
-    computed Route(route: Uuid) -> Arc<model::Route> = route::parse;
+    computed Route(route: Uuid) -> Arc<route::model::Route> = route::row::parse;
     /// The longest network of a switch that an address is in.
     computed SubnetOf(switch: Uuid, address: IpAddr) -> ConnectedNetwork = domain::subnet_of;
     /// Routes of one table for the same prefix, by the same side of a packet. The router stands for its main table, a port for its own.
-    relation RouteGroup(table: Uuid, side: model::Side, prefix: IpNet) -> Uuid;
+    relation RouteGroup(table: Uuid, side: route::model::Side, prefix: IpNet) -> Uuid;
     /// Routes of a router with the same next hop.
     relation RoutesVia(router: Uuid, next_hop: IpAddr) -> Uuid;
     /// Routes through a router port.
@@ -285,7 +286,7 @@ macro_rules! table {
     /// Where a switch port is. Adds its node to every set of nodes that it belongs to.
     computed Place(port: Uuid) -> model::Place = place::place;
     /// Records that a static route decides about its prefix, so that no location prefix does.
-    computed StaticPrefix(route: Uuid) -> () = route::static_prefix;
+    computed StaticPrefix(route: Uuid) -> () = route::row::static_prefix;
     /// Adds the node of a router that is on one node alone to those of its domain.
     computed ResidentNode(router: Uuid) -> () = place::resident_node;
     /// Prefixes of a router's static routes that may forward packets.
@@ -326,7 +327,7 @@ macro_rules! table {
     /// Nodes with a router that asks the ports of a switch for unlisted addresses. `None` if the switch has no such hosts.
     computed AskingNodes(switch: Uuid) -> Arc<BTreeSet<NodeName>> = neighbour::asking_nodes;
     /// Adds the nodes and routers of a switch with load balancers to those of its set.
-    computed BalancedNodes(switch: Uuid) -> () = balancer::nodes;
+    computed BalancedNodes(switch: Uuid) -> () = balancer::row::nodes;
     /// Nodes with a port of a switch that has a set of load balancers.
     relation NodesOfSet(set: Uuid) -> NodeName;
     /// Routers of the switches that have a set of load balancers.
@@ -349,16 +350,16 @@ macro_rules! table {
     // Identities.
 
     /// The identity of a switch port.
-    computed Identified(port: Uuid) -> model::Identified = identity::read;
+    computed Identified(port: Uuid) -> identity::model::Identified = identity::row::read;
     /// Switches with a port that has an identity.
-    relation SwitchesWith(identity: model::Identity) -> Uuid;
+    relation SwitchesWith(identity: identity::model::Identity) -> Uuid;
     /// Ports with an identity.
-    relation PortsWith(identity: model::Identity) -> Uuid;
+    relation PortsWith(identity: identity::model::Identity) -> Uuid;
 
     // Access control.
 
     /// Adds a switch port to what its groups stand for: nodes and switches.
-    computed GroupedPort(port: Uuid) -> () = acl::grouped_port;
+    computed GroupedPort(port: Uuid) -> () = acl::row::grouped_port;
     /// Nodes with a port of a group.
     relation NodesOfGroup(group: Uuid) -> NodeName;
     /// Switches with a port of a group.
@@ -366,33 +367,33 @@ macro_rules! table {
     /// Switches with a port of a group that has no identity.
     relation UnidentifiedOf(group: Uuid) -> Uuid;
     /// Ports of a group with an identity.
-    relation PortsOfGroupWith(group: Uuid, identity: model::Identity) -> Uuid;
+    relation PortsOfGroupWith(group: Uuid, identity: identity::model::Identity) -> Uuid;
     /// True if labels alone decide about the members of a group.
-    computed SelectedByLabel(group: Uuid) -> bool = identity::is_by_label;
+    computed SelectedByLabel(group: Uuid) -> bool = identity::row::is_by_label;
     /// True if an identity can stand for its ports in a group.
-    computed StandsFor(group: Uuid, identity: model::Identity) -> bool = identity::stands_for;
+    computed StandsFor(group: Uuid, identity: identity::model::Identity) -> bool = identity::row::stands_for;
     /// True if all ports of a group have an identity.
-    computed IsIdentified(group: Uuid) -> bool = identity::covers;
+    computed IsIdentified(group: Uuid) -> bool = identity::row::covers;
     /// True if a port of a group is on a node.
-    computed IsPlaced(group: Uuid) -> bool = acl::is_placed;
+    computed IsPlaced(group: Uuid) -> bool = acl::row::is_placed;
     /// An access control rule. `None` if it applies to no port.
-    computed Acl(acl: Uuid) -> Arc<model::Acl> = acl::read;
+    computed Acl(acl: Uuid) -> Arc<acl::model::Acl> = acl::row::read;
     /// Requires the flows of every port of a switch, because one of its rules names no port.
-    computed PolicedSwitch(switch: Uuid) -> () = acl::policed_switch;
+    computed PolicedSwitch(switch: Uuid) -> () = acl::row::policed_switch;
     /// Rules about these ports.
     relation AclsAbout(ports: PortSet) -> Uuid;
     /// Rules on a switch. Only known with [`DefaultDrop`].
     relation AclsOn(switch: Uuid) -> Uuid;
     /// Rules that name a set of addresses.
-    relation AclsNaming(set: model::AddressSet) -> Uuid;
+    relation AclsNaming(set: acl::model::AddressSet) -> Uuid;
     /// The ways in which rules recognize the members of a group.
-    relation UsesOf(group: Uuid) -> model::Recognition;
+    relation UsesOf(group: Uuid) -> acl::model::Recognition;
     /// Adds a switch port to the sets of its groups that rules name.
-    computed SetMember(port: Uuid) -> () = acl::set_member;
+    computed SetMember(port: Uuid) -> () = acl::row::set_member;
     /// Addresses in a part of a set.
-    relation AddressesIn(set: model::AddressSet, part: u8) -> IpNet;
+    relation AddressesIn(set: acl::model::AddressSet, part: u8) -> IpNet;
     /// Members in a part of a group's set, as receivers with an identity recognize them.
-    relation SendersIn(set: model::AddressSet, part: u8) -> model::Sender;
+    relation SendersIn(set: acl::model::AddressSet, part: u8) -> identity::model::Sender;
     /// Number of a term of a rule, which is a conjunctive match, by the UUID that identifies it.
     number TermNumber(term: Uuid) -> u32;
 

@@ -11,32 +11,36 @@
 //!
 //! Must not: do IO, read the clock, or use randomness.
 
+mod acl;
 pub mod acl_log;
 pub mod announcement;
+mod balancer;
 mod cell;
 pub mod compilation;
 mod compiler;
 pub mod diagnostic;
 mod engine;
-mod excerpt;
 pub mod health_check;
 pub mod host_probe;
+mod host_route;
+mod identity;
 pub mod input;
-pub mod interpret;
 mod key_table;
 pub mod logical_flow;
 pub mod lowering;
 mod model;
+mod nat;
 pub mod node;
 pub mod pipeline;
 mod program;
 pub mod punt;
 mod reuse;
+mod route;
 mod subject;
 pub mod tap;
 mod topology;
+mod trace;
 mod unit;
-mod view;
 
 pub use compilation::unit::Unit;
 pub use compilation::{
@@ -45,13 +49,13 @@ pub use compilation::{
 };
 pub use compiler::Compiler;
 pub use diagnostic::Diagnostic;
-pub use excerpt::Excerpt;
 pub use input::{Input, Options};
 pub use logical_flow::LogicalFlow;
 pub use node::{Binding, Node, NodeName, Ofport};
 pub use subject::Subject;
-
-pub use view::View;
+pub use trace::excerpt::Excerpt;
+pub use trace::interpret;
+pub use trace::view::View;
 
 /// Items that only weft's other crates use. They may change in any release.
 #[doc(hidden)]

@@ -6,10 +6,11 @@ use crate::cell::{Context, Contribution, Key, Member, Reader, Value, table};
 use crate::diagnostic::Diagnostic;
 use crate::engine::{Consequence, Kind, Program};
 use crate::topology::{
-    acl, balancer, domain, flood, host_route, identity, localnet, named_sets, nat, neighbour,
-    place, residence, route, router_port, row, switch_port, unserved,
+    domain, flood, localnet, named_sets, neighbour, place, residence, router_port, row,
+    switch_port, unserved,
 };
 use crate::unit;
+use crate::{acl, balancer, host_route, identity, nat, route};
 
 impl Program for Context {
     type Key = Key;

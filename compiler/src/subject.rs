@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use openflow_rs::EncodedKey;
 
+use crate::acl::model::AddressSet;
+use crate::balancer::model::set_of_row;
 use crate::cell;
 use crate::compilation::unit::Unit;
 use crate::compiler::Compiler;
 use crate::logical_flow::Owner;
-use crate::model::{AddressSet, set_of_row};
 use crate::node::NodeName;
 
 /// The origin of a flow or group.

@@ -15,7 +15,6 @@ use super::{Emission, Holding, Key, Value};
 use crate::cell;
 use crate::compilation::unit::{PlacedUnit, Unit};
 use crate::engine::Consequence;
-use crate::excerpt::UnitIndex;
 use crate::input::Options;
 use crate::key_table::KeyTable;
 use crate::logical_flow::NodeSet;
@@ -23,6 +22,7 @@ use crate::lowering::CONJUNCTIONS_MAX;
 use crate::model::{Fact, LocationChange, Locations};
 use crate::node::NodeName;
 use crate::pipeline::{BALANCER_SETS, DatapathKey, GroupId, PortKey, zone};
+use crate::trace::index::UnitIndex;
 
 /// See the [module](self).
 #[derive(Debug)]

@@ -7,7 +7,8 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use uuid::Uuid;
 
-use crate::model::{PortSet, Recognition, Sender};
+use crate::acl::model::{PortSet, Recognition};
+use crate::identity::model::Sender;
 use crate::node::NodeName;
 
 /// A type that members of relations have.

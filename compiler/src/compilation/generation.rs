@@ -1,6 +1,6 @@
 //! The generation of a node's ACLs: a hash of all its flows in the stages that evaluate policies.
 //!
-//! Connections store the generation that their verdict is from (`unit/policy/reply.rs`). It covers
+//! Connections store the generation that their verdict is from (`acl/flow/reply.rs`). It covers
 //! rules, ports and members of sets alike, so no unit can compute it.
 //!
 //! Invariant: equal flows have the same generation, so a restart changes none.

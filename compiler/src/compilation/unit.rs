@@ -8,11 +8,11 @@ use ipnet::IpNet;
 use uuid::Uuid;
 
 use super::{CompiledFlow, CompiledGroup};
-use crate::excerpt::Clue;
+use crate::acl::model::AddressSet;
 use crate::logical_flow::{LogicalFlow, NodeSet, Scope};
 use crate::lowering::Conjunction;
-use crate::model::AddressSet;
 use crate::node::NodeName;
+use crate::trace::index::Clue;
 
 /// A piece of the network. Its flows are compiled together.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

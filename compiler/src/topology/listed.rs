@@ -10,7 +10,7 @@ use crate::cell::{self, Reader, Relation};
 use crate::diagnostic::Diagnostic;
 
 /// Reports every switch or router that lists a row, except the one that it belongs to. `listers`: those that list it.
-pub(super) fn listed_twice(
+pub(crate) fn listed_twice(
     reader: &mut Reader<'_>,
     listers: impl Relation<Member = Uuid> + Clone,
     column: &'static str,

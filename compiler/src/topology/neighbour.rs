@@ -12,8 +12,9 @@ use super::domain::nodes_of_domain;
 use super::residence;
 use crate::cell::{self, Obstacle, Reader};
 use crate::compilation::unit::Unit;
-use crate::model::{Link, NextHop, ParsedSwitchPort};
+use crate::model::{Link, ParsedSwitchPort};
 use crate::node::NodeName;
+use crate::route::model::NextHop;
 
 /// Records a port with `unknown`, with a MAC that has no address, or with port security for more addresses than it lists.
 pub(super) fn of_port(reader: &mut Reader<'_>, uuid: Uuid, parsed: &ParsedSwitchPort) {
@@ -28,7 +29,7 @@ pub(super) fn of_port(reader: &mut Reader<'_>, uuid: Uuid, parsed: &ParsedSwitch
 }
 
 /// Records a route if no port lists its next hop.
-pub(super) fn of_route(reader: &mut Reader<'_>, route: Uuid, hop: &NextHop) {
+pub(crate) fn of_route(reader: &mut Reader<'_>, route: Uuid, hop: &NextHop) {
     if let Some(port) = reader.read(cell::RouterPort(hop.port)).cloned()
         && let Link::Switch { switch, .. } = port.link
         && reader.is_empty(cell::AddressClaims(switch, hop.address))

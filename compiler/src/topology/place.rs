@@ -10,12 +10,13 @@ use uuid::Uuid;
 use weft_schema::keys;
 
 use super::domain::nodes_of_domain;
-use super::host_route::{self, Reach};
 use super::residence::{CHASSIS, residence};
 use super::switch_port::derived_port;
 use crate::cell::{self, ConnectedNetwork, Contribution, Reader};
 use crate::compilation::unit::Unit;
 use crate::diagnostic::Diagnostic;
+use crate::host_route;
+use crate::host_route::row::Reach;
 use crate::model::{Fact, Link, Place, SubnetPlacement, derived_mac, encoded_address};
 
 /// The place of a switch port. `None` if the port is bound to no known node. Adds the node to every set that it belongs to because of this port.
@@ -62,10 +63,10 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
         let ConnectedNetwork {
             network,
             port: router_port,
-        } = match host_route::reach(reader, switch, ip) {
+        } = match host_route::row::reach(reader, switch, ip) {
             Reach::Subnet(subnet) => subnet,
             Reach::HostRoute(routes, _) => {
-                host_route::locate(reader, routes.router_port.router, (port, ip), &node);
+                host_route::row::locate(reader, routes.router_port.router, (port, ip), &node);
                 continue;
             }
             Reach::None => {

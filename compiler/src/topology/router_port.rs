@@ -35,7 +35,7 @@ pub(crate) fn diagnostic(
 
 /// The column `networks`, parsed.
 #[derive(Default)]
-pub(super) struct Addresses {
+pub(crate) struct Addresses {
     /// The first address in each network.
     pub(super) networks: Vec<IpNet>,
     secondary: Vec<IpNet>,
@@ -45,7 +45,7 @@ pub(super) struct Addresses {
 }
 
 /// Parses the addresses of a row.
-pub(super) fn addresses(row: &nb::LogicalRouterPort) -> Addresses {
+pub(crate) fn addresses(row: &nb::LogicalRouterPort) -> Addresses {
     let has_host_routes = keys::is_true(&row.options, HOST_ROUTES);
     let mut all = Addresses::default();
     for text in &row.networks {

@@ -10,9 +10,11 @@ use uuid::Uuid;
 use weft_schema::{keys, nb};
 
 use super::{router_port, switch_port, unserved};
+use crate::acl::model::{AddressSet, PortSet};
+use crate::balancer::model::set_of_row;
 use crate::cell::{self, Contribution, Emission, Holder, Holding, Key, Reader, Value};
 use crate::compilation::unit::Unit;
-use crate::model::{AddressSet, PortSet, address, set_of_row};
+use crate::model::address;
 
 /// The input that a change of the northbound database sets; `None` for tables that are not read.
 pub(crate) fn change_of(change: nb::Change) -> Option<(Key, Option<Value>)> {

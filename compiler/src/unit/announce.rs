@@ -64,7 +64,7 @@ pub(super) fn of_port(
 }
 
 /// Announces an address by a router port.
-pub(super) fn of_router(
+pub(crate) fn of_router(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     router_port: &RouterPort,
@@ -78,7 +78,7 @@ pub(super) fn of_router(
 }
 
 /// Announces the addresses of `nat-addresses="MAC IP…"`.
-pub(super) fn listed(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPort) {
+pub(crate) fn listed(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPort) {
     let Some(row) = switch_side(reader, router_port) else {
         return;
     };
@@ -103,13 +103,13 @@ pub(super) fn listed(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &R
 
 /// The use of an address that a router translates.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Translated {
+pub(crate) enum Translated {
     Nat,
     Balancer,
 }
 
 /// Announces such an address on its network, with `nat-addresses=router`.
-pub(super) fn translated(
+pub(crate) fn translated(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     (router, ip): (Uuid, IpAddr),

@@ -14,7 +14,7 @@ use super::packet_length;
 use crate::logical_flow::{Datapath, Scope};
 use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, PortKey, Stage, register, table};
 
-pub(super) fn compile(draft: &mut Draft) {
+pub(crate) fn compile(draft: &mut Draft) {
     switch_port_security(draft);
     switch_balancing(draft);
     switch_forwarding(draft);
@@ -25,7 +25,7 @@ pub(super) fn compile(draft: &mut Draft) {
 }
 
 /// A flow of every switch, on every node.
-pub(super) fn switch(
+pub(crate) fn switch(
     draft: &mut Draft,
     stage: Stage,
     priority: u16,
@@ -101,7 +101,7 @@ pub(super) fn dhcp() -> Expr {
 }
 
 /// Duplicate address detection and multicast listeners' reports (RFC 4862 §5.4, RFC 3810 §5.2.13).
-pub(super) fn unspecified() -> Expr {
+pub(crate) fn unspecified() -> Expr {
     let link_scope = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0);
     Symbol::Ip6Src.is(Ipv6Addr::UNSPECIFIED)
         & Symbol::Ip6Dst.in_prefix(link_scope, 16)

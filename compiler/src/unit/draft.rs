@@ -52,7 +52,7 @@ pub(crate) struct NewFlow<'a> {
 }
 
 /// The target of a flow's actions, if it changes how the flow is lowered.
-pub(super) enum Target {
+pub(crate) enum Target {
     /// No target: the flow is the same on every node.
     Any,
     /// The last action is `output`, to a port on this node.
@@ -67,7 +67,7 @@ pub(super) enum Target {
 
 impl Draft {
     /// Sets the row that the flows are made from. It is named in messages about them.
-    pub(super) fn own(&mut self, table: &'static str, uuid: uuid::Uuid, name: &str) {
+    pub(crate) fn own(&mut self, table: &'static str, uuid: uuid::Uuid, name: &str) {
         self.owner = Some(Owner { table, uuid });
         name.clone_into(&mut self.name);
     }
@@ -78,7 +78,7 @@ impl Draft {
     }
 
     /// Returns a function that adds flows (stage, priority, match, actions) of one datapath, all with the same scope.
-    pub(super) fn flows<'a>(
+    pub(crate) fn flows<'a>(
         &'a mut self,
         datapath: Datapath,
         scope: &'a Scope,
@@ -96,7 +96,7 @@ impl Draft {
     }
 
     /// Adds a logical flow with a target.
-    pub(super) fn add_to(&mut self, flow: NewFlow<'_>, target: Target) {
+    pub(crate) fn add_to(&mut self, flow: NewFlow<'_>, target: Target) {
         let flow = LogicalFlow {
             datapath: flow.datapath,
             stage: flow.stage,
@@ -141,12 +141,12 @@ impl Draft {
     }
 
     /// Adds a group.
-    pub(super) fn group(&mut self, scope: &Scope, group: Group) {
+    pub(crate) fn group(&mut self, scope: &Scope, group: Group) {
         self.groups.push((scope.clone(), group, None));
     }
 
     /// Adds a group that chooses endpoints. `connections`: those that have to end with their endpoint.
-    pub(super) fn balancer_group(
+    pub(crate) fn balancer_group(
         &mut self,
         scope: &Scope,
         group: Group,
@@ -394,7 +394,7 @@ pub(crate) fn tunnel_to(address: IpAddr) -> Vec<OfAction> {
 }
 
 /// Sends into the tunnel, with the datapath's key and the logical ports.
-pub(super) fn tunnel() -> Vec<OfAction> {
+pub(crate) fn tunnel() -> Vec<OfAction> {
     let option = Field::TunMetadata(crate::pipeline::OPTION_FIELD);
     let bits = |field, offset, bits| Subfield::new(field, offset, bits);
     let (inport, outport) = (Field::Reg(register::INPORT), Field::Reg(register::OUTPORT));
@@ -475,7 +475,7 @@ pub(crate) fn port_key(
 }
 
 /// Matches the packets that enter a datapath by a port. `None` if one of the two has no key.
-pub(super) fn from_port(
+pub(crate) fn from_port(
     reader: &mut Reader<'_>,
     datapath: uuid::Uuid,
     port: uuid::Uuid,

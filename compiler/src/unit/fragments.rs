@@ -25,7 +25,7 @@ use crate::punt::packet::{IP4, IP6};
 
 /// A stage that needs whole datagrams, in the order in which packets pass them.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reassembly {
+pub(crate) enum Reassembly {
     Host,
     AclBeforeLb,
     SwitchBalancer,
@@ -35,7 +35,7 @@ pub(super) enum Reassembly {
 }
 
 impl Reassembly {
-    pub(super) const fn stage(self) -> Stage {
+    pub(crate) const fn stage(self) -> Stage {
         match self {
             Reassembly::Host => Stage::LsInPreAcl,
             Reassembly::AclBeforeLb => Stage::LsInAcl,
@@ -47,13 +47,13 @@ impl Reassembly {
     }
 
     /// Limits a match of IP packets to fragments that this reassembly has not seen.
-    pub(super) fn pending(self, ip: Match) -> Match {
+    pub(crate) fn pending(self, ip: Match) -> Match {
         let fragments = ip.masked(Field::IpFrag, ANY, ANY);
         fragments.masked(FLAGS, 0u32, self.flag())
     }
 
     /// Actions that track fragments in the zone of `reg13`, and continue in the stage. For load balancers they translate known connections.
-    pub(super) fn actions(self) -> Vec<OfAction> {
+    pub(crate) fn actions(self) -> Vec<OfAction> {
         let translates = matches!(self, Self::SwitchBalancer | Self::RouterBalancer);
         let track = OfAction::Ct(Ct {
             zone: port_zone(),
@@ -71,7 +71,7 @@ impl Reassembly {
     }
 
     /// Adds the flows that [`Self::actions`] need. All but one are the same for every stage.
-    pub(super) fn compile(self, draft: &mut Draft, scope: &Scope) {
+    pub(crate) fn compile(self, draft: &mut Draft, scope: &Scope) {
         let mut add = |table, priority, matches, actions| {
             draft.physical(scope, physical_flow(table, priority, matches, actions));
         };
@@ -109,17 +109,17 @@ impl Reassembly {
 }
 
 /// Matches of all IPv4 and of all IPv6 packets.
-pub(super) fn families() -> [Match; 2] {
+pub(crate) fn families() -> [Match; 2] {
     [IP4, IP6].map(|family| Match::new().exact(Field::EthType, family))
 }
 
 /// Matches packets with this source.
-pub(super) fn from(address: IpAddr) -> Match {
+pub(crate) fn from(address: IpAddr) -> Match {
     with_address([Field::Ipv4Src, Field::Ipv6Src], address)
 }
 
 /// Matches packets with this destination.
-pub(super) fn to(address: IpAddr) -> Match {
+pub(crate) fn to(address: IpAddr) -> Match {
     with_address([Field::Ipv4Dst, Field::Ipv6Dst], address)
 }
 

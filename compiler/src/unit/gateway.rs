@@ -15,17 +15,17 @@ use weft_expr::{Action, Constant, Expr, Mac, Pipeline, Symbol, inport, outport, 
 use super::draft::{Draft, NewFlow};
 use super::location::destined_to;
 use super::neighbour;
-use super::route::{route_priority, towards_destination};
 use super::{announce, derived};
 use crate::cell::{self, Claim, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::{DERIVED_MAC_HIGH, Link, RouterPort, SubnetPlacement};
 use crate::node::NodeName;
 use crate::pipeline::Stage;
+use crate::route::flow::{route_priority, towards_destination};
 use crate::topology::residence;
 use crate::topology::router_port::address_in;
 
-pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, network: IpNet) {
+pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, network: IpNet) {
     let own = address_in(reader, port, network);
     let router_port = reader.read(cell::RouterPort(port)).cloned();
     let (Some(own), Some(router_port)) = (own, router_port) else {
@@ -222,7 +222,7 @@ fn secondary(
 }
 
 /// Finds packets to an address of the router. `home`: the only node that answers, if there is one.
-pub(super) fn local(
+pub(crate) fn local(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     router: Uuid,
@@ -266,7 +266,7 @@ pub(super) fn local(
 
 /// Delivers routed packets that have reached the node of their destination's port. The switch finds the port. Ports that are not derived have flows
 /// of higher priority. `source`: the source of the router's errors, unless other flows set it.
-pub(super) fn locate(
+pub(crate) fn locate(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     router_port: &RouterPort,
@@ -294,7 +294,7 @@ pub(super) fn locate(
 
 /// Answers ARP and ND requests for an address of the router, on the nodes of `askers`. If the router is on one node alone, that node also
 /// answers hosts of physical networks.
-pub(super) fn answer(
+pub(crate) fn answer(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     router_port: &RouterPort,
@@ -343,7 +343,7 @@ pub(super) fn answer(
 }
 
 /// Drops packets with the router's own address, or a broadcast address, as source. Only ports without port security can send them.
-pub(super) fn own_sources(
+pub(crate) fn own_sources(
     draft: &mut Draft,
     router: Datapath,
     router_port: &RouterPort,
@@ -370,7 +370,7 @@ pub(super) fn own_sources(
 }
 
 /// The ports of other routers on the same switch, or at the other end of this port. These routers resolve its address without ARP.
-pub(super) fn neighbours(
+pub(crate) fn neighbours(
     reader: &mut Reader<'_>,
     router_port: &RouterPort,
     port: Uuid,
@@ -387,7 +387,7 @@ pub(super) fn neighbours(
 }
 
 /// Resolves a next hop out of a router port to its MAC.
-pub(super) fn resolve(
+pub(crate) fn resolve(
     draft: &mut Draft,
     router_port: &RouterPort,
     mac: Mac,

@@ -23,10 +23,10 @@ use std::sync::Arc;
 use weft_expr::{Action, Expr, NatSide, Predicate, Symbol, inport, outport};
 use weft_schema::service;
 
-use super::balancer::out_again;
 use super::draft::Draft;
 use super::location::{destined_to, sent_from};
 use super::packet_length::check_or_skip;
+use crate::balancer::flow::out_again;
 use crate::logical_flow::{Datapath, Scope};
 use crate::model::RouterPort;
 use crate::pipeline::Stage;
@@ -76,7 +76,7 @@ pub(super) fn replace_source(
 
 /// Lets a router send load-balanced packets back to the host that they came from. `returning` matches packets from the host whose route leads back to it,
 /// and `way` has the actions of this route.
-pub(super) fn send_back(
+pub(crate) fn send_back(
     mut add: impl FnMut(Stage, u16, Expr, Vec<Action>),
     router_port: &RouterPort,
     host: IpAddr,

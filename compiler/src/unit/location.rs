@@ -12,7 +12,7 @@ use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::node::NodeName;
 use crate::pipeline::Stage;
 
-pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, node: &NodeName) {
+pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, node: &NodeName) {
     if !reader.is(cell::Plain(router)) {
         return;
     }
@@ -40,7 +40,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, 
 }
 
 /// Matches packets to a network.
-pub(super) fn destined_to(network: IpNet) -> Expr {
+pub(crate) fn destined_to(network: IpNet) -> Expr {
     let (address, length) = (network.addr(), network.prefix_len());
     match (network, length) {
         (IpNet::V4(_), 0) => Predicate::Ip4.into(),
@@ -51,7 +51,7 @@ pub(super) fn destined_to(network: IpNet) -> Expr {
 }
 
 /// Matches packets from a network.
-pub(super) fn sent_from(network: IpNet) -> Expr {
+pub(crate) fn sent_from(network: IpNet) -> Expr {
     let (address, length) = (network.addr(), network.prefix_len());
     match (network, length) {
         (IpNet::V4(_), 0) => Predicate::Ip4.into(),

@@ -44,7 +44,7 @@ use crate::pipeline::{Stage, table};
 use crate::topology::router_port_diagnostic;
 
 /// Adds the checks of a router port.
-pub(super) fn compile(
+pub(crate) fn compile(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     (port, router_port): (Uuid, &RouterPort),
@@ -87,7 +87,7 @@ pub(super) fn compile(
 }
 
 /// Continues after the choice of a route, to the stages that check a packet's length. Without a limit the packet skips them.
-pub(super) fn check_or_skip(mtu: Option<u16>) -> Action {
+pub(crate) fn check_or_skip(mtu: Option<u16>) -> Action {
     match mtu {
         Some(_) => Action::next(),
         None => Action::next_stage(Pipeline::Ingress, Stage::LrInArpResolve.number()),

@@ -25,17 +25,15 @@ use uuid::Uuid;
 use weft_expr::{Action, Mac, Pipeline, Symbol, outport};
 
 use super::draft::{Draft, NewFlow, Target, datapath_key, from_port, port_flow, port_key};
-use super::{
-    announce, derived, gateway, host, host_route, localnet, packet_length, policy, port_security,
-    responder,
-};
+use super::{announce, derived, gateway, host, localnet, packet_length, port_security, responder};
 use crate::cell::{self, ConnectedNetwork, Reader};
 use crate::host_probe;
+use crate::host_route::row::{Reach, reach};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::{Derived, Place, PlainRouter, RouterPort, SubnetPlacement, SwitchPort};
 use crate::pipeline::{DatapathKey, DatapathKind, PortKey, Stage, UNKNOWN, register, table};
 use crate::topology::derived_port;
-use crate::topology::host_route::{Reach, reach};
+use crate::{acl, balancer, host_route, identity};
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     let Some(switch_port) = reader.read(cell::SwitchPort(port)).cloned() else {
@@ -94,7 +92,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     }
     host_probe::add_flows(unit.draft, unit.port, unit.place);
     if switch_port.is_host {
-        policy::mark_host(unit.reader, unit.draft, (port, unit.port), &place.node);
+        acl::flow::mark_host(unit.reader, unit.draft, (port, unit.port), &place.node);
     }
     if unit
         .reader
@@ -102,7 +100,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
         .is_some()
     {
         for (_, ip) in switch_port.ips() {
-            super::balancer::hairpin(unit.draft, unit.datapath, ip, &unit.here);
+            balancer::flow::hairpin(unit.draft, unit.datapath, ip, &unit.here);
             if switch_port.is_host {
                 host::replace_source(unit.draft, unit.datapath, &switch_port.name, ip, &unit.here);
             }
@@ -131,7 +129,7 @@ impl PortUnit<'_, '_, '_> {
     /// Adds the flows between the port's interface and its switch.
     fn physical(&mut self, port: Uuid) {
         let switch = self.port.switch;
-        let sender = crate::topology::identity::sent(self.reader, port, switch);
+        let sender = identity::row::sent(self.reader, port, switch);
         let datapath = datapath_key(self.reader, switch);
         let (Some(datapath), Some(port)) = (datapath, port_key(self.reader, switch, port)) else {
             return;
@@ -159,7 +157,7 @@ impl PortUnit<'_, '_, '_> {
             OfAction::set(Field::Reg(register::INPORT), port.get()),
             set_ofport.clone(),
         ]);
-        actions.extend(sender.into_iter().flat_map(super::identity::enter));
+        actions.extend(sender.into_iter().flat_map(identity::flow::enter));
         actions.extend(start(Pipeline::Ingress));
         let table = table::CLASSIFY.get();
         let classify = Flow {
@@ -349,10 +347,10 @@ impl PortUnit<'_, '_, '_> {
     fn host_route(&mut self, router_port: &RouterPort, (mac, ip): (Mac, IpAddr), own: IpAddr) {
         let Some(routed) = self.routed else {
             let domain = self.domain();
-            host_route::route(self.draft, router_port, ip, &domain);
+            host_route::flow::route(self.draft, router_port, ip, &domain);
             return self.resolve(router_port, mac, ip);
         };
-        if self.derived.is_some() && host_route::is_near(ip, own) {
+        if self.derived.is_some() && host_route::flow::is_near(ip, own) {
             let host = (ip.into(), Some(own));
             return gateway::locate(self.reader, self.draft, router_port, host, &self.here);
         }

@@ -7,9 +7,9 @@
 use ipnet::IpNet;
 use weft_expr::{Action, Constant, Expr, Mac, Predicate, Symbol, inport, outport};
 
-use super::balancer::{ACK, RST};
 use super::defaults::{to_group4, to_group6};
 use super::draft::{Draft, NewFlow};
+use crate::balancer::flow::{ACK, RST};
 use crate::logical_flow::{Datapath, Scope};
 use crate::model::SwitchPort;
 use crate::model::address::{Security, link_local};

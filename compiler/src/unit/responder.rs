@@ -10,14 +10,15 @@ use weft_schema::keys;
 
 use super::draft::Draft;
 use super::gateway;
+use crate::balancer::model::{Balancer, Responder};
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
-use crate::model::{Balancer, Link, Responder, SwitchPort};
+use crate::model::{Link, SwitchPort};
 use crate::pipeline::Stage;
 use crate::topology::connected_to;
 
 /// Answers for an address on the nodes of `askers`. `here`: the port's node, if it has one.
-pub(super) fn answer(
+pub(crate) fn answer(
     draft: &mut Draft,
     port: &SwitchPort,
     (mac, ip): (Mac, IpAddr),
@@ -64,7 +65,7 @@ pub(super) fn unbound(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, po
 
 /// Answers for virtual addresses within the subnets of the clients, with the MAC of their router, which then routes the balanced packets. A router that
 /// lists the load balancer answers by itself, and Services have a network of their own.
-pub(super) fn virtual_addresses(
+pub(crate) fn virtual_addresses(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     uuid: Uuid,

@@ -23,6 +23,7 @@ use crate::model::address::link_local;
 use crate::model::{Link, RouterPort};
 use crate::pipeline::{DatapathKind, Stage, register, table};
 use crate::topology::{owns_mac, residence};
+use crate::{host_route, route};
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     let Some(router_port) = reader.read(cell::RouterPort(port)).cloned() else {
@@ -35,9 +36,9 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     if let Some(mtu) = router_port.mtu {
         super::packet_length::compile(reader, draft, (port, &router_port), mtu);
     }
-    super::host_route::gateways(reader, draft, &router_port);
+    host_route::flow::gateways(reader, draft, &router_port);
     super::announce::listed(reader, draft, &router_port);
-    super::route::select_table(reader, draft, &router_port);
+    route::flow::select_table(reader, draft, &router_port);
     match &router_port.link {
         Link::None => {}
         Link::Router { router, port: peer } => {

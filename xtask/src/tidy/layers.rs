@@ -13,10 +13,25 @@ use super::Finding;
 /// Files that start with the first path may name only modules of the crate that start with one of the others.
 const LAYERS: &[(&str, &[&str])] = &[
     ("compiler/src/engine", &["engine"]),
-    (
-        "compiler/src/model",
-        &["model", "node", "pipeline", "compilation::unit"],
-    ),
+    ("compiler/src/model", MODELS),
+    ("compiler/src/acl/model", MODELS),
+    ("compiler/src/balancer/model", MODELS),
+    ("compiler/src/identity/model", MODELS),
+    ("compiler/src/nat/model", MODELS),
+    ("compiler/src/route/model", MODELS),
+];
+
+/// The modules that the values of cells may use.
+const MODELS: &[&str] = &[
+    "model",
+    "acl::model",
+    "balancer::model",
+    "identity::model",
+    "nat::model",
+    "route::model",
+    "node",
+    "pipeline",
+    "compilation::unit",
 ];
 
 pub(super) fn check(root: &Path, files: &BTreeSet<String>) -> Result<Vec<Finding>> {

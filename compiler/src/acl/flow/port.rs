@@ -1,0 +1,327 @@
+//! A port in ACLs: packets of ports that ACLs are about do not skip them, and the port is a clause of each.
+//!
+//! Packets between a port and the host of its node pass, as Kubernetes demands: the kubelet has to reach every pod. Only ACLs in the tiers of administrators
+//! judge what a port sends to its host. Packets of a port to itself pass too, with the same [exception](super::hairpin).
+//!
+//! Must not: add flows for a port without ACLs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use openflow_rs::{Action as OfAction, Field, Match};
+use uuid::Uuid;
+use weft_expr::{Action, Expr, Pipeline, Predicate, Symbol, inport, outport};
+use weft_schema::internal::MESH_PROBES;
+use weft_schema::service::{FORWARDED, PROBES};
+use weft_schema::tier::{ADMIN, BASELINE};
+
+use super::{add_parts, begin, hairpin, in_step, neighbours, to};
+use crate::acl::model::{Acl, PortSet, Rest, Term};
+use crate::acl::row::next_tier;
+use crate::cell::{self, Reader};
+use crate::logical_flow::{Datapath, DatapathRef, Scope};
+use crate::lowering::condition;
+use crate::model::SwitchPort;
+use crate::node::NodeName;
+use crate::pipeline::register::access::{
+    CONNECTION, DENIED, EARLY_LABEL, LABEL, SENT, STEP, UNTRACKED,
+};
+use crate::pipeline::register::mode;
+use crate::pipeline::{Stage, register};
+use crate::topology::residence::node_of;
+use crate::unit::draft::{Draft, datapath_key, from_port, physical_flow, port_key};
+use crate::unit::fragments::{self, Reassembly};
+use crate::unit::location::{destined_to, sent_from};
+
+pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
+    let port = reader.read(cell::SwitchPort(uuid)).cloned();
+    let place = reader.read(cell::Place(uuid)).cloned();
+    let (Some(port), Some(place)) = (port, place) else {
+        return;
+    };
+    let parts = parts(reader, uuid, &port, &place.node);
+    // Without ACLs of its own, a port is judged only if packets are dropped by default.
+    let is_closed = |reader: &mut Reader<'_>| {
+        reader.is(cell::DefaultDrop) && !reader.is_empty(cell::AclsOn(port.switch))
+    };
+    if parts.is_empty() && !is_closed(reader) {
+        return;
+    }
+    draft.own("Logical_Switch_Port", uuid, &port.name);
+    reader.put(cell::PolicedNodes, place.node.clone());
+    reader.put(cell::PolicedAt(place.node.clone()), uuid);
+    let here = Scope::At(place.node.clone());
+    let hosts = hosts(reader, &port, &place.node);
+    enter(draft, &port, &here, &hosts, &parts);
+    let keys = datapath_key(reader, port.switch).zip(port_key(reader, port.switch, uuid));
+    let Some((datapath, key)) = keys else {
+        return;
+    };
+    let mut clauses: BTreeMap<(Stage, u16, Match), Vec<OfAction>> = BTreeMap::new();
+    for (acl, term) in parts {
+        let mut own = in_step(Match::new(), term.step).exact(Field::Metadata, datapath.get());
+        own = match term.stage.pipeline() {
+            Pipeline::Ingress => own.exact(Field::Reg(register::INPORT), key.get()),
+            Pipeline::Egress => own.exact(Field::Reg(register::OUTPORT), key.get()),
+        };
+        if let Some(sender) = &term.sender {
+            let sender = reader.first(cell::SwitchPortsNamed(Arc::clone(sender)));
+            let sender = sender.and_then(|sender| port_key(reader, port.switch, sender));
+            let Some(sender) = sender else { continue };
+            own = own.exact(Field::Reg(register::INPORT), sender.get());
+        }
+        match &term.rest {
+            Rest::Plain(fields) => {
+                let verdict = draft.actions(reader, term.stage, &term.verdict);
+                let matches = condition(fields)
+                    .iter()
+                    .chain(own.iter())
+                    .copied()
+                    .collect();
+                let flow = physical_flow(term.stage.table(), acl.priority, matches, verdict);
+                draft.physical(&here, flow);
+            }
+            Rest::Clauses(others) => {
+                let Some(id) = reader.read(cell::TermNumber(term.identity)).copied() else {
+                    continue;
+                };
+                let n = u8::try_from(others.len() + 1).unwrap_or(u8::MAX);
+                let clause = OfAction::Conjunction { id, clause: 1, n };
+                let at = (term.stage, acl.priority, own);
+                clauses.entry(at).or_default().push(clause);
+            }
+        }
+    }
+    for ((stage, priority, matches), parts) in clauses {
+        add_parts(draft, &here, (stage, priority), &matches, &parts);
+    }
+}
+
+/// Adds the flows by which packets of a port do not skip the stages with ACLs. `hosts`: addresses of the host on its node.
+fn enter(
+    draft: &mut Draft,
+    port: &SwitchPort,
+    here: &Scope,
+    hosts: &BTreeSet<IpAddr>,
+    parts: &[(Arc<Acl>, Term)],
+) {
+    let from = || inport(Arc::clone(&port.name));
+    let to_it = || outport(Arc::clone(&port.name));
+    let datapath = Datapath::One(DatapathRef::switch(port.switch));
+    let mut add = draft.flows(datapath, here);
+    let is_stateless = |stage| {
+        let mut parts = parts.iter();
+        parts.any(|(_, term)| term.stage == stage && term.step == UNTRACKED)
+    };
+    let is_judged_early = parts.iter().any(|(_, term)| term.stage == Stage::LsInAcl);
+    let stores = !parts.is_empty() && parts.iter().all(|(acl, _)| acl.is_of_policy);
+    let modes = if stores { mode::STORES } else { 0 };
+    hairpin::compile_port(&mut add, port, parts, modes);
+    if stores && port.ips().any(|(_, ip)| ip.is_ipv6()) {
+        // A connection's label has no room for the whole address of an endpoint.
+        let keep = Action::Move {
+            destination: Symbol::XReg2.whole(),
+            source: Symbol::Ip6Src.bits(64, 127),
+        };
+        let actions = vec![keep, Action::next()];
+        add(Stage::LsOutUnsnat, 10, to_it() & Predicate::Ip6, actions);
+    }
+    let enter = |stage| {
+        let mut actions = vec![match stage {
+            Stage::LsInAclAfterLb if is_judged_early => Action::Move {
+                destination: LABEL.whole(),
+                source: EARLY_LABEL.whole(),
+            },
+            _ => LABEL.set(0),
+        }];
+        actions.push(mode::set(modes));
+        match is_stateless(stage) {
+            true => {
+                actions.push(STEP.set(UNTRACKED));
+                actions.extend(to(stage));
+            }
+            false => actions.extend([STEP.set(CONNECTION), Action::next()]),
+        }
+        actions
+    };
+    add(
+        Stage::LsInPoliced,
+        100,
+        from(),
+        enter(Stage::LsInAclAfterLb),
+    );
+    add(Stage::LsOutPoliced, 100, to_it(), enter(Stage::LsOutAcl));
+    let past = to(Stage::LsOutCheckPortSec);
+    add(Stage::LsOutPoliced, 110, to_it() & from(), past);
+    let stage = Stage::LsInAclAfterLb;
+    let is_asked_first = |(_, term): &(Arc<Acl>, Term)| (SENT..DENIED).contains(&term.step);
+    if parts.iter().any(is_asked_first) {
+        let begin = [STEP.set(SENT)].into_iter().chain(to(stage)).collect();
+        add(stage, 2, STEP.is(CONNECTION) & from(), begin);
+    }
+    let of_administrators = |(_, term): &(Arc<Acl>, Term)| {
+        term.stage == stage && [ADMIN + 1, BASELINE + 1].contains(&term.step)
+    };
+    let is_host_judged = parts.iter().any(of_administrators);
+    for host in hosts.iter().copied() {
+        let to_host = || from() & destined_to(host.into());
+        if !is_host_judged {
+            add(Stage::LsInPoliced, 110, to_host(), to(Stage::LsInArpRsp));
+            continue;
+        }
+        let steps = [
+            (3, CONNECTION, next_tier(stage, ADMIN - 1)),
+            (1, ADMIN + 1, next_tier(stage, BASELINE - 1)),
+            (1, BASELINE + 1, vec![Action::next()]),
+        ];
+        for (priority, step, actions) in steps {
+            add(stage, priority, STEP.is(step) & to_host(), actions);
+        }
+    }
+    if !hosts.is_empty() {
+        // Only replies may go to the addresses of mesh probes, so these probes are tracked.
+        let tracked = match is_host_judged {
+            true => Expr::True,
+            false => Expr::any(MESH_PROBES.map(|it| sent_from(it.into()))),
+        };
+        let of_host = to_it() & Symbol::OriginHost.is(1) & tracked;
+        let track = [begin(modes), vec![Action::next()]].concat();
+        add(Stage::LsOutPoliced, 125, of_host, track);
+    }
+    if is_judged_early {
+        enter_early(&mut add, &from(), is_stateless(Stage::LsInAcl));
+    }
+}
+
+/// Adds the flows by which packets of a port enter the stage of ACLs before load balancing.
+fn enter_early(
+    add: &mut impl FnMut(Stage, u16, Expr, Vec<Action>),
+    from: &Expr,
+    is_stateless: bool,
+) {
+    let begin = match is_stateless {
+        true => vec![EARLY_LABEL.set(0), STEP.set(UNTRACKED), Action::next()],
+        false => vec![EARLY_LABEL.set(0), STEP.set(CONNECTION), Action::CtNext],
+    };
+    add(Stage::LsInPreAcl, 100, from.clone() & Predicate::Ip, begin);
+    // Connection tracking considers these messages invalid.
+    let untracked = Symbol::EthMcast.is(1) | neighbours();
+    let judge = || vec![STEP.set(CONNECTION), Action::next()];
+    add(Stage::LsInPreAcl, 105, from.clone() & untracked, judge());
+    // ARP and everything else that has no connections.
+    add(Stage::LsInPreAcl, 95, from.clone(), judge());
+}
+
+/// The ACLs that are about a port, with the terms that are.
+fn parts(
+    reader: &mut Reader<'_>,
+    uuid: Uuid,
+    port: &SwitchPort,
+    node: &NodeName,
+) -> Vec<(Arc<Acl>, Term)> {
+    let groups: BTreeSet<Uuid> = reader
+        .members(cell::GroupsOfPort(uuid))
+        .into_iter()
+        .collect();
+    let sets = groups.iter().copied().map(PortSet::Group);
+    let sets = sets.chain([
+        PortSet::Port(Arc::clone(&port.name)),
+        PortSet::Switch(port.switch),
+    ]);
+    let mut acls = BTreeSet::new();
+    for set in sets {
+        acls.extend(reader.members(cell::AclsAbout(set)));
+    }
+    let mut parts = Vec::new();
+    for acl in acls {
+        let Some(acl) = reader.read(cell::Acl(acl)).cloned() else {
+            continue;
+        };
+        let mut is_of_owner = |owner: &PortSet| match owner {
+            PortSet::Switch(switch) => *switch == port.switch,
+            PortSet::Group(group) => {
+                groups.contains(group)
+                    || reader.contains(cell::SwitchesOfGroup(*group), port.switch)
+            }
+            PortSet::Port(_) => false,
+        };
+        if !acl.owners.iter().any(&mut is_of_owner) {
+            continue;
+        }
+        let is_in = |set: &PortSet| match set {
+            PortSet::Port(name) => *name == port.name,
+            PortSet::Group(group) => groups.contains(group),
+            PortSet::Switch(switch) => *switch == port.switch,
+        };
+        let mut is_here = |term: &&Term| {
+            let residence = term.residence.as_ref();
+            residence.is_none_or(|(port, is_resident)| {
+                (node_of(reader, port).as_ref() == Some(node)) == *is_resident
+            })
+        };
+        let terms = acl.terms.iter().filter(|term| term.ports.iter().all(is_in));
+        let terms = terms.filter(&mut is_here);
+        parts.extend(terms.map(|term| (Arc::clone(&acl), term.clone())));
+    }
+    parts
+}
+
+/// The addresses of the host on a port's node, if it is in the port's domain.
+fn hosts(reader: &mut Reader<'_>, port: &SwitchPort, node: &NodeName) -> BTreeSet<IpAddr> {
+    let mut hosts = BTreeSet::new();
+    for host in reader.members(cell::HostsAt(node.clone())) {
+        let Some(host) = reader.read(cell::SwitchPort(host)).cloned() else {
+            continue;
+        };
+        let component =
+            |reader: &mut Reader<'_>, switch| reader.read(cell::Component(switch)).copied();
+        if component(reader, host.switch) == component(reader, port.switch) {
+            hosts.extend(addresses(reader, &host, node));
+        }
+    }
+    hosts
+}
+
+/// The addresses that a host uses itself: those of its port, and the node's address.
+fn addresses(reader: &mut Reader<'_>, host: &SwitchPort, node: &NodeName) -> Vec<IpAddr> {
+    let own = host.ips().map(|(_, ip)| ip);
+    let node = reader.read(cell::Node(node.clone()));
+    own.chain(node.map(|node| node.encap_ip)).collect()
+}
+
+/// Marks packets that a host itself sends. The host's port also has packets from elsewhere, some of them under the host's address.
+pub(crate) fn mark_host(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (uuid, host): (Uuid, &SwitchPort),
+    node: &NodeName,
+) {
+    let here = Scope::At(node.clone());
+    let datapath = Datapath::One(DatapathRef::switch(host.switch));
+    let addresses = addresses(reader, host, node);
+    // Only the source port distinguishes the two kinds of packets.
+    if let Some(from_host) = from_port(reader, host.switch, uuid) {
+        let whole = Reassembly::Host;
+        whole.compile(draft, &here);
+        for address in &addresses {
+            let pending = whole.pending(fragments::from(*address));
+            let matches = pending.iter().chain(from_host.iter()).copied().collect();
+            let flow = physical_flow(whole.stage().table(), 120, matches, whole.actions());
+            draft.physical(&here, flow);
+        }
+    }
+    let mut add = draft.flows(datapath, &here);
+    let ports = [Symbol::TcpSrc, Symbol::UdpSrc, Symbol::SctpSrc];
+    let forwarded = ports.map(|port| port.at_least(FORWARDED));
+    for forwarded in forwarded.into_iter().chain([Symbol::UdpSrc.is(PROBES)]) {
+        let forwarded = inport(Arc::clone(&host.name)) & forwarded;
+        add(Stage::LsInPreAcl, 115, forwarded, to(Stage::LsInPreLb));
+    }
+    for address in addresses.into_iter().chain(MESH_PROBES) {
+        let from = inport(Arc::clone(&host.name)) & sent_from(address.into());
+        let mut actions = vec![Symbol::OriginHost.set(1)];
+        actions.extend(to(Stage::LsInPreLb));
+        add(Stage::LsInPreAcl, 110, from, actions);
+    }
+}

@@ -1,0 +1,374 @@
+//! Access control: reading rules, and what the groups of a port stand for.
+//!
+//! ```text
+//!   ACL row ─▶ expression ─▶ terms (ports, clauses) ─▶ AclsAbout(ports), AclsNaming(set)
+//!   port in a group ─▶ nodes and switches of the group, addresses of `$group_ip4` and `$group_ip6`
+//! ```
+//!
+//! A rule that cannot be read fails closed: one that allows matches nothing, and one that denies matches everything that its owners have.
+//!
+//! Must not: list the members of a set, unless a rule uses the set in a way that needs them.
+
+mod groups;
+mod terms;
+mod verdict;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use uuid::Uuid;
+use weft_expr::{Action, Expr, Operand, PortOperand, PortSymbol, Relation, Symbol, parse_match};
+use weft_schema::{keys, nb};
+
+use crate::acl::model::{Acl, AddressSet, Case, PortSet, Residence, Rest, Term};
+use crate::cell::{self, Contribution, Reader};
+use crate::compilation::unit::Unit;
+use crate::diagnostic::Diagnostic;
+use crate::pipeline::Stage;
+use terms::{NewTerm, terms};
+use verdict::priority;
+
+pub(crate) use groups::{grouped_port, is_placed, set_member};
+pub(crate) use terms::family;
+pub(crate) use verdict::{LAST_TIER, Side, after_sent, begin_tiers, next_tier};
+
+/// Requires the flows of all ports of a switch.
+pub(crate) fn policed_switch(reader: &mut Reader<'_>, switch: Uuid) {
+    let ports = reader.read(cell::SwitchRow(switch));
+    for port in ports.map_or_else(Vec::new, |row| row.ports.clone()) {
+        reader.demand(cell::PlacedUnit(Unit::PolicedPort(port)));
+    }
+}
+
+/// Reads a rule.
+pub(crate) fn read(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
+    let has_cases = reader.options().keeps_logical_flows;
+    read_as(reader, acl, has_cases)
+}
+
+/// Reads a rule with the cases for its logical flows, whatever the options are.
+pub(crate) fn read_with_cases(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
+    read_as(reader, acl, true)
+}
+
+fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_cases: bool) -> Option<Arc<Acl>> {
+    let row = reader.read(cell::AclRow(acl)).cloned()?;
+    let owners = reader.members(cell::OwnersOfAcl(acl));
+    if owners.is_empty() || is_dormant(reader, &row, &owners) {
+        return None;
+    }
+    reader.demand(cell::PlacedUnit(Unit::Acl(acl)));
+    let is_after_lb = row.options.get("apply-after-lb");
+    let side = match is_after_lb.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        _ if row.direction == "to-lport" => Side::Received,
+        true => Side::AfterLb,
+        false => Side::BeforeLb,
+    };
+    let denies = matches!(row.action.as_str(), "drop" | "reject");
+    let parsed = parse_match(&row.match_expression).map_err(|error| error.to_string());
+    let parts = parsed.and_then(|matches| parts(reader, &owners, side, &matches));
+    let parts = parts.unwrap_or_else(|error| {
+        let closed = match denies {
+            true => "it denies everything until then",
+            false => "it allows nothing until then",
+        };
+        reader.diagnose(diagnostic(&row, format!("{error}; {closed}")));
+        match denies {
+            true => vec![everything(reader, &owners, side)],
+            false => Vec::new(),
+        }
+    });
+    let tier = u8::try_from(row.tier).unwrap_or(0).min(LAST_TIER);
+    let mut read = Acl {
+        name: row.name.clone().unwrap_or_default(),
+        owners,
+        tier,
+        is_of_policy: tier > 0 && row.external_ids.contains_key(keys::POLICY),
+        trusts_identities: false,
+        priority: priority(row.priority, denies),
+        cases: Vec::new(),
+        terms: Vec::new(),
+        nodes: (Vec::new(), Vec::new()),
+    };
+    let mut number = 0u32;
+    for part in parts {
+        let stage = part.side.stage();
+        let drops_rest = reader.is(cell::DefaultDrop) && stage != Stage::LsInAcl;
+        let steps = part.side.steps(&row, tier, drops_rest);
+        let described = steps.first().filter(|_| has_cases);
+        read.cases.extend(described.map(|(step, verdict)| Case {
+            stage,
+            step: *step,
+            residence: part.residence.clone(),
+            matches: part.matches,
+            verdict: verdict.clone(),
+        }));
+        for term in part.terms {
+            let placed = |(step, verdict): &(u8, Vec<Action>)| Term {
+                identity: Uuid::new_v5(&acl, format!("{step} {number}").as_bytes()),
+                stage,
+                step: *step,
+                verdict: verdict.clone(),
+                residence: part.residence.clone(),
+                ports: term.ports.clone(),
+                sender: term.sender.clone(),
+                rest: term.rest.in_step(*step),
+            };
+            read.terms.extend(steps.iter().map(placed));
+            number = number.saturating_add(1);
+        }
+    }
+    report_router_ports(reader, &row, &read.terms);
+    read.nodes = announce(reader, acl, &read);
+    // Rules that deny or pass never trust identities, so a packet that has lost its identity gains nothing.
+    let (groups, switches) = &read.nodes;
+    read.trusts_identities = row.action.starts_with("allow")
+        && switches.is_empty()
+        && groups.iter().all(|it| reader.is(cell::IsIdentified(*it)));
+    name_sets(reader, acl, &read);
+    read.cases.shrink_to_fit();
+    read.terms.shrink_to_fit();
+    Some(Arc::new(read))
+}
+
+/// Reports a rule that names the port to a router. Routed packets may skip that port.
+fn report_router_ports(reader: &mut Reader<'_>, row: &nb::Acl, terms: &[Term]) {
+    let own = terms
+        .iter()
+        .flat_map(|term| &term.ports)
+        .filter_map(|ports| match ports {
+            PortSet::Port(name) => Some(name),
+            PortSet::Group(_) | PortSet::Switch(_) => None,
+        });
+    for name in own.chain(terms.iter().flat_map(|term| &term.sender)) {
+        let port = reader.first(cell::SwitchPortsNamed(Arc::clone(name)));
+        let port = port.and_then(|port| reader.read(cell::SwitchPortRow(port)));
+        if port.is_some_and(|port| port.kind == "router") {
+            let message = format!(
+                "{name:?} is the port to a router, which ACLs do not match reliably; compare addresses instead"
+            );
+            return reader.diagnose(diagnostic(row, message));
+        }
+    }
+}
+
+/// Returns true for a rule of a policy without a pod on any node. Rules written by hand are always read, so that their errors are reported.
+fn is_dormant(reader: &mut Reader<'_>, row: &nb::Acl, owners: &[PortSet]) -> bool {
+    let [PortSet::Group(group)] = owners else {
+        return false;
+    };
+    row.external_ids.contains_key(keys::POLICY)
+        && !reader.is(cell::DefaultDrop)
+        && !reader.is(cell::IsPlaced(*group))
+}
+
+/// Puts a rule into the relations by which sets find it, and requests numbers for its conjunctive matches.
+fn name_sets(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) {
+    for term in &read.terms {
+        let Rest::Clauses(clauses) = &term.rest else {
+            continue;
+        };
+        reader.contribute(Contribution::Term(term.identity));
+        for (symbol, set) in clauses.iter().flatten().filter_map(|it| it.set) {
+            reader.put(cell::AclsNaming(set), acl);
+            if let AddressSet::Group { group, .. } = set {
+                reader.put(cell::UsesOf(group), read.recognition(term, symbol, set));
+            }
+        }
+    }
+}
+
+/// Puts a rule into the relations by which ports find it. Returns the port groups and switches on which it needs flows.
+fn announce(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) -> (Vec<Uuid>, Vec<Uuid>) {
+    let (mut groups, mut switches) = (BTreeSet::new(), BTreeSet::new());
+    if reader.is(cell::DefaultDrop) {
+        for switch in switches_of(reader, &read.owners) {
+            reader.demand(cell::PolicedSwitch(switch));
+            reader.put(cell::AclsOn(switch), acl);
+        }
+    }
+    for term in &read.terms {
+        let others = read.owners.iter().filter(|it| !term.ports.contains(it));
+        let mut own_switches = switches_of(reader, others);
+        let group = term.ports.iter().find_map(|ports| match ports {
+            PortSet::Group(group) => Some(*group),
+            _ => None,
+        });
+        match (group, term.ports.first()) {
+            (Some(group), _) => {
+                groups.insert(group);
+                reader.put(cell::AclsAbout(PortSet::Group(group)), acl);
+            }
+            (None, Some(PortSet::Port(name))) => {
+                if let Some(port) = reader.first(cell::SwitchPortsNamed(Arc::clone(name))) {
+                    reader.demand(cell::PlacedUnit(Unit::PolicedPort(port)));
+                }
+                reader.put(cell::AclsAbout(PortSet::Port(Arc::clone(name))), acl);
+                switches.append(&mut own_switches);
+            }
+            _ => {
+                for switch in &own_switches {
+                    reader.demand(cell::PolicedSwitch(*switch));
+                    reader.put(cell::AclsAbout(PortSet::Switch(*switch)), acl);
+                }
+                switches.append(&mut own_switches);
+            }
+        }
+    }
+    (groups.into_iter().collect(), switches.into_iter().collect())
+}
+
+/// A part of a rule: all that is asked in one place of the pipeline.
+struct Part {
+    side: Side,
+    residence: Residence,
+    matches: Expr,
+    terms: Vec<NewTerm>,
+}
+
+/// Divides a rule by the places where it has to be asked.
+fn parts(
+    reader: &mut Reader<'_>,
+    owners: &[PortSet],
+    side: Side,
+    matches: &Expr,
+) -> Result<Vec<Part>, String> {
+    let mut parts = Vec::new();
+    for (residence, matches) in by_residence(matches)? {
+        let by_side = match side {
+            Side::Received => received_and_sent(reader, owners, &matches),
+            _ => vec![(side, matches)],
+        };
+        for (side, matches) in by_side {
+            parts.push(Part {
+                side,
+                residence: residence.clone(),
+                terms: terms(reader, &matches, side.own())?,
+                matches,
+            });
+        }
+    }
+    Ok(parts)
+}
+
+/// An expression for the nodes that have the port of its `is_chassis_resident`, and the one for all others.
+fn by_residence(matches: &Expr) -> Result<Vec<(Residence, Expr)>, String> {
+    let mut ports = matches.residents().into_iter();
+    let Some(port) = ports.next() else {
+        return Ok(vec![(None, matches.clone())]);
+    };
+    if let Some(other) = ports.next() {
+        return Err(format!(
+            "is_chassis_resident names both {port:?} and {other:?}; use an ACL for each"
+        ));
+    }
+    let case = |is_resident| {
+        let residence = Some((Arc::clone(&port), is_resident));
+        (residence, matches.with_residence(is_resident))
+    };
+    Ok(vec![case(true), case(false)])
+}
+
+/// Divides the match of a `to-lport` rule. What it says about the sender alone is asked there, and so is what it says about no port, if the packet leaves by
+/// a router. Everything else is asked where a port receives the packet.
+fn received_and_sent(
+    reader: &mut Reader<'_>,
+    owners: &[PortSet],
+    matches: &Expr,
+) -> Vec<(Side, Expr)> {
+    let (mut received, mut sent, mut any) = (Vec::new(), Vec::new(), Vec::new());
+    for alternative in matches.alternatives().iter().cloned() {
+        match (
+            alternative.compares(PortSymbol::Inport),
+            alternative.compares(PortSymbol::Outport),
+        ) {
+            (true, false) => sent.push(alternative),
+            (_, true) => received.push(alternative),
+            (false, false) => {
+                received.push(alternative.clone());
+                any.push(alternative);
+            }
+        }
+    }
+    let routers = match any.is_empty() {
+        true => Vec::new(),
+        false => routers(reader, owners),
+    };
+    if !routers.is_empty() {
+        let leaves = Expr::compare(Symbol::EthDst, Relation::Equal, routers);
+        sent.push(leaves & Expr::any(any));
+    }
+    let sides = [(Side::Received, received), (Side::Sent, sent)].into_iter();
+    let sides = sides.map(|(side, alternatives)| (side, Expr::any(alternatives)));
+    sides
+        .filter(|(_, matches)| *matches != Expr::False)
+        .collect()
+}
+
+/// The switches that rules of these owners apply to.
+pub(crate) fn switches_of<'a>(
+    reader: &mut Reader<'_>,
+    owners: impl IntoIterator<Item = &'a PortSet>,
+) -> BTreeSet<Uuid> {
+    let mut switches = BTreeSet::new();
+    for owner in owners {
+        match owner {
+            PortSet::Switch(switch) => switches.extend([*switch]),
+            PortSet::Group(group) => {
+                switches.extend(reader.members(cell::SwitchesOfGroup(*group)));
+            }
+            PortSet::Port(_) => {}
+        }
+    }
+    switches
+}
+
+/// The MACs by which packets leave the owners' switches to routers.
+fn routers(reader: &mut Reader<'_>, owners: &[PortSet]) -> Vec<Operand> {
+    let mut macs = BTreeSet::new();
+    for switch in switches_of(reader, owners) {
+        for port in reader.members(cell::RouterPortsOn(switch)) {
+            macs.extend(reader.read(cell::RouterPort(port)).map(|port| port.mac));
+        }
+    }
+    macs.into_iter().map(Operand::from).collect()
+}
+
+/// A rule that matches all packets of its owners' ports.
+fn everything(reader: &mut Reader<'_>, owners: &[PortSet], side: Side) -> Part {
+    let term = |owner: &PortSet| NewTerm {
+        ports: match owner {
+            PortSet::Group(_) => vec![owner.clone()],
+            _ => Vec::new(),
+        },
+        sender: None,
+        rest: Rest::Plain(Vec::new()),
+    };
+    let matches = owners.iter().filter_map(|owner| {
+        let PortSet::Group(group) = owner else {
+            return Some(Expr::True);
+        };
+        let name = reader.read(cell::PortGroupRow(*group))?.name.as_str();
+        Some(Expr::Port {
+            symbol: side.own(),
+            negated: false,
+            operands: vec![PortOperand::Group(name.into())],
+        })
+    });
+    Part {
+        side,
+        residence: None,
+        matches: Expr::any(matches),
+        terms: owners.iter().map(term).collect(),
+    }
+}
+
+fn diagnostic(row: &nb::Acl, message: String) -> Diagnostic {
+    Diagnostic {
+        table: "ACL",
+        uuid: row.uuid,
+        name: row.name.clone().unwrap_or_default(),
+        column: "match",
+        message,
+    }
+}

@@ -1,0 +1,64 @@
+//! The ports of groups: their nodes, their switches, and their addresses in `$group_ip4` and `$group_ip6`.
+//!
+//! Must not: fill a set that no rule names.
+
+use ipnet::IpNet;
+use uuid::Uuid;
+
+use crate::acl::model::{AddressSet, Recognition};
+use crate::cell::{self, Reader};
+use crate::compilation::unit::Unit;
+use crate::identity;
+use crate::identity::model::Identity;
+
+/// Adds the switch, the node and the identity of a port to its groups.
+pub(crate) fn grouped_port(reader: &mut Reader<'_>, port: Uuid) {
+    let Some(switch) = reader.first(cell::SwitchesOf(port)) else {
+        return;
+    };
+    let node = reader.read(cell::Place(port)).map(|it| it.node.clone());
+    let identity = reader.read(cell::Identified(port)).map(|it| it.identity);
+    reader.demand(cell::SetMember(port));
+    for group in reader.members(cell::GroupsOfPort(port)) {
+        // The port may be that of a router: the rules of its group apply to the whole switch, like all others.
+        reader.put(cell::SwitchesOfGroup(group), switch);
+        match identity {
+            Some(identity) => reader.put(cell::PortsOfGroupWith(group, identity), port),
+            None => reader.put(cell::UnidentifiedOf(group), switch),
+        }
+        if let Some(node) = &node {
+            reader.put(cell::NodesOfGroup(group), node.clone());
+            reader.demand(cell::PlacedUnit(Unit::PolicedPort(port)));
+        }
+    }
+}
+
+/// Returns true if a port of a group is on a node.
+pub(crate) fn is_placed(reader: &mut Reader<'_>, group: Uuid) -> bool {
+    !reader.is_empty(cell::NodesOfGroup(group))
+}
+
+/// Adds the addresses of a port to the sets of its groups.
+pub(crate) fn set_member(reader: &mut Reader<'_>, port: Uuid) {
+    for group in reader.members(cell::GroupsOfPort(port)) {
+        for recognition in reader.members(cell::UsesOf(group)) {
+            let Some(switch_port) = reader.read(cell::SwitchPort(port)).cloned() else {
+                return;
+            };
+            for (_, ip) in switch_port.ips() {
+                let (address, is_ipv4) = (IpNet::from(ip), ip.is_ipv4());
+                let set = AddressSet::Group { group, is_ipv4 };
+                let mut part = AddressSet::part(address);
+                match recognition {
+                    Recognition::Address => reader.put(cell::AddressesIn(set, part), address),
+                    Recognition::Identity => {
+                        let sender = identity::row::sender(reader, group, port, ip);
+                        part = sender.identity.map_or(part, Identity::part);
+                        reader.put(cell::SendersIn(set, part), sender);
+                    }
+                }
+                reader.demand(cell::PlacedUnit(Unit::AddressSet(set, part)));
+            }
+        }
+    }
+}

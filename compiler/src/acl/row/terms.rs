@@ -1,0 +1,386 @@
+//! The terms of a rule: its match in a form that becomes few flows, whatever the number of members of a set.
+//!
+//! Must not: list the members of a set, unless the match uses the set in a way that needs them.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use weft_expr::{
+    Conjunct, Constant, Expr, Field, Masked, NormalForm, PortSymbol, Predicate, Reference, Sets,
+    Symbol, factor_both,
+};
+
+use crate::acl::model::{AddressSet, Alternative, IPV4, IPV6, PortSet, Rest};
+use crate::cell::{self, Reader};
+use crate::topology::named_sets::constant;
+
+/// An alternative of a match.
+#[derive(Debug)]
+pub(super) struct NewTerm {
+    /// The ports that it is about have to be in all of these sets.
+    pub(super) ports: Vec<PortSet>,
+    /// The port that has sent the packet, if the rule is about the port that receives it.
+    pub(super) sender: Option<Arc<str>>,
+    pub(super) rest: Rest,
+}
+
+/// The terms of an expression, or why it has none. `own`: the port that the rule is about.
+pub(super) fn terms(
+    reader: &mut Reader<'_>,
+    matches: &Expr,
+    own: PortSymbol,
+) -> Result<Vec<NewTerm>, String> {
+    let mut terms = Vec::new();
+    for alternative in matches.alternatives() {
+        let kept = of_alternative(reader, alternative, own, true);
+        let listed = match kept {
+            // A conjunctive match needs a field for each set, so here the members take the place of the sets.
+            Err(Unfit::Overlap) => of_alternative(reader, alternative, own, false),
+            other => other,
+        };
+        terms.extend(listed.map_err(|unfit| match unfit {
+            Unfit::Overlap => "the match compares one field with too many sets".to_owned(),
+            Unfit::Other(message) => message,
+        })?);
+        if terms.len() > MAX_TERMS {
+            return Err(too_many_terms());
+        }
+    }
+    Ok(terms)
+}
+
+fn too_many_terms() -> String {
+    format!("the match has more than {MAX_TERMS} alternatives; use port groups and address sets")
+}
+
+/// Why an expression does not fit a conjunctive match.
+enum Unfit {
+    /// Two clauses test the same field.
+    Overlap,
+    Other(String),
+}
+
+fn of_alternative(
+    reader: &mut Reader<'_>,
+    matches: &Expr,
+    own: PortSymbol,
+    keeps_sets: bool,
+) -> Result<Vec<NewTerm>, Unfit> {
+    let sets = AclSets {
+        reader: RefCell::new(reader),
+        own,
+        keeps_sets,
+    };
+    let factor = |family: &Expr| {
+        factor_both(matches, family, &sets).map_err(|error| Unfit::Other(error.to_string()))
+    };
+    let is_ip_only = needs_ip_address(matches);
+    let mut form = match is_ip_only {
+        true => NormalForm::default(),
+        false => factor(&Expr::True)?,
+    };
+    // Alternatives of several families make large products. Each family alone makes small ones.
+    if is_ip_only || !form.products.is_empty() || form.conjuncts.iter().any(names_addresses) {
+        let is_ip = |conjunct: &Conjunct| {
+            let kind = conjunct.field(Field::EthType);
+            kind.is_some_and(|kind| [IPV4, IPV6].contains(&kind.value))
+        };
+        form.conjuncts.retain(|conjunct| !is_ip(conjunct));
+        form.products.retain(|product| {
+            let mut clauses = product.dimensions.iter();
+            !is_ip(&product.common) && !clauses.any(|clause| clause.iter().all(is_ip))
+        });
+        for family in [Predicate::Ip4, Predicate::Ip6] {
+            let of_family = factor(&family.into())?;
+            form.conjuncts.extend(of_family.conjuncts);
+            form.products.extend(of_family.products);
+        }
+    }
+    let mut open = open_terms(form);
+    let mut terms = Vec::new();
+    while let Some((common, mut clauses)) = open.pop() {
+        // A clause can name neither a port nor two sets, so each of its alternatives becomes a term.
+        let is_unfit = |member: &Conjunct| {
+            member.ports().count() > common.ports().count()
+                || beyond(member, &common).any(|it| matches!(it, Reference::Ports(..)))
+                || beyond(member, &common).count() > 1
+        };
+        if let Some(at) = clauses
+            .iter()
+            .position(|clause| clause.iter().any(is_unfit))
+        {
+            for member in clauses.swap_remove(at) {
+                open.extend(common.and(&member).map(|common| (common, clauses.clone())));
+            }
+            if open.len().saturating_add(terms.len()) > MAX_TERMS {
+                return Err(Unfit::Other(too_many_terms()));
+            }
+            continue;
+        }
+        match (term(reader, &common, &clauses, own), &clauses[..]) {
+            // A single clause only saves flows.
+            (Err(Unfit::Overlap), [only]) if !keeps_sets => {
+                open.extend(
+                    only.iter()
+                        .filter_map(|it| Some((common.and(it)?, Vec::new()))),
+                );
+            }
+            (term, _) => terms.push(term?),
+        }
+    }
+    terms.sort_by_cached_key(|term| format!("{term:?}"));
+    Ok(terms)
+}
+
+/// Returns true if each alternative of a match compares an IP address.
+fn needs_ip_address(matches: &Expr) -> bool {
+    match matches {
+        Expr::And(members) => members.iter().any(needs_ip_address),
+        Expr::Or(members) => members.iter().all(needs_ip_address),
+        Expr::Compare { part, .. } => is_ip_address(part.symbol()),
+        _ => false,
+    }
+}
+
+const fn is_ip_address(symbol: Symbol) -> bool {
+    matches!(
+        symbol,
+        Symbol::Ip4Src | Symbol::Ip4Dst | Symbol::Ip6Src | Symbol::Ip6Dst
+    )
+}
+
+fn open_terms(form: NormalForm) -> Vec<(Conjunct, Vec<Vec<Conjunct>>)> {
+    let conjuncts = form.conjuncts.into_iter();
+    let products = form.products.into_iter();
+    conjuncts
+        .map(|conjunct| (conjunct, Vec::new()))
+        .chain(products.map(|product| (product.common, product.dimensions)))
+        .collect()
+}
+
+fn names_addresses(conjunct: &Conjunct) -> bool {
+    let mut references = conjunct.references();
+    references.any(|reference| matches!(reference, Reference::Addresses(..)))
+}
+
+/// The sets that a member of a clause names, and the whole term does not.
+fn beyond<'a>(member: &'a Conjunct, common: &'a Conjunct) -> impl Iterator<Item = &'a Reference> {
+    let is_common = |reference: &&Reference| common.references().any(|known| known == *reference);
+    member
+        .references()
+        .filter(move |reference| !is_common(reference))
+}
+
+fn term(
+    reader: &mut Reader<'_>,
+    common: &Conjunct,
+    clauses: &[Vec<Conjunct>],
+    own: PortSymbol,
+) -> Result<NewTerm, Unfit> {
+    let (mut ports, mut sender) = (Vec::new(), None);
+    for (symbol, name) in common.ports() {
+        match symbol {
+            own_port if own_port == own => ports.push(PortSet::Port(Arc::clone(name))),
+            PortSymbol::Inport => sender = Some(Arc::clone(name)),
+            PortSymbol::Outport => {
+                let message =
+                    "outport is known only in to-lport ACLs; compare inport, or addresses";
+                return Err(Unfit::Other(message.to_owned()));
+            }
+        }
+    }
+    let mut read: Vec<Vec<Alternative>> = Vec::new();
+    for reference in common.references() {
+        match reference {
+            Reference::Ports(_, name) => {
+                let group = reader.first(cell::PortGroupsNamed(Arc::clone(name)));
+                ports.extend(group.map(PortSet::Group));
+            }
+            Reference::Addresses(symbol, name) => read.push(vec![Alternative {
+                fields: Vec::new(),
+                set: find_set(reader, name).map(|set| (*symbol, set)),
+            }]),
+        }
+    }
+    for clause in clauses {
+        let is_own = |(field, masked): &(Field, Masked)| common.field(*field) != Some(*masked);
+        let fields = clause.iter().flat_map(Conjunct::fields).filter(is_own);
+        let own: BTreeSet<Field> = fields.map(|(field, _)| field).collect();
+        let alternatives = clause.iter().map(|member| Alternative {
+            fields: own_fields(member, &own),
+            set: beyond(member, common).find_map(|reference| match reference {
+                Reference::Addresses(symbol, name) => Some((*symbol, find_set(reader, name)?)),
+                Reference::Ports(..) => None,
+            }),
+        });
+        read.push(alternatives.collect());
+    }
+    let common: Vec<(Field, Masked)> = common.fields().collect();
+    let term = |rest| NewTerm {
+        ports,
+        sender,
+        rest,
+    };
+    if read.is_empty() {
+        return Ok(term(Rest::Plain(common)));
+    }
+    let is_implied = |field: &(Field, Masked)| {
+        let implies = |alternative: &Alternative| {
+            let mut tested = alternative.fields.iter();
+            tested.any(|tested| is_narrower(tested, field))
+                || alternative
+                    .set
+                    .is_some_and(|(symbol, _)| *field == family(symbol))
+        };
+        read.iter().any(|clause| clause.iter().all(implies))
+    };
+    if !common.iter().all(is_implied) {
+        // A network or range that a clause divides further would make both test its field.
+        let is_divided = |it: &(Field, Masked)| it.1.mask != it.0.mask() && is_implied(it);
+        let fields = common.iter().copied().filter(|it| !is_divided(it));
+        let (fields, set) = (fields.collect(), None);
+        read.push(vec![Alternative { fields, set }]);
+    }
+    match overlaps(&read) {
+        true => Err(Unfit::Overlap),
+        false => Ok(term(Rest::Clauses(read))),
+    }
+}
+
+/// Returns whether a test implies another one.
+fn is_narrower((field, one): &(Field, Masked), (other_field, other): &(Field, Masked)) -> bool {
+    field == other_field
+        && one.mask & other.mask == other.mask
+        && one.value & other.mask == other.value
+}
+
+/// The tests of a member that concern the fields `own` of its clause, and what these need.
+fn own_fields(member: &Conjunct, own: &BTreeSet<Field>) -> Vec<(Field, Masked)> {
+    let own: Vec<Field> = member
+        .fields()
+        .map(|(field, _)| field)
+        .filter(|field| own.contains(field))
+        .collect();
+    let needs_protocol = own.iter().any(|field| *field >= Field::Icmp4Type);
+    let needs_family = needs_protocol || own.iter().any(|field| *field >= Field::IpProto);
+    let is_needed = |field: Field| match field {
+        Field::EthType => needs_family,
+        Field::IpProto => needs_protocol,
+        // Neighbour discovery is recognized by these.
+        Field::IpTtl | Field::Icmp6Type | Field::Icmp6Code => own
+            .iter()
+            .any(|own| (Field::NdTarget..=Field::NdOptionsType).contains(own)),
+        _ => false,
+    };
+    let fields = member.fields();
+    fields
+        .filter(|(field, _)| own.contains(field) || is_needed(*field))
+        .collect()
+}
+
+/// Returns whether two clauses test the same field. What a test needs does not count.
+fn overlaps(clauses: &[Vec<Alternative>]) -> bool {
+    let tested = |clause: &Vec<Alternative>| -> BTreeSet<Field> {
+        let fields = clause.iter().flat_map(|it| &it.fields).map(|it| it.0);
+        let sets = clause.iter().filter_map(|it| it.set);
+        let fields = fields.chain(sets.map(|(symbol, _)| symbol.info().field));
+        fields
+            .filter(|field| !matches!(field, Field::EthType | Field::IpProto))
+            .collect()
+    };
+    let mut all = BTreeSet::new();
+    clauses.iter().any(|clause| {
+        let tested = tested(clause);
+        let overlaps = tested.iter().any(|field| all.contains(field));
+        all.extend(tested);
+        overlaps
+    })
+}
+
+/// The Ethernet type of packets with this address.
+pub(crate) fn family(symbol: Symbol) -> (Field, Masked) {
+    let value = match symbol.width() {
+        32 => IPV4,
+        _ => IPV6,
+    };
+    let mask = Field::EthType.mask();
+    (Field::EthType, Masked { value, mask })
+}
+
+/// The set of addresses with this name: an address set, or the addresses of a port group.
+fn find_set(reader: &mut Reader<'_>, name: &str) -> Option<AddressSet> {
+    if let Some(set) = reader.first(cell::AddressSetsNamed(Arc::from(name))) {
+        return Some(AddressSet::Named(set));
+    }
+    let (name, is_ipv4) = match name.strip_suffix("_ip4") {
+        Some(name) => (name, true),
+        None => (name.strip_suffix("_ip6")?, false),
+    };
+    let group = reader.first(cell::PortGroupsNamed(Arc::from(name)))?;
+    Some(AddressSet::Group { group, is_ipv4 })
+}
+
+/// The sets that a rule names.
+struct AclSets<'a, 'e> {
+    reader: RefCell<&'a mut Reader<'e>>,
+    own: PortSymbol,
+    /// Keeps sets of addresses by name.
+    keeps_sets: bool,
+}
+
+impl Sets for AclSets<'_, '_> {
+    fn address_set(&self, name: &str, width: u8) -> Option<Vec<Constant>> {
+        let mut reader = self.reader.borrow_mut();
+        match find_set(&mut reader, name)? {
+            AddressSet::Named(set) => {
+                let row = reader.read(cell::AddressSetRow(set))?;
+                let addresses = row.addresses.iter();
+                Some(addresses.filter_map(|text| constant(text, width)).collect())
+            }
+            AddressSet::Group { group, is_ipv4 } => {
+                let ports = reader.read(cell::PortGroupRow(group))?.ports.clone();
+                let mut addresses: Vec<IpAddr> = Vec::new();
+                for port in ports {
+                    let port = reader.read(cell::SwitchPort(port));
+                    let ips = port.into_iter().flat_map(|port| port.ips());
+                    addresses.extend(ips.map(|(_, ip)| ip).filter(|ip| ip.is_ipv4() == is_ipv4));
+                }
+                let of_width = if is_ipv4 { 32 } else { 128 };
+                let addresses = addresses.into_iter().filter(|_| width == of_width);
+                Some(addresses.map(Constant::from).collect())
+            }
+        }
+    }
+
+    fn port_group(&self, name: &str) -> Option<Vec<Arc<str>>> {
+        let mut reader = self.reader.borrow_mut();
+        let group = reader.first(cell::PortGroupsNamed(Arc::from(name)))?;
+        // The rule is not about these ports, so each is listed.
+        let ports = reader.read(cell::PortGroupRow(group))?.ports.clone();
+        let mut name = |port| {
+            Some(Arc::from(
+                reader.read(cell::SwitchPortRow(port))?.name.as_str(),
+            ))
+        };
+        Some(ports.into_iter().filter_map(&mut name).collect())
+    }
+
+    fn is_kept(&self, reference: &Reference) -> bool {
+        let mut reader = self.reader.borrow_mut();
+        match reference {
+            // An unknown set is not kept, so it is reported.
+            Reference::Ports(symbol, name) => {
+                let name = Arc::clone(name);
+                *symbol == self.own && reader.first(cell::PortGroupsNamed(name)).is_some()
+            }
+            Reference::Addresses(symbol, name) => {
+                self.keeps_sets && is_ip_address(*symbol) && find_set(&mut reader, name).is_some()
+            }
+        }
+    }
+}
+
+/// Limit for the terms of one rule.
+const MAX_TERMS: usize = 1_024;

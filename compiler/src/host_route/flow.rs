@@ -1,0 +1,72 @@
+//! The flows of [host routes](crate::host_route::row).
+//!
+//! | flows | unit | nodes |
+//! | --- | --- | --- |
+//! | the router answers packets to a gateway | the gateway | all of the domain |
+//! | the switch answers ARP and ND for a gateway | the router port | those with a port of the switch |
+//! | in a plain domain, delivery to an address | the switch port | its node. Others have a location prefix |
+//! | otherwise, the route to an address | the switch port | all of the domain |
+//!
+//! Must not: add a flow for an address on another node of a plain domain.
+
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+use uuid::Uuid;
+
+use crate::cell::Reader;
+use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::model::{Link, RouterPort};
+use crate::pipeline::Stage;
+use crate::route::flow::{route_priority, towards_destination};
+use crate::unit::draft::Draft;
+use crate::unit::gateway;
+use crate::unit::location::destined_to;
+
+/// Answers packets to a gateway, once for all ports of the router that have it.
+pub(crate) fn compile_gateway(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    router: Uuid,
+    own: IpAddr,
+) {
+    let name = crate::unit::datapath_name(reader, router);
+    draft.own("Logical_Router", router, &name);
+    gateway::local(reader, draft, router, own, None);
+}
+
+/// Adds the flows for the gateways of a router port.
+pub(crate) fn gateways(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPort) {
+    let Link::Switch { switch, .. } = router_port.link else {
+        return;
+    };
+    let router = Datapath::One(DatapathRef::router(router_port.router));
+    for own in router_port.gateways.iter().copied() {
+        let askers = NodeSet::Switch(switch);
+        gateway::answer(reader, draft, router_port, switch, askers, own);
+        gateway::own_sources(draft, router, router_port, own.into(), switch);
+    }
+}
+
+/// Routes packets to an address out of the router port, in a domain that is not plain.
+pub(crate) fn route(draft: &mut Draft, router_port: &RouterPort, address: IpAddr, domain: &Scope) {
+    let host = IpNet::from(address);
+    let router = Datapath::One(DatapathRef::router(router_port.router));
+    draft.flows(router, domain)(
+        Stage::LrInIpRouting,
+        route_priority(host, 2),
+        destined_to(host),
+        towards_destination(router_port, host),
+    );
+}
+
+/// Returns true if the source of errors to an address can be computed from the low 32 bits of its
+/// gateway.
+pub(crate) fn is_near(address: IpAddr, gateway: IpAddr) -> bool {
+    match (address, gateway) {
+        (IpAddr::V6(address), IpAddr::V6(gateway)) => {
+            address.to_bits() >> 32 == gateway.to_bits() >> 32
+        }
+        _ => true,
+    }
+}

@@ -1,0 +1,86 @@
+//! The way of a sender's identity to the ACLs of the receiver.
+//!
+//! ```text
+//!   port ─▶ reg11[0..15], reg12 ─▶ tunnel: source MAC of the inner frame ─▶ reg11[0..15], reg12 ─▶ ls_out_acl
+//! ```
+//!
+//! The MAC of a port with an identity follows from its IP address. So the tunnel carries the identity in its place, and the receiving node
+//! restores the MAC. Packets get no longer. Switches drop frames from multicast MACs, so no port can write an identity itself.
+//!
+//! Must not: decide which ports have an identity.
+
+use openflow_rs::{Action as OfAction, Field, Match, Subfield};
+
+use crate::identity::model::Identity;
+use crate::logical_flow::Scope;
+use crate::lowering::resubmit;
+use crate::model::DERIVED_MAC_HIGH;
+use crate::pipeline::register::{FLAGS, ORIGIN, OUTPORT, OWN_MAC, SENDER};
+use crate::pipeline::table;
+use crate::punt::packet::{IP4, IP6};
+use crate::unit::draft::{Draft, physical_flow};
+
+/// Adds the flows by which identities enter and leave tunnels.
+pub(crate) fn compile_common(draft: &mut Draft) {
+    let mut add = |table, priority, matches, actions| {
+        let flow = physical_flow(table, priority, matches, actions);
+        draft.physical(&Scope::Everywhere, flow);
+    };
+    let mac = |offset, bits| Subfield::new(Field::EthSrc, offset, bits);
+    let places = [
+        (Subfield::new(Field::Reg(ORIGIN), 0, 16), mac(32, 16)),
+        (Subfield::new(Field::Reg(SENDER), 0, 32), mac(0, 32)),
+    ];
+    let send = places.map(|(register, mac)| OfAction::copy(register, mac));
+    let receive = places.map(|(register, mac)| OfAction::copy(mac, register));
+    let of_family = |family: u16| Match::new().exact(Field::EthType, family);
+    let switched = |family| of_family(family).masked(Field::Reg(FLAGS), OWN_MAC, OWN_MAC);
+    for (family, source) in [IPV4, IPV6] {
+        // The MAC does not follow from an unspecified address.
+        add(
+            table::SENDER,
+            110,
+            switched(family).exact(source, 0u8),
+            Vec::new(),
+        );
+        add(table::SENDER, 100, switched(family), send.to_vec());
+        let mut actions = receive.to_vec();
+        actions.extend([
+            OfAction::set(Field::EthSrc, u64::from(DERIVED_MAC_HIGH) << 32),
+            OfAction::copy(Subfield::new(source, 0, 32), mac(0, 32)),
+            resubmit(table::TUNNEL_IN),
+        ]);
+        let marked = of_family(family).masked(Field::EthSrc, Identity::MARK, Identity::MARK);
+        add(table::TUNNEL_IN, 200, marked, actions);
+    }
+    let link_local = switched(IPV6.0).masked(IPV6.1, 0xfe80u128 << 112, 0xffc0u128 << 112);
+    add(table::SENDER, 110, link_local, Vec::new());
+    let routed = Match::new().exact(Field::Reg(OUTPORT), 0u8);
+    let routed = routed.masked(Field::Reg(ORIGIN), HAS_IDENTITY, HAS_IDENTITY);
+    add(table::SENDER, 90, routed, send.to_vec());
+    add(table::SENDER, 0, Match::new(), Vec::new());
+}
+
+/// Actions for packets that enter by a port with an identity.
+pub(crate) fn enter(identity: Identity) -> [OfAction; 3] {
+    let (high, low) = identity.halves();
+    [
+        OfAction::set(Field::Reg(ORIGIN), high),
+        OfAction::set(Field::Reg(SENDER), low),
+        OfAction::set(Field::Reg(FLAGS), OWN_MAC),
+    ]
+}
+
+/// Limits a match to packets with an identity.
+pub(crate) fn sent_by(matches: Match, identity: Identity) -> Match {
+    let (high, low) = identity.halves();
+    let matches = matches.masked(Field::Reg(ORIGIN), high, u16::MAX);
+    matches.exact(Field::Reg(SENDER), low)
+}
+
+/// [`Identity::MARK`] in its register.
+const HAS_IDENTITY: u64 = Identity::MARK >> 32;
+/// Ethernet type and source field of IPv4.
+const IPV4: (u16, Field) = (IP4, Field::Ipv4Src);
+/// The same for IPv6.
+const IPV6: (u16, Field) = (IP6, Field::Ipv6Src);

@@ -1,0 +1,246 @@
+//! A static route, and how the router uses its next hop.
+//!
+//! Routes of a router for the same prefix are a group, which shares the packets. The first route (by UUID) has the flow that chooses one of them by
+//! number, and each route has a flow for its own number.
+//!
+//! ```text
+//!   lr_in_ip_routing       ip4.dst == P                                        reg8[0..15] = G; reg8[16..31] = select(0, 1);
+//!   lr_in_ip_routing_ecmp  reg8[0..15] == G && reg8[16..31] == 1 && ip4.dst == P    out of a port, to a next hop
+//! ```
+//!
+//! If a port R of the router has a route table, each static route also matches the number T of its own table. Packets without a number get it first:
+//!
+//! ```text
+//!   lr_in_ip_routing       inport == R && reg7 == 0                            reg7 = T; next(this same stage)
+//! ```
+//!
+//! G is the priority. With the prefix it identifies the group, so the group needs no number of its own. The switch chooses by a hash over addresses,
+//! protocol and ports, without an OpenFlow group. An additional next hop changes few choices.
+//!
+//! A route for one node alone (`options:weft-node`) is on that node only, and is matched after all others of its length. Its packets leave the cluster
+//! through the node's own host. Packets from that host which would return to it are dropped, so that they do not loop. Load-balanced packets are an
+//! exception ([`host`]).
+//!
+//! Must not: resolve the next hop; the port with the address does.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ipnet::IpNet;
+use uuid::Uuid;
+use weft_expr::{Action, Expr, Symbol, inport};
+
+use crate::cell::{self, Reader};
+use crate::diagnostic::Diagnostic;
+use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::model::RouterPort;
+use crate::node::NodeName;
+use crate::pipeline::Stage;
+use crate::pipeline::register::ROUTE_TABLE;
+use crate::route::model::{Route, RouteTable, Side};
+use crate::unit::draft::{Draft, port_key};
+use crate::unit::host;
+use crate::unit::location::{destined_to, sent_from};
+use crate::unit::packet_length::check_or_skip;
+
+pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, route: Uuid) {
+    let Some(read) = reader.read(cell::Route(route)).cloned() else {
+        return;
+    };
+    if let Some(node) = read.node.clone() {
+        compile_for_one_node(reader, draft, (route, &read), node);
+        return;
+    }
+    let group = reader.members(cell::RouteGroup(read.table_row(), read.side, read.prefix));
+    let count = group.len().min(usize::from(EQUAL_ROUTES_MAX));
+    let position = group.iter().position(|member| *member == route);
+    let numbers = position
+        .filter(|position| *position < count)
+        .and_then(|position| u16::try_from(position).ok())
+        .zip(u16::try_from(count).ok());
+    let Some((position, count)) = numbers else {
+        reader.diagnose(Diagnostic {
+            table: "Logical_Router_Static_Route",
+            uuid: route,
+            name: String::new(),
+            column: "ip_prefix",
+            message: format!(
+                "the route is ignored: the router already has {EQUAL_ROUTES_MAX} other routes for {}, and no more can share its packets; remove some",
+                read.prefix
+            ),
+        });
+        return;
+    };
+    let (mut actions, mtu) = way(reader, &read);
+    let Some(matches) = packets(reader, &read) else {
+        return;
+    };
+    draft.own("Logical_Router_Static_Route", route, "");
+    let rank = match read.side {
+        Side::Destination => 1,
+        Side::Source => 0,
+    };
+    let priority = route_priority(read.prefix, rank);
+    let scope = Scope::On {
+        nodes: NodeSet::Domain(read.router),
+        except: None,
+    };
+    let datapath = Datapath::One(DatapathRef::router(read.router));
+    let mut add = draft.flows(datapath, &scope);
+    if count == 1 {
+        add(Stage::LrInIpRouting, priority, matches, actions);
+        return;
+    }
+    let (group, number) = (Symbol::Reg8.bits(0, 15), Symbol::Reg8.bits(16, 31));
+    // Never 0, which stands for no choice.
+    let name = priority;
+    if position == 0 {
+        let choose = vec![group.set(name), Action::select(number, count)];
+        add(Stage::LrInIpRouting, priority, matches.clone(), choose);
+    }
+    let chosen = group.is(name) & number.is(position) & matches;
+    continue_after_choice(&mut actions, mtu);
+    add(Stage::LrInIpRoutingEcmp, 100, chosen, actions);
+}
+
+/// The packets that a route applies to. `None` if its table has no number.
+fn packets(reader: &mut Reader<'_>, route: &Route) -> Option<Expr> {
+    let matches = match route.side {
+        Side::Destination => destined_to(route.prefix),
+        Side::Source => sent_from(route.prefix),
+    };
+    let table = match route.table {
+        RouteTable::Only => return Some(matches),
+        RouteTable::Main => 0,
+        RouteTable::Of(port) => port_key(reader, route.router, port)?.get(),
+    };
+    Some(ROUTE_TABLE.is(table) & matches)
+}
+
+/// Selects the route table of packets that enter by a router port.
+pub(crate) fn select_table(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPort) {
+    let Some(table) = &router_port.route_table else {
+        return;
+    };
+    let router = router_port.router;
+    let first = reader.first(cell::PortsOfTable(router, Arc::clone(table)));
+    let Some(number) = first.and_then(|first| port_key(reader, router, first)) else {
+        return;
+    };
+    let scope = Scope::On {
+        nodes: NodeSet::Domain(router),
+        except: None,
+    };
+    let datapath = Datapath::One(DatapathRef::router(router));
+    let stage = Stage::LrInIpRouting;
+    let again = Action::next_stage(stage.pipeline(), stage.number());
+    let select = vec![ROUTE_TABLE.set(number.get()), again];
+    let entered = inport(router_port.name.clone()) & ROUTE_TABLE.is(0);
+    draft.flows(datapath, &scope)(stage, TABLE_PRIORITY, entered, select);
+}
+
+/// Adds the flows of a route for one node.
+fn compile_for_one_node(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (route, read): (Uuid, &Route),
+    node: NodeName,
+) {
+    let (mut actions, mtu) = way(reader, read);
+    continue_after_choice(&mut actions, mtu);
+    let Some(matches) = packets(reader, read) else {
+        return;
+    };
+    draft.own("Logical_Router_Static_Route", route, "");
+    let scope = Scope::At(node);
+    let datapath = Datapath::One(DatapathRef::router(read.router));
+    let mut add = draft.flows(datapath, &scope);
+    let (group, number) = (Symbol::Reg8.bits(0, 15), Symbol::Reg8.bits(16, 31));
+    let priority = route_priority(read.prefix, 0);
+    let name = priority;
+    let choose = vec![group.set(name), number.set(ONE_NODE), Action::next()];
+    add(Stage::LrInIpRouting, priority, matches.clone(), choose);
+    let chosen = group.is(name) & number.is(ONE_NODE) & matches;
+    add(
+        Stage::LrInIpRoutingEcmp,
+        100,
+        chosen.clone(),
+        actions.clone(),
+    );
+    let Some(hop) = &read.next_hop else { return };
+    let Some(router_port) = reader.read(cell::RouterPort(hop.port)).cloned() else {
+        return;
+    };
+    let returning = inport(router_port.name.clone()) & chosen;
+    add(
+        Stage::LrInIpRoutingEcmp,
+        110,
+        returning.clone(),
+        vec![Action::Drop],
+    );
+    if read.side == Side::Destination {
+        host::send_back(&mut add, &router_port, hop.address, &returning, actions);
+    }
+}
+
+/// The actions of a route, and the maximum packet length of its port. They drop the packet if the port does not exist.
+fn way(reader: &mut Reader<'_>, route: &Route) -> (Vec<Action>, Option<u16>) {
+    let Some(hop) = &route.next_hop else {
+        return (vec![Action::Drop], None);
+    };
+    match reader.read(cell::RouterPort(hop.port)).cloned() {
+        None => (vec![Action::Drop], None),
+        Some(router_port) => (towards(&router_port, hop.address), router_port.mtu),
+    }
+}
+
+/// Replaces the last action of a route, which has been chosen in an earlier stage, with that of [`check_or_skip`].
+fn continue_after_choice(actions: &mut [Action], mtu: Option<u16>) {
+    if let Some(last) = actions.last_mut().filter(|last| **last == Action::next()) {
+        *last = check_or_skip(mtu);
+    }
+}
+
+/// A longer prefix takes precedence over a shorter one. For the same length the order is as in OVN: a connected network (2), a static route (1), then
+/// routes by source or for one node alone (0). Never 0, which is the priority of the flow for packets without a route.
+pub(crate) fn route_priority(prefix: IpNet, rank: u16) -> u16 {
+    u16::from(prefix.prefix_len()) * 3 + rank + 1
+}
+
+/// Sends the packet out of a router port, to a next hop.
+fn towards(router_port: &RouterPort, next_hop: IpAddr) -> Vec<Action> {
+    let hop = match next_hop {
+        IpAddr::V4(address) => Symbol::Reg0.set(address),
+        IpAddr::V6(address) => Symbol::XxReg0.set(address),
+    };
+    leave(router_port, hop)
+}
+
+/// Sends the packet out of a router port to its destination, which is in a network connected there.
+pub(crate) fn towards_destination(router_port: &RouterPort, network: IpNet) -> Vec<Action> {
+    leave(
+        router_port,
+        match network {
+            IpNet::V4(_) => Symbol::Reg0.copy_from(Symbol::Ip4Dst),
+            IpNet::V6(_) => Symbol::XxReg0.copy_from(Symbol::Ip6Dst),
+        },
+    )
+}
+
+fn leave(router_port: &RouterPort, hop: Action) -> Vec<Action> {
+    vec![
+        hop,
+        Symbol::EthSrc.set(router_port.mac),
+        Action::outport(router_port.name.clone()),
+        // A router may send a packet out of its ingress port.
+        Symbol::FlagsLoopback.set(1),
+        Action::next(),
+    ]
+}
+
+/// Above every route and every location prefix.
+const TABLE_PRIORITY: u16 = 2000;
+/// Stands for the route of one node, in place of the number of a route in its group. No group is that large.
+const ONE_NODE: u16 = 0xffff;
+/// Maximum number of routes in a group.
+const EQUAL_ROUTES_MAX: u16 = 256;

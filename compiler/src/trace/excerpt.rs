@@ -1,0 +1,242 @@
+//! Traces in a compiler that keeps no logical flows: writes those that a packet may match again.
+//!
+//! ```text
+//!  interpreter: a packet in a stage ─▶ index.rs, and the ACLs of its ports ─▶ units ─▶ their logical flows
+//! ```
+//!
+//! Invariants: the result equals that of [`interpret`](crate::interpret::interpret) on the complete [`View`]. The work is proportional to
+//! the path.
+//! Must not: change a cell.
+
+use std::borrow::Cow;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use weft_expr::{Constant, Packet, Pipeline, PortSymbol, Sets};
+
+use crate::acl::model::PortSet;
+use crate::cell;
+use crate::compilation::unit::Unit;
+use crate::compiler::Compiler;
+use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner};
+use crate::node::NodeName;
+use crate::pipeline::Stage;
+use crate::trace::interpret::{Connections, CtState, Network, Outcome, Outlet, interpret_among};
+use crate::trace::view::View;
+use crate::unit::{self, is_on};
+
+/// The part of a compiler's network that traces have needed so far.
+pub struct Excerpt<'a> {
+    compiler: RefCell<&'a mut Compiler>,
+    written: RefCell<BTreeMap<Unit, Rc<[LogicalFlow]>>>,
+    states: &'a [CtState],
+}
+
+impl Compiler {
+    /// Returns a view of the topology alone, without flows. Takes constant time.
+    #[must_use]
+    pub fn topology(&self) -> View<'_> {
+        View::new(self, Vec::new())
+    }
+
+    /// Returns a network for [`interpret`](crate::interpret::interpret) that works without
+    /// [`Options::keeps_logical_flows`](crate::Options::keeps_logical_flows). All inputs must have been compiled.
+    pub fn excerpt(&mut self) -> Excerpt<'_> {
+        Excerpt {
+            compiler: RefCell::new(self),
+            written: RefCell::default(),
+            states: &[],
+        }
+    }
+
+    /// Sends `packet` into `port` of `datapath` on `node`, in an [`Excerpt`].
+    pub fn trace(
+        &mut self,
+        node: &NodeName,
+        datapath: DatapathRef,
+        port: &str,
+        packet: &Packet,
+    ) -> Outcome {
+        self.trace_as(node, datapath, port, packet, &[])
+    }
+
+    /// Like [`Compiler::trace`]. Connection tracking reports the first of `states` at the sender, and the last at the receiver.
+    pub fn trace_as(
+        &mut self,
+        node: &NodeName,
+        datapath: DatapathRef,
+        port: &str,
+        packet: &Packet,
+        states: &[CtState],
+    ) -> Outcome {
+        let mut excerpt = self.excerpt();
+        let send = |excerpt: &Excerpt<'_>, known| {
+            interpret_among(excerpt, node, datapath, port, packet, known)
+        };
+        let mut known = Connections::default();
+        // An established connection has the translations of its first packet.
+        if states.first().is_some_and(|it| it.is_established()) {
+            known = send(&excerpt, known).connections;
+        }
+        excerpt.states = states;
+        send(&excerpt, known)
+    }
+
+    /// Returns the ACLs that may judge packets of a switch port. Its node may have thousands of others.
+    fn acls_about(&self, name: &str) -> BTreeSet<Unit> {
+        let engine = self.engine();
+        let mut sets = vec![PortSet::Port(name.into())];
+        for port in engine.all(cell::SwitchPortsNamed(name.into())) {
+            sets.extend(
+                engine
+                    .all(cell::GroupsOfPort(*port))
+                    .copied()
+                    .map(PortSet::Group),
+            );
+            sets.extend(
+                engine
+                    .all(cell::SwitchesOf(*port))
+                    .copied()
+                    .map(PortSet::Switch),
+            );
+        }
+        let acls = sets
+            .into_iter()
+            .flat_map(|set| engine.all(cell::AclsAbout(set)));
+        acls.copied().map(Unit::Acl).collect()
+    }
+}
+
+impl Excerpt<'_> {
+    /// Returns the number of units that were written again.
+    #[must_use]
+    pub fn units_written(&self) -> usize {
+        self.written.borrow().len()
+    }
+
+    fn flows_of(&self, unit: Unit) -> Rc<[LogicalFlow]> {
+        let mut compiler = self.compiler.borrow_mut();
+        let write = |unit: &Unit| {
+            unit::logical_flows(compiler.engine_mut(), unit)
+                .unwrap_or_default()
+                .into()
+        };
+        Rc::clone(
+            self.written
+                .borrow_mut()
+                .entry(unit)
+                .or_insert_with_key(write),
+        )
+    }
+
+    fn read<T>(&self, read: impl FnOnce(View<'_>) -> T) -> T {
+        read(self.compiler.borrow().topology())
+    }
+}
+
+impl Network for Excerpt<'_> {
+    /// Empty, because flows are only written for a packet.
+    fn flows(&self, _: &NodeName, _: DatapathRef, _: Stage) -> Vec<&LogicalFlow> {
+        Vec::new()
+    }
+
+    fn matching(
+        &self,
+        node: &NodeName,
+        datapath: DatapathRef,
+        stage: Stage,
+        packet: &Packet,
+    ) -> Vec<Cow<'_, LogicalFlow>> {
+        let compiler = self.compiler.borrow();
+        let mut units = compiler
+            .engine()
+            .program()
+            .units
+            .look_up(node, datapath, stage, packet);
+        for symbol in PortSymbol::ALL {
+            units.extend(compiler.acls_about(packet.port(*symbol)));
+        }
+        drop(compiler);
+        let datapaths = [Datapath::One(datapath), Datapath::Every(datapath.kind)];
+        let applies = |flow: &&LogicalFlow| {
+            flow.stage == stage
+                && datapaths.contains(&flow.datapath)
+                && is_on(&flow.scope, node, self.compiler.borrow().engine())
+                && flow.matches.holds(packet, self)
+        };
+        let mut matching = Vec::new();
+        for unit in units {
+            matching.extend(
+                self.flows_of(unit)
+                    .iter()
+                    .filter(applies)
+                    .cloned()
+                    .map(Cow::Owned),
+            );
+        }
+        matching
+    }
+
+    fn given_state(&self, pipeline: Pipeline) -> Option<CtState> {
+        match pipeline {
+            Pipeline::Ingress => self.states.first().copied(),
+            Pipeline::Egress => self.states.last().copied(),
+        }
+    }
+
+    fn sets(&self) -> &dyn Sets {
+        self
+    }
+
+    fn datapath(&self, name: &str) -> Option<DatapathRef> {
+        self.read(|view| view.datapath(name))
+    }
+
+    fn switch_with(&self, name: &str, port: &str) -> Option<DatapathRef> {
+        self.read(|view| view.switch_with(name, port))
+    }
+
+    fn datapath_name(&self, datapath: DatapathRef) -> Arc<str> {
+        self.read(|view| view.datapath_name(datapath))
+    }
+
+    fn outlet(&self, datapath: DatapathRef, port: &str) -> Option<Outlet> {
+        self.read(|view| view.outlet(datapath, port))
+    }
+
+    fn ports(&self, datapath: DatapathRef) -> Vec<Arc<str>> {
+        self.read(|view| view.ports(datapath))
+    }
+
+    fn uplink(&self, datapath: DatapathRef, node: &NodeName) -> Option<Arc<str>> {
+        self.read(|view| view.uplink(datapath, node))
+    }
+
+    fn residence(&self, datapath: DatapathRef) -> Option<NodeName> {
+        self.read(|view| view.residence(datapath))
+    }
+
+    fn floods_to_others(&self, datapath: DatapathRef) -> bool {
+        self.read(|view| view.floods_to_others(datapath))
+    }
+
+    fn unknown_ports(&self, datapath: DatapathRef) -> Vec<Arc<str>> {
+        self.read(|view| view.unknown_ports(datapath))
+    }
+
+    fn rule(&self, owner: Owner) -> Option<Arc<str>> {
+        self.read(|view| view.rule(owner))
+    }
+}
+
+impl Sets for Excerpt<'_> {
+    fn address_set(&self, name: &str, width: u8) -> Option<Vec<Constant>> {
+        self.read(|view| view.address_set(name, width))
+    }
+
+    fn port_group(&self, name: &str) -> Option<Vec<Arc<str>>> {
+        self.read(|view| view.port_group(name))
+    }
+}

@@ -1,0 +1,352 @@
+//! A view of the compiled network: logical flows as `lflow-list` prints them, and the topology for the interpreter.
+//!
+//! A view serves one purpose (a trace, a listing, a test) and is then dropped. Making it takes time proportional to the number of flows.
+//!
+//! Must not: compute anything that the compiler has not computed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use uuid::Uuid;
+use weft_expr::{Constant, Sets};
+use weft_schema::keys;
+
+use crate::cell::{self, Holding, Relation};
+use crate::compiler::Compiler;
+use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner, Scope};
+use crate::model::{Link, SwitchPort};
+use crate::node::NodeName;
+use crate::pipeline::{DatapathKind, Stage};
+use crate::topology::constant;
+use crate::trace::interpret::{Network, Outlet};
+use crate::unit::{is_on, nodes_of};
+
+/// A view of a [`Compiler`]'s results.
+pub struct View<'a> {
+    compiler: &'a Compiler,
+    /// Sorted by datapath, pipeline, stage, priority (highest first) and match.
+    flows: Vec<&'a LogicalFlow>,
+    by_stage: BTreeMap<(Datapath, Stage), ByScope<'a>>,
+}
+
+type ByScope<'a> = BTreeMap<&'a Scope, Vec<&'a LogicalFlow>>;
+
+impl Compiler {
+    /// Returns a view of the logical flows and the topology, as of the last compilation.
+    #[must_use]
+    pub fn view(&self) -> View<'_> {
+        // If flows contradict each other, the one of the unit that sorts first comes first, as on the nodes.
+        let mut units: Vec<_> = self.engine().units().collect();
+        units.sort_by_key(|(unit, _)| *unit);
+        let units = units.into_iter();
+        let mut flows: Vec<&LogicalFlow> = units.flat_map(|(_, unit)| &unit.logical).collect();
+        flows.sort_by(|one, two| sort_key(one).cmp(&sort_key(two)));
+        // Several ports of a switch may produce the same flow. It is listed once.
+        flows.dedup_by(|one, two| {
+            one.scope == two.scope && sort_key(one) == sort_key(two) && one.actions == two.actions
+        });
+        View::new(self, flows)
+    }
+}
+
+fn sort_key(flow: &LogicalFlow) -> impl Ord + '_ {
+    let stage = (
+        flow.stage.kind(),
+        flow.stage.pipeline(),
+        flow.stage.number(),
+    );
+    (
+        &flow.datapath,
+        stage,
+        std::cmp::Reverse(flow.priority),
+        &flow.matches,
+    )
+}
+
+impl<'a> View<'a> {
+    pub(crate) fn new(compiler: &'a Compiler, flows: Vec<&'a LogicalFlow>) -> View<'a> {
+        let mut by_stage: BTreeMap<_, ByScope<'a>> = BTreeMap::new();
+        for flow in flows.iter().copied() {
+            let scopes = by_stage.entry((flow.datapath, flow.stage)).or_default();
+            scopes.entry(&flow.scope).or_default().push(flow);
+        }
+        View {
+            compiler,
+            flows,
+            by_stage,
+        }
+    }
+
+    /// Every logical flow, in the order of a listing.
+    pub fn flows(&self) -> impl Iterator<Item = &'a LogicalFlow> + '_ {
+        self.flows.iter().copied()
+    }
+
+    /// The nodes a logical flow is placed on.
+    #[must_use]
+    pub fn nodes(&self, flow: &LogicalFlow) -> BTreeSet<NodeName> {
+        nodes_of(&flow.scope, self.compiler.engine())
+    }
+
+    /// The logical switches and routers, by name.
+    #[must_use]
+    pub fn datapaths(&self) -> Vec<(Arc<str>, DatapathRef)> {
+        let engine = self.compiler.engine();
+        let name = |name: &String| Arc::from(name.as_str());
+        let switches = engine.every::<cell::SwitchRow>();
+        let switches = switches.map(|row| (name(&row.name), DatapathRef::switch(row.uuid)));
+        let routers = engine.every::<cell::RouterRow>();
+        let routers = routers.map(|row| (name(&row.name), DatapathRef::router(row.uuid)));
+        let mut all: Vec<_> = switches.chain(routers).collect();
+        all.sort();
+        all
+    }
+
+    /// The text of `lflow-list` for one datapath or for all, as `ovn-sbctl` prints it. Flows that all switches, or all routers, share are listed
+    /// once, before the others.
+    #[must_use]
+    pub fn lflow_list(&self, of: Option<DatapathRef>) -> String {
+        let mut text = String::new();
+        let mut last = None;
+        for flow in self.flows() {
+            if let (Some(of), Datapath::One(datapath)) = (of, &flow.datapath)
+                && of != *datapath
+            {
+                continue;
+            }
+            if of.is_some_and(|of| of.kind != flow.stage.kind()) {
+                continue;
+            }
+            let here = (&flow.datapath, flow.stage.pipeline());
+            if last != Some(here) {
+                last = Some(here);
+                self.write_heading(&mut text, flow);
+            }
+            let _ = writeln!(text, "  {flow}");
+        }
+        text
+    }
+
+    fn write_heading(&self, text: &mut String, flow: &LogicalFlow) {
+        let pipeline = flow.stage.pipeline().name();
+        let _ = match &flow.datapath {
+            Datapath::Every(DatapathKind::Switch) => {
+                writeln!(text, "Datapath: every switch  Pipeline: {pipeline}")
+            }
+            Datapath::Every(DatapathKind::Router) => {
+                writeln!(text, "Datapath: every router  Pipeline: {pipeline}")
+            }
+            Datapath::One(datapath) => {
+                let name = self.datapath_name(*datapath);
+                writeln!(
+                    text,
+                    "Datapath: {name:?} ({})  Pipeline: {pipeline}",
+                    datapath.uuid
+                )
+            }
+        };
+    }
+
+    /// Returns the switch of the port with this name, and the port's node. `None` if there is no such port.
+    #[must_use]
+    pub fn find_port(&self, name: &str) -> Option<(DatapathRef, Outlet)> {
+        let port = self.first(cell::SwitchPortsNamed(Arc::from(name)))?;
+        let parsed = self.get(cell::ParsedSwitchPort(port))?;
+        let switch = DatapathRef::switch(parsed.claimed.switch);
+        self.outlet(switch, name).map(|outlet| (switch, outlet))
+    }
+
+    fn get<C: Holding>(&self, cell: C) -> Option<&'a C::Value> {
+        self.compiler.engine().get(cell)
+    }
+
+    fn first(&self, relation: impl Relation<Member = Uuid>) -> Option<Uuid> {
+        self.compiler.engine().all(relation).next().copied()
+    }
+
+    fn switch_outlet(&self, switch: Uuid, name: &str) -> Option<Outlet> {
+        let port = self.first(cell::SwitchPortsNamed(Arc::from(name)))?;
+        let parsed = self.get(cell::ParsedSwitchPort(port))?;
+        if parsed.claimed.switch != switch {
+            return None;
+        }
+        let read = self.get(cell::SwitchPort(port));
+        if read.is_some_and(|read| read.localnet.is_some()) {
+            let nodes = self.compiler.engine().all(cell::NodesOfLocalnet(port));
+            return Some(Outlet::Localnet(nodes.cloned().collect()));
+        }
+        if read.is_some() {
+            let place = self.get(cell::Place(port));
+            return Some(place.map_or(Outlet::Unbound, |place| Outlet::Bound(place.node.clone())));
+        }
+        let row = self.get(cell::SwitchPortRow(port))?;
+        let peer = row.options.get(keys::ROUTER_PORT)?;
+        let peer = self.first(cell::RouterPortsNamed(Arc::from(peer.as_str())))?;
+        let read = self.get(cell::ParsedRouterPort(peer))?;
+        match &read.link {
+            Link::Switch { port: side, .. } if *side == port => Some(Outlet::Joined {
+                datapath: DatapathRef::router(read.router),
+                port: read.name.clone(),
+            }),
+            _ => None,
+        }
+    }
+
+    fn router_outlet(&self, router: Uuid, name: &str) -> Option<Outlet> {
+        let port = self.first(cell::RouterPortsNamed(Arc::from(name)))?;
+        let read = self.get(cell::ParsedRouterPort(port))?;
+        match &read.link {
+            _ if read.router != router => None,
+            Link::None => None,
+            Link::Switch { switch, name, .. } => Some(Outlet::Joined {
+                datapath: DatapathRef::switch(*switch),
+                port: name.clone(),
+            }),
+            Link::Router { router, port } => Some(Outlet::Joined {
+                datapath: DatapathRef::router(*router),
+                port: self.get(cell::ParsedRouterPort(*port))?.name.clone(),
+            }),
+        }
+    }
+
+    /// The ports in a group.
+    fn grouped(&self, name: &str) -> Option<impl Iterator<Item = &'a SwitchPort>> {
+        let group = self.first(cell::PortGroupsNamed(Arc::from(name)))?;
+        let ports = self.get(cell::PortGroupRow(group))?.ports.iter();
+        let compiler = self.compiler;
+        let port = |port: &Uuid| compiler.engine().get(cell::SwitchPort(*port));
+        Some(ports.filter_map(port).map(AsRef::as_ref))
+    }
+
+    fn switch_ports(&self, switch: Uuid) -> impl Iterator<Item = Uuid> + 'a {
+        let row = self.get(cell::SwitchRow(switch));
+        row.into_iter().flat_map(|row| row.ports.iter().copied())
+    }
+}
+
+impl Network for View<'_> {
+    fn flows(&self, node: &NodeName, datapath: DatapathRef, stage: Stage) -> Vec<&LogicalFlow> {
+        let of = |datapath| {
+            let scopes = self.by_stage.get(&(datapath, stage)).into_iter().flatten();
+            let here = scopes.filter(|(scope, _)| is_on(scope, node, self.compiler.engine()));
+            here.flat_map(|(_, flows)| flows).copied()
+        };
+        of(Datapath::One(datapath))
+            .chain(of(Datapath::Every(datapath.kind)))
+            .collect()
+    }
+
+    fn datapath(&self, name: &str) -> Option<DatapathRef> {
+        let mut all = self.datapaths().into_iter();
+        all.find(|(known, _)| &**known == name)
+            .map(|(_, datapath)| datapath)
+    }
+
+    fn switch_with(&self, _name: &str, port: &str) -> Option<DatapathRef> {
+        let port = self.first(cell::SwitchPortsNamed(Arc::from(port)))?;
+        self.first(cell::SwitchesOf(port)).map(DatapathRef::switch)
+    }
+
+    fn datapath_name(&self, datapath: DatapathRef) -> Arc<str> {
+        let name = match datapath.kind {
+            DatapathKind::Switch => self
+                .get(cell::SwitchRow(datapath.uuid))
+                .map(|row| &row.name),
+            DatapathKind::Router => self
+                .get(cell::RouterRow(datapath.uuid))
+                .map(|row| &row.name),
+        };
+        name.map(|name| Arc::from(name.as_str()))
+            .unwrap_or_default()
+    }
+
+    fn outlet(&self, datapath: DatapathRef, port: &str) -> Option<Outlet> {
+        match datapath.kind {
+            DatapathKind::Switch => self.switch_outlet(datapath.uuid, port),
+            DatapathKind::Router => self.router_outlet(datapath.uuid, port),
+        }
+    }
+
+    fn ports(&self, datapath: DatapathRef) -> Vec<Arc<str>> {
+        match datapath.kind {
+            DatapathKind::Switch => self
+                .switch_ports(datapath.uuid)
+                .filter_map(|port| self.get(cell::ParsedSwitchPort(port)))
+                .map(|port| port.claimed.name.clone())
+                .collect(),
+            DatapathKind::Router => {
+                let ports = self
+                    .compiler
+                    .engine()
+                    .all(cell::PortsOfRouter(datapath.uuid));
+                let ports = ports.filter_map(|port| self.get(cell::ParsedRouterPort(*port)));
+                ports.map(|port| port.name.clone()).collect()
+            }
+        }
+    }
+
+    fn uplink(&self, datapath: DatapathRef, node: &NodeName) -> Option<Arc<str>> {
+        let port = self.first(cell::Uplink(datapath.uuid, node.clone()))?;
+        let read = self.get(cell::SwitchPort(port))?;
+        Some(Arc::clone(&read.name))
+    }
+
+    fn residence(&self, datapath: DatapathRef) -> Option<NodeName> {
+        self.get(cell::Residence(datapath.uuid)).cloned()
+    }
+
+    fn floods_to_others(&self, datapath: DatapathRef) -> bool {
+        self.get(cell::FloodReach(datapath.uuid)) != Some(&crate::model::FloodReach::OwnNode)
+    }
+
+    fn unknown_ports(&self, datapath: DatapathRef) -> Vec<Arc<str>> {
+        self.switch_ports(datapath.uuid)
+            .filter_map(|port| self.get(cell::SwitchPort(port)))
+            .filter(|port| port.takes_unknown)
+            .map(|port| port.name.clone())
+            .collect()
+    }
+
+    fn sets(&self) -> &dyn Sets {
+        self
+    }
+
+    fn rule(&self, owner: Owner) -> Option<Arc<str>> {
+        let acl = self.get(cell::AclRow(owner.uuid))?;
+        let name = acl.name.clone().unwrap_or_else(|| owner.uuid.to_string());
+        let id = |key: &str| acl.external_ids.get(key);
+        let policy = id(keys::POLICY).and_then(|policy| policy.split_once('/'));
+        Some(match (policy, id(keys::NAMESPACE)) {
+            (Some((kind, policy)), Some(namespace)) => {
+                format!("{kind} {namespace}/{policy} (ACL {name})").into()
+            }
+            (Some((kind, policy)), None) => format!("{kind} {policy} (ACL {name})").into(),
+            _ => format!("ACL {name}").into(),
+        })
+    }
+}
+
+/// The sets that ACLs name.
+impl Sets for View<'_> {
+    fn address_set(&self, name: &str, width: u8) -> Option<Vec<Constant>> {
+        if let Some(set) = self.first(cell::AddressSetsNamed(Arc::from(name))) {
+            let addresses = self.get(cell::AddressSetRow(set))?.addresses.iter();
+            return Some(addresses.filter_map(|text| constant(text, width)).collect());
+        }
+        let (group, of_width) = match name.strip_suffix("_ip4") {
+            Some(group) => (group, 32),
+            None => (name.strip_suffix("_ip6")?, 128),
+        };
+        let ips = self.grouped(group)?.flat_map(SwitchPort::ips);
+        let is_wanted = |ip: &IpAddr| width == of_width && ip.is_ipv4() == (width == 32);
+        let ips = ips.map(|(_, ip)| ip).filter(is_wanted);
+        Some(ips.map(Constant::from).collect())
+    }
+
+    fn port_group(&self, name: &str) -> Option<Vec<Arc<str>>> {
+        let ports = self.grouped(name)?;
+        Some(ports.map(|port| Arc::clone(&port.name)).collect())
+    }
+}
