@@ -33,12 +33,16 @@ use uuid::Uuid;
 use weft_expr::Mac;
 use weft_schema::nb::{self, support::Setting};
 
-use crate::acl::model::PortSet;
+use crate::acl::model::{self as acl, PortSet};
+use crate::balancer::model as balancer;
 use crate::compilation::unit;
 use crate::engine::Kind;
+use crate::identity::model as identity;
 use crate::logical_flow::NodeSet;
+use crate::model;
+use crate::nat::model as nat;
 use crate::node::{self, NodeName, Ofport};
-use crate::{acl, balancer, identity, model, nat, route};
+use crate::route::model as route;
 use define::{define_cells, implement, kind_of, value_of};
 
 pub(crate) use context::{Context, Contribution, Replaced};
@@ -178,9 +182,9 @@ macro_rules! table {
     /// Reports invalid members of a set of addresses.
     computed CheckedSet(set: Uuid) -> () = named_sets::check;
     /// An address translation.
-    computed Nat(nat: Uuid) -> Arc<nat::model::Nat> = nat::row::parse;
+    computed Nat(nat: Uuid) -> Arc<nat::Nat> = nat::row::parse;
     /// A load balancer.
-    computed Balancer(balancer: Uuid) -> Arc<balancer::model::Balancer> = balancer::row::parse;
+    computed Balancer(balancer: Uuid) -> Arc<balancer::Balancer> = balancer::row::parse;
     /// Requests a number for a set: the load balancers of a switch, and of every other switch that lists the same ones.
     computed BalancerSet(set: Uuid) -> () = balancer::row::set;
     /// The set of load balancers that a switch has.
@@ -195,9 +199,9 @@ macro_rules! table {
     /// Number of a router that translates addresses. Its conntrack zones follow from it.
     number ZoneNumber(router: Uuid) -> u32;
     /// Translations of a router that match the same addresses: an outside address, or inside ones.
-    relation NatClaims(router: Uuid, side: route::model::Side, network: IpNet) -> Uuid;
+    relation NatClaims(router: Uuid, side: route::Side, network: IpNet) -> Uuid;
     /// Load balancers of a set, or of a router, that have the same virtual address.
-    relation VipClaims(set: Uuid, vip: balancer::model::Vip) -> Uuid;
+    relation VipClaims(set: Uuid, vip: balancer::Vip) -> Uuid;
     /// Hairpin addresses in a set of load balancers.
     relation HairpinsOf(set: Uuid) -> IpAddr;
     /// Ports of a router with a route table.
@@ -265,11 +269,11 @@ macro_rules! table {
     /// True if the datapaths of a router's domain allow a plain one. Addresses and routes may still prevent it.
     computed PlainShape(router: Uuid) -> bool = domain::plain_shape;
     /// A static route.
-    computed Route(route: Uuid) -> Arc<route::model::Route> = route::row::parse;
+    computed Route(route: Uuid) -> Arc<route::Route> = route::row::parse;
     /// The longest network of a switch that an address is in.
     computed SubnetOf(switch: Uuid, address: IpAddr) -> ConnectedNetwork = domain::subnet_of;
     /// Routes of one table for the same prefix, by the same side of a packet. The router stands for its main table, a port for its own.
-    relation RouteGroup(table: Uuid, side: route::model::Side, prefix: IpNet) -> Uuid;
+    relation RouteGroup(table: Uuid, side: route::Side, prefix: IpNet) -> Uuid;
     /// Routes of a router with the same next hop.
     relation RoutesVia(router: Uuid, next_hop: IpAddr) -> Uuid;
     /// Routes through a router port.
@@ -350,11 +354,11 @@ macro_rules! table {
     // Identities.
 
     /// The identity of a switch port.
-    computed Identified(port: Uuid) -> identity::model::Identified = identity::row::read;
+    computed Identified(port: Uuid) -> identity::Identified = identity::row::read;
     /// Switches with a port that has an identity.
-    relation SwitchesWith(identity: identity::model::Identity) -> Uuid;
+    relation SwitchesWith(identity: identity::Identity) -> Uuid;
     /// Ports with an identity.
-    relation PortsWith(identity: identity::model::Identity) -> Uuid;
+    relation PortsWith(identity: identity::Identity) -> Uuid;
 
     // Access control.
 
@@ -367,17 +371,17 @@ macro_rules! table {
     /// Switches with a port of a group that has no identity.
     relation UnidentifiedOf(group: Uuid) -> Uuid;
     /// Ports of a group with an identity.
-    relation PortsOfGroupWith(group: Uuid, identity: identity::model::Identity) -> Uuid;
+    relation PortsOfGroupWith(group: Uuid, identity: identity::Identity) -> Uuid;
     /// True if labels alone decide about the members of a group.
     computed SelectedByLabel(group: Uuid) -> bool = identity::row::is_by_label;
     /// True if an identity can stand for its ports in a group.
-    computed StandsFor(group: Uuid, identity: identity::model::Identity) -> bool = identity::row::stands_for;
+    computed StandsFor(group: Uuid, identity: identity::Identity) -> bool = identity::row::stands_for;
     /// True if all ports of a group have an identity.
     computed IsIdentified(group: Uuid) -> bool = identity::row::covers;
     /// True if a port of a group is on a node.
     computed IsPlaced(group: Uuid) -> bool = acl::row::is_placed;
     /// An access control rule. `None` if it applies to no port.
-    computed Acl(acl: Uuid) -> Arc<acl::model::Acl> = acl::row::read;
+    computed Acl(acl: Uuid) -> Arc<acl::Acl> = acl::row::read;
     /// Requires the flows of every port of a switch, because one of its rules names no port.
     computed PolicedSwitch(switch: Uuid) -> () = acl::row::policed_switch;
     /// Rules about these ports.
@@ -385,15 +389,15 @@ macro_rules! table {
     /// Rules on a switch. Only known with [`DefaultDrop`].
     relation AclsOn(switch: Uuid) -> Uuid;
     /// Rules that name a set of addresses.
-    relation AclsNaming(set: acl::model::AddressSet) -> Uuid;
+    relation AclsNaming(set: acl::AddressSet) -> Uuid;
     /// The ways in which rules recognize the members of a group.
-    relation UsesOf(group: Uuid) -> acl::model::Recognition;
+    relation UsesOf(group: Uuid) -> acl::Recognition;
     /// Adds a switch port to the sets of its groups that rules name.
     computed SetMember(port: Uuid) -> () = acl::row::set_member;
     /// Addresses in a part of a set.
-    relation AddressesIn(set: acl::model::AddressSet, part: u8) -> IpNet;
+    relation AddressesIn(set: acl::AddressSet, part: u8) -> IpNet;
     /// Members in a part of a group's set, as receivers with an identity recognize them.
-    relation SendersIn(set: acl::model::AddressSet, part: u8) -> identity::model::Sender;
+    relation SendersIn(set: acl::AddressSet, part: u8) -> identity::Sender;
     /// Number of a term of a rule, which is a conjunctive match, by the UUID that identifies it.
     number TermNumber(term: Uuid) -> u32;
 

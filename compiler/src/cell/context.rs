@@ -152,7 +152,7 @@ impl Context {
         if let Key::CompiledUnit(unit) = key {
             let [old, new] = [old, new].map(|it| {
                 it.and_then(cell::CompiledUnit::held)
-                    .map_or(&[][..], |it| &it.clues)
+                    .map_or(&[][..], |it| &it.trace_keys)
             });
             self.units.replace(unit, old, new);
         }

@@ -12,7 +12,6 @@ use crate::acl::model::AddressSet;
 use crate::logical_flow::{LogicalFlow, NodeSet, Scope};
 use crate::lowering::Conjunction;
 use crate::node::NodeName;
-use crate::trace::index::Clue;
 
 /// A piece of the network. Its flows are compiled together.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -65,13 +64,17 @@ impl Unit {
     }
 }
 
+/// The hash under which the [index of traces](crate::trace::index) lists a logical flow's unit.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct TraceKey(pub(crate) u64);
+
 /// The flows and groups of a unit.
 #[derive(Default, Debug)]
 pub(crate) struct CompiledUnit {
     /// Empty unless [`Options::keeps_logical_flows`](crate::Options::keeps_logical_flows).
     pub(crate) logical: Vec<LogicalFlow>,
-    /// Sorted. Traces find the unit by them.
-    pub(crate) clues: Box<[Clue]>,
+    /// The keys of its logical flows, sorted.
+    pub(crate) trace_keys: Box<[TraceKey]>,
     /// Flows with an equal scope share it, because a scope takes eight words.
     pub(crate) flows: Vec<(Arc<Scope>, Arc<CompiledFlow>)>,
     /// Flows that belong to a conjunctive match: the index in `flows`, and the match.
@@ -83,7 +86,7 @@ impl PartialEq for CompiledUnit {
     /// Compares flows and groups by address in memory, which is cheap. Unchanged ones keep their address.
     fn eq(&self, other: &CompiledUnit) -> bool {
         self.logical == other.logical
-            && self.clues == other.clues
+            && self.trace_keys == other.trace_keys
             && self.conjunctions == other.conjunctions
             && self.flows.len() == other.flows.len()
             && self.groups.len() == other.groups.len()

@@ -1,7 +1,9 @@
 //! Finds the units with logical flows that may match a packet, without keeping the flows.
 //!
-//! Each flow is filed under one *clue*: a hash of its datapath, its only node, and one equality in its match. A look-up computes the
-//! clues of a packet for each field and mask that its stage compares, as the classifier of a switch does.
+//! The index lists the unit of each flow under one [`TraceKey`]. The key is a hash of the flow's
+//! datapath, of its node if it has only one, and of one equality in its match, such as
+//! `ip4.dst == 10.0.0.7`. A look-up hashes the packet's value for each field and mask that flows of
+//! the stage compare, as the classifier of a switch does.
 //!
 //! Invariant: a look-up may return too many units, and never too few.
 //! Must not: know the kinds of units.
@@ -13,23 +15,19 @@ use std::sync::Arc;
 use rustc_hash::FxBuildHasher;
 use weft_expr::{Expr, Operand, Packet, Part, PortOperand, PortSymbol, Relation};
 
-use crate::compilation::unit::Unit;
+use crate::compilation::unit::{TraceKey, Unit};
 use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, Scope};
 use crate::node::NodeName;
 use crate::pipeline::Stage;
 
-/// See the [module](self).
+/// The units that have logical flows, by the keys of these flows.
 #[derive(Debug, Default)]
 pub(crate) struct UnitIndex {
-    /// `None` only starts a range.
-    units: BTreeSet<(Clue, Option<Arc<Unit>>)>,
-    /// Fields and masks. There are few, so none is removed.
+    /// No entry has `None`. It is the lower bound of the range that a look-up reads.
+    units: BTreeSet<(TraceKey, Option<Arc<Unit>>)>,
+    /// The fields and masks in the keys of each stage. There are few, so none is removed.
     compared: BTreeMap<Stage, BTreeSet<(Part, u128)>>,
 }
-
-/// See the [module](self).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Clue(u64);
 
 /// A condition that every matching packet meets. A greater one is likely to select fewer packets.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -46,8 +44,8 @@ enum Equality<'a> {
 }
 
 impl UnitIndex {
-    /// Returns the clue of a flow, and makes look-ups in its stage compare its field.
-    pub(crate) fn clue_of(&mut self, flow: &LogicalFlow) -> Clue {
+    /// Returns the key of a flow, and makes look-ups in its stage compare its field.
+    pub(crate) fn key_of(&mut self, flow: &LogicalFlow) -> TraceKey {
         let equality = Equality::of(&flow.matches);
         if let Equality::Field { part, mask, .. } = equality {
             self.compared
@@ -59,20 +57,20 @@ impl UnitIndex {
             Scope::At(node) => Some(node),
             _ => None,
         };
-        equality.clue(flow.datapath, node)
+        equality.key(flow.datapath, node)
     }
 
-    /// Replaces the clues of a unit. Both lists are sorted.
-    pub(crate) fn replace(&mut self, unit: &Unit, old: &[Clue], new: &[Clue]) {
+    /// Replaces the keys of a unit. Both lists are sorted.
+    pub(crate) fn replace(&mut self, unit: &Unit, old: &[TraceKey], new: &[TraceKey]) {
         if old == new {
             return;
         }
         let unit = Some(Arc::new(unit.clone()));
-        for clue in old.iter().filter(|it| new.binary_search(it).is_err()) {
-            self.units.remove(&(*clue, unit.clone()));
+        for key in old.iter().filter(|it| new.binary_search(it).is_err()) {
+            self.units.remove(&(*key, unit.clone()));
         }
-        for clue in new.iter().filter(|it| old.binary_search(it).is_err()) {
-            self.units.insert((*clue, unit.clone()));
+        for key in new.iter().filter(|it| old.binary_search(it).is_err()) {
+            self.units.insert((*key, unit.clone()));
         }
     }
 
@@ -91,11 +89,8 @@ impl UnitIndex {
         let mut units = BTreeSet::new();
         for equality in fields.chain(ports).chain([Equality::None]) {
             for datapath in [Datapath::One(datapath), Datapath::Every(datapath.kind)] {
-                for clue in [None, Some(node)].map(|node| equality.clue(datapath, node)) {
-                    let filed = self
-                        .units
-                        .range((clue, None)..)
-                        .take_while(|it| it.0 == clue);
+                for key in [None, Some(node)].map(|node| equality.key(datapath, node)) {
+                    let filed = self.units.range((key, None)..).take_while(|it| it.0 == key);
                     units.extend(filed.filter_map(|it| it.1.as_deref().cloned()));
                 }
             }
@@ -145,7 +140,7 @@ impl Equality<'_> {
         }
     }
 
-    fn clue(self, datapath: Datapath, node: Option<&NodeName>) -> Clue {
-        Clue(FxBuildHasher.hash_one((self, datapath, node)))
+    fn key(self, datapath: Datapath, node: Option<&NodeName>) -> TraceKey {
+        TraceKey(FxBuildHasher.hash_one((self, datapath, node)))
     }
 }

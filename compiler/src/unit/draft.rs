@@ -181,10 +181,10 @@ impl Draft {
             unit: CompiledUnit::default(),
         };
         let index = &mut reader.program_mut().units;
-        let mut clues = Vec::from_iter(self.flows.iter().map(|(flow, _)| index.clue_of(flow)));
-        clues.sort_unstable();
-        clues.dedup();
-        finish.unit.clues = clues.into();
+        let mut keys = Vec::from_iter(self.flows.iter().map(|(flow, _)| index.key_of(flow)));
+        keys.sort_unstable();
+        keys.dedup();
+        finish.unit.trace_keys = keys.into();
         for (flow, target) in self.flows {
             finish.logical(reader, flow, &target);
         }
