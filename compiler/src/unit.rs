@@ -107,9 +107,3 @@ fn is_router(reader: &mut Reader<'_>, uuid: Uuid) -> bool {
     // The units of a port read this cell anyway.
     reader.read(cell::RouterPort(uuid)).is_none() && reader.is(cell::RouterIsOn(uuid))
 }
-
-/// The name of a switch or router; empty if it has none.
-pub(crate) fn datapath_name(reader: &mut Reader<'_>, datapath: Uuid) -> Arc<str> {
-    let name = reader.read(cell::DatapathName(datapath));
-    name.cloned().unwrap_or_default()
-}

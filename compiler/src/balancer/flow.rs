@@ -43,7 +43,7 @@ use crate::node::NodeName;
 use crate::pipeline::register::access;
 use crate::pipeline::register::balancing::{self, HAIRPIN4, HAIRPIN6, SET};
 use crate::pipeline::{DatapathKind, GroupId, Stage, table};
-use crate::unit::draft::{Draft, NewFlow, Target, physical_flow};
+use crate::unit::draft::{Draft, NewFlow, Target, datapath_name, physical_flow};
 use crate::unit::fragments::{self, Reassembly};
 use crate::unit::location::sent_from;
 
@@ -55,7 +55,7 @@ pub(crate) fn compile_switch(reader: &mut Reader<'_>, draft: &mut Draft, switch:
     let Some(number) = set_number(reader, set) else {
         return;
     };
-    let name = crate::unit::datapath_name(reader, switch);
+    let name = datapath_name(reader, switch);
     draft.own("Logical_Switch", switch, &name);
     let datapath = Datapath::One(DatapathRef::switch(switch));
     let scope = Scope::On {

@@ -19,7 +19,7 @@ use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::{Link, RouterPort};
 use crate::pipeline::Stage;
 use crate::route::flow::{route_priority, towards_destination};
-use crate::unit::draft::Draft;
+use crate::unit::draft::{Draft, datapath_name};
 use crate::unit::gateway;
 use crate::unit::location::destined_to;
 
@@ -30,7 +30,7 @@ pub(crate) fn compile_gateway(
     router: Uuid,
     own: IpAddr,
 ) {
-    let name = crate::unit::datapath_name(reader, router);
+    let name = datapath_name(reader, router);
     draft.own("Logical_Router", router, &name);
     gateway::local(reader, draft, router, own, None);
 }

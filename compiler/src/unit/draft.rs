@@ -458,6 +458,12 @@ pub(super) fn tunnel_address(reader: &mut Reader<'_>, node: &NodeName) -> Option
     node.map(|node| node.encap_ip)
 }
 
+/// The name of a switch or router; empty if it has none.
+pub(crate) fn datapath_name(reader: &mut Reader<'_>, datapath: uuid::Uuid) -> Arc<str> {
+    let name = reader.read(cell::DatapathName(datapath));
+    name.cloned().unwrap_or_default()
+}
+
 pub(crate) fn datapath_key(reader: &mut Reader<'_>, datapath: uuid::Uuid) -> Option<DatapathKey> {
     let number = reader.read(cell::DatapathNumber(datapath)).copied();
     number.and_then(DatapathKey::new)

@@ -12,7 +12,7 @@ use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::{Action, Constant, Expr, Mac, Pipeline, Symbol, inport, outport, reply};
 
-use super::draft::{Draft, NewFlow};
+use super::draft::{Draft, NewFlow, datapath_name};
 use super::location::destined_to;
 use super::neighbour;
 use super::{announce, derived};
@@ -278,7 +278,7 @@ pub(crate) fn locate(
     };
     let mut actions = vec![Action::DecrementTtl, Symbol::EthSrc.set(router_port.mac)];
     actions.extend(source.map(derived::store_source));
-    let switch_name = super::datapath_name(reader, *switch);
+    let switch_name = datapath_name(reader, *switch);
     actions.push(Action::locate(switch_name, name.clone()));
     let matches = outport("") & destined_to(network);
     let router = Datapath::One(DatapathRef::router(router_port.router));

@@ -13,7 +13,9 @@
 use openflow_rs::{Action as OfAction, Bucket, Field, Group, GroupType};
 use uuid::Uuid;
 
-use super::draft::{Draft, datapath_key, port_flow, port_key, set_tunnel, tunnel_address};
+use super::draft::{
+    Draft, datapath_key, datapath_name, port_flow, port_key, set_tunnel, tunnel_address,
+};
 use super::neighbour;
 use crate::cell::{self, Reader};
 use crate::logical_flow::{NodeSet, Scope};
@@ -80,7 +82,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid, 
 
 /// Makes the switch the owner of a draft, and returns its key.
 fn begin(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid) -> Option<DatapathKey> {
-    let name = super::datapath_name(reader, switch);
+    let name = datapath_name(reader, switch);
     draft.own("Logical_Switch", switch, &name);
     datapath_key(reader, switch)
 }

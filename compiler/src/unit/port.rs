@@ -24,7 +24,9 @@ use openflow_rs::{Action as OfAction, Field, Flow, Match, Subfield};
 use uuid::Uuid;
 use weft_expr::{Action, Mac, Pipeline, Symbol, outport};
 
-use super::draft::{Draft, NewFlow, Target, datapath_key, from_port, port_flow, port_key};
+use super::draft::{
+    Draft, NewFlow, Target, datapath_key, datapath_name, from_port, port_flow, port_key,
+};
 use super::{announce, derived, gateway, host, localnet, packet_length, port_security, responder};
 use crate::cell::{self, ConnectedNetwork, Reader};
 use crate::host_probe;
@@ -381,7 +383,7 @@ impl PortUnit<'_, '_, '_> {
             IpAddr::V4(ip) => Symbol::Ip4Dst.is(ip),
             IpAddr::V6(ip) => Symbol::Ip6Dst.is(ip),
         };
-        let switch: Arc<str> = super::datapath_name(self.reader, self.port.switch);
+        let switch: Arc<str> = datapath_name(self.reader, self.port.switch);
         let actions = vec![
             Action::DecrementTtl,
             Symbol::EthSrc.set(routed.mac),
