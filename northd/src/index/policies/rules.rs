@@ -17,11 +17,11 @@
 //!
 //! Must not: list addresses of pods.
 
-use std::collections::BTreeMap;
-use std::fmt::Write as _;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ipnet::IpNet;
+use weft_expr::{Constant, Expr, Operand, PortSymbol, Predicate, Relation, Symbol};
 use weft_schema::tier::{ADMIN, BASELINE, NAMESPACED};
 use weft_schema::{RowId, keys, nb};
 
@@ -126,7 +126,7 @@ impl Drafting<'_, '_> {
             priority: 1000,
             tier: NAMESPACED,
         };
-        self.add(about, Vec::new(), "", "ip", verdict);
+        self.add(about, Vec::new(), "", Predicate::Ip.into(), verdict);
     }
 
     /// Adds rules that apply in order.
@@ -164,7 +164,9 @@ impl Drafting<'_, '_> {
         let about = self.group(self.selector, None);
         let name = number.to_string();
         if numbered.as_ref().is_none_or(|ports| !ports.is_empty()) {
-            let ports = numbered.as_deref().map(ports_text);
+            let ports = numbered
+                .as_deref()
+                .map_or(Predicate::Ip.into(), ports_match);
             self.add_for_peers(about, &name, rule.peers.as_deref(), ports, None, verdict);
         }
         // A name may stand for other numbers in each pod. So each set of numbers gets an ACL of its own, for the pods that have it.
@@ -187,9 +189,9 @@ impl Drafting<'_, '_> {
         let with = |port: &NamedPort| format!("{name}:{port}");
         if self.direction == Direction::Ingress {
             for port in numbers(self.selector) {
-                let ports = ports_text(&port.ranges());
+                let ports = ports_match(&port.ranges());
                 let (name, about) = (with(&port), self.group(self.selector, Some(port)));
-                self.add_for_peers(about, &name, peers, Some(ports), None, verdict);
+                self.add_for_peers(about, &name, peers, ports, None, verdict);
             }
             return;
         }
@@ -201,10 +203,10 @@ impl Drafting<'_, '_> {
         });
         for (at, (peer, selector)) in peers.collect::<Vec<_>>().into_iter().enumerate() {
             for port in numbers(selector) {
-                let ports = ports_text(&port.ranges());
+                let ports = ports_match(&port.ranges());
                 let (name, about) = (with(&port), self.group(self.selector, None));
                 let (name, peers) = (format!("{name}:{at}"), std::slice::from_ref(peer));
-                self.add_for_peers(about, &name, Some(peers), Some(ports), Some(&port), verdict);
+                self.add_for_peers(about, &name, Some(peers), ports, Some(&port), verdict);
             }
         }
     }
@@ -221,21 +223,21 @@ impl Drafting<'_, '_> {
         let Some(all) = self.selectors.get(&PodSelector::all()).copied() else {
             return;
         };
-        for (family, is_ipv4) in [("ip4", true), ("ip6", false)] {
-            let Some(blocks) = Blocks::of(peers, is_ipv4).map(Arc::new) else {
+        for family in FAMILIES {
+            let Some(blocks) = Blocks::of(peers, family.is_ipv4).map(Arc::new) else {
                 continue;
             };
             for port in self.naming.numbers(all, port) {
-                let (name, ports) = (format!("{name}:{port}:{family}"), port.ranges());
+                let name = format!("{name}:{port}:{}", family.name);
+                let ports = ports_match(&port.ranges());
                 let receivers = GroupKey {
                     within: Some(Arc::clone(&blocks)),
                     ..self.group(all, Some(port))
                 };
-                let group = name_of(&receivers, self.cluster.labels);
-                let ports = ports_text(&ports);
-                let matches = format!("{family}.dst == ${group}_{family} && {ports}");
+                let set = self.address_set(&receivers, family);
+                let matches = family.destination.in_address_set(set) & ports;
                 let about = self.group(self.selector, None);
-                self.add(about, vec![receivers], &name, &matches, verdict);
+                self.add(about, vec![receivers], &name, matches, verdict);
             }
         }
     }
@@ -246,106 +248,94 @@ impl Drafting<'_, '_> {
         about: GroupKey,
         name: &str,
         peers: Option<&[Peer]>,
-        ports: Option<String>,
+        ports: Expr,
         port: Option<&NamedPort>,
         verdict: Verdict,
     ) {
         let mut names = Vec::new();
-        let mut parts = Vec::new();
-        if let Some(peers) = peers {
-            let Some(peers) = self.peers(peers, port, &mut names) else {
-                return;
-            };
-            parts.push(peers);
+        let peers = peers.map_or(Expr::True, |peers| {
+            Expr::any(FAMILIES.map(|family| self.peers_match(peers, family, port, &mut names)))
+        });
+        if peers != Expr::False {
+            self.add(about, names, name, peers & ports, verdict);
         }
-        parts.push(ports.unwrap_or_else(|| "ip".to_owned()));
-        self.add(about, names, name, &parts.join(" && "), verdict);
     }
 
-    /// The match for the addresses of peers; `None` if it matches nothing.
-    fn peers(
+    /// Returns the match for the peers' addresses in one family, which is false if they have none.
+    /// Adds each group that the match refers to as an address set to `names`.
+    fn peers_match(
         &self,
         peers: &[Peer],
+        family: Family,
         port: Option<&NamedPort>,
         names: &mut Vec<GroupKey>,
-    ) -> Option<String> {
-        let side = match self.direction {
-            Direction::Ingress => "src",
-            Direction::Egress => "dst",
+    ) -> Expr {
+        let address = match self.direction {
+            Direction::Ingress => family.source,
+            Direction::Egress => family.destination,
         };
         let settings = self.cluster.settings;
-        let addressing = settings.addressing;
-        let families = [
-            (addressing.ipv4, "ip4", true),
-            (addressing.ipv6.is_some(), "ip6", false),
-        ];
-        let mut alternatives = Vec::new();
-        for (has_family, family, is_ipv4) in families {
-            let mut sets = Vec::new();
-            let mut reduced = Vec::new();
-            let is_of_family = |network: &&IpNet| network.addr().is_ipv4() == is_ipv4;
-            for peer in peers {
-                match peer {
-                    Peer::Block(cidr, except) if is_of_family(&cidr) => match except.as_slice() {
-                        [] => sets.push(cidr.to_string()),
-                        except => {
-                            let except: Vec<String> =
-                                except.iter().map(ToString::to_string).collect();
-                            let except = except.join(", ");
-                            reduced.push(format!(
-                                "({family}.{side} == {cidr} && {family}.{side} != {{{except}}})"
-                            ));
-                        }
-                    },
-                    Peer::Block(..) => {}
-                    Peer::Nodes(selector) => {
-                        let nodes = self.cluster.hosts.nodes().iter();
-                        let nodes = nodes.filter(|(_, node)| selector.matches(&node.labels));
-                        for (name, node) in nodes {
-                            let own = self.cluster.hosts.addresses_of(name);
-                            let addresses = node.listed.iter().chain(&own);
-                            let of_family = addresses.filter(|it| it.is_ipv4() == is_ipv4);
-                            sets.extend(of_family.map(ToString::to_string));
-                        }
-                    }
-                    Peer::Pods(_) if !has_family => {}
-                    // All pods of the cluster are in its networks. A set would need a flow for each of them.
-                    Peer::Pods(selector)
-                        if port.is_none()
-                            && *selector == PodSelector::all()
-                            && settings.has_hosts()
-                            && !self.cluster.migration.is_active()
-                            && **self.router == *settings.router =>
-                    {
-                        let networks = settings.cluster_cidrs.iter();
-                        let networks = networks.chain(&settings.namespace_cidrs);
-                        sets.extend(networks.filter(is_of_family).map(ToString::to_string));
-                    }
-                    Peer::Pods(selector) => {
-                        let Some(selector) = self.selectors.get(selector) else {
-                            continue;
-                        };
-                        let group = self.group(*selector, port.cloned());
-                        let name = name_of(&group, self.cluster.labels);
-                        sets.push(format!("${name}_{family}"));
-                        names.push(group);
+        let pods_have_family = match family.is_ipv4 {
+            true => settings.addressing.ipv4,
+            false => settings.addressing.ipv6.is_some(),
+        };
+        let is_of_family = |network: &IpNet| network.addr().is_ipv4() == family.is_ipv4;
+        let (mut sets, mut networks, mut with_exceptions) = (Vec::new(), Vec::new(), Vec::new());
+        for peer in peers {
+            match peer {
+                Peer::Block(cidr, _) if !is_of_family(cidr) => {}
+                Peer::Block(cidr, except) if except.is_empty() => networks.push(*cidr),
+                Peer::Block(cidr, except) => {
+                    let except = except.iter().map(|it| prefix(it).into()).collect();
+                    let outside = Expr::compare(address, Relation::NotEqual, except);
+                    with_exceptions.push(address.is(prefix(cidr)) & outside);
+                }
+                Peer::Nodes(selector) => {
+                    let nodes = self.cluster.hosts.nodes().iter();
+                    for (name, node) in nodes.filter(|(_, node)| selector.matches(&node.labels)) {
+                        let own = self.cluster.hosts.addresses_of(name);
+                        let addresses = node.listed.iter().chain(&own).copied();
+                        networks.extend(addresses.map(IpNet::from).filter(is_of_family));
                     }
                 }
+                Peer::Pods(_) if !pods_have_family => {}
+                // "All pods" is matched by the cluster's networks, because an address set would
+                // need a flow for each pod.
+                Peer::Pods(selector)
+                    if port.is_none()
+                        && *selector == PodSelector::all()
+                        && settings.has_hosts()
+                        && !self.cluster.migration.is_active()
+                        && **self.router == *settings.router =>
+                {
+                    let all = settings.cluster_cidrs.iter();
+                    let all = all.chain(&settings.namespace_cidrs).copied();
+                    networks.extend(all.filter(is_of_family));
+                }
+                Peer::Pods(selector) => {
+                    let Some(selector) = self.selectors.get(selector) else {
+                        continue;
+                    };
+                    let group = self.group(*selector, port.cloned());
+                    sets.push(self.address_set(&group, family));
+                    names.push(group);
+                }
             }
-            sets.sort_unstable();
-            sets.dedup();
-            alternatives.extend(match sets.as_slice() {
-                [] => None,
-                [one] => Some(format!("{family}.{side} == {one}")),
-                sets => Some(format!("{family}.{side} == {{{}}}", sets.join(", "))),
-            });
-            alternatives.append(&mut reduced);
         }
-        match alternatives.as_slice() {
-            [] => None,
-            [one] => Some(one.clone()),
-            all => Some(format!("({})", all.join(" || "))),
-        }
+        sets.sort_unstable();
+        sets.dedup();
+        // Stored rows list networks in the order of their text. Another order would rewrite them.
+        networks.sort_by_cached_key(ToString::to_string);
+        networks.dedup();
+        let sets = sets.into_iter().map(Operand::AddressSet);
+        let operands = sets.chain(networks.iter().map(|it| prefix(it).into()));
+        Expr::compare(address, Relation::Equal, operands.collect()) | Expr::any(with_exceptions)
+    }
+
+    /// Returns the name of the address set that has the addresses of a group's ports.
+    fn address_set(&self, group: &GroupKey, family: Family) -> Arc<str> {
+        let group = name_of(group, self.cluster.labels);
+        [&group, "_", family.name].concat().into()
     }
 
     fn add(
@@ -353,12 +343,12 @@ impl Drafting<'_, '_> {
         about: GroupKey,
         names: Vec<GroupKey>,
         number: &str,
-        matches: &str,
+        matches: Expr,
         verdict: Verdict,
     ) {
         let (port, way, direction) = match self.direction {
-            Direction::Ingress => ("outport", "in", "to-lport"),
-            Direction::Egress => ("inport", "out", "from-lport"),
+            Direction::Ingress => (PortSymbol::Outport, "in", "to-lport"),
+            Direction::Egress => (PortSymbol::Inport, "out", "from-lport"),
         };
         let group = name_of(&about, self.cluster.labels);
         let PolicyId {
@@ -386,7 +376,7 @@ impl Drafting<'_, '_> {
             name: Some(shortened(&policy, &rule)),
             priority: verdict.priority,
             direction: direction.to_owned(),
-            match_expression: [port, " == @", &group, " && ", matches].concat(),
+            match_expression: (port.in_group(group) & matches).to_string(),
             action: verdict.action.name().to_owned(),
             tier: verdict.tier.into(),
             options,
@@ -406,40 +396,35 @@ impl NamedPort {
 }
 
 /// The match for destination ports.
-fn ports_text(ports: &[Port]) -> String {
-    let mut numbers: BTreeMap<Protocol, Vec<u16>> = BTreeMap::new();
+fn ports_match(ports: &[Port]) -> Expr {
+    let symbols = |protocol| match protocol {
+        Protocol::Tcp => (Predicate::Tcp, Symbol::TcpDst),
+        Protocol::Udp => (Predicate::Udp, Symbol::UdpDst),
+        Protocol::Sctp => (Predicate::Sctp, Symbol::SctpDst),
+    };
+    let mut numbers: BTreeMap<Protocol, BTreeSet<u16>> = BTreeMap::new();
     let mut alternatives = Vec::new();
     for port in ports {
-        match port {
-            Port::All(protocol) => alternatives.push(protocol.name().to_owned()),
+        match *port {
+            Port::All(protocol) => alternatives.push(symbols(protocol).0.into()),
             Port::Range(protocol, first, last) if first == last => {
-                numbers.entry(*protocol).or_default().push(*first);
+                numbers.entry(protocol).or_default().insert(first);
             }
             Port::Range(protocol, first, last) => {
-                let protocol = protocol.name();
-                alternatives.push(format!(
-                    "({protocol}.dst >= {first} && {protocol}.dst <= {last})"
-                ));
+                let (_, field) = symbols(protocol);
+                alternatives.push(field.at_least(first) & field.at_most(last));
             }
             Port::Named(..) => {}
         }
     }
-    for (protocol, mut numbers) in numbers {
-        numbers.sort_unstable();
-        numbers.dedup();
-        let protocol = protocol.name();
-        let mut text = format!("{protocol}.dst == ");
-        let listed: Vec<String> = numbers.iter().map(ToString::to_string).collect();
-        let _infallible = match listed.as_slice() {
-            [one] => write!(text, "{one}"),
-            all => write!(text, "{{{}}}", all.join(", ")),
-        };
-        alternatives.push(text);
+    for (protocol, numbers) in numbers {
+        alternatives.push(symbols(protocol).1.one_of(numbers));
     }
-    match alternatives.as_slice() {
-        [one] => one.clone(),
-        all => format!("({})", all.join(" || ")),
-    }
+    Expr::any(alternatives)
+}
+
+fn prefix(network: &IpNet) -> Constant {
+    Constant::prefix(network.addr(), network.prefix_len())
 }
 
 /// The name of an ACL, which has at most 63 characters.
@@ -472,6 +457,16 @@ struct Verdict {
     tier: u8,
 }
 
+/// An address family, with its fields in matches.
+#[derive(Clone, Copy)]
+struct Family {
+    /// Suffix in the names of address sets and ACLs.
+    name: &'static str,
+    is_ipv4: bool,
+    source: Symbol,
+    destination: Symbol,
+}
+
 impl Action {
     /// The action of an ACL.
     const fn name(self) -> &'static str {
@@ -483,6 +478,20 @@ impl Action {
     }
 }
 
+const FAMILIES: [Family; 2] = [
+    Family {
+        name: "ip4",
+        is_ipv4: true,
+        source: Symbol::Ip4Src,
+        destination: Symbol::Ip4Dst,
+    },
+    Family {
+        name: "ip6",
+        is_ipv4: false,
+        source: Symbol::Ip6Src,
+        destination: Symbol::Ip6Dst,
+    },
+];
 /// What a NetworkPolicy allows.
 const ALLOWED: Verdict = Verdict {
     action: Action::Allow,

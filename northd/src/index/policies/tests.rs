@@ -6,6 +6,7 @@ mod limits;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
+use weft_expr::parse_match;
 use weft_schema::{Table as _, keys, nb};
 
 use super::*;
@@ -116,7 +117,7 @@ fn a_rule_names_groups_of_pods_networks_and_ports() {
         [
             "2 1000 drop inport == @<shop: app=db> && ip",
             "2 1000 drop outport == @<shop: app=db> && ip",
-            "2 1001 allow-related outport == @<shop: app=db> && (ip4.src == {$<{team=x}: <all>>_ip4, $<shop: app=web>_ip4} || (ip4.src == 198.51.100.0/24 && ip4.src != {198.51.100.64/26}) || ip6.src == {$<{team=x}: <all>>_ip6, $<shop: app=web>_ip6}) && ((tcp.dst >= 6000 && tcp.dst <= 6010) || udp || tcp.dst == 5432)",
+            "2 1001 allow-related outport == @<shop: app=db> && (ip4.src == {$<{team=x}: <all>>_ip4, $<shop: app=web>_ip4} || (ip4.src == 198.51.100.0/24 && ip4.src != 198.51.100.64/26) || ip6.src == {$<{team=x}: <all>>_ip6, $<shop: app=web>_ip6}) && ((tcp.dst >= 6000 && tcp.dst <= 6010) || udp || tcp.dst == 5432)",
         ]
     );
     assert_eq!(members(&index, "shop: app=db"), ["shop_db"]);
@@ -125,6 +126,45 @@ fn a_rule_names_groups_of_pods_networks_and_ports() {
     index.delete(&ObjectRef::network_policy("shop", "db"));
     index.translate();
     assert_eq!((acls(&index), groups(&index).len()), (Vec::new(), 0));
+}
+
+#[test]
+fn a_match_equals_its_other_spelling_in_stored_rows() {
+    let block = |cidr: &str, except: &[&str]| json!({"ipBlock": {"cidr": cidr, "except": except}});
+    let plain = [
+        "9.0.0.0/8",
+        "::/0",
+        "10.0.0.1/32",
+        "9.0.0.0/8",
+        "fd00::1/128",
+    ];
+    let range = json!({"protocol": "SCTP", "port": 7, "endPort": 9});
+    for (rule, stored) in [
+        (
+            json!({"to": plain.map(|cidr| block(cidr, &[]))}),
+            "(ip4.dst == {10.0.0.1/32, 9.0.0.0/8} || ip6.dst == {::/0, fd00::1/128}) && ip",
+        ),
+        (
+            json!({"to": [block("0.0.0.0/0", &["10.0.0.1/32"])], "ports": [range]}),
+            "(ip4.dst == 0.0.0.0/0 && ip4.dst != {10.0.0.1/32}) && (sctp.dst >= 7 && sctp.dst <= 9)",
+        ),
+        (
+            json!({"ports": [{"protocol": "UDP", "port": 53}, {"port": 443}, {"port": 80}]}),
+            "(tcp.dst == {80, 443} || udp.dst == 53)",
+        ),
+    ] {
+        let mut index = index();
+        let spec = json!({"policyTypes": ["Egress"], "egress": [rule]});
+        index.apply(policy("p", spec));
+        index.translate();
+        let allowing = index.rows().values().find_map(|row| match row {
+            NbRow::Acl(acl) if acl.action != "drop" => Some(&acl.match_expression),
+            _ => None,
+        });
+        let group = groups(&index).into_keys().next().unwrap();
+        let stored = parse_match(&format!("inport == @{group} && {stored}"));
+        assert_eq!(parse_match(allowing.unwrap()).unwrap(), stored.unwrap());
+    }
 }
 
 #[test]
