@@ -17,7 +17,7 @@
 
 mod budget;
 mod groups;
-mod naming;
+mod named_ports;
 mod of_cluster;
 mod rules;
 mod spec;
@@ -31,7 +31,7 @@ use uuid::Uuid;
 
 use self::budget::{Budget, NAMESPACE_FLOWS};
 use self::groups::{GroupKey, Groups, NamedPort};
-use self::naming::Naming;
+use self::named_ports::NamedPorts;
 use self::rules::Acl;
 use self::spec::Spec;
 use super::cluster::Cluster;
@@ -47,10 +47,10 @@ use crate::diagnostic::{Diagnostic, ObjectRef};
 pub(crate) struct Policies {
     entries: BTreeMap<PolicyId, Box<Entry>>,
     groups: Groups,
-    naming: Naming,
+    named_ports: NamedPorts,
     budget: Budget,
     /// Pods with other named ports than before.
-    renamed: BTreeSet<PodId>,
+    changed_pods: BTreeSet<PodId>,
     /// Policies to look at again, some more than once.
     dirty: Vec<PolicyId>,
     /// ACL rows that may have changed, in the order of their changes.
@@ -137,9 +137,9 @@ impl Policies {
             }
             None => Default::default(),
         };
-        for selector in spec.naming() {
+        for selector in spec.named_port_selectors() {
             if let Some(selector) = selectors.get(&selector) {
-                self.naming.add(*selector, &id, (labels, &self.groups));
+                self.named_ports.add(*selector, &id, (labels, &self.groups));
             }
         }
         let mut entry = Entry {
@@ -152,7 +152,7 @@ impl Policies {
             groups,
             acls,
         };
-        entry.flows = entry.estimate(&id.namespace, &self.naming);
+        entry.flows = entry.estimate(&id.namespace, &self.named_ports);
         self.budget.replace(&id.namespace, 0, entry.flows);
         self.entries.insert(id.clone(), Box::new(entry));
         self.dirty.push(id);
@@ -173,7 +173,7 @@ impl Policies {
 
     fn release(&mut self, id: &PolicyId, selectors: Selectors, labels: &mut Labels) {
         for (_, selector) in selectors.0 {
-            self.naming.remove(selector, id);
+            self.named_ports.remove(selector, id);
             labels.release(selector);
         }
     }
@@ -195,7 +195,7 @@ impl Policies {
     /// Notes that a pod came or changed.
     pub(crate) fn observe_pod(&mut self, id: &PodId, pod: &Pod) {
         if self.groups.set_ports(id, NamedPort::of(pod)) {
-            self.renamed.insert(id.clone());
+            self.changed_pods.insert(id.clone());
         }
     }
 
@@ -207,8 +207,8 @@ impl Policies {
     /// Looks again at policies that name nodes.
     pub(crate) fn mark_node_policies_dirty(&mut self) {
         let entries = self.entries.iter();
-        let naming = entries.filter(|(_, entry)| entry.spec.names_nodes());
-        self.dirty.extend(naming.map(|(id, _)| id.clone()));
+        let affected = entries.filter(|(_, entry)| entry.spec.names_nodes());
+        self.dirty.extend(affected.map(|(id, _)| id.clone()));
     }
 
     /// Brings rows up to date. `selected`: pods that selectors have begun or ceased to match. `networks` and `ports`: those that may have changed.
@@ -230,11 +230,11 @@ impl Policies {
             }
         }
         if networks.iter().any(|it| matches!(it, NetworkId::Tenant(_))) {
-            let naming = self
+            let affected = self
                 .entries
                 .iter()
                 .filter(|(_, it)| it.spec.names_networks());
-            self.dirty.extend(naming.map(|(id, _)| id.clone()));
+            self.dirty.extend(affected.map(|(id, _)| id.clone()));
         }
         for network in networks {
             if let NetworkId::Namespace(namespace) | NetworkId::Tenant(namespace) = network {
@@ -246,8 +246,8 @@ impl Policies {
             }
         }
         let labels = cluster.labels;
-        let renamed = std::mem::take(&mut self.renamed);
-        let renamed = renamed.iter().flat_map(|pod| {
+        let changed_pods = std::mem::take(&mut self.changed_pods);
+        let changed_pods = changed_pods.iter().flat_map(|pod| {
             let selectors = labels.selectors_of(pod).iter().copied();
             selectors.map(move |selector| (selector, pod))
         });
@@ -255,8 +255,11 @@ impl Policies {
         let selected =
             selected.flat_map(|(selector, pods)| pods.iter().map(|pod| (*selector, pod)));
         let mut renumbered = BTreeSet::new();
-        for (selector, pod) in selected.chain(renamed) {
-            renumbered.extend(self.naming.update(selector, pod, (labels, &self.groups)));
+        for (selector, pod) in selected.chain(changed_pods) {
+            renumbered.extend(
+                self.named_ports
+                    .update(selector, pod, (labels, &self.groups)),
+            );
             self.groups.update(selector, pod, cluster);
         }
         renumbered.into_iter().for_each(|id| self.renumber(id));
@@ -270,7 +273,7 @@ impl Policies {
             }
         }
         for namespace in self.budget.take_dirty() {
-            self.share_flows(&namespace);
+            self.admit(&namespace);
         }
         for id in BTreeSet::from_iter(std::mem::take(&mut self.dirty)) {
             self.draft(&id, cluster, problems);
@@ -281,7 +284,7 @@ impl Policies {
     /// Notes that a named port of a policy stands for other numbers.
     fn renumber(&mut self, id: PolicyId) {
         if let Some(entry) = self.entries.get_mut(&id) {
-            let flows = entry.estimate(&id.namespace, &self.naming);
+            let flows = entry.estimate(&id.namespace, &self.named_ports);
             let before = std::mem::replace(&mut entry.flows, flows);
             self.budget.replace(&id.namespace, before, flows);
             self.dirty.push(id);
@@ -289,7 +292,7 @@ impl Policies {
     }
 
     /// Decides which policies of a namespace fit its limit: the oldest first, and at the same age the smallest.
-    fn share_flows(&mut self, namespace: &str) {
+    fn admit(&mut self, namespace: &str) {
         let mut policies: Vec<_> = self
             .entries
             .range_mut(PolicyId::all_in(namespace))
@@ -326,11 +329,16 @@ impl Policies {
             _ => self.routers.clone(),
         };
         for router in routers {
-            let drafted = rules::draft(id, entry, &router, &self.naming, cluster);
-            for Acl { about, names, row } in drafted {
+            let drafted = rules::draft(id, entry, &router, &self.named_ports, cluster);
+            for Acl {
+                applies_to,
+                peer_groups,
+                row,
+            } in drafted
+            {
                 let row = NbRow::from(row);
-                groups.entry(about).or_default().push(row.uuid());
-                for named in names {
+                groups.entry(applies_to).or_default().push(row.uuid());
+                for named in peer_groups {
                     groups.entry(named).or_default();
                 }
                 acls.insert(row.uuid(), row);

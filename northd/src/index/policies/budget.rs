@@ -8,14 +8,14 @@ use std::sync::Arc;
 use ipnet::{IpNet, Ipv4Subnets};
 
 use super::Entry;
-use super::naming::Naming;
+use super::named_ports::NamedPorts;
 use super::spec::{Peer, Port, Rule, Spec};
 use crate::index::labels::PodSelector;
 
 /// The flows that the policies of each namespace ask for.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
-    asked: HashMap<Arc<str>, usize>,
+    requested: HashMap<Arc<str>, usize>,
     /// Namespaces that were above the limit before or after a change.
     dirty: BTreeSet<Arc<str>>,
 }
@@ -23,10 +23,10 @@ pub(super) struct Budget {
 impl Budget {
     /// Replaces the flows of a policy. Those of administrators have no namespace, and no limit.
     pub(super) fn replace(&mut self, namespace: &Arc<str>, old: usize, new: usize) {
-        let before = self.asked.remove(namespace).unwrap_or(0);
+        let before = self.requested.remove(namespace).unwrap_or(0);
         let now = before.saturating_sub(old).saturating_add(new);
         if now > 0 {
-            self.asked.insert(Arc::clone(namespace), now);
+            self.requested.insert(Arc::clone(namespace), now);
         }
         if before.max(now) > NAMESPACE_FLOWS && !namespace.is_empty() {
             self.dirty.insert(Arc::clone(namespace));
@@ -41,7 +41,7 @@ impl Budget {
 
 impl Entry {
     /// An estimate of a policy's flows on a node, without those for the addresses of pods.
-    pub(super) fn estimate(&self, namespace: &str, naming: &Naming) -> usize {
+    pub(super) fn estimate(&self, namespace: &str, named_ports: &NamedPorts) -> usize {
         let written = self.spec.flows();
         if written > NAMESPACE_FLOWS {
             return written;
@@ -53,7 +53,7 @@ impl Entry {
                     return None;
                 };
                 let selector = *self.selectors.get(pods)?;
-                let sets = naming.numbers_in(namespace, selector, (*protocol, name));
+                let sets = named_ports.numbers_in(namespace, selector, (*protocol, name));
                 sets.map(|it| it.numbers.len())
                     .sum::<usize>()
                     .checked_sub(1)

@@ -123,7 +123,7 @@ pub(super) struct Groups {
     /// Named ports of pods; none for pods without any.
     ports: BTreeMap<PodId, Vec<NamedPort>>,
     /// Groups without members so far.
-    empty: BTreeSet<GroupKey>,
+    unfilled: BTreeSet<GroupKey>,
     changed: BTreeSet<GroupKey>,
     /// Rows of groups that are gone.
     gone: BTreeSet<Uuid>,
@@ -166,7 +166,7 @@ impl Groups {
     ) {
         for (key, acls) in now {
             let group = self.entries.entry(key.clone()).or_insert_with(|| {
-                self.empty.insert(key.clone());
+                self.unfilled.insert(key.clone());
                 Group::default()
             });
             if !before.contains_key(key) {
@@ -189,7 +189,7 @@ impl Groups {
             if group.users == 0 {
                 self.gone.extend(group.uuid);
                 self.entries.remove(key);
-                self.empty.remove(key);
+                self.unfilled.remove(key);
                 self.changed.remove(key);
             }
         }
@@ -206,7 +206,7 @@ impl Groups {
         let is_selected = cluster.labels.selectors_of(pod).contains(&selector);
         let groups = self.entries.range_mut(first..);
         for (key, group) in groups.take_while(|(key, _)| key.selector == selector) {
-            if self.empty.contains(key) {
+            if self.unfilled.contains(key) {
                 continue;
             }
             let is_in = is_selected && has_port(&self.ports, pod, key);
@@ -227,7 +227,7 @@ impl Groups {
 
     /// Adds the members of new groups.
     pub(super) fn fill(&mut self, cluster: &Cluster<'_>) {
-        for key in std::mem::take(&mut self.empty) {
+        for key in std::mem::take(&mut self.unfilled) {
             let pods = cluster.labels.members(key.selector).into_iter();
             let ports = pods.filter(|pod| has_port(&self.ports, pod, &key));
             let ports = ports.flat_map(|pod| ports_in(&pod, &key, cluster));

@@ -26,7 +26,7 @@ use weft_schema::tier::{ADMIN, BASELINE, NAMESPACED};
 use weft_schema::{RowId, keys, nb};
 
 use super::groups::{Blocks, GroupKey, NamedPort, name_of};
-use super::naming::Naming;
+use super::named_ports::NamedPorts;
 use super::spec::{Action, Peer, Port, Rank, Rule};
 use super::{Entry, Selectors};
 use crate::index::cluster::Cluster;
@@ -39,9 +39,9 @@ use crate::index::rows::owned;
 /// An ACL.
 pub(super) struct Acl {
     /// The group whose ports it is about.
-    pub(super) about: GroupKey,
+    pub(super) applies_to: GroupKey,
     /// The groups whose addresses it names.
-    pub(super) names: Vec<GroupKey>,
+    pub(super) peer_groups: Vec<GroupKey>,
     pub(super) row: nb::Acl,
 }
 
@@ -56,7 +56,7 @@ pub(super) fn draft(
     id: &PolicyId,
     entry: &Entry,
     router: &Arc<str>,
-    naming: &Naming,
+    named_ports: &NamedPorts,
     cluster: &Cluster<'_>,
 ) -> Vec<Acl> {
     let Some(selector) = entry.selectors.get(&entry.spec.pods).copied() else {
@@ -76,7 +76,7 @@ pub(super) fn draft(
             selector,
             router,
             direction,
-            naming,
+            named_ports,
             cluster,
             acls: &mut acls,
         };
@@ -103,7 +103,7 @@ struct Drafting<'a, 'c> {
     selector: SelectorId,
     router: &'a Arc<str>,
     direction: Direction,
-    naming: &'a Naming,
+    named_ports: &'a NamedPorts,
     cluster: &'a Cluster<'c>,
     acls: &'a mut Vec<Acl>,
 }
@@ -120,13 +120,13 @@ impl Drafting<'_, '_> {
 
     /// Denies what no rule allows.
     fn deny(&mut self) {
-        let about = self.group(self.selector, None);
+        let applies_to = self.group(self.selector, None);
         let verdict = Verdict {
             action: Action::Deny,
             priority: 1000,
             tier: NAMESPACED,
         };
-        self.add(about, Vec::new(), "", Predicate::Ip.into(), verdict);
+        self.add(applies_to, Vec::new(), "", Predicate::Ip.into(), verdict);
     }
 
     /// Adds rules that apply in order.
@@ -161,13 +161,20 @@ impl Drafting<'_, '_> {
                 .cloned()
                 .collect::<Vec<_>>()
         });
-        let about = self.group(self.selector, None);
+        let applies_to = self.group(self.selector, None);
         let name = number.to_string();
         if numbered.as_ref().is_none_or(|ports| !ports.is_empty()) {
             let ports = numbered
                 .as_deref()
                 .map_or(Predicate::Ip.into(), ports_match);
-            self.add_for_peers(about, &name, rule.peers.as_deref(), ports, None, verdict);
+            self.add_for_peers(
+                applies_to,
+                &name,
+                rule.peers.as_deref(),
+                ports,
+                None,
+                verdict,
+            );
         }
         // A name may stand for other numbers in each pod. So each set of numbers gets an ACL of its own, for the pods that have it.
         for port in ports.into_iter().flatten() {
@@ -185,13 +192,13 @@ impl Drafting<'_, '_> {
         port: (Option<Protocol>, &str),
         verdict: Verdict,
     ) {
-        let numbers = |selector| self.naming.numbers(selector, port);
+        let numbers = |selector| self.named_ports.numbers(selector, port);
         let with = |port: &NamedPort| format!("{name}:{port}");
         if self.direction == Direction::Ingress {
             for port in numbers(self.selector) {
                 let ports = ports_match(&port.ranges());
-                let (name, about) = (with(&port), self.group(self.selector, Some(port)));
-                self.add_for_peers(about, &name, peers, ports, None, verdict);
+                let (name, applies_to) = (with(&port), self.group(self.selector, Some(port)));
+                self.add_for_peers(applies_to, &name, peers, ports, None, verdict);
             }
             return;
         }
@@ -204,9 +211,9 @@ impl Drafting<'_, '_> {
         for (at, (peer, selector)) in peers.collect::<Vec<_>>().into_iter().enumerate() {
             for port in numbers(selector) {
                 let ports = ports_match(&port.ranges());
-                let (name, about) = (with(&port), self.group(self.selector, None));
+                let (name, applies_to) = (with(&port), self.group(self.selector, None));
                 let (name, peers) = (format!("{name}:{at}"), std::slice::from_ref(peer));
-                self.add_for_peers(about, &name, Some(peers), ports, Some(&port), verdict);
+                self.add_for_peers(applies_to, &name, Some(peers), ports, Some(&port), verdict);
             }
         }
     }
@@ -227,7 +234,7 @@ impl Drafting<'_, '_> {
             let Some(blocks) = Blocks::of(peers, family.is_ipv4).map(Arc::new) else {
                 continue;
             };
-            for port in self.naming.numbers(all, port) {
+            for port in self.named_ports.numbers(all, port) {
                 let name = format!("{name}:{port}:{}", family.name);
                 let ports = ports_match(&port.ranges());
                 let receivers = GroupKey {
@@ -236,8 +243,8 @@ impl Drafting<'_, '_> {
                 };
                 let set = self.address_set(&receivers, family);
                 let matches = family.destination.in_address_set(set) & ports;
-                let about = self.group(self.selector, None);
-                self.add(about, vec![receivers], &name, matches, verdict);
+                let applies_to = self.group(self.selector, None);
+                self.add(applies_to, vec![receivers], &name, matches, verdict);
             }
         }
     }
@@ -245,30 +252,32 @@ impl Drafting<'_, '_> {
     /// Judges packets of these peers and ports. `port`: only peers that have this port.
     fn add_for_peers(
         &mut self,
-        about: GroupKey,
+        applies_to: GroupKey,
         name: &str,
         peers: Option<&[Peer]>,
         ports: Expr,
         port: Option<&NamedPort>,
         verdict: Verdict,
     ) {
-        let mut names = Vec::new();
+        let mut peer_groups = Vec::new();
         let peers = peers.map_or(Expr::True, |peers| {
-            Expr::any(FAMILIES.map(|family| self.peers_match(peers, family, port, &mut names)))
+            Expr::any(
+                FAMILIES.map(|family| self.peers_match(peers, family, port, &mut peer_groups)),
+            )
         });
         if peers != Expr::False {
-            self.add(about, names, name, peers & ports, verdict);
+            self.add(applies_to, peer_groups, name, peers & ports, verdict);
         }
     }
 
     /// Returns the match for the peers' addresses in one family, which is false if they have none.
-    /// Adds each group that the match refers to as an address set to `names`.
+    /// Adds each group that the match refers to as an address set to `peer_groups`.
     fn peers_match(
         &self,
         peers: &[Peer],
         family: Family,
         port: Option<&NamedPort>,
-        names: &mut Vec<GroupKey>,
+        peer_groups: &mut Vec<GroupKey>,
     ) -> Expr {
         let address = match self.direction {
             Direction::Ingress => family.source,
@@ -318,7 +327,7 @@ impl Drafting<'_, '_> {
                     };
                     let group = self.group(*selector, port.cloned());
                     sets.push(self.address_set(&group, family));
-                    names.push(group);
+                    peer_groups.push(group);
                 }
             }
         }
@@ -340,8 +349,8 @@ impl Drafting<'_, '_> {
 
     fn add(
         &mut self,
-        about: GroupKey,
-        names: Vec<GroupKey>,
+        applies_to: GroupKey,
+        peer_groups: Vec<GroupKey>,
         number: &str,
         matches: Expr,
         verdict: Verdict,
@@ -350,7 +359,7 @@ impl Drafting<'_, '_> {
             Direction::Ingress => (PortSymbol::Outport, "in", "to-lport"),
             Direction::Egress => (PortSymbol::Inport, "out", "from-lport"),
         };
-        let group = name_of(&about, self.cluster.labels);
+        let group = name_of(&applies_to, self.cluster.labels);
         let PolicyId {
             kind,
             namespace,
@@ -383,7 +392,11 @@ impl Drafting<'_, '_> {
             external_ids,
             ..nb::Acl::default()
         };
-        self.acls.push(Acl { about, names, row });
+        self.acls.push(Acl {
+            applies_to,
+            peer_groups,
+            row,
+        });
     }
 }
 

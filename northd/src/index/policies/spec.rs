@@ -106,7 +106,7 @@ impl Spec {
     }
 
     /// Selectors of the pods that named ports are looked up in.
-    pub(super) fn naming(&self) -> BTreeSet<PodSelector> {
+    pub(super) fn named_port_selectors(&self) -> BTreeSet<PodSelector> {
         let rules = self.ingress.iter().chain(&self.egress).flatten();
         match rules.into_iter().any(Rule::names_ports) {
             true => self.selectors(),

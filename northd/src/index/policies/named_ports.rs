@@ -14,7 +14,7 @@ use crate::index::protocol::Protocol;
 
 /// Selectors of the pods that policies name ports of.
 #[derive(Debug, Default)]
-pub(super) struct Naming {
+pub(super) struct NamedPorts {
     selectors: BTreeMap<SelectorId, Named>,
 }
 
@@ -37,7 +37,7 @@ enum Changed {
     InCluster,
 }
 
-impl Naming {
+impl NamedPorts {
     /// Adds a policy that names ports of pods with this selector.
     pub(super) fn add(
         &mut self,
@@ -97,7 +97,7 @@ impl Naming {
             .collect()
     }
 
-    /// Like [`Naming::numbers`], for the pods of one namespace.
+    /// Like [`NamedPorts::numbers`], for the pods of one namespace.
     pub(super) fn numbers_in<'a>(
         &'a self,
         namespace: &str,
