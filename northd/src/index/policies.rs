@@ -1,4 +1,4 @@
-//! Policies: the ACLs of each one, and the port groups of the pods that it selects.
+//! Translates network policies into `ACL` and `Port_Group` rows, and keeps these rows up to date.
 //!
 //! ```text
 //!  policy ─▶ Spec ─▶ ACL rows ──────────────────────┐
@@ -7,13 +7,22 @@
 //!  Pod ─▶ labels, ports ───────────▲
 //! ```
 //!
-//! A pod that comes or goes changes the groups that it is in, and no ACL. Policies with equal selectors share their groups.
+//! Each policy is parsed into a [`Spec`], whether it is a NetworkPolicy or one of the cluster-wide
+//! policies that administrators write. Each label selector becomes a *group*: a `Port_Group` row
+//! with the ports of the selected pods. ACLs refer to pods only through groups. So a pod that
+//! starts or ends changes the groups that select it, and usually no ACL. The exception is a rule
+//! with a named port, if the pod is the first or last to give that name its number.
+//!
+//! Changes of policies, pods and nodes are only recorded when they arrive. [`Policies::translate`]
+//! then recomputes the affected rows, and [`Policies::take_rows`] hands them over.
 //! `docs/reference/policies.md` describes the rows.
 //!
-//! Invariants: a policy that cannot be carried out fails closed, and affects only the pods that it selects. Groups never mix routers, because the addresses of
-//! tenants overlap.
+//! Invariants:
 //!
-//! Must not: produce flows.
+//! - A policy that is invalid or too large fails closed: it allows less than it was meant to, never
+//!   more. This affects only the pods that it selects.
+//! - A group has ports of only one logical router, because tenants have a router each and their
+//!   addresses may overlap. A policy has one set of ACLs for each router of its pods.
 
 mod budget;
 mod groups;
@@ -42,41 +51,43 @@ use super::problems::{Problems, Subject};
 use super::row::NbRow;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
-/// Policies, and the groups of pods that they select.
+/// All policies, and the state from which their rows are computed.
 #[derive(Debug, Default)]
 pub(crate) struct Policies {
     entries: BTreeMap<PolicyId, Box<Entry>>,
     groups: Groups,
     named_ports: NamedPorts,
     budget: Budget,
-    /// Pods with other named ports than before.
+    /// Pods with named ports that have changed since the last translation.
     changed_pods: BTreeSet<PodId>,
-    /// Policies to look at again, some more than once.
+    /// Policies that need their ACLs recomputed. May contain duplicates.
     dirty: Vec<PolicyId>,
-    /// ACL rows that may have changed, in the order of their changes.
+    /// ACL rows that may have changed, in the order of their changes. `None` deletes the row.
     changed: Vec<(Uuid, Option<NbRow>)>,
-    /// Routers that have networks. Policies of administrators apply to all of them.
+    /// Routers that have networks. A cluster-wide policy has ACLs for each of them.
     routers: BTreeSet<Arc<str>>,
 }
 
-/// A policy.
+/// One policy, and the rows that were last computed for it.
 #[derive(Debug)]
 struct Entry {
     spec: Spec,
-    /// Time of its creation, in seconds. 0 if it has none, as in a file.
+    /// Creation time, in seconds since the Unix epoch. 0 if the object has none, as in a file.
     created: i64,
-    /// See [`Entry::estimate`].
+    /// Estimated number of flows that the policy needs on a node. See [`Entry::estimate`].
     flows: usize,
-    /// False if it allows nothing, because its namespace has no flows left.
+    /// False if the policy exceeds the flow budget of its namespace. It then still isolates its
+    /// pods, but allows nothing.
     fits: bool,
     problems: Vec<Diagnostic>,
     selectors: Selectors,
-    /// The groups that it uses, each with its ACLs about the members.
+    /// The groups that the policy uses, each with the policy's ACLs that apply to its ports. A
+    /// group that only describes peers has no ACLs.
     groups: Box<[(GroupKey, Vec<Uuid>)]>,
     acls: Box<[Uuid]>,
 }
 
-/// The selectors that a policy uses, sorted.
+/// The pod selectors of a policy, each with its ID in [`Labels`]. Sorted for binary search.
 #[derive(Debug)]
 struct Selectors(Box<[(PodSelector, SelectorId)]>);
 
@@ -88,6 +99,7 @@ impl Selectors {
 }
 
 impl Policies {
+    /// Adds or replaces a NetworkPolicy.
     pub(crate) fn apply(&mut self, policy: &networking::NetworkPolicy, labels: &mut Labels) {
         let metadata = &policy.metadata;
         let Some(name) = metadata.name.as_deref() else {
@@ -99,6 +111,7 @@ impl Policies {
         self.put(id, created.map_or(0, |it| it.0.as_second()), read, labels);
     }
 
+    /// Adds or replaces a cluster-wide policy.
     pub(crate) fn apply_of_cluster(&mut self, policy: &ClusterPolicy, labels: &mut Labels) {
         let Some(name) = policy.metadata.name.as_deref() else {
             return;
@@ -108,6 +121,8 @@ impl Policies {
         self.put(id, 0, read, labels);
     }
 
+    /// Stores a parsed policy, and marks it dirty if it has changed. It inherits the lists of rows
+    /// from its previous version, so that [`Policies::draft`] can delete those that are obsolete.
     fn put(
         &mut self,
         id: PolicyId,
@@ -158,6 +173,7 @@ impl Policies {
         self.dirty.push(id);
     }
 
+    /// Removes a policy with its ACLs, its problems, and the groups that no other policy uses.
     pub(crate) fn remove(&mut self, id: &PolicyId, labels: &mut Labels, problems: &mut Problems) {
         let Some(entry) = self.entries.remove(id) else {
             return;
@@ -171,6 +187,7 @@ impl Policies {
         problems.set(Subject::Policy(id.clone()), Vec::new());
     }
 
+    /// Unregisters the selectors of a policy that is removed or replaced.
     fn release(&mut self, id: &PolicyId, selectors: Selectors, labels: &mut Labels) {
         for (_, selector) in selectors.0 {
             self.named_ports.remove(selector, id);
@@ -183,7 +200,8 @@ impl Policies {
         self.entries.keys()
     }
 
-    /// Name, protocol and number of a pod's named ports.
+    /// Returns the name, protocol and number of each named port of a pod. If a name has several
+    /// numbers, returns the lowest.
     pub(crate) fn named_ports(
         &self,
         pod: &PodId,
@@ -192,26 +210,29 @@ impl Policies {
         ports.filter_map(|it| Some((&*it.name, it.protocol, *it.numbers.first()?)))
     }
 
-    /// Notes that a pod came or changed.
+    /// Records the named ports of a new or changed pod.
     pub(crate) fn observe_pod(&mut self, id: &PodId, pod: &Pod) {
         if self.groups.set_ports(id, NamedPort::of(pod)) {
             self.changed_pods.insert(id.clone());
         }
     }
 
-    /// Notes that a pod is gone.
+    /// Forgets the named ports of a deleted pod.
     pub(crate) fn forget_pod(&mut self, id: &PodId) {
         self.groups.set_ports(id, Vec::new());
     }
 
-    /// Looks again at policies that name nodes.
+    /// Marks all policies dirty that have nodes as peers, because their ACLs list node addresses.
     pub(crate) fn mark_node_policies_dirty(&mut self) {
         let entries = self.entries.iter();
         let affected = entries.filter(|(_, entry)| entry.spec.names_nodes());
         self.dirty.extend(affected.map(|(id, _)| id.clone()));
     }
 
-    /// Brings rows up to date. `selected`: pods that selectors have begun or ceased to match. `networks` and `ports`: those that may have changed.
+    /// Recomputes the groups and ACLs that recorded changes affect.
+    ///
+    /// `selected` has, for each selector, the pods that it has started or stopped matching.
+    /// `networks` and `ports` have the networks and the pods' ports that may have changed.
     pub(crate) fn translate(
         &mut self,
         selected: &BTreeMap<SelectorId, BTreeSet<PodId>>,
@@ -263,7 +284,8 @@ impl Policies {
             self.groups.update(selector, pod, cluster);
         }
         renumbered.into_iter().for_each(|id| self.renumber(id));
-        // New groups get their members at the end.
+        // A pod's port may have appeared, gone or changed its address while its labels stayed the
+        // same. Only existing groups need this update: `fill` computes new ones below.
         let has_groups = !self.groups.is_empty();
         let pods = ports.iter().map(|port| &port.interface.pod);
         let pods = pods.chain(cluster.migration.dirty_pods());
@@ -281,7 +303,7 @@ impl Policies {
         self.groups.fill(cluster);
     }
 
-    /// Notes that a named port of a policy stands for other numbers.
+    /// Estimates a policy again and marks it dirty, after the numbers of named ports have changed.
     fn renumber(&mut self, id: PolicyId) {
         if let Some(entry) = self.entries.get_mut(&id) {
             let flows = entry.estimate(&id.namespace, &self.named_ports);
@@ -291,7 +313,9 @@ impl Policies {
         }
     }
 
-    /// Decides which policies of a namespace fit its limit: the oldest first, and at the same age the smallest.
+    /// Decides which policies of a namespace fit into its flow budget, and marks those dirty for
+    /// which the result has changed. Older policies are admitted first, so a new one cannot
+    /// displace them. Among policies of the same age, smaller ones come first.
     fn admit(&mut self, namespace: &str) {
         let mut policies: Vec<_> = self
             .entries
@@ -308,7 +332,7 @@ impl Policies {
         }
     }
 
-    /// Makes the rows of a policy again, and reports its problems.
+    /// Recomputes the ACLs of a policy, updates the groups that they use, and reports its problems.
     fn draft(&mut self, id: &PolicyId, cluster: &Cluster<'_>, problems: &mut Problems) {
         let Some(entry) = self.entries.get_mut(id) else {
             return;
@@ -354,7 +378,8 @@ impl Policies {
         entry.groups = groups.into_iter().collect();
     }
 
-    /// The rows that have changed since the last call. The last entry for a UUID counts.
+    /// Returns the rows that may have changed since the last call, with `None` for a deleted row. A
+    /// UUID can occur several times, and then its last entry is the valid one.
     pub(crate) fn take_rows(&mut self, labels: &Labels) -> Vec<(Uuid, Option<NbRow>)> {
         let mut rows = std::mem::take(&mut self.changed);
         rows.extend(self.groups.take_rows(labels));
@@ -363,7 +388,7 @@ impl Policies {
 }
 
 impl PolicyId {
-    /// The range of all NetworkPolicies of a namespace.
+    /// Returns a range of keys that contains exactly the NetworkPolicies of one namespace.
     fn all_in(namespace: &str) -> std::ops::Range<Self> {
         let first = |namespace: &str| Self::new(PolicyKind::Network, namespace, "");
         first(namespace)..first(&[namespace, "\0"].concat())
@@ -378,7 +403,8 @@ impl PolicyId {
 }
 
 impl Cluster<'_> {
-    /// The routers that pods of a namespace have ports on. A tenant's pods also have one on the cluster's router.
+    /// Returns the routers on which the pods of a namespace have ports. A tenant's pod has one port
+    /// on the tenant's router, and one on the cluster's.
     fn routers_of_pods(&self, namespace: &Arc<str>) -> BTreeSet<Arc<str>> {
         let mut routers = BTreeSet::from([self.router_of(namespace)]);
         if self.pods.is_tenant(namespace) {

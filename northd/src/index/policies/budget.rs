@@ -1,4 +1,15 @@
-//! Limits for the flows that NetworkPolicies take on a node. Any author of a namespace can write policies, and all namespaces share the nodes.
+//! The flow budget: limits for the OpenFlow flows that NetworkPolicies may need on a node.
+//!
+//! Any user of a namespace can write policies, and all namespaces share the nodes. A short policy
+//! can need very many flows, because OpenFlow matches only values with masks: a port range or a
+//! network with exceptions expands into many of them. So this file estimates the flows of a policy
+//! before any ACL is written. There are two limits:
+//!
+//! - A rule above [`RULE_FLOWS`] is refused when the policy is parsed.
+//! - All NetworkPolicies of a namespace share [`NAMESPACE_FLOWS`]. [`Budget`] tracks their sum, and
+//!   reports the namespaces in which the caller has to choose the policies that still fit.
+//!
+//! A selector counts as one flow, however many pods it matches.
 //!
 //! Must not: depend on the pods of other namespaces, or on the order in which policies arrive.
 
@@ -12,16 +23,18 @@ use super::named_ports::NamedPorts;
 use super::spec::{Peer, Port, Rule, Spec};
 use crate::index::labels::PodSelector;
 
-/// The flows that the policies of each namespace ask for.
+/// The sum of estimated flows for each namespace, including policies that do not fit.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     requested: HashMap<Arc<str>, usize>,
-    /// Namespaces that were above the limit before or after a change.
+    /// Namespaces with a change that may admit or displace a policy: their sum was above the limit
+    /// before or after it.
     dirty: BTreeSet<Arc<str>>,
 }
 
 impl Budget {
-    /// Replaces the flows of a policy. Those of administrators have no namespace, and no limit.
+    /// Changes the estimate of one policy in `namespace` from `old` to `new` flows. Cluster-wide
+    /// policies have an empty namespace, which has no limit.
     pub(super) fn replace(&mut self, namespace: &Arc<str>, old: usize, new: usize) {
         let before = self.requested.remove(namespace).unwrap_or(0);
         let now = before.saturating_sub(old).saturating_add(new);
@@ -33,20 +46,26 @@ impl Budget {
         }
     }
 
-    /// Namespaces in which other policies may fit than at the last call.
+    /// Returns the namespaces that have changed since the last call while they were over their
+    /// budget. The caller has to decide again which of their policies fit.
     pub(super) fn take_dirty(&mut self) -> BTreeSet<Arc<str>> {
         std::mem::take(&mut self.dirty)
     }
 }
 
 impl Entry {
-    /// An estimate of a policy's flows on a node, without those for the addresses of pods.
+    /// Estimates the flows that this policy needs on a node, given the pods that exist now.
+    ///
+    /// A named port, such as `http`, can have a different number in each pod, and then its ACL is
+    /// repeated. [`Spec::flows`] counts the first number. This function adds the other numbers that
+    /// occur in pods of `namespace`.
     pub(super) fn estimate(&self, namespace: &str, named_ports: &NamedPorts) -> usize {
         let written = self.spec.flows();
         if written > NAMESPACE_FLOWS {
             return written;
         }
-        // Each further number of a named port takes at most one more ACL, of `size` flows.
+        // Returns the flows for all but the first number of each named port in `pods`. Each such
+        // number adds at most one ACL, of `size` flows.
         let copies = |rule: &Rule, pods: &PodSelector, size: usize| {
             let further = rule.ports.iter().flatten().filter_map(|port| {
                 let Port::Named(protocol, name) = port else {
@@ -70,7 +89,7 @@ impl Entry {
                 Peer::Pods(pods) => copies(rule, pods, PEER_ACL_FLOWS),
                 Peer::Block(..) | Peer::Nodes(_) => 0,
             });
-            // All blocks of a rule count as one peer.
+            // The blocks of a rule share one group of receiving pods, so they count as one peer.
             let of_blocks = || copies(rule, &PodSelector::all(), PEER_ACL_FLOWS);
             of_pods.chain(rule.names_blocks().then(of_blocks))
         });
@@ -83,11 +102,11 @@ fn with_named_ports(rules: Option<&[Rule]>) -> impl Iterator<Item = &Rule> {
 }
 
 impl Spec {
-    /// An estimate of its flows on a node, without those for pods.
+    /// Estimates the flows of all rules, assuming that each named port has exactly one number.
     fn flows(&self) -> usize {
         let rules = self.ingress.iter().chain(&self.egress).flatten();
         let with_copies = |rule: &Rule| {
-            // Each named port has an ACL of its own.
+            // A rule has one ACL for its numbered ports, and one more for each named port.
             let named = rule
                 .ports
                 .iter()
@@ -100,7 +119,9 @@ impl Spec {
 }
 
 impl Rule {
-    /// An estimate of the flows of its ACL.
+    /// Estimates the flows of one ACL with all peers and ports of this rule. The ACL is a
+    /// conjunctive match, so peers and ports add up instead of multiplying. One more flow carries
+    /// the verdict.
     pub(super) fn flows(&self) -> usize {
         let peers = self.peers.iter().flatten().map(|peer| match peer {
             Peer::Block(cidr, except) => prefixes(*cidr, except),
@@ -114,12 +135,15 @@ impl Rule {
     }
 }
 
-/// Number of masked values that cover a range of ports: as many as for the same range of addresses.
+/// Returns how many masked values are needed to match a range of ports. For example, 4 to 7 needs
+/// one, and 4 to 8 needs two. Splitting a range of IPv4 addresses into prefixes is the same
+/// problem.
 fn masks(first: u16, last: u16) -> usize {
     Ipv4Subnets::new(u32::from(first).into(), u32::from(last).into(), 0).count()
 }
 
-/// Number of prefixes that cover a network without the exceptions, which lie within it.
+/// Returns how many prefixes cover `network` without the networks in `except`, which must lie
+/// within it. For example, a /24 without one /26 needs two: a /25 and a /26.
 fn prefixes(network: IpNet, except: &[IpNet]) -> usize {
     match except {
         [] => 1,
@@ -136,11 +160,11 @@ fn prefixes(network: IpNet, except: &[IpNet]) -> usize {
     }
 }
 
-/// Limit for one rule. The compiler refuses an ACL with more than 8,192.
+/// Most flows for one rule. It is below the 8,192 at which the compiler refuses an ACL.
 pub(super) const RULE_FLOWS: usize = 8_000;
-/// Limit for all NetworkPolicies of a namespace.
+/// Most flows for all NetworkPolicies of a namespace together.
 pub(super) const NAMESPACE_FLOWS: usize = 50_000;
-/// A port takes a flow in each address family.
+/// Flows for one port or masked range of ports: one in each address family.
 const PORT_FLOWS: usize = 2;
-/// An ACL with one peer and one port, and its verdict.
+/// Flows of an ACL with one peer and one port, including the flow with the verdict.
 const PEER_ACL_FLOWS: usize = 2 + PORT_FLOWS;

@@ -1,6 +1,13 @@
-//! Groups: the ports of the pods that a selector matches, on one router.
+//! Maintains the `Port_Group` rows that policies use.
 //!
-//! Must not: know what a group is for.
+//! A *group* has the logical switch ports of the pods that one label selector matches, on one
+//! router. ACLs use it in two ways: `@NAME` for the ports that they apply to, and `$NAME_ip4` or
+//! `$NAME_ip6` for the addresses of peers. For a rule with a named port, a group can be narrowed
+//! further; see [`GroupKey`].
+//!
+//! Policies that need the same group share it, and it is deleted with its last user.
+//! [`Groups::fill`] computes the members of a new group once. After that, [`Groups::update`] adds
+//! or removes one pod at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -22,19 +29,21 @@ use crate::index::protocol::Protocol;
 use crate::index::row::NbRow;
 use crate::index::rows::owned;
 
-/// Identifies a group.
+/// The conditions that define the members of a group. The row's UUID and name are derived from
+/// them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct GroupKey {
     pub(super) selector: SelectorId,
     pub(super) router: Arc<str>,
-    /// Only pods in which the name stands for exactly these numbers. `None` for all.
+    /// If set, the group has only the pods that define this named port with exactly these numbers.
     pub(super) port: Option<Arc<NamedPort>>,
-    /// Only pods with an address in these blocks. `None` for all.
+    /// If set, the group has only pods with an address in these networks. Only set together with
+    /// `port`, for an egress rule that combines a named port with `ipBlock`.
     pub(super) within: Option<Arc<Blocks>>,
 }
 
 impl GroupKey {
-    /// Its conditions besides the selector, as text. `None` if it has none.
+    /// Returns `port` and `within` as text, or `None` if the group is not narrowed.
     fn conditions(&self) -> Option<String> {
         let port = self.port.as_ref()?;
         Some(match &self.within {
@@ -44,12 +53,12 @@ impl GroupKey {
     }
 }
 
-/// At least one network, each with its exceptions. All are of one address family.
+/// A non-empty set of networks of one address family, each with the subnets that it excludes.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Blocks(BTreeSet<(IpNet, Vec<IpNet>)>);
 
 impl Blocks {
-    /// The blocks of one family among peers. `None` if there are none.
+    /// Collects the networks of one family among a rule's peers. Returns `None` if there are none.
     pub(super) fn of(peers: &[Peer], is_ipv4: bool) -> Option<Self> {
         let blocks = peers.iter().filter_map(|peer| match peer {
             Peer::Block(cidr, except) if cidr.addr().is_ipv4() == is_ipv4 => {
@@ -67,7 +76,8 @@ impl Blocks {
     }
 }
 
-/// `10.0.0.0/8!10.1.0.0/16,192.0.2.0/24`
+/// Prints `!` before each exception: `10.0.0.0/8!10.1.0.0/16,192.0.2.0/24`. UUIDs of groups are
+/// derived from this text.
 impl fmt::Display for Blocks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (number, (cidr, except)) in self.0.iter().enumerate() {
@@ -79,17 +89,18 @@ impl fmt::Display for Blocks {
     }
 }
 
-/// A name of ports, and the numbers that it stands for in a pod. Several containers of a pod may use the same name.
+/// A named container port of one pod, such as `http`. It can have several numbers, because several
+/// containers of the pod may use the same name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct NamedPort {
     pub(super) name: Arc<str>,
     pub(super) protocol: Protocol,
-    /// At least one.
+    /// The port numbers. Never empty.
     pub(super) numbers: BTreeSet<u16>,
 }
 
 impl NamedPort {
-    /// The named ports of a pod, one for each name and protocol.
+    /// Returns the named ports of a pod, one for each pair of name and protocol.
     pub(super) fn of(pod: &Pod) -> Vec<Self> {
         let mut named: BTreeMap<_, BTreeSet<u16>> = BTreeMap::new();
         for port in &pod.ports {
@@ -107,7 +118,8 @@ impl NamedPort {
     }
 }
 
-/// `http=tcp/8080`, or `http=tcp/8080,8081`
+/// Prints `http=tcp/8080`, or `http=tcp/8080,8081`. UUIDs of groups and ACLs are derived from this
+/// text.
 impl fmt::Display for NamedPort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let numbers: Vec<String> = self.numbers.iter().map(u16::to_string).collect();
@@ -116,26 +128,26 @@ impl fmt::Display for NamedPort {
     }
 }
 
-/// All groups.
+/// All groups that policies use, and their changes since the last [`Groups::take_rows`].
 #[derive(Debug, Default)]
 pub(super) struct Groups {
     entries: BTreeMap<GroupKey, Group>,
-    /// Named ports of pods; none for pods without any.
+    /// The named ports of each pod that has any.
     ports: BTreeMap<PodId, Vec<NamedPort>>,
-    /// Groups without members so far.
+    /// New groups, for which [`Groups::fill`] has not computed the members yet.
     unfilled: BTreeSet<GroupKey>,
     changed: BTreeSet<GroupKey>,
-    /// Rows of groups that are gone.
+    /// UUIDs of the rows to delete, because their groups have lost the last user.
     gone: BTreeSet<Uuid>,
 }
 
 #[derive(Debug, Default)]
 struct Group {
-    /// Number of policies that use it.
+    /// Number of policies that use the group.
     users: usize,
     uuid: Option<Uuid>,
     members: BTreeSet<Uuid>,
-    /// ACLs about the members.
+    /// The ACLs that apply to the members, from all policies.
     acls: BTreeSet<Uuid>,
 }
 
@@ -153,12 +165,14 @@ impl Groups {
         before.unwrap_or_default() != ports
     }
 
-    /// The named ports of a pod.
+    /// Returns the named ports of a pod. They are empty for an unknown pod.
     pub(super) fn ports_of(&self, pod: &PodId) -> &[NamedPort] {
         self.ports.get(pod).map_or(&[], Vec::as_slice)
     }
 
-    /// Replaces what a policy uses.
+    /// Changes the groups that one policy uses from `before` to `now`. Both map each group to the
+    /// policy's ACLs that apply to it. Creates missing groups, and deletes those that no policy
+    /// uses any more.
     pub(super) fn replace(
         &mut self,
         before: &BTreeMap<GroupKey, Vec<Uuid>>,
@@ -195,7 +209,8 @@ impl Groups {
         }
     }
 
-    /// Looks at a pod again in all groups of a selector.
+    /// Checks again whether `pod` belongs to each group of `selector`, and adds or removes its
+    /// ports.
     pub(super) fn update(&mut self, selector: SelectorId, pod: &PodId, cluster: &Cluster<'_>) {
         let first = GroupKey {
             selector,
@@ -225,7 +240,7 @@ impl Groups {
         }
     }
 
-    /// Adds the members of new groups.
+    /// Computes all members of the groups that were created since the last call.
     pub(super) fn fill(&mut self, cluster: &Cluster<'_>) {
         for key in std::mem::take(&mut self.unfilled) {
             let pods = cluster.labels.members(key.selector).into_iter();
@@ -239,7 +254,7 @@ impl Groups {
         }
     }
 
-    /// The rows that have changed since the last call.
+    /// Returns the rows that have changed since the last call, with `None` for a deleted row.
     pub(super) fn take_rows(&mut self, labels: &Labels) -> Vec<(Uuid, Option<NbRow>)> {
         let gone = std::mem::take(&mut self.gone).into_iter();
         let mut rows: Vec<(Uuid, Option<NbRow>)> = gone.map(|uuid| (uuid, None)).collect();
@@ -269,13 +284,13 @@ impl Groups {
     }
 }
 
-/// Returns whether a pod has the port that a group asks for.
+/// Returns whether a pod has the named port that `key` requires. True if it requires none.
 fn has_port(ports: &BTreeMap<PodId, Vec<NamedPort>>, pod: &PodId, key: &GroupKey) -> bool {
     let known = ports.get(pod).map_or(&[][..], Vec::as_slice);
     key.port.as_ref().is_none_or(|port| known.contains(port))
 }
 
-/// The name of a group in ACLs. `$NAME_ip4` and `$NAME_ip6` are the addresses of its members.
+/// Returns the name of a group's row, by which ACLs refer to it.
 pub(super) fn name_of(key: &GroupKey, labels: &Labels) -> String {
     name(id_of(key, labels))
 }
@@ -284,7 +299,8 @@ fn name(uuid: Uuid) -> String {
     format!("s_{}", uuid.simple())
 }
 
-/// The UUID of a group's row. It follows from the selector, so all replicas have the same rows.
+/// Returns the UUID of a group's row. It is derived from the selector's text and not from its ID,
+/// which depends on the order of events. So all replicas compute the same UUID.
 fn id_of(key: &GroupKey, labels: &Labels) -> Uuid {
     let selector = labels.text(key.selector);
     let port = key.conditions();
@@ -292,8 +308,10 @@ fn id_of(key: &GroupKey, labels: &Labels) -> Uuid {
     RowId::<PortGroup>::derived(&format!("{} {selector}{port}", key.router)).uuid()
 }
 
-/// The port of a pod on a group's router, and the port that stands for its address on the old
-/// network of a migration. Each is `None` unless the pod has it, with an address that the group accepts.
+/// Returns the ports that represent `pod` in a group. The first is its port on the group's router.
+/// The second exists only during a migration from another network plugin: a placeholder port with
+/// the pod's address on the old network. Each is `None` if the pod has no such port, or no address
+/// in `key.within`.
 fn ports_in(pod: &PodId, key: &GroupKey, cluster: &Cluster<'_>) -> [Option<Uuid>; 2] {
     let accepts = |addresses: &dyn Fn() -> Vec<IpAddr>| {
         let blocks = key.within.as_ref();
@@ -311,7 +329,8 @@ fn ports_in(pod: &PodId, key: &GroupKey, cluster: &Cluster<'_>) -> [Option<Uuid>
     [own, old.map(|_| migration::port_id(pod))]
 }
 
-/// The ports that a pod can have in groups.
+/// Returns the UUIDs of all ports that could represent `pod` in a group, whether they exist or not.
+/// They are derived from the pod's name, so the ports of a deleted pod can still be removed.
 fn candidates(pod: &PodId, cluster: &Cluster<'_>) -> impl Iterator<Item = Uuid> {
     let of_tenant = InterfaceId::secondary(pod.clone(), &TENANT_INTERFACE.into());
     let own = [InterfaceId::first(pod.clone()), of_tenant].map(|it| it.port_uuid());

@@ -1,8 +1,13 @@
-//! Named ports: the numbers that a name stands for in the pods of a selector, and the policies that ask for them.
+//! Resolves the named ports in policies to numbers.
 //!
-//! A pod that comes or goes affects these policies only if it is the first or the last one with its numbers.
+//! A rule may give a port by name, such as `http`. Each receiving pod defines the number itself, so
+//! the name can mean 80 in one pod and 8080 in another. The policy then needs an ACL for each.
 //!
-//! Must not: know what a policy allows.
+//! For every selector of such a policy, this file counts the selected pods that have each
+//! [`NamedPort`] (name, protocol and numbers). The ACLs change only when a count leaves or reaches
+//! zero. Another pod with a known number therefore causes no policy to be recomputed. The counts
+//! are also kept per namespace, because a policy's flow budget is charged only for the pods of its
+//! own namespace.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +17,7 @@ use crate::index::id::{PodId, PolicyId};
 use crate::index::labels::{Labels, SelectorId};
 use crate::index::protocol::Protocol;
 
-/// Selectors of the pods that policies name ports of.
+/// The named ports of the pods of each selector that a policy with named ports uses.
 #[derive(Debug, Default)]
 pub(super) struct NamedPorts {
     selectors: BTreeMap<SelectorId, Named>,
@@ -21,15 +26,16 @@ pub(super) struct NamedPorts {
 #[derive(Debug, Default)]
 struct Named {
     policies: BTreeSet<PolicyId>,
-    /// Named ports of the selector's pods, without pods that have none.
+    /// The named ports of each selected pod that has any.
     pods: BTreeMap<PodId, Vec<NamedPort>>,
-    /// Number of pods with each port.
+    /// Number of selected pods that have each named port. Ports without pods are removed.
     counts: BTreeMap<NamedPort, usize>,
-    /// The same for each namespace.
+    /// The same counts, separately for the pods of each namespace.
     by_namespace: BTreeMap<Arc<str>, BTreeMap<NamedPort, usize>>,
 }
 
-/// Where a named port has got its first pod, or lost its last one.
+/// The widest scope in which a named port has gained its first pod or lost its last one.
+/// `InCluster` changes ACLs. `InNamespace` changes only the flow estimates of that namespace.
 #[derive(Debug, PartialEq, Eq)]
 enum Changed {
     Nowhere,
@@ -38,7 +44,8 @@ enum Changed {
 }
 
 impl NamedPorts {
-    /// Adds a policy that names ports of pods with this selector.
+    /// Registers a policy that resolves port names in the pods of `selector`. The first policy of a
+    /// selector causes its pods to be counted.
     pub(super) fn add(
         &mut self,
         selector: SelectorId,
@@ -55,7 +62,7 @@ impl NamedPorts {
         named.policies.insert(policy.clone());
     }
 
-    /// Removes a policy from a selector. Does nothing if it names no port of these pods.
+    /// Reverts [`NamedPorts::add`]. Does nothing if the policy is not registered for `selector`.
     pub(super) fn remove(&mut self, selector: SelectorId, policy: &PolicyId) {
         if let Some(named) = self.selectors.get_mut(&selector) {
             named.policies.remove(policy);
@@ -65,7 +72,8 @@ impl NamedPorts {
         }
     }
 
-    /// Looks at a pod again that a selector may match. Returns the policies for which a name now stands for other numbers.
+    /// Counts a pod again after its named ports have changed, or `selector` has started or stopped
+    /// matching it. Returns the policies that have to be estimated and translated again.
     pub(super) fn update(
         &mut self,
         selector: SelectorId,
@@ -89,7 +97,7 @@ impl NamedPorts {
         }
     }
 
-    /// The different sets of numbers that a name stands for in the pods of a selector. Without a protocol, of any.
+    /// Returns each distinct definition of a port name among the pods of `selector`.
     pub(super) fn numbers(&self, selector: SelectorId, name: PortName<'_>) -> Vec<NamedPort> {
         let named = self.selectors.get(&selector);
         with_name(named.map(|it| &it.counts), name)
@@ -109,7 +117,7 @@ impl NamedPorts {
     }
 }
 
-/// A name of ports with its protocol; `None` for any.
+/// A port as a rule names it: the protocol, or `None` for any, and the name.
 type PortName<'a> = (Option<Protocol>, &'a str);
 
 fn with_name<'a>(
@@ -121,7 +129,8 @@ fn with_name<'a>(
 }
 
 impl Named {
-    /// Replaces the ports of a pod; none if the selector does not match it.
+    /// Replaces the named ports of a pod in the counts. `ports` is empty if it is no longer
+    /// selected.
     fn set(&mut self, pod: &PodId, ports: &[NamedPort]) -> Changed {
         let before = match ports {
             [] => self.pods.remove(pod),
@@ -144,7 +153,8 @@ impl Named {
     }
 }
 
-/// Counts a pod with its new ports. Returns whether a port has its first pod, or lost its last one.
+/// Moves one pod in `counts` from its `old` ports to its `new` ones. Returns whether any count has
+/// left or reached zero.
 fn recount(counts: &mut BTreeMap<NamedPort, usize>, old: &[NamedPort], new: &[NamedPort]) -> bool {
     let mut is_changed = false;
     for port in new {

@@ -1,9 +1,17 @@
-//! Reads the policies of administrators: ClusterNetworkPolicy, and AdminNetworkPolicy and BaselineAdminNetworkPolicy before it.
+//! Parses the cluster-wide policies that administrators write into a [`Spec`]. These are
+//! ClusterNetworkPolicy and its predecessors, AdminNetworkPolicy and BaselineAdminNetworkPolicy.
 //!
-//! As their API demands, a rule with an unknown part fails closed: one that allows matches nothing, and any other denies everything.
-//! The subject and each rule are read separately, so that an error reaches no further than it has to.
+//! Such a policy has a *subject*, which selects the pods that it applies to, and an ordered list of
+//! rules for each direction. It arrives as untyped JSON. The subject and each rule are deserialized
+//! separately, so that one error does not invalidate the whole policy. Every error is reported and
+//! fails closed, as the API of these kinds requires for unknown parts of a rule:
 //!
-//! Must not: know which pods exist.
+//! | invalid part | effect |
+//! | --- | --- |
+//! | a rule that allows | the rule matches nothing |
+//! | any other rule | the rule denies everything |
+//! | subject, tier or priority | only denying rules are kept, for all pods that may be meant |
+//! | an unknown list in `spec` | each direction without rules denies everything |
 
 mod written;
 
@@ -21,7 +29,7 @@ use crate::index::labels::{LabelSelector, PodSelector};
 use crate::index::object::{ClusterPolicy, PolicyKind};
 use crate::index::protocol::{Protocol, port_number};
 
-/// Reads a policy. The problems name what fails closed.
+/// Parses a policy. Each returned problem names an invalid field, and what happens because of it.
 pub(super) fn read(id: &PolicyId, policy: &ClusterPolicy) -> (Spec, Vec<Diagnostic>) {
     let mut reading = Reading {
         id,
@@ -58,12 +66,13 @@ pub(super) fn read(id: &PolicyId, policy: &ClusterPolicy) -> (Spec, Vec<Diagnost
     )
 }
 
-/// A field of an object; null if it is missing.
+/// Returns a field of a JSON object, or null if it is missing.
 fn part<'a>(object: &'a Value, name: &str) -> &'a Value {
     object.get(name).unwrap_or(&Value::Null)
 }
 
-/// All pods that a faulty subject may have meant: those that meet its valid conditions.
+/// Returns a selector for all pods that an invalid subject may have meant. It keeps the subject's
+/// valid conditions and ignores the others.
 fn possible_subject(subject: &Value) -> PodSelector {
     let valid = |written: &Value| {
         LabelSelector::valid_part(&Written::deserialize(written).unwrap_or_default())
@@ -81,6 +90,7 @@ fn possible_subject(subject: &Value) -> PodSelector {
 }
 
 impl Reading<'_> {
+    /// Deserializes a part of the policy. On an error, reports the path below `field`.
     fn parse<T: DeserializeOwned>(&mut self, field: &str, written: &Value) -> Option<T> {
         let parsed = serde_path_to_error::deserialize(written).map_err(|error| {
             let field = format!("{field}.{}", error.path());
@@ -92,6 +102,7 @@ impl Reading<'_> {
         parsed.ok()
     }
 
+    /// Reads tier and priority. Invalid values are reported, and replaced by valid ones.
     fn rank(&mut self, kind: PolicyKind, spec: &Value) -> Rank {
         let tier = part(spec, "tier").as_str().unwrap_or_default();
         if kind == PolicyKind::Cluster && !["Admin", "Baseline"].contains(&tier) {
@@ -115,7 +126,8 @@ impl Reading<'_> {
         }
     }
 
-    /// Reports unknown fields of `spec`. Returns whether one of them may hold rules.
+    /// Reports unknown fields of `spec`. Returns whether one of them is a list, which may be a
+    /// misspelt `ingress` or `egress` with rules that deny.
     fn has_unknown_list(&mut self, spec: &Value) -> bool {
         let mut has_list = false;
         for (name, value) in spec.as_object().into_iter().flatten() {
@@ -134,6 +146,7 @@ impl Reading<'_> {
         has_list
     }
 
+    /// Reads the rules of one direction. `side` is the field with the peers: `from` or `to`.
     fn rules_in_order(&mut self, (direction, side): (&str, &str), written: &Value) -> Vec<Rule> {
         let field = format!("spec.{direction}");
         if !written.is_array() && !written.is_null() {
@@ -156,6 +169,7 @@ impl Reading<'_> {
         rules
     }
 
+    /// Reads a rule. If it has any error, returns a replacement that fails closed.
     fn rule_or_closed(&mut self, field: &str, side: &str, written: &Value) -> Rule {
         let before = self.problems.len();
         let rule = self.parse(field, written);
@@ -174,7 +188,7 @@ impl Reading<'_> {
         denies_everything()
     }
 
-    /// Reports an entry that has several fields which exclude each other.
+    /// Reports a problem if more than one of several mutually exclusive fields is set.
     fn check_exclusive(&mut self, field: &str, are_written: &[bool]) {
         if are_written.iter().filter(|it| **it).count() > 1 {
             self.refuse(
@@ -184,6 +198,7 @@ impl Reading<'_> {
         }
     }
 
+    /// Reads the pod selector of a subject or a peer.
     fn pods(&mut self, field: &str, peer: &WrittenPeer) -> Option<PodSelector> {
         match (&peer.namespaces, &peer.pods) {
             (Some(namespaces), None) => {
@@ -241,6 +256,7 @@ impl Reading<'_> {
         })
     }
 
+    /// Appends the peers of one entry of `from` or `to`. An entry can list several networks.
     fn peers(&mut self, field: &str, peer: &WrittenPeer, peers: &mut Vec<Peer>) {
         if !peer.domain_names.is_empty() {
             let message = "domainNames are not enforced; name the networks of these hosts";
@@ -271,6 +287,7 @@ impl Reading<'_> {
         }
     }
 
+    /// Reads an entry of `protocols`, the list of ports in a ClusterNetworkPolicy.
     fn protocol(&mut self, field: &str, port: &WrittenProtocol) -> Option<Port> {
         let [tcp, udp, sctp] = [&port.tcp, &port.udp, &port.sctp].map(Option::is_some);
         self.check_exclusive(
@@ -303,6 +320,7 @@ impl Reading<'_> {
         self.range(field, protocol, first, last)
     }
 
+    /// Reads an entry of `ports`, the list of ports in the two older kinds.
     fn numbered(&mut self, field: &str, port: &WrittenPort) -> Option<Port> {
         let [number, range] = [&port.port_number, &port.port_range].map(Option::is_some);
         self.check_exclusive(field, &[number, range, port.named_port.is_some()]);
@@ -355,5 +373,5 @@ fn denies_everything() -> Rule {
     }
 }
 
-/// Highest priority number.
+/// Largest `spec.priority` that the API allows. A policy with this number is evaluated last.
 const PRIORITY_MAX: u16 = 1000;

@@ -1,21 +1,30 @@
-//! The ACLs of a policy, as OVN's expressions.
+//! Builds the `ACL` rows of a parsed policy.
+//!
+//! Each ACL *applies to* a port group: the pods that the policy selects. It matches the *peers* at
+//! the other end by address, and selected pods by the address set of their own group. A
+//! NetworkPolicy that lets `api` and one network reach PostgreSQL on `db` becomes two ACLs:
 //!
 //! ```text
 //!   1001 allow-related  outport == @s_db && ip4.src == {$s_api_ip4, 198.51.100.0/24} && tcp.dst == 5432
 //!   1000 drop           outport == @s_db && ip
 //! ```
 //!
+//! Lower tiers are evaluated first, and within a tier the highest priority wins.
+//!
 //! | policies | tier | priorities |
 //! | --- | --- | --- |
-//! | of administrators, before all others | 1 | 30,000 − 25 × `priority` − step |
+//! | cluster-wide, before NetworkPolicies | 1 | 30,000 − 25 × the policy's `priority` − step |
 //! | NetworkPolicies | 2 | 1001 for what they allow, 1000 for everything else |
-//! | of administrators, after all others | 3 | as in tier 1 |
+//! | cluster-wide baseline, after NetworkPolicies | 3 | as in tier 1 |
 //!
-//! The rules of an administrator's policy apply in order. Neighbours with the same action need no order, so they share a step. A policy has 25 steps.
+//! In a cluster-wide policy the first matching rule wins, so later rules need lower priorities.
+//! Consecutive rules with the same action can share one. Such a run of rules is a *step*: the
+//! actions Allow, Allow, Deny, Allow have the steps 0, 0, 1, 2. A policy has room for 25 steps.
 //!
-//! Egress is judged after load balancing. So a policy names the endpoints of a Service, and not its addresses.
+//! Egress ACLs are evaluated after load balancing. They see the address of a Service's endpoint,
+//! and never the address of the Service.
 //!
-//! Must not: list addresses of pods.
+//! Must not: list addresses of pods. Each new pod would then change ACLs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,11 +45,11 @@ use crate::index::object::PolicyKind;
 use crate::index::protocol::Protocol;
 use crate::index::rows::owned;
 
-/// An ACL.
+/// An ACL row, with the port groups that must exist for it.
 pub(super) struct Acl {
-    /// The group whose ports it is about.
+    /// The group with the ports that the ACL applies to. Its row lists the ACL.
     pub(super) applies_to: GroupKey,
-    /// The groups whose addresses it names.
+    /// The groups that the match refers to as address sets.
     pub(super) peer_groups: Vec<GroupKey>,
     pub(super) row: nb::Acl,
 }
@@ -51,7 +60,7 @@ enum Direction {
     Egress,
 }
 
-/// The ACLs of a policy for the pods that it selects on a router.
+/// Builds the ACLs of a policy for those of its pods that have a port on `router`.
 pub(super) fn draft(
     id: &PolicyId,
     entry: &Entry,
@@ -99,7 +108,7 @@ pub(super) fn draft(
 struct Drafting<'a, 'c> {
     id: &'a PolicyId,
     selectors: &'a Selectors,
-    /// The pods that the policy is about.
+    /// The selector of the pods that the policy applies to.
     selector: SelectorId,
     router: &'a Arc<str>,
     direction: Direction,
@@ -109,6 +118,8 @@ struct Drafting<'a, 'c> {
 }
 
 impl Drafting<'_, '_> {
+    /// Returns the key of the group of a selector's pods on this router. With `port`, the group has
+    /// only the pods that define this named port with the same numbers.
     fn group(&self, selector: SelectorId, port: Option<NamedPort>) -> GroupKey {
         GroupKey {
             selector,
@@ -118,7 +129,7 @@ impl Drafting<'_, '_> {
         }
     }
 
-    /// Denies what no rule allows.
+    /// Adds the ACL that isolates the pods of a NetworkPolicy: it drops what no rule allows.
     fn deny(&mut self) {
         let applies_to = self.group(self.selector, None);
         let verdict = Verdict {
@@ -129,7 +140,7 @@ impl Drafting<'_, '_> {
         self.add(applies_to, Vec::new(), "", Predicate::Ip.into(), verdict);
     }
 
-    /// Adds rules that apply in order.
+    /// Adds the rules of a cluster-wide policy, with priorities that decrease from step to step.
     fn in_order(&mut self, rules: &[Rule], is_baseline: bool, priority: u16) {
         let tier = if is_baseline { BASELINE } else { ADMIN };
         let steps = i64::try_from(STEPS).unwrap_or(0);
@@ -142,7 +153,8 @@ impl Drafting<'_, '_> {
                 tier,
             };
             if step >= STEPS {
-                // What does not fit fails closed. The policy has a message about it.
+                // No priority is left, so deny all that earlier rules have not matched. The parser
+                // has already reported this problem.
                 let everything = Rule::default();
                 return self.rule(number, &everything, verdict(Action::Deny, last));
             }
@@ -151,6 +163,8 @@ impl Drafting<'_, '_> {
         }
     }
 
+    /// Adds the ACLs of one rule: one for all its numbered ports, and more for each named port.
+    /// `number` is the rule's position, which becomes part of the ACLs' names and UUIDs.
     fn rule(&mut self, number: usize, rule: &Rule, verdict: Verdict) {
         let ports = rule.ports.as_deref();
         let numbered = ports.map(|ports| {
@@ -176,7 +190,7 @@ impl Drafting<'_, '_> {
                 verdict,
             );
         }
-        // A name may stand for other numbers in each pod. So each set of numbers gets an ACL of its own, for the pods that have it.
+        // A port name can have different numbers in different pods, so it needs its own ACLs.
         for port in ports.into_iter().flatten() {
             let Port::Named(protocol, port) = port else {
                 continue;
@@ -185,6 +199,9 @@ impl Drafting<'_, '_> {
         }
     }
 
+    /// Adds the ACLs for one named port of a rule. The name is resolved in the receiving pod: the
+    /// policy's own pod for ingress, and the peer for egress. Each distinct set of numbers gets an
+    /// ACL that covers only the receivers with those numbers.
     fn named(
         &mut self,
         name: &str,
@@ -218,8 +235,8 @@ impl Drafting<'_, '_> {
         }
     }
 
-    /// Adds the egress ACLs for a named port of the pods that have an address in a block. Other
-    /// addresses have no named ports.
+    /// Adds the egress ACLs for a named port whose peers are networks (`ipBlock`). Only pods have
+    /// named ports, so these ACLs match the pods with an address in one of the networks.
     fn named_in_blocks(
         &mut self,
         name: &str,
@@ -249,7 +266,9 @@ impl Drafting<'_, '_> {
         }
     }
 
-    /// Judges packets of these peers and ports. `port`: only peers that have this port.
+    /// Adds an ACL for packets that match `peers` and `ports`. `None` for `peers` is any address.
+    /// With `port`, selectors among the peers match only the pods that have this named port. Adds
+    /// nothing if no address can match.
     fn add_for_peers(
         &mut self,
         applies_to: GroupKey,
@@ -347,6 +366,9 @@ impl Drafting<'_, '_> {
         [&group, "_", family.name].concat().into()
     }
 
+    /// Adds an ACL row that applies `verdict` to the packets of a group's ports that meet
+    /// `matches`. `number` must be unique within the policy and direction, because the UUID is
+    /// derived from it.
     fn add(
         &mut self,
         applies_to: GroupKey,
@@ -401,6 +423,7 @@ impl Drafting<'_, '_> {
 }
 
 impl NamedPort {
+    /// Returns each number as a range of one port.
     fn ranges(&self) -> Vec<Port> {
         let numbers = self.numbers.iter();
         let ranges = numbers.map(|number| Port::Range(self.protocol, *number, *number));
@@ -408,7 +431,7 @@ impl NamedPort {
     }
 }
 
-/// The match for destination ports.
+/// Returns the match for packets to any of these ports. Named ports are skipped.
 fn ports_match(ports: &[Port]) -> Expr {
     let symbols = |protocol| match protocol {
         Protocol::Tcp => (Predicate::Tcp, Symbol::TcpDst),
@@ -440,7 +463,7 @@ fn prefix(network: &IpNet) -> Constant {
     Constant::prefix(network.addr(), network.prefix_len())
 }
 
-/// The name of an ACL, which has at most 63 characters.
+/// Joins the two parts of an ACL's name. Shortens `policy` if the name would exceed [`NAME_MAX`].
 fn shortened(policy: &str, rule: &str) -> String {
     let length = NAME_MAX.saturating_sub(rule.len());
     if policy.len() < length {
@@ -451,7 +474,8 @@ fn shortened(policy: &str, rule: &str) -> String {
     name.chars().take(NAME_MAX).collect()
 }
 
-/// The step of each rule: it grows whenever the action changes.
+/// Returns the step of each rule. It starts at 0, and increases when a rule has a different action
+/// than the rule before it.
 pub(super) fn steps_of(rules: &[Rule]) -> impl Iterator<Item = usize> {
     rules.iter().scan((0_usize, None), |(step, before), rule| {
         if before.is_some_and(|before| before != rule.action) {
@@ -462,7 +486,7 @@ pub(super) fn steps_of(rules: &[Rule]) -> impl Iterator<Item = usize> {
     })
 }
 
-/// What an ACL does, and when it is asked.
+/// The action of an ACL, and its place in the order of evaluation.
 #[derive(Clone, Copy)]
 struct Verdict {
     action: Action,
@@ -481,7 +505,7 @@ struct Family {
 }
 
 impl Action {
-    /// The action of an ACL.
+    /// Returns the value for the column `action` of an ACL.
     const fn name(self) -> &'static str {
         match self {
             Self::Allow => "allow-related",
@@ -505,14 +529,15 @@ const FAMILIES: [Family; 2] = [
         destination: Symbol::Ip6Dst,
     },
 ];
-/// What a NetworkPolicy allows.
+/// The verdict for every rule of a NetworkPolicy. It outranks the ACL that isolates the pods.
 const ALLOWED: Verdict = Verdict {
     action: Action::Allow,
     priority: 1001,
     tier: NAMESPACED,
 };
-/// Priority of the first rules of an administrator's policy with priority 0.
+/// ACL priority of step 0 in a cluster-wide policy that has the priority 0.
 const TOP: i64 = 30_000;
-/// Number of steps of such a policy.
+/// Number of ACL priorities that are reserved for each priority of a cluster-wide policy.
 pub(super) const STEPS: usize = 25;
+/// Longest name of an ACL that the northbound schema allows, in characters.
 const NAME_MAX: usize = 63;

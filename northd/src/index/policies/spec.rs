@@ -1,8 +1,11 @@
-//! The specification of a policy: which pods it selects, and what these may receive and send. Here NetworkPolicies are read.
+//! [`Spec`], the validated form of every kind of policy, and the parser for NetworkPolicies.
 //!
-//! What cannot be read allows nothing.
+//! A policy selects pods, and has rules for the packets that these receive (ingress) and send
+//! (egress). A rule matches a packet by its *peer*, the other end of the connection, and by its
+//! destination port. Selectors are not resolved here, so a `Spec` does not depend on pods.
 //!
-//! Must not: know which pods exist.
+//! Parsing never fails. An invalid peer, port or rule is reported and left out. Rules of a
+//! NetworkPolicy only allow, so the policy then allows less, and still isolates its pods.
 
 use std::collections::BTreeSet;
 
@@ -18,58 +21,61 @@ use crate::index::labels::{LabelSelector, PodSelector};
 use crate::index::protocol::{Protocol, port_number};
 use crate::index::settings::overlap;
 
-/// A policy.
+/// A parsed policy of any kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Spec {
-    /// The pods that it is about.
+    /// The pods that the policy applies to.
     pub(super) pods: PodSelector,
     pub(super) rank: Rank,
-    /// What they may receive; `None` if the policy does not limit that.
+    /// Rules for packets to these pods. `None` if the policy does not restrict this direction. A
+    /// NetworkPolicy with an empty list denies all such packets.
     pub(super) ingress: Option<Vec<Rule>>,
-    /// What they may send.
+    /// Rules for packets from these pods, with the same meaning of `None` and an empty list.
     pub(super) egress: Option<Vec<Rule>>,
 }
 
-/// Which policies come before others.
+/// The place of a policy in the order of evaluation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rank {
-    /// A NetworkPolicy. All of them together allow packets, and deny all others of the pods that they select.
+    /// A NetworkPolicy. These have no order among themselves: a packet of a selected pod is allowed
+    /// if any of them allows it, and denied otherwise.
     Namespaced,
-    /// A policy of an administrator. Its rules apply in order, and packets without a rule go on to the next policy.
+    /// A cluster-wide policy of an administrator. Its first matching rule decides. If none matches,
+    /// the next policy is evaluated.
     OfCluster {
-        /// True if it comes after all NetworkPolicies.
+        /// True if the policy is evaluated after all NetworkPolicies, false if before them.
         is_baseline: bool,
-        /// Lower numbers come first.
+        /// Order among the policies of the same tier. Lower numbers are evaluated first.
         priority: u16,
     },
 }
 
-/// What a rule does with a packet.
+/// The effect of a rule on the packets that it matches.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Action {
     #[default]
     Allow,
     Deny,
-    /// Skips the other policies of the same kind.
+    /// Skips the remaining rules of this tier. The next tier decides.
     Pass,
 }
 
-/// A rule about packets to or from one of the peers, to one of the ports.
+/// A rule. It matches a packet to or from any of `peers` that is addressed to any of `ports`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Rule {
     pub(super) action: Action,
-    /// `None` stands for everything.
+    /// `None` matches every address. An empty list matches none.
     pub(super) peers: Option<Vec<Peer>>,
-    /// `None` stands for everything.
+    /// `None` matches every IP packet. An empty list matches none.
     pub(super) ports: Option<Vec<Port>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Peer {
     Pods(PodSelector),
-    /// A network, without parts of it.
+    /// A network, and the subnets that are excluded from it.
     Block(IpNet, Vec<IpNet>),
-    /// Addresses of nodes.
+    /// All addresses of the nodes with matching labels.
     Nodes(LabelSelector),
 }
 
@@ -77,14 +83,16 @@ pub(super) enum Peer {
 pub(super) enum Port {
     /// All packets of a protocol.
     All(Protocol),
-    /// First and last number.
+    /// The first and the last port number, inclusive. They are equal for a single port.
     Range(Protocol, u16, u16),
-    /// The port with this name in the pod that receives the packet. Without a protocol, of any.
+    /// A port name, which the receiving pod resolves to a number. `None` is any protocol.
     Named(Option<Protocol>, String),
 }
 
 impl Spec {
-    /// The selectors that the policy uses.
+    /// Returns all pod selectors that the policy's ACLs need. This includes "all pods" if a rule
+    /// has a named port and its receivers may be any pods: it has no peers, or is an egress rule
+    /// with networks.
     pub(super) fn selectors(&self) -> BTreeSet<PodSelector> {
         let rules = self.ingress.iter().chain(&self.egress).flatten();
         let peers = rules.clone().flat_map(|rule| rule.peers.iter().flatten());
@@ -105,7 +113,8 @@ impl Spec {
         selectors
     }
 
-    /// Selectors of the pods that named ports are looked up in.
+    /// Returns the selectors of the pods in which port names may have to be resolved. For
+    /// simplicity, these are all selectors if any rule has a named port.
     pub(super) fn named_port_selectors(&self) -> BTreeSet<PodSelector> {
         let rules = self.ingress.iter().chain(&self.egress).flatten();
         match rules.into_iter().any(Rule::names_ports) {
@@ -116,7 +125,7 @@ impl Spec {
 }
 
 impl Spec {
-    /// Returns whether the policy names nodes.
+    /// Returns whether any rule has nodes as a peer.
     pub(super) fn names_nodes(&self) -> bool {
         let rules = self.ingress.iter().chain(&self.egress).flatten();
         let mut peers = rules.flat_map(|rule| rule.peers.iter().flatten());
@@ -125,7 +134,7 @@ impl Spec {
 }
 
 impl Rule {
-    /// Returns whether one of its peers is a network.
+    /// Returns whether any peer of the rule is a network.
     pub(super) fn names_blocks(&self) -> bool {
         let mut peers = self.peers.iter().flatten();
         peers.any(|peer| matches!(peer, Peer::Block(..)))
@@ -138,7 +147,10 @@ impl Rule {
     }
 }
 
-/// Reads a policy. The problems name what allows nothing.
+/// Parses a NetworkPolicy. Each returned problem names a field that is invalid or too large.
+///
+/// If the policy's own pod selector is invalid, the policy allows nothing, and applies to all pods
+/// that meet the selector's valid conditions.
 pub(super) fn read(id: &PolicyId, policy: &networking::NetworkPolicy) -> (Spec, Vec<Diagnostic>) {
     let mut reading = Reading {
         id,
@@ -192,31 +204,34 @@ pub(super) fn read(id: &PolicyId, policy: &networking::NetworkPolicy) -> (Spec, 
     (spec, reading.problems)
 }
 
-/// A policy that is being read.
+/// The state of parsing one policy: its name, and the problems found so far.
 pub(super) struct Reading<'a> {
     pub(super) id: &'a PolicyId,
     pub(super) problems: Vec<Diagnostic>,
 }
 
-/// Peers and ports of a rule.
+/// Peers and ports of an ingress or egress rule, as the API has them.
 type Parts<'a> = (
     Option<&'a [networking::NetworkPolicyPeer]>,
     Option<&'a [networking::NetworkPolicyPort]>,
 );
 
 impl Reading<'_> {
+    /// Reports a problem in `field`, a path such as `spec.ingress[0].from`.
     pub(super) fn refuse(&mut self, field: String, message: String) {
         self.problems
             .push(Diagnostic::new(self.id.reference(), field, message));
     }
 
-    /// Adds the effect to the messages of all problems from the `first` on.
+    /// Appends "; until then `effect`" to the message of each problem from index `first` on.
     pub(super) fn add_consequence(&mut self, first: usize, effect: &str) {
         for problem in self.problems.iter_mut().skip(first) {
             problem.message.extend(["; until then ", effect]);
         }
     }
 
+    /// Reads the rules of one direction, and leaves out those that exceed a limit. `side` is the
+    /// field with the peers: `from` or `to`.
     fn rules<'p>(
         &mut self,
         (direction, side): (&str, &str),
@@ -233,7 +248,9 @@ impl Reading<'_> {
                 self.refuse(format!("{field}.{side}"), message);
                 continue;
             }
-            // An empty list means the same as none. A box drops the spare capacity of a list.
+            // In the API, an empty list matches everything, like a missing one. A list that becomes
+            // empty because its entries are invalid matches nothing. Collecting into a box drops
+            // spare capacity.
             let peers = peers.filter(|peers| !peers.is_empty()).map(|peers| {
                 let peers = peers.iter().enumerate();
                 let peers = peers.map(|(at, peer)| (format!("{field}.{side}[{at}]"), peer));
@@ -371,7 +388,7 @@ impl Reading<'_> {
     }
 }
 
-/// Highest number of peers in a rule. The flows of an ACL are limited.
+/// Most peers in one rule. Each needs at least one flow, and the flows of an ACL are limited.
 const PEERS_MAX: usize = 4_000;
-/// Highest number of exceptions in a block. Each takes up to a flow for each bit of its prefix.
+/// Most exceptions in one `ipBlock`. Each can need one flow for each bit of its prefix.
 const EXCEPTIONS_MAX: usize = 250;

@@ -1,15 +1,22 @@
-//! Rules that name networks, on the router of a tenant.
+//! Adapts rules with networks as peers (`ipBlock`, `networks`) to the router of a tenant.
 //!
-//! A tenant's pod has two addresses there: its own, and the one that Kubernetes shows. A rule about the tenant's networks must not be avoidable by the
-//! second one.
+//! A tenant is a set of namespaces with a private router. Each of its pods can be reached there at
+//! two addresses: its *own* address in the tenant's subnets, and its *shown* address, which is from
+//! the cluster's network and appears in the pod's status. If a rule denied only own addresses, a
+//! sender could avoid it by using the shown address of the same pod.
 //!
-//! | a rule's network contains | shown addresses |
-//! | --- | --- |
-//! | all of the tenant's addresses | match too |
-//! | some of them | are denied, unless the rule allows |
-//! | exceptions among them | do not match |
+//! There is no fixed mapping between the two, so a rule treats all shown addresses alike. If its
+//! network overlaps the tenant's subnets, it is changed as follows, so that it fails closed:
 //!
-//! Must not: depend on pods.
+//! | the rule's network | action | effect on shown addresses |
+//! | --- | --- | --- |
+//! | has an exception that overlaps the subnets | any | they become an exception too |
+//! | contains all subnets of its family | any | the rule matches them too |
+//! | contains only a part | Deny | the rule matches them too |
+//! | contains only a part | Pass | an added rule denies them |
+//! | contains only a part | Allow | none: they are not added |
+//!
+//! Must not: look up the addresses of single pods. Each new pod would then change ACLs.
 
 use std::borrow::Cow;
 
@@ -21,7 +28,7 @@ use crate::index::id::NetworkId;
 use crate::index::settings::overlap;
 use crate::index::span::Span;
 
-/// Returns the rules as they apply on a router.
+/// Returns the rules adapted to `router`. They are unchanged unless it belongs to a tenant.
 pub(super) fn rules_on<'a>(
     rules: &'a [Rule],
     router: &str,
@@ -49,6 +56,8 @@ pub(super) fn rules_on<'a>(
         .collect()
 }
 
+/// Applies the table above to one rule. Returns the changed rule, followed by a denying rule if one
+/// is needed. `own` and `shown` are the networks that contain the two kinds of addresses.
 fn adapt(mut rule: Rule, own: &[IpNet], shown: &[IpNet]) -> Vec<Rule> {
     let (mut peers, mut denied) = (Vec::new(), Vec::new());
     for peer in rule.peers.iter().flatten() {
@@ -66,7 +75,8 @@ fn adapt(mut rule: Rule, own: &[IpNet], shown: &[IpNet]) -> Vec<Rule> {
             } else if has_all || rule.action == Action::Deny {
                 peers.extend((!cidr.contains(shown)).then(|| Peer::Block(*shown, Vec::new())));
             } else if rule.action == Action::Pass {
-                // A later rule could allow what should pass, or deny what should not.
+                // Passing all shown addresses or none could each let a packet reach a rule that
+                // wrongly allows it. Only denying them is safe.
                 denied.push(Peer::Block(*shown, Vec::new()));
             }
         }
@@ -82,7 +92,8 @@ fn adapt(mut rule: Rule, own: &[IpNet], shown: &[IpNet]) -> Vec<Rule> {
 }
 
 impl Spec {
-    /// Returns whether its ACLs depend on the networks of tenants.
+    /// Returns whether a rule has a network as peer. Then the ACLs must be recomputed when the
+    /// subnets of a tenant change.
     pub(super) fn names_networks(&self) -> bool {
         let mut rules = self.ingress.iter().chain(&self.egress).flatten();
         rules.any(Rule::names_blocks)

@@ -1,4 +1,9 @@
-//! Subjects and rules of administrators' policies, as users write them.
+//! The JSON form of subjects and rules in cluster-wide policies, for deserialization only.
+//!
+//! One set of structs covers ClusterNetworkPolicy, AdminNetworkPolicy and
+//! BaselineAdminNetworkPolicy. Every field is optional here, and the parent module checks which
+//! combinations are valid. Label selectors have their own struct, because the one of `k8s_openapi`
+//! ignores unknown fields.
 //!
 //! Must not: ignore an unknown field. A misspelt condition would match everything.
 
@@ -13,12 +18,12 @@ pub(super) struct WrittenRule {
     #[serde(rename = "name")]
     _name: IgnoredAny,
     pub(super) action: String,
-    /// `from` or `to`.
+    /// `from` in an ingress rule, `to` in an egress rule.
     #[serde(rename = "from", alias = "to")]
     pub(super) peers: Vec<WrittenPeer>,
-    /// Of ClusterNetworkPolicies.
+    /// The ports, as a ClusterNetworkPolicy lists them.
     pub(super) protocols: Vec<WrittenProtocol>,
-    /// Of the older kinds.
+    /// The ports, as the two older kinds list them.
     pub(super) ports: Vec<WrittenPort>,
 }
 
@@ -94,7 +99,7 @@ pub(super) struct WrittenPort {
     pub(super) port_range: Option<WrittenRange>,
 }
 
-/// A port, or a range of them.
+/// A single `port`, or the range from `start` to `end` inclusive.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, expecting = "an object")]
 pub(super) struct WrittenRange {
