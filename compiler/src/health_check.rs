@@ -6,7 +6,7 @@
 //!     └──row.rs──▶ offline endpoints, which get no connections ◀── written into the row by the controller
 //! ```
 //!
-//! `schema/src/health_check.rs` describes the rows, and `controller/src/health_check.rs` how the results are found and stored.
+//! `schema/src/health_check.rs` describes the rows, and `controller/src/health_check.rs` how the results are stored.
 //!
 //! Must not: decide whether an endpoint is online.
 

@@ -363,7 +363,8 @@ impl Chassis {
                 effects.push(Effect::Transact(operations));
             }
         }
-        let mut changes = self.claims.take_changes(&self.rows, self.believed);
+        let is_attached = |interface: &Uuid| self.rows.is_attached(interface);
+        let mut changes = self.claims.take_changes(is_attached, self.believed);
         if self.facts.is_none() {
             // The cluster may have claims from an earlier session.
             changes = ClaimChanges::All(self.claims.all());

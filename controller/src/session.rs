@@ -38,16 +38,15 @@ use weft_expr::Severity;
 use weft_schema::health_check::Endpoint;
 use weft_untrusted::Allowance;
 
-use crate::health_check::HealthChecks;
-use crate::host_probe::HostProbes;
 use crate::mailbox::Delivery;
-use crate::punt::Punts;
 use crate::status::HostStatus;
 
-use announcements::Announcements;
 use bundle::{Bundle, Start};
 use connections::Connections;
 use ledger::{Counts, Ledger};
+use packets::{
+    Punts, announcements::Announcements, health_checks::HealthChecks, host_probes::HostProbes,
+};
 use reading::Reading;
 use refusals::Refusals;
 use turn::Turn;
@@ -57,7 +56,6 @@ pub use outgoing::Outgoing;
 pub use refusals::{Refusal, RefusedKey};
 pub(crate) use turn::Need;
 
-mod announcements;
 mod bits;
 mod bundle;
 mod connections;
@@ -68,6 +66,7 @@ mod known;
 pub mod ledger;
 mod options;
 mod outgoing;
+mod packets;
 mod reading;
 mod refusals;
 mod request;

@@ -20,6 +20,7 @@ use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, Op
 use weft_schema::{RowId, Table};
 use weft_stream::{OPENFLOW_PORT, Passive, Remote};
 
+use super::rows::TUNNEL_NAME;
 use super::{Configuration, Rows, encap_ip, ofport};
 use crate::nodes::ControllerTarget;
 
@@ -415,8 +416,6 @@ fn default_datapath_type<'a>(
     }
 }
 
-/// Name of the tunnel port. Linux limits names of interfaces to 15 characters.
-pub(super) const TUNNEL_NAME: &str = "weft-tunnel";
 const FLOW_TABLE_NAME: &str = "weft";
 /// Fields with a prefix lookup. Open vSwitch 3.1 supports three fields at most, and by default only those of IPv4.
 const PREFIXES: [&str; 3] = ["ip_dst", "ip_src", "ipv6_dst"];

@@ -20,7 +20,6 @@ use weft_schema::vswitch::Interface;
 
 use super::answer::{self, Answer, Written};
 use super::ofport;
-use super::rows::Rows;
 use crate::ports::{Claim, ClaimChanges};
 use crate::visits::CountedMap;
 
@@ -106,11 +105,15 @@ impl Claims {
     ///
     /// While this controller `writes` to the node, it sets `ovn-installed` itself. A claim then keeps
     /// the value that the interface had when it was first read.
-    pub(super) fn take_changes(&mut self, rows: &Rows, writes: bool) -> ClaimChanges {
+    pub(super) fn take_changes(
+        &mut self,
+        is_attached: impl Fn(&Uuid) -> bool,
+        writes: bool,
+    ) -> ClaimChanges {
         let mut changes = Vec::new();
         for (row, before) in std::mem::take(&mut self.dirty) {
             let claimant = self.claimants.get_mut(&row);
-            let claim = claimant.filter(|_| rows.is_attached(&row)).and_then(|it| {
+            let claim = claimant.filter(|_| is_attached(&row)).and_then(|it| {
                 let assigned = self.answers.get(&row).map(|answer| answer.mtu);
                 let first = before.as_ref().filter(|_| writes);
                 it.reported = Some(Reported {

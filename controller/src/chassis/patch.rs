@@ -25,6 +25,7 @@ use weft_ovsdb::Operation;
 use weft_schema::vswitch::{Bridge, Interface, Port};
 use weft_schema::{RowId, Table, keys};
 
+use super::rows::PATCH;
 use super::{Rows, ofport};
 
 /// Localnet ports of the northbound database, each with the name of its physical network.
@@ -262,9 +263,6 @@ fn ports_of<'a>(rows: &'a Rows, bridge: &'a Bridge) -> impl Iterator<Item = &'a 
 fn interface_of<'a>(rows: &'a Rows, port: &Port) -> Option<&'a Interface> {
     rows.interfaces.get(port.interfaces.first()?)
 }
-
-/// Type of a patch interface, and the start of its name.
-pub(super) const PATCH: &str = "patch";
 
 #[cfg(test)]
 mod tests;

@@ -18,9 +18,7 @@ use weft_schema::{Table, keys};
 use weft_untrusted::printable;
 
 use super::COMPLAINT_MAX;
-use super::bridge::TUNNEL_NAME;
 use super::claims::Claims;
-use super::patch::PATCH;
 use crate::visits::CountedMap;
 
 /// See the [module](self).
@@ -205,3 +203,8 @@ fn is_infrastructure_interface(interface: &Interface) -> bool {
 fn has_reserved_name(name: &str) -> bool {
     name == TUNNEL_NAME || name.starts_with(PATCH)
 }
+
+/// Name of the tunnel port. Linux limits names of interfaces to 15 characters.
+pub(super) const TUNNEL_NAME: &str = "weft-tunnel";
+/// Type of a patch interface, and the start of its name.
+pub(super) const PATCH: &str = "patch";

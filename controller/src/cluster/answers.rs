@@ -12,7 +12,6 @@ use crate::chassis::{Answer, Facts};
 use crate::ports::Bound;
 
 use super::bound_ports::{BoundPort, Stage};
-use super::member::Member;
 use super::{Cluster, Effect};
 
 /// The network between the nodes, as one node reports it. Sorts by MTU.
@@ -71,9 +70,8 @@ impl Cluster {
                 continue;
             };
             let member = self.members.get_mut(&bound.node);
-            let is_answered =
-                |member: &&mut Member| member.facts.is_some() && member.spec.charge.is_ours();
-            let Some(member) = member.filter(is_answered) else {
+            let member = member.filter(|it| it.facts.is_some() && it.spec.charge.is_ours());
+            let Some(member) = member else {
                 continue;
             };
             let Some(addressing) = self.northbound.addressing(&port) else {

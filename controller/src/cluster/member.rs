@@ -16,7 +16,6 @@ use crate::ports::{Claim, ClaimChanges};
 
 use super::answers::Underlay;
 use super::identity::ReportedIdentity;
-use super::pending::Attempts;
 use super::{Cluster, Effect, Link};
 
 #[derive(Debug)]
@@ -57,6 +56,13 @@ pub(super) struct Member {
     pub(super) lines: Allowance,
     /// Log lines about ports that were bound to the node or released.
     pub(super) binding_lines: Allowance,
+}
+
+/// The attempts to reach a node that have no result yet. Callers of [`Cluster::handle`] alone have none.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Attempts {
+    pub(super) database: bool,
+    pub(super) switch: bool,
 }
 
 impl Cluster {

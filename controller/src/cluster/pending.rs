@@ -13,13 +13,6 @@ use weft_compiler::NodeName;
 use super::Cluster;
 use super::member::Member;
 
-/// The attempts to reach a node that have no result yet. Callers of [`Cluster::handle`] alone have none.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Attempts {
-    database: bool,
-    pub(super) switch: bool,
-}
-
 /// A change of the attempts to reach a node. [`Event::Link`](super::Event::Link) ends that of its switch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Attempt {

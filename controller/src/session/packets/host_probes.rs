@@ -21,7 +21,7 @@ use openflow_rs::{Action, EncodedKey, PacketIn2};
 use weft_compiler::CompiledFlow;
 use weft_compiler::host_probe::{HostProbe, Sighting};
 
-use crate::punt::packet_out;
+use super::packet_out;
 use crate::session::Effect;
 use crate::status::HostStatus;
 

@@ -9,12 +9,12 @@ use openflow_rs::EncodedKey;
 use weft_compiler::CompiledFlow;
 use weft_compiler::announcement::Announcement;
 
-use super::Effect;
-use crate::punt::packet_out;
+use super::packet_out;
+use crate::session::Effect;
 
 /// The announcements that are not finished.
 #[derive(Debug, Default)]
-pub(super) struct Announcements(BTreeMap<EncodedKey, Pending>);
+pub(crate) struct Announcements(BTreeMap<EncodedKey, Pending>);
 
 #[derive(Debug)]
 struct Pending {
@@ -26,7 +26,7 @@ struct Pending {
 
 impl Announcements {
     /// Handles a changed flow. `None`: it was removed.
-    pub(super) fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
+    pub(crate) fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
         self.0.remove(key);
         if let Some(announcement) = flow.and_then(Announcement::of) {
             let pending = Pending {
@@ -39,24 +39,24 @@ impl Announcements {
     }
 
     /// Starts the new announcements, because the switch has all of its flows.
-    pub(super) fn start(&mut self, now: Instant) {
+    pub(crate) fn start(&mut self, now: Instant) {
         for pending in self.0.values_mut() {
             pending.due.get_or_insert(now);
         }
     }
 
     /// Pauses until the next start, because the switch has disconnected.
-    pub(super) fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         self.0.values_mut().for_each(|pending| pending.due = None);
     }
 
     /// Returns the next time at which [`Announcements::run`] must be called.
-    pub(super) fn deadline(&self) -> Option<Instant> {
+    pub(crate) fn deadline(&self) -> Option<Instant> {
         self.0.values().filter_map(|pending| pending.due).min()
     }
 
     /// Sends the announcements that are due.
-    pub(super) fn run(&mut self, now: Instant) -> Option<Effect> {
+    pub(crate) fn run(&mut self, now: Instant) -> Option<Effect> {
         let mut messages = Vec::new();
         self.0.retain(
             |_,

@@ -21,7 +21,11 @@ use weft_compiler::pipeline::meter;
 use weft_compiler::punt::{Request, packet};
 use weft_untrusted::Allowance;
 
-use crate::session::Note;
+use super::Note;
+
+pub(super) mod announcements;
+pub(super) mod health_checks;
+pub(super) mod host_probes;
 
 /// Rate limit for the packet-ins of one switch.
 #[derive(Debug)]

@@ -25,7 +25,7 @@ use weft_compiler::health_check::{Answer, HealthCheck, Response, Token};
 use weft_compiler::pipeline::{Punt, register};
 use weft_schema::health_check::Protocol;
 
-use crate::punt::packet_out;
+use super::packet_out;
 use crate::session::Effect;
 
 /// Datapath, port, protocol and address of an endpoint.
