@@ -112,13 +112,13 @@ pub struct Chassis {
     claims: Claims,
     /// `None` until the list has arrived.
     localnets: Option<Arc<Localnets>>,
-    believed: bool,
+    is_trusted: bool,
     synchronized: bool,
     transaction: Turn,
     /// The last facts, without claims.
     facts: Option<Arc<Facts>>,
     /// Reported problems that still exist.
-    complaints: BTreeSet<String>,
+    problems: BTreeSet<String>,
     /// See [`Chassis::faults`].
     faults: Vec<String>,
     lines: Allowance,
@@ -169,11 +169,11 @@ impl Chassis {
             rows: Rows::default(),
             claims: Claims::default(),
             localnets: None,
-            believed: false,
+            is_trusted: false,
             synchronized: false,
             transaction: Turn::Free,
             facts: None,
-            complaints: BTreeSet::new(),
+            problems: BTreeSet::new(),
             faults: Vec::new(),
             lines: Allowance::of_log_lines(),
             has_unreported: false,
@@ -280,7 +280,7 @@ impl Chassis {
             }
             Event::Localnets(localnets) => self.localnets = Some(localnets),
             Event::Believed(is) => {
-                if std::mem::replace(&mut self.believed, is) && !is {
+                if std::mem::replace(&mut self.is_trusted, is) && !is {
                     self.claims.mark_all();
                 }
             }
@@ -323,22 +323,22 @@ impl Chassis {
     }
 
     fn reconcile(&mut self, now: Instant, effects: &mut Vec<Effect>) -> ClaimChanges {
-        let mut complaints: BTreeSet<String> = self.rows.bad.values().cloned().collect();
-        complaints.extend(self.failure.iter().cloned());
-        host::check(&self.rows, &mut complaints);
-        let plan = bridge::plan(&self.rows, &self.configuration, &mut complaints);
+        let mut problems: BTreeSet<String> = self.rows.bad.values().cloned().collect();
+        problems.extend(self.failure.iter().cloned());
+        host::check(&self.rows, &mut problems);
+        let plan = bridge::plan(&self.rows, &self.configuration, &mut problems);
         let localnets = self.localnets.as_deref();
-        let patches = patch::plan(&self.rows, &plan.bridge_name, localnets, &mut complaints);
+        let patches = patch::plan(&self.rows, &plan.bridge_name, localnets, &mut problems);
         let mut facts =
-            self.current_facts(plan.bridge_name, plan.tunnel, plan.exists, &mut complaints);
-        let mut fence = fence::check(&self.rows, self.configuration.term, &mut complaints);
-        if fence::is_newer(&self.rows, &mut complaints) {
+            self.current_facts(plan.bridge_name, plan.tunnel, plan.exists, &mut problems);
+        let mut fence = fence::check(&self.rows, self.configuration.term, &mut problems);
+        if fence::is_newer(&self.rows, &mut problems) {
             // Without a bridge, the controller does not connect to the switch. Without an address, other nodes exchange no packets with this one, which may
             // use other tunnel options.
             (facts.bridge_ready, facts.encap_ip, facts.tunnel) = (false, None, None);
             fence = Fence::Lost;
         }
-        if self.believed && self.transaction.is_free(now) && fence != Fence::Lost {
+        if self.is_trusted && self.transaction.is_free(now) && fence != Fence::Lost {
             self.transaction = Turn::Free;
             let mut operations = match fence {
                 Fence::Unclaimed(operation) => vec![operation],
@@ -364,7 +364,7 @@ impl Chassis {
             }
         }
         let is_attached = |interface: &Uuid| self.rows.is_attached(interface);
-        let mut changes = self.claims.take_changes(is_attached, self.believed);
+        let mut changes = self.claims.take_changes(is_attached, self.is_trusted);
         if self.facts.is_none() {
             // The cluster may have claims from an earlier session.
             changes = ClaimChanges::All(self.claims.all());
@@ -374,27 +374,32 @@ impl Chassis {
             self.facts = Some(facts.clone());
             effects.push(Effect::Facts(facts));
         }
-        let faults = complaints.iter().take(FAULTS_MAX);
-        self.faults = faults.map(|it| printable(it, COMPLAINT_MAX)).collect();
-        self.complain(&complaints, now, effects);
+        let faults = problems.iter().take(FAULTS_MAX);
+        self.faults = faults.map(|it| printable(it, PROBLEM_MAX)).collect();
+        self.report_problems(&problems, now, effects);
         changes
     }
 
     /// Reports problems that are new, as many as the limit allows. The others follow later if they still exist.
-    fn complain(&mut self, complaints: &BTreeSet<String>, now: Instant, effects: &mut Vec<Effect>) {
-        self.complaints.retain(|known| complaints.contains(known));
+    fn report_problems(
+        &mut self,
+        problems: &BTreeSet<String>,
+        now: Instant,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.problems.retain(|known| problems.contains(known));
         self.has_unreported = false;
-        for complaint in complaints {
-            if self.complaints.contains(complaint) {
+        for problem in problems {
+            if self.problems.contains(problem) {
                 continue;
             }
             if !self.lines.take(1, now) {
                 self.has_unreported = true;
                 return;
             }
-            self.complaints.insert(complaint.clone());
-            let complaint = printable(complaint, COMPLAINT_MAX);
-            effects.push(Effect::Complain(complaint));
+            self.problems.insert(problem.clone());
+            let problem = printable(problem, PROBLEM_MAX);
+            effects.push(Effect::Complain(problem));
         }
     }
 
@@ -403,7 +408,7 @@ impl Chassis {
         bridge: String,
         tunnel: Option<Ofport>,
         bridge_ready: bool,
-        complaints: &mut BTreeSet<String>,
+        problems: &mut BTreeSet<String>,
     ) -> Facts {
         let external_ids = self
             .rows
@@ -420,7 +425,7 @@ impl Chassis {
             Some(Ok(mtu)) if mtu >= SMALLEST_MTU => mtu,
             None => DEFAULT_MTU,
             Some(_) => {
-                complaints.insert(format!(
+                problems.insert(format!(
                     "Open_vSwitch: external_ids:{} is not an MTU of at least {SMALLEST_MTU}; using {DEFAULT_MTU}",
                     keys::UNDERLAY_MTU
                 ));
@@ -428,7 +433,7 @@ impl Chassis {
             }
         };
         let plugs = patch::plugs(&self.rows, &bridge);
-        let encap_ip = encap_ip(&self.rows, &self.configuration, complaints);
+        let encap_ip = encap_ip(&self.rows, &self.configuration, problems);
         Facts {
             system_id: external_id(keys::SYSTEM_ID).map(Arc::from),
             bridge_ready,
@@ -446,7 +451,7 @@ impl Chassis {
 fn encap_ip(
     rows: &Rows,
     configuration: &Configuration,
-    complaints: &mut BTreeSet<String>,
+    problems: &mut BTreeSet<String>,
 ) -> Option<IpAddr> {
     if configuration.encap_ip.is_some() {
         return configuration.encap_ip;
@@ -455,13 +460,13 @@ fn encap_ip(
     if let Some(kinds) = external_ids.get(keys::OVN_ENCAP_TYPE)
         && !kinds.split(',').any(|kind| kind.trim() == "geneve")
     {
-        complaints.insert(format!(
+        problems.insert(format!(
             "Open_vSwitch: external_ids:{} \"{kinds}\" does not include geneve, which weft uses for tunnels; add it",
             keys::OVN_ENCAP_TYPE
         ));
     }
     let Some(text) = external_ids.get(keys::OVN_ENCAP_IP) else {
-        complaints.insert(format!(
+        problems.insert(format!(
             "no tunnel address: set encapIp in the nodes file or external_ids:{} in Open_vSwitch",
             keys::OVN_ENCAP_IP
         ));
@@ -474,7 +479,7 @@ fn encap_ip(
         .map(str::trim)
         .and_then(|first| first.parse().ok());
     if parsed.is_none() {
-        complaints.insert(format!(
+        problems.insert(format!(
             "Open_vSwitch: external_ids:{} \"{text}\" is not an IP address",
             keys::OVN_ENCAP_IP
         ));
@@ -488,7 +493,7 @@ fn ofport(number: i64) -> Option<Ofport> {
 }
 
 /// Maximum length of a reported problem, in characters. It contains text of the node.
-const COMPLAINT_MAX: usize = 512;
+const PROBLEM_MAX: usize = 512;
 /// Number of problems that the status of a node has.
 const FAULTS_MAX: usize = 3;
 /// Pause after a refused transaction.

@@ -61,7 +61,7 @@ impl Results {
     }
 
     /// Stores the result of a check.
-    pub(crate) fn judge(&mut self, endpoint: Endpoint, is_online: bool) {
+    pub(crate) fn set_result(&mut self, endpoint: Endpoint, is_online: bool) {
         self.touch(&endpoint.port);
         self.found.insert(endpoint, is_online);
     }
@@ -208,17 +208,17 @@ mod tests {
         results.set_check(CHECK, Some(&check("10.0.0.2:80")));
         results.set_balancer(BALANCER, Some(&balancer("10.0.0.1:80,10.0.0.2:80")));
         assert_eq!(written(&mut results, &[]), "10.0.0.2:80");
-        results.judge(endpoint(1), false);
+        results.set_result(endpoint(1), false);
         assert_eq!(written(&mut results, &[]), "10.0.0.1:80 10.0.0.2:80");
-        results.judge(endpoint(2), true);
-        results.judge(endpoint(1), true);
+        results.set_result(endpoint(2), true);
+        results.set_result(endpoint(1), true);
         assert_eq!(written(&mut results, &[]), "");
         results.touch("p1");
         assert_eq!(written(&mut results, &["p1"]), "10.0.0.1:80");
         results.touch("p1");
         assert_eq!(written(&mut results, &[]), "");
         // A removed endpoint is removed from all indexes.
-        results.judge(endpoint(1), false);
+        results.set_result(endpoint(1), false);
         assert_eq!(written(&mut results, &[]), "10.0.0.1:80");
         results.set_balancer(BALANCER, Some(&balancer("10.0.0.2:80")));
         assert_eq!(written(&mut results, &[]), "");

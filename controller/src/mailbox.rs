@@ -116,7 +116,7 @@ pub(crate) struct Instructions {
     /// Answers to write to interfaces. `None`: nothing more is written to the interface, which keeps its last values.
     pub answers: BTreeMap<Uuid, Option<Answer>>,
     /// New value, if changed: true if the node's identity is confirmed, so that its database may be written.
-    pub believed: Option<bool>,
+    pub is_trusted: Option<bool>,
     /// The list of localnet ports, if changed.
     pub localnets: Option<Arc<Localnets>>,
 }

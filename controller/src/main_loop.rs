@@ -431,7 +431,7 @@ impl Main {
                     if let Some(tasks) = self.nodes.get(&node) {
                         tasks
                             .instructions
-                            .leave(|instructions| instructions.believed = Some(is));
+                            .leave(|instructions| instructions.is_trusted = Some(is));
                     }
                 }
                 Effect::Localnets(node, localnets) => {
@@ -679,7 +679,7 @@ impl Main {
                 status.refused = self.refusals.list(&node);
                 self.handle(Event::Refused(node, ports));
             }
-            Report::Judged(endpoints) => self.handle(Event::Judged(node, endpoints)),
+            Report::Endpoints(endpoints) => self.handle(Event::Judged(node, endpoints)),
             Report::Host(found) => self.set_host(&node, Some(found)),
             Report::Acknowledged(generation) => {
                 status.acknowledged = generation;

@@ -67,7 +67,7 @@ pub(crate) enum Report {
     /// All flows and groups that the switch refuses. Sent before the acknowledgement of the others.
     Refused(Vec<Refusal>),
     /// Endpoints that are now online (`true`) or offline.
-    Judged(Vec<(Endpoint, bool)>),
+    Endpoints(Vec<(Endpoint, bool)>),
     /// What a probe of the node's host has shown.
     Host(HostStatus),
     /// The counters of the switch, every few probe intervals.

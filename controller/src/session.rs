@@ -395,7 +395,7 @@ impl Session {
         self.flows.forgive();
         self.groups.forgive();
         self.meters.forgive();
-        self.refusals.forgive();
+        self.refusals.reset_delay();
         if let Some(term) = self.term {
             effects.push(Effect::Send(fence::claim(self.take_xid(), term)));
         }
@@ -511,7 +511,7 @@ impl Session {
 
     fn garbled(&mut self, xid: u32, error: String, effects: &mut Vec<Effect>) {
         if let Phase::Reading(reading) = &mut self.phase {
-            reading.spoil(xid);
+            reading.note_undecodable(xid);
             if reading.is_broken {
                 return self.end_reading(effects);
             }

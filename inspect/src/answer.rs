@@ -20,7 +20,7 @@ use crate::snapshot::{Failure, Snapshot};
 use crate::words::list;
 
 pub(crate) use nodes::last_heard;
-pub(crate) use trace::judge;
+pub(crate) use trace::path_finding;
 
 /// The answer to a query.
 #[derive(Clone, Debug)]

@@ -37,7 +37,7 @@ pub(super) struct Plan {
 pub(super) fn plan(
     rows: &Rows,
     configuration: &Configuration,
-    complaints: &mut BTreeSet<String>,
+    problems: &mut BTreeSet<String>,
 ) -> Plan {
     let mut plan = Plan {
         operations: Vec::new(),
@@ -47,7 +47,7 @@ pub(super) fn plan(
     };
     // ovs-vswitchd creates this row at its first start. A bridge needs it.
     let Some(open_vswitch) = rows.open_vswitch.values().next() else {
-        complaints.insert(
+        problems.insert(
             "the database has no Open_vSwitch row; start ovs-vswitchd on the node".to_owned(),
         );
         return plan;
@@ -69,7 +69,7 @@ pub(super) fn plan(
         None => builder.new_bridge(&plan.bridge_name),
     };
     builder.configure(&mut wanted, open_vswitch);
-    builder.set_controllers(&mut wanted, complaints);
+    builder.set_controllers(&mut wanted, problems);
     let local_ip = encap_ip(rows, configuration, &mut BTreeSet::new());
     let local_ip = local_ip.map(|ip| ip.to_string());
     let is_ours =
@@ -246,7 +246,7 @@ impl Builder<'_> {
     }
 
     /// Adds or replaces weft's `Controller` rows. Rows of other programs stay, and one with the same port and protocol is sufficient.
-    fn set_controllers(&mut self, bridge: &mut Bridge, complaints: &mut BTreeSet<String>) {
+    fn set_controllers(&mut self, bridge: &mut Bridge, problems: &mut BTreeSet<String>) {
         let name = bridge.name.clone();
         let controller = self.configuration.meeting.as_ref();
         let wanted: Vec<String> = match controller {
@@ -282,8 +282,8 @@ impl Builder<'_> {
             .filter_map(|row| self.rows.controllers.get(row))
             .collect();
         let missing = match &controller.target {
-            Some(target) => missing_listener(&name, target, controller.port, &known, complaints),
-            None => missing_addresses(&name, wanted, controller.port, &known, complaints),
+            Some(target) => missing_listener(&name, target, controller.port, &known, problems),
+            None => missing_addresses(&name, wanted, controller.port, &known, problems),
         };
         for target in missing {
             let row = Controller {
@@ -331,7 +331,7 @@ fn missing_listener(
     wanted: &str,
     port: u16,
     known: &[&Controller],
-    complaints: &mut BTreeSet<String>,
+    problems: &mut BTreeSet<String>,
 ) -> Vec<String> {
     let is_on_port = |row: &&&Controller| {
         Listener::of(&row.target).is_some_and(|listener| listener.port == port)
@@ -340,7 +340,7 @@ fn missing_listener(
         return vec![wanted.to_owned()];
     };
     if Listener::of(&row.target) != Listener::of(wanted) {
-        complaints.insert(format!(
+        problems.insert(format!(
             "bridge {bridge} listens on {}, but {wanted} is needed; delete this Controller row with ovs-vsctl, or \
              set another openflow address for the node in the nodes file",
             row.target
@@ -355,14 +355,14 @@ fn missing_addresses(
     wanted: Vec<String>,
     port: u16,
     known: &[&Controller],
-    complaints: &mut BTreeSet<String>,
+    problems: &mut BTreeSet<String>,
 ) -> Vec<String> {
     let address = |row: &&Controller| Remote::parse(&row.target, Some(OPENFLOW_PORT)).ok();
     let existing: Vec<Remote> = known.iter().filter_map(address).collect();
     let is_controller =
         |remote: &Remote| matches!(remote, Remote::Ssl { port: other, .. } if *other == port);
     if wanted.is_empty() && !existing.iter().any(is_controller) {
-        complaints.insert(format!(
+        problems.insert(format!(
             "bridge {bridge} has no controller, and no ssl: manager of the node has its address; \
              set it on the node: ovs-vsctl set-controller {bridge} ssl:CONTROLLER:{port}"
         ));

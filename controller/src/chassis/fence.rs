@@ -29,13 +29,13 @@ pub(super) enum Fence {
 }
 
 /// Returns whether a newer version of weft has written a format to the node that this version does not know.
-pub(super) fn is_newer(rows: &Rows, complaints: &mut BTreeSet<String>) -> bool {
+pub(super) fn is_newer(rows: &Rows, problems: &mut BTreeSet<String>) -> bool {
     let root = rows.open_vswitch.values().next();
     let text = root.and_then(|root| root.external_ids.get(keys::FORMAT));
     let found = text.and_then(|text| text.parse::<u32>().ok());
     let newer = found.filter(|found| *found > keys::FORMAT_NUMBER);
     if let Some(newer) = newer {
-        complaints.insert(format!(
+        problems.insert(format!(
             "a newer version of weft manages this node in format {newer}, and this version knows formats up to {}: the node stays as it is; upgrade weft, or give the node to this version with: ovs-vsctl remove open_vswitch . external_ids {}",
             keys::FORMAT_NUMBER,
             keys::FORMAT
@@ -45,7 +45,7 @@ pub(super) fn is_newer(rows: &Rows, complaints: &mut BTreeSet<String>) -> bool {
 }
 
 /// Compares the term in the database with this controller's. A `term` of `None` means that there is no other controller.
-pub(super) fn check(rows: &Rows, term: Option<u64>, complaints: &mut BTreeSet<String>) -> Fence {
+pub(super) fn check(rows: &Rows, term: Option<u64>, problems: &mut BTreeSet<String>) -> Fence {
     let (Some(term), Some(root)) = (term, rows.open_vswitch.values().next()) else {
         return Fence::Held;
     };
@@ -53,7 +53,7 @@ pub(super) fn check(rows: &Rows, term: Option<u64>, complaints: &mut BTreeSet<St
     match text.and_then(|text| text.parse::<u64>().ok()) {
         Some(found) if found == term => return Fence::Held,
         Some(found) if found > term => {
-            complaints.insert(format!(
+            problems.insert(format!(
                 "another controller keeps this node since term {found}, later than term {term} of this one: nothing is written; if there is no other \
                  controller, delete the Lease weft in weft-system to start a later term"
             ));
@@ -128,8 +128,8 @@ mod tests {
             root.external_ids = id.into_iter().collect();
             let mut rows = Rows::default();
             rows.open_vswitch.insert(root.uuid, root.clone());
-            let mut complaints = BTreeSet::new();
-            match check(&rows, Some(term), &mut complaints) {
+            let mut problems = BTreeSet::new();
+            match check(&rows, Some(term), &mut problems) {
                 Fence::Unclaimed(claim) if !is_lost => {
                     assert!(
                         node.transact(write(term)).await.is_err(),
@@ -144,7 +144,7 @@ mod tests {
                         .await
                         .expect("the format is written with the term");
                 }
-                Fence::Lost if is_lost => assert_eq!(complaints.len(), 1),
+                Fence::Lost if is_lost => assert_eq!(problems.len(), 1),
                 other => panic!("{found:?} {term}: {other:?}"),
             }
         }

@@ -3,7 +3,7 @@
 //!
 //! OVSDB and OpenFlow have no figures about that table. The Open vSwitch pod writes them.
 //!
-//! Must not: trust these values. They are limited and escaped like all complaints.
+//! Must not: trust these values. They are limited and escaped like all problems.
 
 use std::collections::BTreeSet;
 
@@ -13,15 +13,15 @@ use weft_schema::internal::{CONNECTIONS, PROBLEM_PREFIX};
 use super::Rows;
 
 /// Adds the problems of the host.
-pub(super) fn check(rows: &Rows, complaints: &mut BTreeSet<String>) {
+pub(super) fn check(rows: &Rows, problems: &mut BTreeSet<String>) {
     let ids = rows.open_vswitch.values().flat_map(|row| &row.external_ids);
-    let problems = ids.filter(|(key, _)| key.starts_with(PROBLEM_PREFIX));
-    complaints.extend(problems.map(|(_, problem)| format!("{HOST_FAULT}{problem}")));
+    let reported = ids.filter(|(key, _)| key.starts_with(PROBLEM_PREFIX));
+    problems.extend(reported.map(|(_, problem)| format!("{HOST_FAULT}{problem}")));
     if let Some([entries, limit]) = connections(rows)
         && entries.saturating_mul(100) / limit >= FULL_PERCENT
     {
         // Without the entries, so that the text does not change with them.
-        complaints.insert(format!(
+        problems.insert(format!(
             "{HOST_FAULT}its conntrack table is at least {FULL_PERCENT} % full, and a full one drops new connections; run on the node: sysctl -w net.netfilter.nf_conntrack_max={}",
             limit.saturating_mul(2)
         ));

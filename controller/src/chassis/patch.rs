@@ -53,9 +53,9 @@ pub(super) fn plan(
     rows: &Rows,
     integration: &str,
     localnets: Option<&Localnets>,
-    complaints: &mut BTreeSet<String>,
+    problems: &mut BTreeSet<String>,
 ) -> Vec<Operation> {
-    let networks = networks(rows, integration, complaints);
+    let networks = networks(rows, integration, problems);
     let Some(localnets) = localnets.filter(|_| rows.bridge(integration).is_some()) else {
         return Vec::new();
     };
@@ -185,7 +185,7 @@ fn removals(
 fn networks<'a>(
     rows: &'a Rows,
     integration: &str,
-    complaints: &mut BTreeSet<String>,
+    problems: &mut BTreeSet<String>,
 ) -> BTreeMap<&'a str, &'a str> {
     let mut networks = BTreeMap::new();
     let external_ids = rows
@@ -220,7 +220,7 @@ fn networks<'a>(
         }
     }
     if !faults.is_empty() {
-        complaints.insert(format!(
+        problems.insert(format!(
             "Open_vSwitch: external_ids:{}: {}; localnet ports are not connected there",
             keys::OVN_BRIDGE_MAPPINGS,
             faults.join("; ")

@@ -17,7 +17,7 @@ use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, Op
 use weft_schema::{Table, keys};
 use weft_untrusted::printable;
 
-use super::COMPLAINT_MAX;
+use super::PROBLEM_MAX;
 use super::claims::Claims;
 use crate::visits::CountedMap;
 
@@ -105,10 +105,7 @@ impl Rows {
     /// Returns `None` for a deleted or invalid row.
     fn parse<T: Table>(&mut self, change: &RowChange) -> Option<T> {
         let parsed = T::from_row(change.uuid, change.row.as_ref()?);
-        let note = |error| {
-            self.bad
-                .insert(change.uuid, printable(error, COMPLAINT_MAX))
-        };
+        let note = |error| self.bad.insert(change.uuid, printable(error, PROBLEM_MAX));
         parsed.map_err(note).ok()
     }
 

@@ -63,7 +63,7 @@ fn a_reported_problem_is_one_short_line() {
         panic!("one problem")
     };
     assert!(problem.contains(r#""\n\u{1b}[2Jxxx"#), "{problem}");
-    assert!(problem.chars().count() <= COMPLAINT_MAX, "{problem}");
+    assert!(problem.chars().count() <= PROBLEM_MAX, "{problem}");
 }
 
 #[test]

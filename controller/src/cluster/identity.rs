@@ -229,7 +229,7 @@ mod tests {
         for name in ["n1", "n2", "n3"] {
             identities.join(&NodeName::from(name), BTreeSet::new());
         }
-        for (node, says, believed) in steps {
+        for (node, says, trusted) in steps {
             let name = NodeName::from(*node);
             match says {
                 Some((id, ip)) => identities.report(&name, said(id, ip)),
@@ -240,7 +240,7 @@ mod tests {
                 .into_iter()
                 .filter(|name| identities.believes(&NodeName::from(*name)))
                 .collect();
-            assert_eq!(&seen, believed, "after {node} said {says:?}");
+            assert_eq!(&seen, trusted, "after {node} said {says:?}");
         }
     }
 

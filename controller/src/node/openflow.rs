@@ -161,11 +161,11 @@ impl Task {
                             tracing::debug!(%remote, reason, "switch disconnected; reconnecting");
                         }
                     } else {
-                        self.complain(&remote, &reason);
+                        self.log_unreachable(&remote, &reason);
                     }
                     self.handle(Event::Disconnected, &mut queue).await;
                 }
-                Err(error) => self.complain(&remote, &error.to_string()),
+                Err(error) => self.log_unreachable(&remote, &error.to_string()),
             }
             self.link = Link::Down;
             self.reporter.report(Report::Link(Link::Down)).await;
@@ -173,7 +173,7 @@ impl Task {
         }
     }
 
-    fn complain(&mut self, remote: &Remote, error: &str) {
+    fn log_unreachable(&mut self, remote: &Remote, error: &str) {
         if self.trouble.is_news(error, Instant::now()) && self.is_reported() {
             tracing::warn!(%remote, %error, "switch is not reachable; trying again");
         } else {
@@ -404,7 +404,7 @@ impl Task {
             self.reporter.report(Report::Repaired(flows)).await;
         }
         let mut verdict = Verdict::Continue;
-        let (mut refused, mut acknowledged, mut judged) = (None, None, Vec::new());
+        let (mut refused, mut acknowledged, mut endpoints) = (None, None, Vec::new());
         let mut host = None;
         for effect in effects {
             match effect {
@@ -419,7 +419,7 @@ impl Task {
                 Effect::Close(reason) => verdict = Verdict::Close(reason),
                 Effect::Acknowledged(generation) => acknowledged = Some(generation),
                 Effect::Refused(refusals) => refused = Some(refusals),
-                Effect::Judged(endpoint, is_online) => judged.push((endpoint, is_online)),
+                Effect::Judged(endpoint, is_online) => endpoints.push((endpoint, is_online)),
                 Effect::Host(status) => host = Some(status),
                 Effect::Note(note) => self.log(&note),
             }
@@ -452,8 +452,8 @@ impl Task {
         if let Some(refusals) = refused {
             self.reporter.report(Report::Refused(refusals)).await;
         }
-        if !judged.is_empty() {
-            self.reporter.report(Report::Judged(judged)).await;
+        if !endpoints.is_empty() {
+            self.reporter.report(Report::Endpoints(endpoints)).await;
         }
         if let Some(status) = host {
             self.reporter.report(Report::Host(status)).await;

@@ -25,7 +25,7 @@ pub(super) struct Task {
     chassis: Chassis,
     instructions: Arc<Mailbox<Instructions>>,
     reporter: Reporter,
-    complaint: Option<String>,
+    logged_failure: Option<String>,
     /// Limits the log lines about monitors that begin and fail.
     lines: Allowance,
     probe: Duration,
@@ -56,7 +56,7 @@ impl Task {
             chassis: Chassis::new(configuration),
             instructions,
             reporter,
-            complaint: None,
+            logged_failure: None,
             lines: Allowance::of_log_lines(),
         }
     }
@@ -102,7 +102,7 @@ impl Task {
                     tracing::debug!(%error, "waiting for the node's database")
                 }
                 Err(error) => {
-                    self.complain(&error.to_string());
+                    self.log_failure(&error.to_string());
                     let why = Report::Trouble(printable(error, REASON_MAX));
                     self.reporter.report(why).await;
                 }
@@ -128,9 +128,9 @@ impl Task {
                 instructions = self.instructions.take() => {
                     let answers = (!instructions.answers.is_empty())
                         .then(|| Event::Answers(instructions.answers.into_iter().collect()));
-                    let believed = instructions.believed.map(Event::Believed);
+                    let is_trusted = instructions.is_trusted.map(Event::Believed);
                     let localnets = instructions.localnets.map(Event::Localnets);
-                    let all = [localnets, answers, believed];
+                    let all = [localnets, answers, is_trusted];
                     all.into_iter().flatten().collect()
                 }
                 () = sleep_until(deadline) => vec![Event::Tick],
@@ -199,7 +199,7 @@ impl Task {
                 if self.lines.take(1, Instant::now()) {
                     tracing::info!(remote = %self.remote, rows = rows.len(), "node's database read");
                 }
-                self.complaint = None;
+                self.logged_failure = None;
             }
             weft_ovsdb::Event::Changes(_) => {}
             // The connection itself logs this as a warning.
@@ -210,10 +210,10 @@ impl Task {
     }
 
     /// Logs a problem once, until it changes.
-    fn complain(&mut self, reason: &str) {
-        if self.complaint.as_deref() != Some(reason) && self.lines.take(1, Instant::now()) {
+    fn log_failure(&mut self, reason: &str) {
+        if self.logged_failure.as_deref() != Some(reason) && self.lines.take(1, Instant::now()) {
             tracing::warn!(remote = %self.remote, reason, "node's database cannot be monitored; retrying");
-            self.complaint = Some(reason.to_owned());
+            self.logged_failure = Some(reason.to_owned());
         }
     }
 }

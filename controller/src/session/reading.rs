@@ -158,7 +158,7 @@ impl Reading {
     }
 
     /// Handles a part of a reply that cannot be decoded.
-    pub(super) fn spoil(&mut self, xid: u32) {
+    pub(super) fn note_undecodable(&mut self, xid: u32) {
         if [self.flows, self.groups, self.meters].contains(&Some(xid)) {
             self.is_broken = true;
         }

@@ -68,7 +68,7 @@ impl Refusals {
             }),
         ];
         if self.flows.0.is_empty() && self.groups.0.is_empty() {
-            self.forgive();
+            self.reset_delay();
         } else if self.retry_at.is_none() {
             self.wait = self.wait.saturating_mul(2).clamp(RETRY_FIRST, RETRY_MAX);
             self.retry_at = now.checked_add(self.wait);
@@ -81,7 +81,7 @@ impl Refusals {
     }
 
     /// Resets the delay, because nothing is refused now, or another switch may be connected.
-    pub(super) fn forgive(&mut self) {
+    pub(super) fn reset_delay(&mut self) {
         self.wait = Duration::ZERO;
         self.retry_at = None;
     }

@@ -16,14 +16,14 @@ use crate::snapshot::{Path, Snapshot, Traced};
 use crate::words::list;
 
 pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
-    let mut judged = Vec::from_iter(
+    let mut evaluated = Vec::from_iter(
         traced
             .paths
             .iter()
-            .map(|path| (judge(path, snapshot), path)),
+            .map(|path| (path_finding(path, snapshot), path)),
     );
-    judged.sort_by_key(|(finding, _)| finding.level);
-    let (bad, good) = judged.split_at(judged.partition_point(|it| it.0.level != Level::Fine));
+    evaluated.sort_by_key(|(finding, _)| finding.level);
+    let (bad, good) = evaluated.split_at(evaluated.partition_point(|it| it.0.level != Level::Fine));
     let receivers = list(BTreeSet::from_iter(
         good.iter().filter_map(|it| it.1.hops.last()),
     ));
@@ -42,7 +42,7 @@ pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
             let summary = format!(
                 "Only {} of {} paths can be relied on: to {receivers}.",
                 good.len(),
-                judged.len()
+                evaluated.len()
             );
             findings.insert(0, Finding::new(worst.level, summary));
         }
@@ -55,10 +55,10 @@ pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
     let facts =
         json!({ "packet": traced.packet, "paths": traced.paths, "listing": traced.listing });
     let mut answer = Answer::of(findings, facts);
-    if let Some((_, path)) = judged.first() {
+    if let Some((_, path)) = evaluated.first() {
         answer.blocks.push(Block::Fields(vec![
             (
-                if judged.len() == 1 {
+                if evaluated.len() == 1 {
                     "path"
                 } else {
                     "one path"
@@ -99,7 +99,7 @@ pub(super) fn finish(answer: &mut Answer, request: &Trace, traced: &Traced) {
 }
 
 /// The verdict about one path.
-pub(crate) fn judge(path: &Path, snapshot: &Snapshot) -> Finding {
+pub(crate) fn path_finding(path: &Path, snapshot: &Snapshot) -> Finding {
     if path.is_open {
         return Finding::new(Level::Unknown, &path.end).with(&path.notes);
     }

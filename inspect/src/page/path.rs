@@ -1,12 +1,12 @@
 //! The page of a trace: its verdict, each path as a line through nodes, and the flows on request.
 //!
-//! Must not: judge differently than `weft trace`.
+//! Must not: reach another verdict than `weft trace`.
 
 use maud::{Markup, html};
 
 use super::parts::{headline, link, mark, path_form, text};
 use super::{Content, Request, Source};
-use crate::answer::judge;
+use crate::answer::path_finding;
 use crate::document::Level;
 use crate::query::{Form, Name, Packet, Trace};
 use crate::snapshot::{Path, TUNNEL_HOP};
@@ -52,7 +52,7 @@ pub(super) async fn page(request: &Request<'_, impl Source>, from: &str, to: &st
             .flat_map(|it| &it.paths)
             .filter(|it| !it.hops.is_empty()),
     );
-    paths.sort_by_cached_key(|path| judge(path, &snapshot).level);
+    paths.sort_by_cached_key(|path| path_finding(path, &snapshot).level);
     Ok(html! {
         (path_form(from, to))
         (headline(&answer))
@@ -75,7 +75,7 @@ fn line(path: &Path, snapshot: &Snapshot) -> Markup {
         .nodes
         .iter()
         .zip(path.hops.split(|hop| hop.starts_with(TUNNEL_HOP)));
-    let level = judge(path, snapshot).level;
+    let level = path_finding(path, snapshot).level;
     let end = match level {
         Level::Problem => "ends here",
         Level::Unknown => "not known",

@@ -8,7 +8,7 @@ use maud::{Markup, html};
 use textwrap::core::display_width;
 
 use super::parts::text;
-use crate::answer::judge;
+use crate::answer::path_finding;
 use crate::document::{Layout, Level};
 use crate::snapshot::{Path, TUNNEL_HOP};
 use crate::{Answer, Snapshot};
@@ -21,7 +21,7 @@ pub fn picture(answer: &Answer, snapshot: &Snapshot) -> String {
         .iter()
         .flat_map(|it| &it.paths)
         .filter(|it| !it.hops.is_empty());
-    let mut paths = Vec::from_iter(paths.map(|it| (judge(it, snapshot).level, it)));
+    let mut paths = Vec::from_iter(paths.map(|it| (path_finding(it, snapshot).level, it)));
     paths.sort_by_key(|it| it.0);
     let rows = Vec::from_iter(
         paths

@@ -130,7 +130,7 @@ impl HealthChecks {
                     if self.flooded.is_none_or(|at| at < sent) {
                         // A TCP endpoint must accept the connection. A UDP endpoint need not answer.
                         let is_success = target.2 == Protocol::Udp;
-                        effects.extend(endpoint.judge(is_success));
+                        effects.extend(endpoint.add_result(is_success));
                     }
                     (sent + endpoint.check.pace.interval).max(now)
                 }
@@ -201,7 +201,7 @@ impl HealthChecks {
         let Some((_, sent)) = endpoint.open.take_if(|(token, _)| is_to(token)) else {
             return false;
         };
-        effects.extend(endpoint.judge(answer.said != Response::Refused));
+        effects.extend(endpoint.add_result(answer.said != Response::Refused));
         let next = sent + endpoint.check.pace.interval;
         self.schedule(&target, next);
         true
@@ -243,7 +243,7 @@ impl CheckedEndpoint {
     }
 
     /// Adds a result. Returns an effect if it changes the endpoint's state.
-    fn judge(&mut self, is_success: bool) -> Option<Effect> {
+    fn add_result(&mut self, is_success: bool) -> Option<Effect> {
         let before = match self.streak.0 == is_success {
             true => self.streak.1,
             false => 0,
