@@ -236,7 +236,7 @@ macro_rules! table {
     /// The node that a router is on, if it is on one node alone.
     computed Residence(router: Uuid) -> NodeName = residence::read;
     /// A switch port with the addresses that it owns.
-    computed SwitchPort(port: Uuid) -> Arc<model::SwitchPort> = switch_port::judge;
+    computed SwitchPort(port: Uuid) -> Arc<model::SwitchPort> = switch_port::resolve_claims;
     /// Networks that are connected to a router by a port.
     computed Connected(port: Uuid) -> Arc<Vec<IpNet>> = router_port::connected;
     /// The component that each joined datapath is in, named by its lowest datapath.

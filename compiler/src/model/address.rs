@@ -37,7 +37,7 @@ pub(crate) struct Security {
 }
 
 /// Parses an element of `addresses`. Like OVN, it keeps what is before a word that it does not know, and `complain` learns about that word.
-pub(crate) fn parse(text: &str, complain: &mut dyn FnMut(String)) -> Result<Address, String> {
+pub(crate) fn parse(text: &str, report: &mut dyn FnMut(String)) -> Result<Address, String> {
     let mut words = text.split_whitespace();
     match words.next() {
         None => Err(r#"an empty address; write "MAC [IP]…" or "unknown""#.to_owned()),
@@ -53,7 +53,7 @@ pub(crate) fn parse(text: &str, complain: &mut dyn FnMut(String)) -> Result<Addr
                 }
                 let with_length = || word.parse::<IpNet>().map(|network| network.addr()).ok();
                 let Some(address) = word.parse::<IpAddr>().ok().or_else(with_length) else {
-                    complain(format!(
+                    report(format!(
                         r#"{word:?} in {text:?} is not an IP address, and is ignored with all that follows; write "MAC [IP]…""#
                     ));
                     break;
@@ -150,16 +150,16 @@ mod tests {
 
     #[test]
     fn an_unknown_word_ends_an_element_and_keeps_what_is_before_it() {
-        for (text, known, complaints) in [
+        for (text, known, messages) in [
             ("0a:58:0a:00:00:03 10.0.0.3/24", "10.0.0.3", 0),
             ("0a:58:0a:00:00:03 10.0.0.3 bogus 10.0.0.4", "10.0.0.3", 1),
         ] {
-            let mut complained = 0;
-            let read = parse(text, &mut |_| complained += 1);
+            let mut reported = 0;
+            let read = parse(text, &mut |_| reported += 1);
             let known = known.parse().expect("an address");
             let mac = Mac([0x0a, 0x58, 0x0a, 0, 0, 3]);
             assert_eq!(read, Ok(Address::Known(mac, vec![known])), "{text}");
-            assert_eq!(complained, complaints, "{text}");
+            assert_eq!(reported, messages, "{text}");
         }
     }
 }

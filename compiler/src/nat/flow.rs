@@ -95,10 +95,10 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
     };
     let others = others(reader, &read);
     translate(draft, &read, gateway.as_ref(), &others, condition);
-    let complain = |reader: &mut Reader<'_>, message| {
+    let report = |reader: &mut Reader<'_>, message| {
         reader.diagnose(row::diagnostic(&row, "external_ip", message));
     };
-    answer(reader, draft, (read.router, read.external), complain);
+    answer(reader, draft, (read.router, read.external), report);
     announce::translated(reader, draft, (read.router, read.external), Translated::Nat);
 }
 
@@ -317,10 +317,10 @@ pub(crate) fn answer(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     (router, external): (Uuid, IpAddr),
-    complain: impl FnMut(&mut Reader<'_>, String),
+    report: impl FnMut(&mut Reader<'_>, String),
 ) {
     if let Some(on) = topology::connected_to(reader, router, external) {
-        answer_on(reader, draft, external, on, complain);
+        answer_on(reader, draft, external, on, report);
     }
 }
 
@@ -330,7 +330,7 @@ pub(crate) fn answer_on(
     draft: &mut Draft,
     external: IpAddr,
     ConnectedNetwork { network, port }: ConnectedNetwork,
-    mut complain: impl FnMut(&mut Reader<'_>, String),
+    mut report: impl FnMut(&mut Reader<'_>, String),
 ) {
     let router_port = reader.read(cell::RouterPort(port)).cloned();
     // The port answers for its own address anyway.
@@ -348,7 +348,7 @@ pub(crate) fn answer_on(
             "{external} belongs to a port on the switch of {:?}, which answers ARP and ND for it; change one of the two",
             router_port.name
         );
-        complain(reader, message);
+        report(reader, message);
         return;
     }
     let askers = NodeSet::Subnets(switch, vec![network.trunc()]);

@@ -241,8 +241,8 @@ fn read_addresses(
     let mut has_bare_mac = false;
     parsed.addresses.reserve_exact(row.addresses.len());
     for text in &row.addresses {
-        let mut complain = |message| reader.diagnose(diagnostic(row, "addresses", message));
-        match address::parse(text, &mut complain) {
+        let mut report = |message| reader.diagnose(diagnostic(row, "addresses", message));
+        match address::parse(text, &mut report) {
             Ok(Address::Known(mac, ips)) => {
                 has_bare_mac |= text.split_whitespace().count() == 1;
                 add(&mut parsed.addresses, mac, ips);
@@ -333,7 +333,7 @@ fn read_security(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort, parsed: &
 }
 
 /// Keeps the addresses that the port owns.
-pub(crate) fn judge(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<SwitchPort>> {
+pub(crate) fn resolve_claims(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<SwitchPort>> {
     let read = reader.read(cell::ParsedSwitchPort(port)).cloned()?;
     let parsed = &read.claimed;
     if read.kind == PortKind::Router {
@@ -382,11 +382,11 @@ pub(crate) fn judge(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<SwitchPor
     } else {
         neighbour::of_port(reader, port, &read);
     }
-    let mut judged = read.claimed;
-    if addresses != judged.addresses {
-        Arc::make_mut(&mut judged).addresses = addresses;
+    let mut owned = read.claimed;
+    if addresses != owned.addresses {
+        Arc::make_mut(&mut owned).addresses = addresses;
     }
-    Some(judged)
+    Some(owned)
 }
 
 /// Returns true if the port's claim takes precedence. Otherwise reports the port.

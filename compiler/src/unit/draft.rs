@@ -232,7 +232,7 @@ impl Finish<'_> {
         let lowered = lowering::lower(&flow, &mut ReaderNames(reader, target), &weft_expr::NoSets);
         let lowered = match lowered {
             Ok(lowered) => lowered,
-            Err(error) => return self.complain(reader, error.to_string()),
+            Err(error) => return self.report(reader, error.to_string()),
         };
         for conjunction in &lowered.conjunctions {
             reader.contribute(Contribution::Conjunction(conjunction.identity));
@@ -299,7 +299,7 @@ impl Finish<'_> {
                 let scope = shared.map_or_else(|| Arc::new(scope), |(it, _)| Arc::clone(it));
                 self.unit.flows.push((scope, Arc::clone(flow)));
             }
-            Err(error) => self.complain(reader, error.to_string()),
+            Err(error) => self.report(reader, error.to_string()),
         }
     }
 
@@ -312,7 +312,7 @@ impl Finish<'_> {
     ) {
         let group = match CompiledGroup::new(group) {
             Ok(group) => group.with_connections(connections),
-            Err(error) => return self.complain(reader, error.to_string()),
+            Err(error) => return self.report(reader, error.to_string()),
         };
         let mut known = self.known_groups.iter();
         let known = known.find(|(at, old)| *at == scope && **old == group);
@@ -320,7 +320,7 @@ impl Finish<'_> {
         self.unit.groups.push((scope, group));
     }
 
-    fn complain(&self, reader: &mut Reader<'_>, message: String) {
+    fn report(&self, reader: &mut Reader<'_>, message: String) {
         if let Some(Owner { table, uuid }) = self.owner {
             reader.diagnose(Diagnostic {
                 table,

@@ -41,7 +41,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, binding: Uuid)
     let (ip, mac, port) = match (ip, mac, port) {
         (Ok(ip), Ok(mac), Ok(port)) => (ip, mac, port),
         (Err(problem), ..) | (_, Err(problem), _) | (.., Err(problem)) => {
-            return complain(reader, &row, problem);
+            return report(reader, &row, problem);
         }
     };
     if let Some(router_port) = reader.read(cell::RouterPort(port)).cloned() {
@@ -58,7 +58,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, binding: Uuid)
     }
 }
 
-fn complain(
+fn report(
     reader: &mut Reader<'_>,
     row: &nb::StaticMacBinding,
     (column, message): (&'static str, String),

@@ -37,14 +37,14 @@ fn messages(compiler: &Compiler) -> Vec<String> {
 
 /// Checks that a change to the good network is reported with exactly `message`, and that all its flows remain.
 #[track_caller]
-fn check(spoil: impl FnOnce(&mut Network), message: &str) {
+fn check(damage: impl FnOnce(&mut Network), message: &str) {
     let network = good();
     let before = network.compile();
     assert_eq!(messages(&before), [""; 0]);
-    let mut spoilt = network.clone();
-    spoil(&mut spoilt);
+    let mut broken = network.clone();
+    damage(&mut broken);
     let mut compiler = network.compile();
-    spoilt
+    broken
         .changes_since(&network)
         .into_iter()
         .for_each(|change| compiler.apply(change));
@@ -65,7 +65,7 @@ fn check(spoil: impl FnOnce(&mut Network), message: &str) {
     }
     // Once the rows are corrected, the problem is resolved.
     network
-        .changes_since(&spoilt)
+        .changes_since(&broken)
         .into_iter()
         .for_each(|change| compiler.apply(change));
     assert_eq!(compiler.compile().diagnostics_removed.len(), 1);
@@ -121,7 +121,7 @@ fn a_nested_port_without_its_own_tag_is_reported() {
 
 #[test]
 fn a_malformed_port_security_lets_nothing_through() {
-    let spoil = |network: &mut Network| {
+    let damage = |network: &mut Network| {
         let port = network.loose_port(
             switch(network, "a"),
             "bad",
@@ -136,11 +136,11 @@ fn a_malformed_port_security_lets_nothing_through() {
             .port_security = set(["nonsense"]);
     };
     check(
-        spoil,
+        damage,
         r#"Logical_Switch_Port bad port_security: "nonsense" is not an Ethernet address; write six hexadecimal bytes, such as 0a:58:0a:80:00:09"#,
     );
     let mut network = good();
-    spoil(&mut network);
+    damage(&mut network);
     let text = network.compile().view().lflow_list(None);
     assert!(
         !text.contains(r#"inport == "bad"), action=(next"#),
