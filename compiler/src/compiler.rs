@@ -1,4 +1,5 @@
-//! The public interface of the compiler: it takes inputs, and returns compilations.
+//! The public interface of the compiler. [`Compiler::apply`] records inputs, and
+//! [`Compiler::compile`] returns what has to change on each node because of them.
 //!
 //! Must not: compute anything itself. It only passes values to the engine, and results to nodes.
 
@@ -20,8 +21,9 @@ use crate::node::NodeName;
 use crate::reuse::Reuse;
 use crate::topology;
 
-/// The compiler. The same inputs give the same flows, in any order. One exception: if rows contradict each other, [`Options::is_first_come`] lets the
-/// earlier row keep the disputed value.
+/// The incremental compiler. The same inputs give the same flows, in any order. There is one
+/// exception: if two rows claim the same value, such as an address, [`Options::is_first_come`] lets
+/// the earlier row keep it.
 #[derive(Debug)]
 pub struct Compiler {
     engine: Engine,
@@ -42,13 +44,13 @@ impl Compiler {
         }
     }
 
-    /// Returns the settings from [`Compiler::new`].
+    /// Returns the options that were passed to [`Compiler::new`].
     #[must_use]
     pub fn options(&self) -> Options {
         self.engine.program().options
     }
 
-    /// Applies an input. This is cheap, because [`Compiler::compile`] does the work.
+    /// Records an input. This is cheap, because all work is deferred to [`Compiler::compile`].
     pub fn apply(&mut self, input: Input) {
         match input {
             Input::Nb(change) => {
@@ -102,7 +104,8 @@ impl Compiler {
         }
     }
 
-    /// Sets or removes an input. `emissions` apply as long as the input has a value.
+    /// Sets or removes an input cell. `emissions` are the relation members and demands that exist
+    /// for as long as the cell has a value.
     fn set<C: Holding>(&mut self, cell: C, value: Option<C::Value>, emissions: Vec<Emission>) {
         let difference = |old: Option<&Value>, new: Option<&Value>| match (old, new) {
             (None, Some(_)) => (emissions, Vec::new()),
@@ -118,7 +121,8 @@ impl Compiler {
         self.compile_with(|_, change| Some(change.expanded()).filter(|delta| !delta.is_empty()))
     }
 
-    /// Compiles, and returns the nodes for which `delta` returns one.
+    /// Compiles, and calls `delta` with the change of each affected node. The result leaves out the
+    /// nodes for which it returns `None`.
     fn compile_with(
         &mut self,
         mut delta: impl FnMut(&NodeName, NodeChange) -> Option<NodeDelta>,
@@ -145,7 +149,8 @@ impl Compiler {
         }
     }
 
-    /// The flows, groups and meters that a node should have, as of the last compilation. `None` if the node is unknown, or another controller keeps it.
+    /// Returns the flows, groups and meters that a node should have, as of the last compilation.
+    /// `None` if the node is unknown, or another controller owns it.
     #[must_use]
     pub fn desired(&self, node: &NodeName) -> Option<&NodeState> {
         self.nodes.get(node)
@@ -156,7 +161,7 @@ impl Compiler {
         self.engine.diagnostics()
     }
 
-    /// Returns the unit of a node's effective flow with this key.
+    /// Returns the unit that produced the flow which a node has under this key.
     pub(crate) fn contributor(&self, node: &NodeName, key: &EncodedKey) -> Option<&Unit> {
         self.nodes.contributor(node, key)
     }
@@ -170,8 +175,8 @@ impl Compiler {
     }
 }
 
-/// Returns the connections that each node has to flush after the last compilation, because another
-/// port now has their address.
+/// Returns the tracked connections that each node has to flush after the last compilation, because
+/// one of their addresses now belongs to another port.
 pub fn take_inherited(compiler: &mut Compiler) -> BTreeMap<NodeName, Vec<CtFlush>> {
     let mut flushes = compiler.reuse.take_flushes();
     flushes.retain(|node, _| compiler.nodes.get(node).is_some());

@@ -1,6 +1,7 @@
-//! Problems of rows: one line each, for the author of the row.
+//! Messages about invalid or unsupported rows, written for the author of the row.
 //!
-//! Must not: stop the compilation. A bad row harms only itself.
+//! A problem never stops the compilation. The faulty part is ignored, and other rows are
+//! unaffected.
 
 use std::fmt;
 
@@ -22,7 +23,7 @@ pub struct Diagnostic {
 }
 
 impl Diagnostic {
-    /// The table, and the name or else the UUID of the row.
+    /// Returns the table and the row's name, or its UUID if it has no name.
     #[must_use]
     pub fn object(&self) -> String {
         match self.name.is_empty() {

@@ -17,11 +17,13 @@ pub enum Input {
     Nb(nb::Change),
     /// A node was added or changed. `None`: it was removed.
     Node(NodeName, Option<Node>),
-    /// This controller keeps the node (`true`, the default), or another one does. The flows of the other controllers' nodes are not computed.
+    /// Whether this controller owns the node (`true`, the default) or another one does. Flows are
+    /// computed only for the nodes that it owns.
     Kept(NodeName, bool),
     /// The logical switch port with this name is bound to an interface on a node. `None`: it no longer is.
     Binding(Arc<str>, Option<Binding>),
-    /// On this node, the localnet port with this name is connected to its physical network by this port of the bridge. `None`: it no longer is.
+    /// On this node, the localnet port with this name reaches its physical network through this
+    /// OpenFlow port. `None`: it no longer does.
     Plug(NodeName, Arc<str>, Option<Ofport>),
     /// The node has this `system-id`, by which routers and gateway ports may name it. `None`: it has none.
     SystemId(NodeName, Option<Arc<str>>),
@@ -30,11 +32,13 @@ pub enum Input {
 /// Settings of the compiler.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
-    /// In plain domains, a router selects the destination's node by a location prefix, and the packet crosses the tunnel with the router's key. Without
-    /// this option the network behaves the same, with more flows.
+    /// Enables a shortcut for simple networks with one router ("plain domains"). The sender's node
+    /// finds the destination's node by an address prefix, and only that node knows the port.
+    /// Without this option the network behaves the same, with more flows.
     pub plain_path: bool,
-    /// Ports with a MAC and addresses that derive from one number share flows that compute one from the other. Without this option the network behaves
-    /// the same, with more flows.
+    /// Enables shared flows for ports with the same 32-bit number in their MAC and IP addresses, so
+    /// that one can be computed from the other. Without this option the network behaves the same,
+    /// with more flows.
     pub derived_ports: bool,
     /// Logical flows are kept after lowering, for [`Compiler::view`](crate::Compiler::view). They take more memory than everything else, so a controller,
     /// which does not need them, disables this option.

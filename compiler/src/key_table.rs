@@ -1,8 +1,12 @@
-//! Keys for rows, derived from their UUIDs. The same rows have the same keys, regardless of earlier rows.
+//! Assigns small unique numbers (*keys*) to rows, such as the tunnel key of a datapath.
 //!
-//! A row's UUID determines an endless sequence of keys. The row gets the first key in it that no row with a lower UUID has. There is only one such
-//! assignment, so the order of additions does not matter. A new row may take the key of another row, which then gets its next free one. That happens about
-//! once in (keys / rows) additions.
+//! Keys are not stored anywhere, yet every replica and every restart must arrive at the same ones.
+//! So they are computed from the set of rows alone. Hashing a row's UUID gives a sequence of
+//! candidate keys, and the row gets the first candidate that no row with a lower UUID holds. Only
+//! one assignment satisfies this rule.
+//!
+//! The price is that a new row can take the key of an existing one, which then moves to its next
+//! free candidate. The probability of that is about the share of keys that are in use.
 //!
 //! Must not: depend on the order of calls (tested).
 
@@ -16,9 +20,11 @@ use uuid::Uuid;
 pub(crate) struct KeyTable {
     limit: u32,
     holders: FxHashMap<u32, Uuid>,
-    /// Position of each row's key in the row's sequence. All earlier keys in it belong to other rows.
+    /// For each row, the position of its key among its candidates. Other rows hold all earlier
+    /// ones.
     places: FxHashMap<Uuid, u32>,
-    /// Rows that wait for a key which another row has.
+    /// For each key, the rows that would prefer it to their current one. When the key is freed, the
+    /// lowest of them takes it.
     waiting: BTreeMap<u32, BTreeSet<Uuid>>,
 }
 
@@ -36,7 +42,8 @@ impl KeyTable {
         self.places.is_empty()
     }
 
-    /// Adds or removes a row. Returns each row with a changed key, and that key.
+    /// Adds or removes a row. Returns each row with a changed key, and the new key. `None` means
+    /// that the row was removed, or that no key is free.
     pub(crate) fn change(&mut self, row: Uuid, is_added: bool) -> BTreeMap<Uuid, Option<u32>> {
         let mut changed = BTreeMap::new();
         match (is_added, self.places.contains_key(&row)) {
@@ -47,7 +54,8 @@ impl KeyTable {
         changed
     }
 
-    /// Gives a row the first free key of its sequence, from `place` on.
+    /// Gives a row the first of its candidates, from `place` on, that no lower row holds. If that
+    /// displaces a higher row, continues with that one.
     fn assign(&mut self, row: Uuid, place: u32, changed: &mut BTreeMap<Uuid, Option<u32>>) {
         let (mut row, mut place) = (row, place);
         loop {
@@ -112,7 +120,8 @@ impl KeyTable {
         }
     }
 
-    /// Removes a row from its key and from every queue. Returns the key.
+    /// Forgets a row's position, and removes it from `waiting`. Returns the key that it held, which
+    /// the caller has to remove from `holders`.
     fn release(&mut self, row: Uuid) -> Option<u32> {
         let place = self.places.remove(&row)?;
         for earlier in 0..place {
@@ -132,12 +141,12 @@ impl KeyTable {
     }
 }
 
-/// The key of a row if no other row wants it.
+/// Returns a row's first candidate, which is its key unless there is a collision.
 pub(crate) fn first_choice(row: Uuid, limit: u32) -> u32 {
     key_at(row, 0, limit)
 }
 
-/// The key at a position of a row's sequence: SplitMix64 over the UUID, which never changes.
+/// Returns the candidate at position `place`, from 1 to `limit`. The hash is SplitMix64.
 fn key_at(row: Uuid, place: u32, limit: u32) -> u32 {
     let (high, low) = row.as_u64_pair();
     let mixed = mix(high ^ mix(low.wrapping_add(u64::from(place).wrapping_mul(GOLDEN))));
@@ -152,7 +161,7 @@ const fn mix(number: u64) -> u64 {
 }
 
 const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
-/// Length of the part of a sequence that is tried. It is enough for every row while at most nine tenths of the keys are in use.
+/// Number of candidates that a row tries. This is enough while at most 90 % of the keys are in use.
 const PLACES_MAX: u32 = 4096;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The compiler: northbound rows, nodes and bindings to OpenFlow for each node.
+//! The compiler: turns northbound rows, nodes and port bindings into OpenFlow for each node.
 //!
 //! ```text
 //!   Input ──▶ topology ──▶ units ──▶ logical flows ──▶ lowering ──▶ placement ──▶ diff ──▶ Compilation
@@ -7,7 +7,15 @@
 //!             they read)                  language)        once)
 //! ```
 //!
-//! The result is a function of the current inputs, in any order. [`Options::is_first_come`] is the only exception.
+//! - The *topology* is the validated form of the rows. It is held in *cells*: cached values that
+//!   are recomputed only when something that they have read changes.
+//! - A *unit* is a small piece of the network, such as one port. Its flows are written together.
+//! - A *logical flow* is a match with actions in OVN's language. *Lowering* translates it to
+//!   OpenFlow.
+//! - *Placement* decides which nodes get each flow.
+//!
+//! The result depends only on the current inputs, not on the order in which they arrived.
+//! [`Options::is_first_come`] is the only exception.
 //!
 //! Must not: do IO, read the clock, or use randomness.
 

@@ -1,4 +1,7 @@
-//! Logical flows: what a datapath does with a packet, independent of nodes, and which nodes need the flow.
+//! Logical flows: the rules of a logical switch or router (a *datapath*), in OVN's language.
+//!
+//! A logical flow refers to ports and nodes by name, and does not depend on the node that runs it.
+//! Its [`Scope`] describes the nodes that need it.
 //!
 //! ```text
 //!   units ──▶ LogicalFlow { datapath, stage, priority, matches, actions } ──lowering──▶ OpenFlow
@@ -49,7 +52,7 @@ impl DatapathRef {
     }
 }
 
-/// The row a logical flow is made from.
+/// The northbound row that a logical flow was compiled from.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Owner {
     /// The row's table in the northbound database.
@@ -58,7 +61,8 @@ pub struct Owner {
     pub uuid: Uuid,
 }
 
-/// The nodes that need a logical flow. A scope names a set of nodes, and placement looks up its members.
+/// The nodes that need a logical flow. A scope only names a set of nodes. Placement looks up the
+/// members later, so a unit is not compiled again when a node joins the set.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Scope {
     /// Every node.
@@ -74,26 +78,30 @@ pub enum Scope {
     },
 }
 
-/// A set of nodes that the topology knows.
+/// A set of nodes, named by what they have in common. A node *holds* a port if the port is bound to
+/// an interface there.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum NodeSet {
     /// Every node.
     Known,
-    /// Nodes that hold a port of this domain. A domain consists of the datapaths that router ports join; the UUID is that of one of them.
+    /// Nodes that hold a port of a domain: a set of switches and routers that are connected to each
+    /// other. The UUID is that of any one of them.
     Domain(Uuid),
     /// Nodes that hold a port of this switch.
     Switch(Uuid),
-    /// Nodes that hold a port of this switch in one of these subnets, or a port in no subnet.
+    /// Nodes that hold a port of this switch with an address in one of these subnets, or a port
+    /// that is in none of the switch's subnets.
     Subnets(Uuid, Vec<ipnet::IpNet>),
-    /// Nodes that hold a port of this switch in this subnet with a MAC and addresses that do not derive from one number.
+    /// Nodes that hold a port of this switch and subnet that needs its own flows, because its MAC
+    /// and IP addresses cannot be computed from each other.
     Apart(Uuid, ipnet::IpNet),
     /// Nodes that hold a port of a switch that has one of these sets of load balancers.
     Balanced(Vec<Uuid>),
-    /// Nodes that hold a port of this switch that may send from any address.
+    /// Nodes that hold a port of this switch for which port security does not limit the source IP.
     Unguarded(Uuid),
     /// Nodes on which this localnet port is in use.
     Localnet(Uuid),
-    /// Nodes that hold a port which ACLs are about.
+    /// Nodes that hold a port to which an ACL applies.
     Policed,
     /// Nodes that hold a port of one of these port groups or switches.
     Grouped {
@@ -111,7 +119,7 @@ pub struct LogicalFlow {
     pub datapath: Datapath,
     /// Its stage.
     pub stage: Stage,
-    /// Higher wins.
+    /// Among the matching flows of a stage, the one with the highest priority applies.
     pub priority: u16,
     /// Condition for packets.
     pub matches: Expr,
@@ -150,7 +158,7 @@ impl LogicalFlow {
     }
 }
 
-/// The format of `lflow-list`, without the datapath.
+/// Prints the flow as `ovn-sbctl lflow-list` does, without the datapath.
 impl fmt::Display for LogicalFlow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (stage, number, priority) = (self.stage.name(), self.stage.number(), self.priority);

@@ -1,12 +1,18 @@
-//! Translates a logical flow into OpenFlow flows that do the same.
+//! *Lowering*: translates a logical flow into OpenFlow flows that do the same.
+//!
+//! An OpenFlow match is only a list of masked field values. So the logical match is split into
+//! alternatives of that form, called *conjuncts*, and each becomes one flow. A condition such as
+//! "any of these 50 sources and any of these 20 ports" would need 1,000 conjuncts. It is kept as a
+//! *product* instead, and becomes a conjunctive match of Open vSwitch (ovs-fields(7)) with 71
+//! flows.
 //!
 //! ```text
 //!   matches && the actions' prerequisites ──factor───▶ conjuncts ──▶ one flow each
 //!                                                      products  ──▶ a flow per member of each set, and one that matches conj_id
 //! ```
 //!
-//! A flow of one datapath matches the datapath's key in `metadata`. A flow of every datapath of a kind matches no key, because each kind has tables of
-//! its own.
+//! The flows of one datapath match its key in `metadata`. A flow for all switches or for all
+//! routers matches no key, because switches and routers have separate tables.
 //!
 //! Invariants: the lowered flows match exactly the packets that the logical flow matches (tested with random packets). The same logical flow lowers to
 //! the same flows on every node.
@@ -86,7 +92,8 @@ pub enum LowerError {
 /// The result of lowering a logical flow.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Lowered {
-    /// The OpenFlow flows. Parts of different conjunctive matches may have the same key, and have to be combined into one flow for a switch.
+    /// The OpenFlow flows. Clauses of different conjunctive matches can have the same table,
+    /// priority and match. The caller has to merge their actions into one flow.
     pub flows: Vec<Flow>,
     /// The conjunctive matches in these flows.
     pub conjunctions: Vec<Conjunction>,
@@ -97,7 +104,8 @@ pub struct Lowered {
 pub struct Conjunction {
     /// Unique identifier. It is derived from the logical flow, so every compilation gives the same one.
     pub identity: Uuid,
-    /// Number in the flows (`conj_id`), derived from the identity. If two conjunctive matches have the same number, the compiler changes one.
+    /// The ID in the flows (`conj_id`), a hash of `identity`. If two conjunctive matches get the
+    /// same ID, placement later changes one of them.
     pub number: u32,
 }
 
@@ -210,7 +218,8 @@ impl Lowering<'_> {
         );
     }
 
-    /// Returns an identity and a number for another conjunctive match of this logical flow. None of its other matches has the same number.
+    /// Returns an identity and an ID for the next conjunctive match of this logical flow. Both
+    /// differ from those of its earlier ones.
     fn conjunction(&self) -> Conjunction {
         let text = self.flow.identity();
         let known = &self.lowered.conjunctions;
@@ -231,7 +240,7 @@ impl Lowering<'_> {
     }
 }
 
-/// The OpenFlow match for these values of fields.
+/// Returns the OpenFlow match for these masked field values.
 pub(crate) fn condition(fields: &[(weft_expr::Field, weft_expr::Masked)]) -> Match {
     let mut matches = Match::new();
     for (field, masked) in fields {

@@ -1,4 +1,7 @@
-//! The logical topology as values: what the cells of ports and places hold.
+//! The types that describe the logical topology: ports, addresses, and the nodes that they are on.
+//!
+//! They are plain values. `topology` computes them from rows, cells store them, and units read
+//! them:
 //!
 //! ```text
 //!   model (values)  ◀──  cell (the table)  ◀──  topology (computes them)  ◀──  unit (makes flows of them)

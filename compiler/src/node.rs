@@ -17,7 +17,7 @@ impl NodeName {
         &self.0
     }
 
-    /// The name, shared.
+    /// Returns the name without copying its text.
     #[must_use]
     pub fn shared(&self) -> Arc<str> {
         Arc::clone(&self.0)
@@ -80,6 +80,7 @@ pub struct Binding {
     pub node: NodeName,
     /// The interface's OpenFlow port there.
     pub ofport: Ofport,
-    /// Maximum length in bytes of IP packets from this port, because tunnels do not carry longer ones. `None` if the interface's own MTU is small enough.
+    /// Maximum length in bytes of IP packets from this port. It is set if the interface's MTU
+    /// allows packets that are too long for a tunnel, and `None` otherwise.
     pub enforced_mtu: Option<u16>,
 }

@@ -1,6 +1,7 @@
-//! The program that the engine runs for weft: calls the function of each cell.
+//! Connects the generic [engine](crate::engine) to weft's [table of cells](crate::cell).
 //!
-//! Must not: compute anything itself.
+//! The engine knows no particular cell. This file implements its `Program` trait, and generates
+//! from the table a `match` that calls the right function for each kind of cell.
 
 use crate::cell::{Context, Contribution, Key, Member, Reader, Value, table};
 use crate::diagnostic::Diagnostic;
@@ -61,7 +62,8 @@ macro_rules! define_compute {
     };
 }
 
-/// Calls the function of a row, if it has one, with the fields of the key. The function may return the value or an `Option` of it.
+/// Calls the function that computes a kind of cell, with the fields of the key as arguments. The
+/// function may return the value or an `Option` of it. Kinds without a function yield `None`.
 macro_rules! call {
     ($reader:ident $name:ident [$($field:ident)*] $function:path) => {
         Option::from($function($reader $(, Clone::clone($field))*)).map(Value::$name)

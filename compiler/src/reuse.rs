@@ -1,11 +1,14 @@
-//! Addresses that pass from one port to another, and the connections that have to end then.
+//! Detects that an IP address has passed from one port to another, and flushes the tracked
+//! connections of its previous owner.
 //!
-//! A port with ACLs passes the replies of every connection in its zone. If its peer has ended, the
-//! next port with the peer's address could send such replies. The peers are unknown, so every node
-//! with ACLs in the same domain forgets the connections of the address.
+//! ACLs let the replies of an allowed connection pass without evaluating them. Suppose that pod A
+//! has connected to pod B, B ends, and pod C gets B's address. C could now reach A by posing as the
+//! reply direction of the old connection. The compiler does not know which ports had such
+//! connections, so all nodes with ACLs in the domain (the connected switches and routers) flush the
+//! address.
 //!
-//! That happens when the address is used again, which is before the new port has an interface. A
-//! switch searches all its connections for each flush, so removed ports alone cause none.
+//! Each flush makes Open vSwitch search all its connections. So it is done when the address is used
+//! again, and not whenever a port is removed. The new port's row exists before its interface does.
 //!
 //! Must not: influence a flow. This module depends on history, and flows do not.
 
@@ -24,9 +27,9 @@ use crate::node::NodeName;
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Reuse {
-    /// Ports with changed rows, as they were at the last compilation.
+    /// The ports with changed rows, each with its state at the last compilation.
     changed: BTreeMap<Uuid, Option<Holder>>,
-    /// The last owner of each released address, by network.
+    /// The previous owner of each free address, by `Holder::network` and address.
     released: FxHashMap<(Uuid, IpAddr), u64>,
     /// Flushes that the last compilation has found.
     flushes: BTreeMap<NodeName, Vec<CtFlush>>,
@@ -38,7 +41,7 @@ struct Holder {
     switch: Uuid,
     /// The switch's router, or the switch if it has none. Addresses are unique within it.
     network: Uuid,
-    /// Hash of the port's name and its pod's UID.
+    /// Hash of the port's name and its pod's UID, so that a new pod with the same name differs.
     owner: u64,
     addresses: Vec<IpAddr>,
 }
@@ -50,7 +53,8 @@ impl Reuse {
         before.or_insert_with(|| Holder::of(engine, port));
     }
 
-    /// Compares the observed ports after the engine has run.
+    /// Compares the observed ports with their new state, and computes the flushes. Call this after
+    /// the engine has run.
     pub(crate) fn compare(&mut self, engine: &Engine) {
         self.flushes.clear();
         let mut arrived = Vec::new();
@@ -99,7 +103,8 @@ impl Reuse {
                     zone,
                     ..CtFlush::default()
                 };
-                // The source of replies is also the endpoint that a load balancer has selected.
+                // Flush the address as the source in either direction. Matching the reply direction
+                // also finds connections that a load balancer has translated to the address.
                 let (original, reply) = (from(), from());
                 let flushes = self.flushes.entry(node.clone()).or_default();
                 flushes.extend([CtFlush { original, ..all() }, CtFlush { reply, ..all() }]);
@@ -123,9 +128,10 @@ impl Holder {
     }
 }
 
-/// Returns the zones of a node's ports with ACLs in a domain. `None` stands for all zones, which
-/// takes one search. It is not used where the same address may belong to another domain, as a
-/// tenant's may.
+/// Returns the conntrack zones to flush on a node: those of its ports with ACLs in `domain`.
+///
+/// A single `None` stands for all zones, and needs only one search. It is not used if the address
+/// could also belong to a port of another domain, as the address of a tenant can.
 fn zones(engine: &Engine, node: &NodeName, domain: Uuid) -> BTreeSet<Option<u16>> {
     let is_in_domain = |port: &&Uuid| {
         let port = engine.get(cell::SwitchPort(**port));

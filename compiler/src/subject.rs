@@ -1,4 +1,5 @@
-//! The row behind a flow or group, for messages about it.
+//! Finds the northbound row that an OpenFlow flow or group was compiled from, so that a message can
+//! name it, for example when a switch refuses the flow.
 //!
 //! Must not: be called often, because the search for a group goes through all units.
 
@@ -40,21 +41,23 @@ impl fmt::Display for Subject {
 }
 
 impl Compiler {
-    /// The row behind a flow of a node, as of the last compilation.
+    /// Returns the origin of a node's flow, as of the last compilation. `None` if there is no such
+    /// flow.
     #[must_use]
     pub fn subject_of_flow(&self, node: &NodeName, key: &EncodedKey) -> Option<Subject> {
         let unit = self.contributor(node, key)?;
         Some(self.subject(unit))
     }
 
-    /// Like [`Compiler::subject_of_flow`], in constant time. `None` also if several switches share the flow.
+    /// Like [`Compiler::subject_of_flow`], but always in constant time. Returns `None` for the
+    /// flows of a set of load balancers, because finding a switch with that set needs a search.
     #[must_use]
     pub fn only_subject_of_flow(&self, node: &NodeName, key: &EncodedKey) -> Option<Subject> {
         let unit = self.contributor(node, key)?;
         (!matches!(unit, Unit::BalancerSet(_))).then(|| self.subject(unit))
     }
 
-    /// The row behind a group.
+    /// Returns the origin of a group. `None` if no unit has a group with this number.
     #[must_use]
     pub fn subject_of_group(&self, id: u32) -> Option<Subject> {
         let mut units = self.engine().units();
@@ -118,7 +121,7 @@ impl Compiler {
                     switch.map_or("", |switch| &switch.name),
                 )
             }
-            // One of the switches that have the set.
+            // A set has no row of its own, so name any switch that uses it.
             Unit::BalancerSet(set) => {
                 let mut switches = engine.every::<cell::SwitchRow>();
                 let switch = switches.find(|row| set_of_row(row) == Some(*set));

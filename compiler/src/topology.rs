@@ -1,12 +1,19 @@
-//! The logical topology: rows, validated and joined.
+//! The logical topology: parses northbound rows, resolves their conflicts and references, and finds
+//! the nodes that each port and datapath is on.
 //!
 //! ```text
 //!   rows ──▶ parsed ports, router ports ──▶ claims ──▶ switch ports, connected networks
 //!        ──▶ components (petgraph) ──▶ places ──▶ sets of nodes, locations ──▶ which domains are plain
 //! ```
 //!
-//! The functions here compute the [cells](crate::cell) of switches, routers and ports. A feature such
-//! as [`acl`](crate::acl) or [`nat`](crate::nat) computes its own in its `row.rs`.
+//! The functions here compute the [cells](crate::cell) of switches, routers and ports. A feature
+//! such as [`acl`](crate::acl) or [`nat`](crate::nat) computes its own in its `row.rs`.
+//!
+//! Each function gets a `Reader`, which records what it reads, so that it runs again when that
+//! changes. Through the reader it can also `put` a member into a *relation* (a set that many cells
+//! fill), or `demand` that another cell is computed. Both effects are undone automatically. A
+//! *claim* is such a member: rows that want the same unique value put themselves into one relation,
+//! and the `first` of them gets the value.
 //!
 //! Must not: make flows.
 

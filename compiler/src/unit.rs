@@ -1,10 +1,15 @@
-//! Units: the pieces of the network that are compiled one by one.
+//! Compiles *units*: small pieces of the network, such as one port, one route or one ACL.
+//!
+//! A unit is the granularity of recompilation. When something that it has read changes, all its
+//! flows are written again, and those of other units are not.
 //!
 //! ```text
 //!   Unit ──(its file)──▶ Draft: logical flows, physical flows, groups ──finish──▶ CompiledUnit ──place──▶ PlacedUnit
 //! ```
 //!
-//! Each flow is lowered and encoded once for all nodes. An unchanged flow keeps its encoded bytes.
+//! *Logical* flows are written in OVN's language, and lowered to OpenFlow. *Physical* flows are
+//! written in OpenFlow directly, mostly for the tables between the logical pipelines. Each flow is
+//! encoded once for all nodes, and an unchanged flow keeps its encoded bytes.
 //!
 //! Must not: depend on the order in which units are compiled.
 
@@ -45,7 +50,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<Compile
     write(reader, &unit).finish(reader)
 }
 
-/// Writes the logical flows of a compiled unit again, without lowering them.
+/// Writes the logical flows of a compiled unit again, without lowering them. A controller does not
+/// keep logical flows, so a trace gets them this way.
 pub(crate) fn logical_flows(engine: &mut cell::Engine, unit: &Unit) -> Option<Vec<LogicalFlow>> {
     let key = cell::CompiledUnit(unit.clone()).into();
     let Unit::Acl(uuid) = *unit else {
@@ -61,6 +67,7 @@ pub(crate) fn logical_flows(engine: &mut cell::Engine, unit: &Unit) -> Option<Ve
     })
 }
 
+/// Calls the function that writes the flows of this kind of unit.
 fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
     let mut draft = draft::Draft::default();
     match unit {
@@ -104,6 +111,6 @@ fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
 
 /// Returns true if a UUID is that of a router, and not of a router port.
 fn is_router(reader: &mut Reader<'_>, uuid: Uuid) -> bool {
-    // The units of a port read this cell anyway.
+    // Test for a port first. Its units read that cell anyway, so they gain no dependency.
     reader.read(cell::RouterPort(uuid)).is_none() && reader.is(cell::RouterIsOn(uuid))
 }

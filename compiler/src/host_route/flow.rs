@@ -1,10 +1,13 @@
-//! The flows of [host routes](crate::host_route::row).
+//! The flows for [host routes](crate::host_route::row), by which a router reaches single addresses
+//! outside its subnets. The *gateway* is the router address that the ports with such addresses use.
+//!
+//! In a plain domain, other nodes find the address by a location prefix, which covers many ports.
 //!
 //! | flows | unit | nodes |
 //! | --- | --- | --- |
 //! | the router answers packets to a gateway | the gateway | all of the domain |
 //! | the switch answers ARP and ND for a gateway | the router port | those with a port of the switch |
-//! | in a plain domain, delivery to an address | the switch port | its node. Others have a location prefix |
+//! | in a plain domain, delivery to an address | the switch port | only the port's node |
 //! | otherwise, the route to an address | the switch port | all of the domain |
 //!
 //! Must not: add a flow for an address on another node of a plain domain.
@@ -23,7 +26,8 @@ use crate::unit::draft::{Draft, datapath_name};
 use crate::unit::gateway;
 use crate::unit::location::destined_to;
 
-/// Answers packets to a gateway, once for all ports of the router that have it.
+/// Adds the flows that answer packets to a gateway address. Many ports of the router share the
+/// address, so the flows belong to the router.
 pub(crate) fn compile_gateway(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -35,7 +39,8 @@ pub(crate) fn compile_gateway(
     gateway::local(reader, draft, router, own, None);
 }
 
-/// Adds the flows for the gateways of a router port.
+/// Adds the flows that answer ARP and ND for a router port's gateway addresses, and those that drop
+/// packets with these addresses as a forged source.
 pub(crate) fn gateways(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPort) {
     let Link::Switch { switch, .. } = router_port.link else {
         return;
@@ -60,8 +65,8 @@ pub(crate) fn route(draft: &mut Draft, router_port: &RouterPort, address: IpAddr
     );
 }
 
-/// Returns true if the source of errors to an address can be computed from the low 32 bits of its
-/// gateway.
+/// Returns true if `gateway` differs from `address` only in the low 32 bits. The shared flows of
+/// derived ports can then build the source of an ICMP error from the destination and these bits.
 pub(crate) fn is_near(address: IpAddr, gateway: IpAddr) -> bool {
     match (address, gateway) {
         (IpAddr::V6(address), IpAddr::V6(gateway)) => {

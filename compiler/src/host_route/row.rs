@@ -1,15 +1,18 @@
-//! Host routes: addresses of a switch that are in no subnet, and that its router routes one by one.
+//! Finds the addresses that a router reaches by *host routes*: one route for each address.
+//!
+//! Normally a subnet belongs to one switch. With host routes, ports of different switches can take
+//! their addresses from the same block of their node. The router ports then have no subnet, only a
+//! gateway address that they all share:
 //!
 //! ```text
 //!   router_to_shop    169.254.77.1/32, options:weft-host-routes=true    shop_web    10.128.1.1
 //!   router_to_office  169.254.77.1/32, options:weft-host-routes=true    office_app  10.128.1.2
 //! ```
 //!
-//! So the ports of many switches can take their addresses from one block of their node. Each has a
-//! /32, and the same gateway. A host route exists while its port is on a node, and takes precedence
-//! over every static route.
+//! A host route exists while its port is bound to a node. It takes precedence over every static
+//! route.
 //!
-//! Must not: create a cell for each address.
+//! Must not: create a cell for each address. Every pod has one, so the memory would add up.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -23,15 +26,15 @@ use crate::topology::router_port::{connected_to, owns_mac};
 
 /// How a router reaches an address of a switch.
 pub(crate) enum Reach {
-    /// The address is in this network.
+    /// The address is in this connected network.
     Subnet(ConnectedNetwork),
-    /// The address has a host route, and this gateway.
+    /// The address has a host route. The second field is the gateway address of its family.
     HostRoute(Arc<HostRoutes>, IpAddr),
     /// No router reaches the address, except as the next hop of a route.
     None,
 }
 
-/// Finds the router port with host routes on a switch. Of several, the lowest UUID counts.
+/// Finds the router port that has host routes to a switch. If several do, the lowest UUID wins.
 pub(crate) fn of_switch(reader: &mut Reader<'_>, switch: Uuid) -> Option<Arc<HostRoutes>> {
     let ports = reader.members(cell::RouterPortsOn(switch));
     let (port, router_port) = ports.into_iter().find_map(|port| {
@@ -63,14 +66,16 @@ pub(crate) fn reach(reader: &mut Reader<'_>, switch: Uuid, address: IpAddr) -> R
     routed.unwrap_or(Reach::None)
 }
 
-/// Records the node of an address with a host route.
+/// Records the node of an address with a host route, as an input for location prefixes.
 pub(crate) fn locate(
     reader: &mut Reader<'_>,
     router: Uuid,
     (port, address): (Uuid, IpAddr),
     node: &NodeName,
 ) {
-    // The plain path takes a connected network to belong to its switch as a whole.
+    // A plain domain assumes that all addresses of a connected network are on that network's
+    // switch. This address breaks the assumption, so count it as a duplicate, which makes the
+    // domain not plain.
     if connected_to(reader, router, address).is_some() {
         reader.put(cell::DuplicateAddresses(router), address);
     }

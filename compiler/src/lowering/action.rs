@@ -1,4 +1,7 @@
-//! Translates actions of logical flows into OpenFlow actions.
+//! Translates the actions of logical flows into OpenFlow actions, one by one and in order.
+//!
+//! Moving to another stage becomes `resubmit`. Actions that create a packet, such as an ICMP error,
+//! become a message to the controller that describes the packet.
 //!
 //! Must not: change the order. Open vSwitch runs actions in order too.
 
@@ -36,7 +39,8 @@ fn lower_list(
     for (index, action) in actions.iter().enumerate() {
         let mut one = Vec::new();
         lower_one(flow, action, names, &mut one)?;
-        // The target may change the packet. So it gets a copy if more actions of this flow follow.
+        // Later tables may change the packet. If this flow has more actions, they must not see
+        // these changes, so wrap the jump in `clone`.
         let is_last = index.saturating_add(1) == actions.len();
         match hands_over(action) && !is_last {
             true => lowered.push(OfAction::Clone(one)),
@@ -46,6 +50,7 @@ fn lower_list(
     Ok(lowered)
 }
 
+/// Returns true if an action passes the packet to another table, a group or the tunnel.
 const fn hands_over(action: &Action) -> bool {
     matches!(
         action,
@@ -111,7 +116,8 @@ fn lower_one(
         } => {
             lowered.push(OfAction::Multipath(Multipath {
                 fields: HASH_SYMMETRIC_L3L4_UDP,
-                // Consecutive routers must select independently of each other.
+                // Hash with a different basis in each flow. Otherwise consecutive routers would
+                // make the same choice, and leave some paths unused.
                 basis: u16::try_from(flow.cookie().get() & 0xffff).unwrap_or(0),
                 algorithm: MULTIPATH_HRW,
                 last: choices.saturating_sub(1),
@@ -128,9 +134,10 @@ fn lower_one(
         // Has a meaning only inside a replacement, where `punt` reads it.
         Action::FragMtu { .. } => {}
         Action::CtClear => lowered.push(OfAction::CtClear),
-        // The packet may also answer a client that has connected to the endpoint directly.
+        // Use a separate table, because the packet may also be a reply to a client that has
+        // connected to the endpoint directly.
         Action::CtLb if flow.stage == Stage::LsOutPreLb => lowered.push(resubmit(table::ANSWER)),
-        // The packet may be a fragment.
+        // Use a separate table, because the packet may be a fragment.
         Action::CtLb if flow.stage == Stage::LsInPreStateful => {
             lowered.push(resubmit(table::REQUEST))
         }
@@ -177,7 +184,8 @@ fn lower_one(
             if let Datapath::One(datapath) = &flow.datapath
                 && datapath.kind == DatapathKind::Router
             {
-                // The group's buckets read the zone from this register, where packets of a switch have it.
+                // The group's buckets read the conntrack zone from this register. In a switch it
+                // holds the port's zone already, so only a router has to set it.
                 let zone = names.zone(*datapath, NatSide::Destination);
                 let zone = zone.ok_or(LowerError::NoZone)?;
                 lowered.push(set(OfField::Reg(register::OFPORT), zone.into()));
@@ -253,7 +261,8 @@ fn set(field: OfField, value: u128) -> OfAction {
     }
 }
 
-/// Returns the table that `output` continues in. Packets of a router go straight to its egress pipeline, because its ports are on every node.
+/// Returns the table in which `output` continues. A router's packets go straight to its egress
+/// pipeline, because a router port is never on another node than the router.
 fn output(flow: &LogicalFlow) -> TableId {
     match (flow.stage.pipeline(), kind(&flow.datapath)) {
         (Pipeline::Ingress, DatapathKind::Switch) => table::OUTPUT,
@@ -320,7 +329,8 @@ fn set_by_stack(bits: Subfield, value: u128, lowered: &mut Vec<OfAction>) {
     ]);
 }
 
-/// Returns the action that asks the controller for a packet.
+/// Returns the action that sends the packet to the controller, with a request to replace it by an
+/// ICMP error or a TCP reset. `actions` then run on the new packet.
 fn punt(
     flow: &LogicalFlow,
     with: Replacement,

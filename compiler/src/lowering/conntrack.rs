@@ -1,6 +1,4 @@
-//! OpenFlow actions for connection tracking, which load balancers and NAT use.
-//!
-//! Must not: decide which packets are tracked.
+//! Builders for the variants of Open vSwitch's `ct` action, which ACLs, load balancers and NAT use.
 
 use std::net::IpAddr;
 
@@ -9,7 +7,8 @@ use weft_expr::{Backend, NatSide, Part, Symbol};
 
 use crate::pipeline::{TableId, register};
 
-/// Returns the zone of the current port, which a register contains.
+/// Returns the conntrack zone of the current port. It is the port's OpenFlow number, from a
+/// register.
 pub(crate) fn port_zone() -> Zone {
     Zone::Field(Subfield::new(Field::Reg(register::OFPORT), 0, 16))
 }
@@ -24,7 +23,7 @@ pub(crate) fn track(table: TableId) -> OfAction {
     })
 }
 
-/// Looks up the packet's connection, and continues in `table` with the packet as it is.
+/// Looks up the packet's connection, and continues in `table` without translating the packet.
 pub(crate) fn look_up(table: TableId) -> OfAction {
     OfAction::Ct(Ct {
         zone: port_zone(),
@@ -33,7 +32,8 @@ pub(crate) fn look_up(table: TableId) -> OfAction {
     })
 }
 
-/// Keeps the packet's connection, and sets whether it has been denied. `label`: where its label is copied from.
+/// Commits the packet's connection, and records whether an ACL blocks it. If `label` is set, its
+/// value is copied into the connection's label.
 pub(super) fn keep(zone: Zone, is_blocked: bool, label: Option<Part>) -> OfAction {
     let bits = super::field::subfield(Symbol::CtBlocked.whole());
     let mark = OfAction::SetField {
@@ -53,7 +53,8 @@ pub(super) fn keep(zone: Zone, is_blocked: bool, label: Option<Part>) -> OfActio
     })
 }
 
-/// Translates packets of known connections in a zone of the datapath. With an address, also creates and translates new connections.
+/// Translates the packets of known connections in `zone`, and continues in `table`. With an
+/// address, also commits new connections and translates them to it.
 pub(super) fn nat(
     side: NatSide,
     (address, ports): (Option<IpAddr>, Option<(u16, u16)>),
@@ -78,7 +79,8 @@ pub(super) fn nat(
     })
 }
 
-/// Creates a connection that is translated to `backend`, and sets the parts `marks` of its `ct_mark`.
+/// Commits a connection with DNAT to `backend`, sets the bits `marks` in its `ct_mark`, and
+/// continues in `table`.
 pub(crate) fn translate(backend: Backend, marks: &[Part], table: TableId) -> OfAction {
     let nat = Nat {
         direction: Some(NatDirection::Destination),

@@ -60,7 +60,8 @@ pub(super) const fn of(field: Field) -> OfField {
 /// Returns the same bits in OpenFlow. If they fit into one 32-bit register, the result is a part of that register.
 pub(crate) fn subfield(part: Part) -> Subfield {
     let (offset, bits) = (part.field_offset(), part.width());
-    // The lowest bits of a wide register are in the last of the registers that it overlays.
+    // A wide register overlays several 32-bit registers. Its lowest bits are in the one with the
+    // highest number.
     let last_register = match part.field() {
         Field::XxReg0 => 3u8,
         Field::XxReg1 => 7,

@@ -1,4 +1,5 @@
-//! Parsers for addresses in rows, above all the elements of `addresses` and `port_security` (ovn-nb(5), `Logical_Switch_Port`).
+//! Parsers for the addresses in rows, mainly for the columns `addresses` and `port_security` of
+//! `Logical_Switch_Port` (ovn-nb(5)). The text comes from users, so the lints below forbid panics.
 //!
 //! Must not: panic on any text; know the row.
 #![deny(
@@ -18,11 +19,11 @@ use weft_expr::Mac;
 pub(crate) enum Address {
     /// A MAC and its addresses.
     Known(Mac, Vec<IpAddr>),
-    /// Every MAC that no other port has.
+    /// `unknown`: the port receives frames to MACs that no port of the switch has.
     Unknown,
-    /// The addresses of the router port at the other end.
+    /// `router`: the port has the addresses of the router port that it is joined to.
     Router,
-    /// The allocated addresses in `dynamic_addresses`.
+    /// `dynamic`: the addresses are allocated by northd, and listed in `dynamic_addresses`.
     Dynamic,
 }
 
@@ -30,13 +31,15 @@ pub(crate) enum Address {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Security {
     pub(crate) mac: Mac,
-    /// Empty: any.
+    /// The IP addresses that the port may use. Empty means any.
     pub(crate) networks: Vec<IpNet>,
-    /// More addresses that packets to the port may have: the broadcast addresses of networks that are given with a host part.
+    /// Additional destinations that the port may receive. An entry such as `10.0.0.5/24` allows one
+    /// address, and adds the broadcast address `10.0.0.255` here.
     pub(crate) broadcasts: Vec<IpAddr>,
 }
 
-/// Parses an element of `addresses`. Like OVN, it keeps what is before a word that it does not know, and `complain` learns about that word.
+/// Parses an element of `addresses`. Like OVN, it stops at the first word that is not an IP address
+/// and keeps the addresses before it. `report` receives a message about that word.
 pub(crate) fn parse(text: &str, report: &mut dyn FnMut(String)) -> Result<Address, String> {
     let mut words = text.split_whitespace();
     match words.next() {
@@ -92,7 +95,9 @@ pub(crate) fn parse_security(text: &str) -> Result<Security, String> {
     Ok(security)
 }
 
-/// Parses `ADDRESS`, `NETWORK/LEN` (the whole network), or `ADDRESS/LEN` (that address, and the broadcast address of its network).
+/// Parses one word of `port_security` into the allowed network and an optional broadcast address.
+/// `10.0.0.5` allows one address, and `10.0.0.0/24` a whole network. `10.0.0.5/24` allows one
+/// address, and has the broadcast address of its network.
 fn parse_network(word: &str) -> Option<(IpNet, Option<IpAddr>)> {
     if let Ok(address) = word.parse::<IpAddr>() {
         return Some((IpNet::from(address), None));
@@ -108,7 +113,7 @@ fn parse_network(word: &str) -> Option<(IpNet, Option<IpAddr>)> {
     Some((IpNet::from(network.addr()), broadcast))
 }
 
-/// Parses a MAC that a port can have.
+/// Parses a MAC. Refuses multicast MACs and zero, which no port can have.
 pub(crate) fn parse_mac(text: &str) -> Result<Mac, String> {
     let mac: Mac = text.parse().map_err(|error| format!("{error}"))?;
     match mac.is_multicast() || mac == Mac::default() {
@@ -119,14 +124,15 @@ pub(crate) fn parse_mac(text: &str) -> Result<Mac, String> {
     }
 }
 
-/// The link-local address that follows from a MAC (RFC 4291, appendix A).
+/// Returns the IPv6 link-local address for a MAC (RFC 4291, appendix A).
 pub(crate) fn link_local(mac: Mac) -> Ipv6Addr {
     let Mac([a, b, c, d, e, f]) = mac;
     let interface = u64::from_be_bytes([a ^ 2, b, c, 0xff, 0xfe, d, e, f]);
     Ipv6Addr::from_bits((0xfe80 << 112) | u128::from(interface))
 }
 
-/// Parses `address/length`. `None` if an interface cannot have the address.
+/// Parses `address/length`, keeping the host bits. Refuses multicast, unspecified and loopback
+/// addresses.
 pub(crate) fn parse_interface(text: &str) -> Option<IpNet> {
     let network: IpNet = text.parse().ok()?;
     let address = network.addr();
@@ -134,7 +140,7 @@ pub(crate) fn parse_interface(text: &str) -> Option<IpNet> {
     (!is_bad).then_some(network)
 }
 
-/// Parses a prefix. An address without a length is one host.
+/// Parses a prefix, and clears its host bits. An address without a length is a single host.
 pub(crate) fn parse_prefix(text: &str) -> Option<IpNet> {
     let host = || text.parse::<IpAddr>().ok().map(IpNet::from);
     let network = text.parse::<IpNet>().ok().or_else(host)?;

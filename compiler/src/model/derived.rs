@@ -1,7 +1,9 @@
-//! Ports with a MAC and addresses that follow from one number: the MAC is `0a:58` and these 32 bits, the IPv4 address is these bits, and IPv6
-//! addresses end in them. weft addresses its own ports so, and rows written by hand may do the same.
+//! Recognizes *derived* ports: ports with the same 32-bit number in their MAC and IP addresses.
 //!
-//! Must not: include ports that differ in any way; they have flows of their own.
+//! For example, a port has the IPv4 address `10.128.1.9`, the MAC `0a:58:0a:80:01:09`, and an IPv6
+//! address that ends in `a80:109`. Flows can then compute the MAC from the IP address, so such a
+//! port needs very few flows of its own. weft assigns addresses this way, and rows written by
+//! hand may do the same. A port that deviates in any way gets the general flows.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -10,21 +12,23 @@ use weft_expr::Mac;
 
 use super::SwitchPort;
 
-/// A port's addresses, all of which follow from one number.
+/// The addresses of a derived port.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Derived {
-    /// The number.
+    /// The 32-bit number that all of them contain.
     pub(crate) key: u32,
     /// Its MAC.
     pub(crate) mac: Mac,
-    /// True if it has the IPv4 address.
+    /// True if the port has the IPv4 address that equals `key`.
     pub(crate) has_ipv4: bool,
     /// Its IPv6 addresses.
     pub(crate) ipv6: Vec<Ipv6Addr>,
 }
 
 impl SwitchPort {
-    /// The port's addresses, if all follow from one number, and port security is off or allows exactly these. `None` for other ports.
+    /// Returns the addresses if this is a derived port. That also requires that port security is
+    /// off or allows exactly these addresses, and that the port has neither `unknown` nor a list of
+    /// peers.
     pub(crate) fn derived(&self) -> Option<Derived> {
         let [(mac, ips)] = self.addresses.as_slice() else {
             return None;
@@ -61,7 +65,8 @@ impl SwitchPort {
     }
 }
 
-/// The MAC that follows from an IPv4 address: `0a:58` and the address. `None` for IPv6, because two addresses may have the same low 32 bits.
+/// Returns the derived MAC for an IPv4 address: `0a:58`, followed by the address. `None` for IPv6,
+/// because two IPv6 addresses can have the same low 32 bits.
 pub(crate) fn derived_mac(address: IpAddr) -> Option<Mac> {
     let IpAddr::V4(address) = address else {
         return None;
@@ -70,12 +75,12 @@ pub(crate) fn derived_mac(address: IpAddr) -> Option<Mac> {
     Some(Mac::from_bits(high | u64::from(address.to_bits())))
 }
 
-/// The IPv4 address that a derived MAC contains. `None` for other MACs.
+/// Returns the IPv4 address that a derived MAC contains. `None` for other MACs.
 pub(crate) fn encoded_address(mac: Mac) -> Option<Ipv4Addr> {
     let Mac([_, _, a, b, c, d]) = mac;
     let address = Ipv4Addr::new(a, b, c, d);
     (derived_mac(IpAddr::V4(address)) == Some(mac)).then_some(address)
 }
 
-/// The first two bytes of MACs that follow from addresses.
+/// The first two bytes of every derived MAC.
 pub(crate) const DERIVED_MAC_HIGH: u16 = 0x0a58;

@@ -1,13 +1,19 @@
-//! Location prefixes: the node that a routed packet of a plain domain has to go to, in as few prefixes as possible.
+//! Computes *location prefixes*: a small routing table that maps each destination address of a
+//! router to the node that has it.
 //!
-//! Each address of a router's domain is in one of three states:
+//! With these prefixes, a node needs one flow for a whole block of remote pods, not one for each
+//! pod. They are used in plain domains, the simple networks that `topology/domain.rs` defines. The
+//! input is a set of [`Fact`]s, which put each address into one of three states:
 //!
-//! - *on a node*: a port there has it, and no route decides about it.
-//! - *routed*: a static route or a switched subnet decides about it.
-//! - *free*: no port has it, or a route discards its packets, so any node may drop them.
+//! - *on a node*: a port on that node has it, and its best route is a connected network.
+//! - *routed*: its best route is a static route or a switched subnet, so normal routing must see
+//!   it.
+//! - *free*: no port has it, or its best route discards packets. Such packets are dropped in the
+//!   end, so it does not matter which node receives them.
 //!
-//! A location prefix is the shortest aligned prefix that contains addresses on one node, and otherwise only free ones. An address that no network or
-//! route covers counts as free only near a port. Senders to other such addresses get an error from their own router.
+//! A location prefix is a shortest prefix that contains addresses on one node, and otherwise only
+//! free ones. An address that no network or route covers is free only if it is near a port (in the
+//! same /24 or /120). Senders to other such addresses get an ICMP error from their own node.
 //!
 //! ```text
 //!   10.0.0.0/24 connected      .0/25 ──▶ n1    (n1 has .3 and .9)
@@ -16,12 +22,15 @@
 //!   .200 on n1, .224/27 static
 //! ```
 //!
-//! The prefixes are derived from a binary trie. Each trie node has a summary of the part below it, for each decision that the routes above may make.
-//! So a changed address updates only the trie nodes on its path, and changes only prefixes on that path or next to it.
+//! The prefixes are read from a binary trie that is updated incrementally. A changed address
+//! affects only the trie nodes on its path, and only prefixes on that path or next to it.
 //!
-//! Invariants (tested): the result is a deterministic function of the facts. Every address on a node is covered by a prefix of that node, and by no
-//! other. No prefix contains an address that a static route decides about, or one that a port has although a route discards its packets.
-//! Must not: know why an address is where it is.
+//! Invariants (tested):
+//!
+//! - The result depends only on the set of facts.
+//! - Every address on a node is covered by a prefix of that node, and by no other.
+//! - No prefix contains a routed address, or the address of a port for which a route discards
+//!   packets.
 
 mod trie;
 
@@ -33,33 +42,34 @@ use uuid::Uuid;
 use self::trie::{Prefix, Trie};
 use crate::node::NodeName;
 
-/// A fact about the addresses of a router's domain.
+/// An input for the location prefixes: a route of the router, or the node of an address.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum Fact {
     /// A network is connected to the router.
     Connected(IpNet),
-    /// A static route decides about a prefix, and may forward its packets.
+    /// A static route for this prefix may forward packets.
     Static(IpNet),
-    /// A static route drops packets to a prefix, unless a longer one decides.
+    /// A static route drops packets to this prefix, unless a longer route matches.
     Discarded(IpNet),
-    /// A connected network is switched. Packets to it are routed as by a static route.
+    /// A connected network spans nodes, and its switch finds the port by MAC. It gets no location
+    /// prefixes, like the prefix of a static route.
     Switched(IpNet),
-    /// An address is on a node. The UUID is that of the port with the address.
+    /// An address is on a node. The UUID is that of the port that has it.
     At(IpAddr, NodeName, Uuid),
-    /// The same for an address with a host route, which counts as a connected network too.
+    /// Like `At`, for an address with a host route. It needs no `Connected` network around it.
     Host(IpAddr, NodeName, Uuid),
 }
 
-/// A change that follows from a fact.
+/// An effect of adding or removing a fact.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum LocationChange {
     /// A location prefix was added (`true`) or removed.
     Prefix(IpNet, NodeName, bool),
-    /// An address is in two places (`true`), or no longer.
+    /// Several ports now have this address (`true`), or no longer do.
     Double(IpAddr, bool),
 }
 
-/// The locations of one router's domain.
+/// The facts and location prefixes of one router.
 #[derive(Debug, Default)]
 pub(crate) struct Locations {
     ipv4: Trie<32>,
@@ -71,7 +81,7 @@ impl Locations {
         self.ipv4.is_empty() && self.ipv6.is_empty()
     }
 
-    /// Adds or removes a fact.
+    /// Adds or removes a fact, and returns the effects.
     pub(crate) fn change(&mut self, fact: &Fact, is_added: bool) -> Vec<LocationChange> {
         let network = match fact {
             Fact::Connected(network)

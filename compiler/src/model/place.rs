@@ -1,10 +1,8 @@
-//! Where ports and subnets are.
-//!
-//! Must not: list the nodes of a set; relations do.
+//! Types that describe on which nodes ports and subnets are, and how far a flood reaches.
 
 use crate::node::{NodeName, Ofport};
 
-/// Where a port is.
+/// The node and the OpenFlow port that a logical switch port is bound to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Place {
     pub(crate) node: NodeName,
@@ -13,25 +11,29 @@ pub(crate) struct Place {
     pub(crate) enforced_mtu: Option<u16>,
 }
 
-/// How a subnet is placed on the nodes.
+/// A distribution of a subnet's ports over the nodes that lets the router use fewer flows.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum SubnetPlacement {
-    /// All of its ports are on one node. The router's address in the subnet is located there.
+    /// All ports are on one node. The router's address in the subnet is then served by that node,
+    /// so one location prefix can cover the whole subnet.
     OneNode(NodeName),
-    /// A block that northd has reserved for pods of one node, none of which is attached.
+    /// A block of addresses that northd has reserved for the pods of one node. None is attached
+    /// yet.
     Vacant,
-    /// An IPv4 subnet on several nodes, in which the MAC of each port follows from its address. Routers compute the MAC, and the switch finds its port.
-    /// So every node needs one entry for each address, that of the MAC, and no location prefixes.
+    /// An IPv4 subnet that spans nodes, in which each port's MAC is derived from its IP address.
+    /// The router computes the destination MAC, and the switch looks it up. Every node needs one
+    /// flow for each port anyway, so the subnet gets no location prefixes.
     Switched,
 }
 
-/// The nodes that the floods of a switch reach.
+/// The nodes that receive the broadcast and multicast packets of a switch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum FloodReach {
     /// Only the sender's node.
     OwnNode,
-    /// All nodes with a port, by a group that they share.
+    /// All nodes with a port of the switch. They share one OpenFlow group that lists them all.
     SharedList,
-    /// The same nodes, by a group for each of them. It leaves out those on the same physical network.
+    /// The same nodes, but each has its own OpenFlow group. This lets it leave out the nodes that
+    /// it reaches through a physical network.
     ListOfEachNode,
 }

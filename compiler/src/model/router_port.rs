@@ -1,6 +1,4 @@
-//! Ports of logical routers.
-//!
-//! Must not: know on which node a port is.
+//! The parsed form of logical router ports, and of their links to switches and other routers.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -9,7 +7,8 @@ use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::Mac;
 
-/// A port of a router, without its networks: these change more often, and few cells need them.
+/// A router port without its networks. The networks change more often and few cells need them, so
+/// leaving them out saves recomputation.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct RouterPort {
     pub(crate) name: Arc<str>,
@@ -32,33 +31,34 @@ pub(crate) struct ParsedRouterPort {
     pub(crate) name: Arc<str>,
     pub(crate) router: Uuid,
     pub(crate) mac: Mac,
-    /// Its own addresses, each with the prefix length of its network.
+    /// The port's first address in each connected network, with the network's prefix length.
     pub(crate) networks: Vec<IpNet>,
-    /// More addresses in the same networks.
+    /// Additional addresses in the same networks.
     pub(crate) secondary: Vec<IpNet>,
-    /// Its addresses without a network: the gateways of [`HostRoutes`]. Empty without these.
+    /// Addresses that belong to no network, and serve as the default gateway for ports with
+    /// [`HostRoutes`]. Empty unless the port has `options:weft-host-routes`.
     pub(crate) gateways: Vec<IpAddr>,
     pub(crate) link: Link,
-    /// True if only some nodes may host it.
+    /// True for a gateway port: one with `gateway_chassis` or `ha_chassis_group`.
     pub(crate) is_gateway: bool,
-    /// Maximum length of packets, in bytes of IP. `None` for any length.
+    /// Maximum length of IP packets in bytes, from `options:gateway_mtu`. `None` for any length.
     pub(crate) mtu: Option<u16>,
-    /// Table of the static routes for packets that enter by the port. `None` is the main one.
+    /// The route table for packets that enter the router by this port. `None` is the main table.
     pub(crate) route_table: Option<Arc<str>>,
 }
 
 /// The other end of a router port.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Link {
-    /// Nothing.
+    /// The port is not joined to anything.
     None,
-    /// A switch, by a port of it.
+    /// A port of a switch.
     Switch {
         /// The switch.
         switch: Uuid,
-        /// Its port.
+        /// The switch port of type `router`.
         port: Uuid,
-        /// Its port's name.
+        /// The name of that switch port.
         name: Arc<str>,
     },
     /// A port of another router.
@@ -70,7 +70,7 @@ pub(crate) enum Link {
     },
 }
 
-/// The router of a switch in a plain domain.
+/// The only router of a switch in a plain domain (see `topology/domain.rs`).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct PlainRouter {
     pub(crate) router: Uuid,
@@ -79,12 +79,13 @@ pub(crate) struct PlainRouter {
     pub(crate) mac: Mac,
 }
 
-/// The router port that routes each address of a switch by itself, unless it is in a subnet.
+/// The router port that has host routes to a switch. Each address of the switch that is in no
+/// connected network gets a route of its own (/32 or /128) through this port.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct HostRoutes {
     pub(crate) port: Uuid,
     pub(crate) router_port: Arc<RouterPort>,
-    /// True if a network is connected to the switch too.
+    /// True if the switch also has connected networks.
     pub(crate) has_subnets: bool,
 }
 

@@ -1,6 +1,4 @@
-//! Ports of logical switches.
-//!
-//! Must not: know on which node a port is.
+//! The parsed form of logical switch ports.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -11,7 +9,7 @@ use weft_expr::Mac;
 
 use super::address::Security;
 
-/// A port of a switch: an interface or a physical network, with the addresses that it owns.
+/// A switch port for an interface or a physical network, with its MACs and IP addresses.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct SwitchPort {
     pub(crate) name: Arc<str>,
@@ -22,25 +20,26 @@ pub(crate) struct SwitchPort {
     pub(crate) takes_unknown: bool,
     /// Empty if port security is off.
     pub(crate) security: Vec<Security>,
-    /// True for the port of a node's host.
+    /// True for the port that connects a node's own network stack, its *host*, to the cluster.
     pub(crate) is_host: bool,
-    /// How this host is probed. `None` if it is not.
+    /// How the controller probes this host. `None` if it does not.
     pub(crate) probes: Option<Arc<ProbeOptions>>,
-    /// The only networks that it communicates with. `None` means no limit.
+    /// The only networks that the port may exchange packets with (`options:weft-peers`). `None`
+    /// means no limit.
     pub(crate) peers: Option<Vec<IpNet>>,
-    /// Those of `peers` that it only answers.
+    /// The networks among `peers` to which the port may only send replies (`options:weft-askers`).
     pub(crate) askers: Vec<IpNet>,
 }
 
 impl SwitchPort {
-    /// Every IP address it has.
+    /// Returns each IP address of the port, with its MAC.
     pub(crate) fn ips(&self) -> impl Iterator<Item = (Mac, IpAddr)> + '_ {
         self.addresses
             .iter()
             .flat_map(|(mac, ips)| ips.iter().map(move |ip| (*mac, *ip)))
     }
 
-    /// Returns true if it can send from any IP address.
+    /// Returns true if port security lets the port send from any IP address.
     pub(crate) fn is_unguarded(&self) -> bool {
         self.security.is_empty() || self.security.iter().any(|entry| entry.networks.is_empty())
     }
@@ -66,13 +65,14 @@ impl ProbeOptions {
     }
 }
 
-/// A port of a switch, parsed from its row.
+/// A switch port as its row describes it, before conflicts with other ports are resolved.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct ParsedSwitchPort {
     pub(crate) kind: PortKind,
-    /// True if an element of `addresses` is a MAC and nothing else.
+    /// True if an element of `addresses` has a MAC without IP addresses.
     pub(crate) has_bare_mac: bool,
-    /// The port as it is if no other one disputes its addresses.
+    /// The port with all addresses that it claims. It loses those that another port also claims
+    /// with higher precedence.
     pub(crate) claimed: Arc<SwitchPort>,
 }
 
@@ -81,18 +81,19 @@ pub(crate) struct ParsedSwitchPort {
 pub(crate) enum PortKind {
     /// An interface on some node.
     Interface,
-    /// The switch's side of a router port.
+    /// A port of type `router`, which joins the switch to a router port.
     Router,
-    /// A physical network, on every node that has it.
+    /// A port of type `localnet`, which joins the switch to a physical network.
     Localnet,
 }
 
-/// Place of a nested port: on another port's interface, in a VLAN of its own.
+/// The attachment of a nested port, which shares the interface of a parent port. A VLAN tag
+/// separates its frames from those of the parent.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Nest {
-    /// The other port's name.
+    /// Name of the parent port.
     pub(crate) parent: Arc<str>,
-    /// 1 to 4095.
+    /// The VLAN ID, 1 to 4095.
     pub(crate) tag: u16,
 }
 

@@ -1,13 +1,11 @@
-//! Settings of rows that have no effect.
-//!
-//! Must not: know which settings these are; the schema has the table.
+//! Columns and options that a row sets, but that weft does not implement. They cause a warning.
 
 use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_schema::nb::support::Unserved;
 
-/// The settings of one row that have no effect. At least one.
+/// The unimplemented settings of one row. There is at least one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct UnservedSettings {
     pub(crate) row: Uuid,

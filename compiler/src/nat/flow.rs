@@ -1,4 +1,5 @@
-//! A translation of a router that is on one node alone.
+//! The flows of one NAT rule, which maps *inside* addresses to an *outside* address. NAT needs
+//! connection tracking, so it works only on a router that runs on a single node.
 //!
 //! ```text
 //!   from outside   lr_in_unsnat   to the outside address     ct_snat            an answer: to the inside host
@@ -8,15 +9,18 @@
 //!                  lr_out_snat    from the inside prefix     ct_snat(outside)
 //! ```
 //!
-//! Destinations and sources have a zone each, because a packet between inside hosts that uses an outside address has both translated.
+//! DNAT and SNAT use separate conntrack zones, because one packet can need both. That happens when
+//! an inside host connects to the outside address of another inside host (hairpin).
 //!
-//! If an answer belongs to a connection that either zone knows, its source is not translated. The connection began without such a translation, so the
-//! client would not recognise another address. The second zone overwrites the result of the first one, so `reg9[5]` keeps it.
+//! The SNAT rule must not apply to the replies of an incoming connection, because the client would
+//! not recognize another source. A packet counts as a reply if either zone says so. The look-up in
+//! the second zone overwrites the result of the first, so `reg9[5]` saves that result.
 //!
-//! On a router with a gateway port, sources are translated in two cases: if the packet leaves by that port, and if it goes from inside to an outside
-//! address (`reg9[4]`). In OVN such packets leave the port and come in again.
+//! On a router with a gateway port, SNAT applies in two cases: to packets that leave by that port,
+//! and to hairpin packets (`reg9[4]`). In OVN, those leave by the port and come in again.
 //!
-//! Must not: answer ARP or ND for an outside address that is in no connected network. Its packets are routed to the router.
+//! Must not: answer ARP or ND for an outside address that is in no connected network. Other routers
+//! reach such an address by a route.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -61,7 +65,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
             };
             let is_outward = side == crate::route::model::Side::Source;
             if is_outward && read.of_destinations && !read.is_stateless {
-                // The row adds an address for incoming connections. The inside host keeps its other address for outgoing ones.
+                // A second outside address for the same inside host is valid for incoming
+                // connections. Only its SNAT part conflicts, so drop that part and keep the row.
                 let message = format!(
                     "connections from {claimed} already get their source from row {holder}; this row translates only connections to it"
                 );
@@ -102,7 +107,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
     announce::translated(reader, draft, (read.router, read.external), Translated::Nat);
 }
 
-/// A diagnostic about a row that has an effect nevertheless.
+/// Returns a diagnostic for a row that is still partly in effect.
 fn remark(row: &nb::Nat, nat: &Nat, column: &'static str, message: String) -> Diagnostic {
     Diagnostic {
         table: "NAT",
@@ -113,7 +118,8 @@ fn remark(row: &nb::Nat, nat: &Nat, column: &'static str, message: String) -> Di
     }
 }
 
-/// The gateway port by which translated packets leave. `None` for any port, if the router is on its node by `options:chassis`.
+/// Returns the name of the gateway port by which translated packets leave. `None` means any port,
+/// for a router that `options:chassis` binds to its node.
 fn gateway_port(
     reader: &mut Reader<'_>,
     row: &nb::Nat,
@@ -148,7 +154,7 @@ fn gateway_port(
     })
 }
 
-/// The addresses to which a translation is limited, or which it excludes.
+/// Returns the members of the rule's allowed or exempted address set that are of the rule's family.
 fn others(reader: &mut Reader<'_>, nat: &Nat) -> Vec<IpNet> {
     let (Others::Only(set) | Others::AllBut(set)) = nat.others else {
         return Vec::new();
@@ -169,7 +175,7 @@ fn translate(
     condition: Option<(Expr, u16)>,
 ) {
     let router = Datapath::One(DatapathRef::router(nat.router));
-    // The router is on one node, and so are its flows.
+    // The draft narrows this scope to the router's node.
     let scope = Scope::On {
         nodes: NodeSet::Domain(nat.router),
         except: None,
@@ -181,8 +187,8 @@ fn translate(
         ports,
     };
     let outside = || destined_to(IpNet::from(nat.external));
-    // Packets to the outside address. From the gateway port they keep their source. From inside, the sender needs an outside address too, or the
-    // answer would not pass the router.
+    // Adds a flow for packets to the outside address. Those that do not come from the gateway port
+    // are hairpin packets, and are marked for SNAT. Otherwise the reply would bypass the router.
     let mut inwards = |stage, priority: u16, matches: Expr, action: Vec<Action>| {
         let Some(gateway) = gateway else {
             add(stage, priority, matches, action);
@@ -206,7 +212,8 @@ fn translate(
             (None, Others::All | Others::AllBut(_)) => matches,
             (Some((condition, _)), Others::Only(_)) => matches & condition.clone() & others(),
             (Some((condition, _)), Others::All) => matches & condition.clone(),
-            // Another row may match them.
+            // Exclude the exempted hosts in the match, so that a rule with a lower priority can
+            // still apply.
             (Some((condition, _)), Others::AllBut(_)) => matches & condition.clone() & !others(),
         }
     };
@@ -271,7 +278,8 @@ fn translate(
     }
 }
 
-/// Keeps connections that begin outside and go to an inside address itself, so that their answers keep their source. Every translation takes precedence.
+/// Commits incoming connections that go directly to an inside address. Their replies are then
+/// recognized, and keep their source. The priority is below that of every translation.
 fn keep_incoming(
     mut add: impl FnMut(Stage, u16, Expr, Vec<Action>),
     inside: IpNet,
@@ -289,7 +297,8 @@ fn keep_incoming(
     add(Stage::LrOutSnat, 1, matches, vec![keep, Action::next()]);
 }
 
-/// Restores the outside address of answers from an inside address.
+/// Adds the flows that revert DNAT for the packets in `matches`, so that replies get the outside
+/// address as their source.
 pub(crate) fn answer_back(
     mut add: impl FnMut(Stage, u16, Expr, Vec<Action>),
     priority: u16,
@@ -307,7 +316,7 @@ pub(crate) fn answer_back(
     add(stage, priority.saturating_add(1), answers, marked);
 }
 
-/// Matches packets that conntrack has not found to be answers.
+/// Matches packets that neither conntrack zone has recognized as replies.
 fn begins() -> Expr {
     Symbol::CtState.is(Constant::masked(0, REPLY)) & is_answer().is(0)
 }
@@ -355,12 +364,13 @@ pub(crate) fn answer_on(
     gateway::answer(reader, draft, &router_port, switch, askers, external);
 }
 
-/// Priorities of rows with a condition. They are above all rows without one, two for each, up to those of the router's load balancers. Rows from
-/// 32,370 up share one.
+/// Range of priorities for rules with a condition. It lies above the rules without one, and below
+/// the router's load balancers. Each `priority` of a row takes two, so values from 32,370 up are
+/// equal.
 const FIRST_CONDITIONAL: u16 = 260;
 const LAST_CONDITIONAL: u16 = 65_000;
 
-/// The bit of `ct_state` for an answer. Untracked packets do not have it.
+/// The bit of `ct_state` for a reply. Untracked packets do not have it.
 const REPLY: u128 = 1 << 3;
 /// The bit of `ct_state` for a translated destination.
 const DNAT: u128 = 1 << 7;

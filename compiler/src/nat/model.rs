@@ -1,6 +1,7 @@
-//! Address translations of routers.
+//! The parsed form of a `NAT` row.
 //!
-//! Must not: know the node of a router.
+//! A row maps *inside* addresses (`logical_ip`) to one *outside* address (`external_ip`). SNAT
+//! rewrites the source of outgoing connections, and DNAT the destination of incoming ones.
 
 use std::net::IpAddr;
 
@@ -14,29 +15,30 @@ use crate::route::model::Side;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Nat {
     pub(crate) router: Uuid,
-    /// The address that is seen outside.
+    /// The outside address.
     pub(crate) external: IpAddr,
     /// The inside addresses. If destinations are translated, this is a single address.
     pub(crate) logical: IpNet,
-    /// `snat`, `dnat_and_snat`
+    /// True for the types `snat` and `dnat_and_snat`.
     pub(crate) of_sources: bool,
-    /// `dnat`, `dnat_and_snat`
+    /// True for the types `dnat` and `dnat_and_snat`.
     pub(crate) of_destinations: bool,
-    /// First and last port for translated sources.
+    /// First and last port that SNAT may choose as the source port. `None` for any.
     pub(crate) ports: Option<(u16, u16)>,
-    /// First and last port for translated destinations.
+    /// First and last port that DNAT may choose as the destination port. `None` keeps the port.
     pub(crate) inside_ports: Option<(u16, u16)>,
     /// True if each packet is translated by itself, without connection tracking.
     pub(crate) is_stateless: bool,
-    /// The hosts outside for which the translation holds.
+    /// The remote hosts to which the rule applies.
     pub(crate) others: Others,
     /// An additional match, and the row's priority. Rows with a higher priority are matched first, and rows without a condition last.
     pub(crate) condition: Option<(Expr, u16)>,
 }
 
 impl Nat {
-    /// Addresses that no other translation of the router may match: the outside address for destinations, the inside ones for sources. A translation
-    /// with a condition shares both.
+    /// Returns the addresses that this rule needs for itself, because a second rule for them would
+    /// be ambiguous: the outside address for DNAT, and the inside prefix for SNAT. A rule with a
+    /// condition claims nothing, because its priority orders it.
     pub(crate) fn claims(&self) -> Vec<(Side, IpNet)> {
         if self.condition.is_some() {
             return Vec::new();
@@ -49,13 +51,14 @@ impl Nat {
     }
 }
 
-/// A limit on the hosts outside: destinations of outgoing packets, sources of incoming ones. Contains the UUID of an address set, not its addresses.
+/// A filter on the remote end of a connection: the destination of outgoing packets, and the source
+/// of incoming ones. The UUID is that of an `Address_Set` row.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Others {
     /// Every address.
     All,
-    /// Only those in this set.
+    /// Only the addresses in this set (`allowed_ext_ips`).
     Only(Uuid),
-    /// Every address except those in this set.
+    /// Every address except those in this set (`exempted_ext_ips`).
     AllBut(Uuid),
 }

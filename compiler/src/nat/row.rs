@@ -1,4 +1,5 @@
-//! Address translations of routers: parsing their rows.
+//! Parses and validates `NAT` rows. Each rule claims its addresses here, and `flow.rs` reports the
+//! rules that lose a claim.
 //!
 //! Must not: ignore a part of a row. If one part is not supported, the whole row has no effect.
 
@@ -107,7 +108,7 @@ fn read(row: &nb::Nat, router: Uuid) -> Result<Nat, (&'static str, String)> {
             Some((matches, u16::try_from(row.priority).unwrap_or(0)))
         }
     };
-    // As in OVN, other types ignore the option.
+    // As in OVN, `stateless` has an effect only on the type `dnat_and_snat`.
     let is_stateless = of_sources && of_destinations && keys::is_true(&row.options, "stateless");
     let others = match (row.allowed_ext_ips, row.exempted_ext_ips) {
         (None, None) => Others::All,

@@ -44,7 +44,8 @@ impl PortKey {
     pub const ELSEWHERE: PortKey = PortKey(FIRST_MULTICAST_KEY + 1);
     /// Key of the group [`UNKNOWN`](super::UNKNOWN).
     pub const UNKNOWN: PortKey = PortKey(FIRST_MULTICAST_KEY + 2);
-    /// Key for copies of ARP and ND messages, from which the nodes of routers learn.
+    /// Key of the group that carries copies of ARP and ND messages to the nodes of a switch's
+    /// routers, which learn the MACs of neighbours from them.
     pub(crate) const LEARNERS: PortKey = PortKey(FIRST_MULTICAST_KEY + 3);
 
     /// Returns the key of a port. `None` if `key` is 0 or belongs to a multicast group.
@@ -65,8 +66,8 @@ impl PortKey {
 
 /// Number of an OpenFlow group.
 ///
-/// A multicast group has a number below 2^27: the key of its switch times 8, plus 0 to 3 for the kind of group. Groups of load balancers have the
-/// numbers from 2^27 on.
+/// A multicast group has a number below 2^27: the key of its switch times 8, plus 0 to 4 for the
+/// kind of group. Groups of load balancers have the numbers from 2^27 on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct GroupId(u32);
 
@@ -95,7 +96,7 @@ impl GroupId {
         GroupId((datapath.get() << 3) | 3)
     }
 
-    /// The group of other nodes that learn the neighbours on a switch.
+    /// The group that sends to the other nodes on which a router of the switch learns neighbours.
     pub(crate) const fn learners(datapath: DatapathKey) -> GroupId {
         GroupId((datapath.get() << 3) | 4)
     }

@@ -1,4 +1,5 @@
-//! Use of the OpenFlow registers, bit by bit. Where OVN has a register for the same purpose, it is the same one.
+//! The layout of the OpenFlow registers, which carry a packet's state from table to table. Where
+//! OVN has a register for the same purpose, weft uses the same one.
 //!
 //! Must not: omit a register that flows use.
 

@@ -1,4 +1,4 @@
-//! Use of the conntrack zones.
+//! The layout of conntrack zones. A zone is a separate table of tracked connections on a node.
 //!
 //! A port's zone is its OpenFlow port number. So ports need no allocation of zones, and flows read the zone from a register.
 //!
@@ -48,8 +48,9 @@ pub const HOSTS: Zones = Zones {
     job: "translate the source of packets that the node's host sends to load balancers: one to the host's own address, one to the masquerade address",
 };
 
-/// Returns the zone in which the switches or routers of all nodes translate the source of packets from a node's host. Switches translate to the host's own
-/// address, and routers to the masquerade address. There are two zones, because a packet may need both translations.
+/// Returns the zone in which datapaths of this kind translate the source of packets from a node's
+/// host. Switches translate to the host's own address, and routers to the masquerade address. The
+/// zones differ because one packet may need both translations.
 #[must_use]
 pub const fn of_hosts(kind: DatapathKind) -> u16 {
     match kind {
@@ -58,8 +59,9 @@ pub const fn of_hosts(kind: DatapathKind) -> u16 {
     }
 }
 
-/// Returns the zone in which a router translates destinations or sources. `number` is the router's, from 1. Returns `None` if it is above
-/// [`TRANSLATING_ROUTERS`]. There are two zones, because a packet may need both translations.
+/// Returns the zone in which a router translates destinations or sources. The zones differ because
+/// one packet may need both translations. `number` is the router's zone number, from 1 to
+/// [`TRANSLATING_ROUTERS`]. Returns `None` for other numbers.
 #[must_use]
 pub fn of_router(number: u32, side: NatSide) -> Option<u16> {
     if !(1..=TRANSLATING_ROUTERS).contains(&number) {

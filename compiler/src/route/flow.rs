@@ -1,27 +1,29 @@
-//! A static route, and how the router uses its next hop.
+//! The flows of a static route. They choose the egress port and the next hop's IP address. A later
+//! stage finds the next hop's MAC.
 //!
-//! Routes of a router for the same prefix are a group, which shares the packets. The first route (by UUID) has the flow that chooses one of them by
-//! number, and each route has a flow for its own number.
+//! Routes with the same prefix P form an equal-cost *group* (ECMP), and are numbered by UUID. The
+//! first route has the flow that selects a number, and each route has a flow for its own number:
 //!
 //! ```text
 //!   lr_in_ip_routing       ip4.dst == P                                        reg8[0..15] = G; reg8[16..31] = select(0, 1);
 //!   lr_in_ip_routing_ecmp  reg8[0..15] == G && reg8[16..31] == 1 && ip4.dst == P    out of a port, to a next hop
 //! ```
 //!
-//! If a port R of the router has a route table, each static route also matches the number T of its own table. Packets without a number get it first:
+//! If a port R of the router selects a route table, every static route also matches the number T of
+//! its own table. A packet from R gets that number first:
 //!
 //! ```text
 //!   lr_in_ip_routing       inport == R && reg7 == 0                            reg7 = T; next(this same stage)
 //! ```
 //!
-//! G is the priority. With the prefix it identifies the group, so the group needs no number of its own. The switch chooses by a hash over addresses,
-//! protocol and ports, without an OpenFlow group. An additional next hop changes few choices.
+//! The group's ID G is the priority of its routes. Together with the prefix that is unique, so no
+//! ID has to be allocated. `select` hashes addresses, protocol and ports, and needs no OpenFlow
+//! group. A new next hop moves only a few connections.
 //!
-//! A route for one node alone (`options:weft-node`) is on that node only, and is matched after all others of its length. Its packets leave the cluster
-//! through the node's own host. Packets from that host which would return to it are dropped, so that they do not loop. Load-balanced packets are an
-//! exception ([`host`]).
-//!
-//! Must not: resolve the next hop; the port with the address does.
+//! A route with `options:weft-node` exists only on that node, and has the lowest priority among
+//! routes of its length. It sends packets out of the cluster through the node's own host. A packet
+//! that came from this host and would return to it is dropped, to prevent a loop. Load-balanced
+//! packets are exempt ([`host`]).
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -92,7 +94,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, route: Uuid) {
         return;
     }
     let (group, number) = (Symbol::Reg8.bits(0, 15), Symbol::Reg8.bits(16, 31));
-    // Never 0, which stands for no choice.
+    // A priority is never 0, which in the register means that no group was chosen.
     let name = priority;
     if position == 0 {
         let choose = vec![group.set(name), Action::select(number, count)];
@@ -103,7 +105,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, route: Uuid) {
     add(Stage::LrInIpRoutingEcmp, 100, chosen, actions);
 }
 
-/// The packets that a route applies to. `None` if its table has no number.
+/// Returns the match for the packets that a route applies to. `None` if its table has no number.
 fn packets(reader: &mut Reader<'_>, route: &Route) -> Option<Expr> {
     let matches = match route.side {
         Side::Destination => destined_to(route.prefix),
@@ -183,7 +185,8 @@ fn compile_for_one_node(
     }
 }
 
-/// The actions of a route, and the maximum packet length of its port. They drop the packet if the port does not exist.
+/// Returns the actions of a route, and the MTU of its egress port. The actions drop the packet if
+/// the route discards, or if the port does not exist.
 fn way(reader: &mut Reader<'_>, route: &Route) -> (Vec<Action>, Option<u16>) {
     let Some(hop) = &route.next_hop else {
         return (vec![Action::Drop], None);
@@ -194,7 +197,8 @@ fn way(reader: &mut Reader<'_>, route: &Route) -> (Vec<Action>, Option<u16>) {
     }
 }
 
-/// Replaces the last action of a route, which has been chosen in an earlier stage, with that of [`check_or_skip`].
+/// Adapts a route's actions to the stage `lr_in_ip_routing_ecmp`. From there, `next` leads to the
+/// MTU check, which a port without an MTU has to skip.
 fn continue_after_choice(actions: &mut [Action], mtu: Option<u16>) {
     if let Some(last) = actions.last_mut().filter(|last| **last == Action::next()) {
         *last = check_or_skip(mtu);

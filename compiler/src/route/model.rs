@@ -1,6 +1,4 @@
-//! Static routes.
-//!
-//! Must not: choose between routes.
+//! The parsed form of a `Logical_Router_Static_Route` row.
 
 use std::net::IpAddr;
 
@@ -24,7 +22,8 @@ pub(crate) struct Route {
 }
 
 impl Route {
-    /// A row that stands for the route's table.
+    /// Returns a UUID that identifies the route's table: the router's for the main table, and
+    /// otherwise that of the table's first port.
     pub(crate) const fn table_row(&self) -> Uuid {
         match self.table {
             RouteTable::Only | RouteTable::Main => self.router,
@@ -36,11 +35,11 @@ impl Route {
 /// The route table of a route. It applies to packets that entered the router by a port with the same table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum RouteTable {
-    /// The main one, which applies to all packets, because no port of the router has another table.
+    /// The main table of a router on which no port selects a table. Flows need not match the table.
     Only,
-    /// The main one, which applies to packets from ports without a table.
+    /// The main table of a router that has others too. It applies to ports without a table.
     Main,
-    /// The table of this router port. If several ports have the table, this is the first one.
+    /// A named table, identified by the first router port that selects it.
     Of(Uuid),
 }
 

@@ -1,12 +1,13 @@
-//! Static routes: parsing their rows.
+//! Parses static routes, and finds the router port that leads to each next hop.
 //!
-//! Routes of one table for the same prefix, by the same side of a packet, are a group: they are several next hops. A route for one node alone
-//! (`options:weft-node`) is in no group.
+//! Routes with the same table, prefix and `policy` (by source or by destination) form a *group* of
+//! equal-cost next hops (ECMP). A route that only one node uses (`options:weft-node`) is in no
+//! group.
 //!
-//! A packet that enters the router by a port with `options:route_table` is routed by the routes with the same `route_table` and by no others. Connected
-//! networks apply to every packet.
+//! If a packet enters the router by a port with `options:route_table`, only the static routes with
+//! the same `route_table` apply to it. Connected networks apply to every packet.
 //!
-//! Must not: choose between routes; priorities and the location table do.
+//! This file does not choose between routes. The priorities of their flows do that.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -38,7 +39,7 @@ fn diagnostic(
     }
 }
 
-/// Parses a row, and adds the route to those of its router with the same prefix, next hop or port.
+/// Parses a row, and indexes the route by its group, its next hop and its router port.
 pub(crate) fn parse(reader: &mut Reader<'_>, route: Uuid) -> Option<Arc<Route>> {
     let row = reader.read(cell::RouteRow(route)).cloned()?;
     let router = reader.first(cell::RoutersOfRoute(route))?;
@@ -71,14 +72,18 @@ pub(crate) fn parse(reader: &mut Reader<'_>, route: Uuid) -> Option<Arc<Route>> 
     }
 }
 
-/// Returns true if a route applies to every packet to its prefix.
+/// Returns true if a route applies to every packet to its prefix, regardless of source, node and
+/// ingress port.
 fn is_for_all(route: &Route) -> bool {
     route.side == Side::Destination && route.node.is_none() && route.table == RouteTable::Only
 }
 
-/// Puts the prefix of a route among those that its router does not find by location.
+/// Tells the computation of location prefixes about a route. These prefixes send packets straight
+/// to the node of their destination and override all routes, so they must leave out routed
+/// addresses.
 ///
-/// A route that discards is final only if it applies to every packet, and no longer route applies to some only: that one is matched before it.
+/// They may cover a prefix if its packets are certain to be discarded. That requires a discarding
+/// route for all packets, and no longer route for only some packets, which would be matched first.
 pub(crate) fn static_prefix(reader: &mut Reader<'_>, route: Uuid) {
     let Some(read) = reader.read(cell::Route(route)).cloned() else {
         return;
@@ -97,7 +102,7 @@ pub(crate) fn static_prefix(reader: &mut Reader<'_>, route: Uuid) {
     } else {
         let prefix = match read.side {
             Side::Destination => prefix,
-            // Packets to anywhere may have such a source.
+            // A route by source can apply to any destination.
             Side::Source => everywhere(prefix),
         };
         reader.put(cell::StaticPrefixes(router), prefix);
@@ -106,7 +111,7 @@ pub(crate) fn static_prefix(reader: &mut Reader<'_>, route: Uuid) {
     reader.contribute(Contribution::Fact(router, fact));
 }
 
-/// The prefix of length 0 of the same family.
+/// Returns the prefix of length 0 in the same family.
 fn everywhere(prefix: IpNet) -> IpNet {
     match prefix {
         IpNet::V4(_) => IpNet::V4(Ipv4Net::default()),
@@ -197,7 +202,8 @@ fn table(
     })
 }
 
-/// The router and the port that `output_port` names. As in OVN, the route belongs to this router, even if another one lists it.
+/// Returns the router and the port that `output_port` names. As in OVN, the route then belongs to
+/// this router, even if another one lists it.
 fn output_port(
     reader: &mut Reader<'_>,
     row: &nb::LogicalRouterStaticRoute,
@@ -214,7 +220,8 @@ fn output_port(
     })
 }
 
-/// The router port with the longest network that holds the next hop.
+/// Returns the router port that leads to a next hop: the one with the most specific network that
+/// contains it, or else one with a host route to it.
 fn port_to(
     reader: &mut Reader<'_>,
     router: Uuid,

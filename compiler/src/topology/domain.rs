@@ -1,10 +1,16 @@
-//! Joined datapaths, the subnets of a switch, and plain domains.
+//! Finds the domains of the network, and decides which of them are plain.
 //!
-//! A *domain* is a connected component of the graph of switches and routers, with router ports as edges. A *plain* domain has one router, and its
-//! switches have no other router. Each address is listed by one port, and the place follows from the address. No port limits the length of packets, and no
-//! route that applies to some packets only (by source, route table or node) takes precedence over a connected network.
+//! A *domain* is a set of switches and routers (*datapaths*) that router ports join: a connected
+//! component of their graph. A domain is *plain* if the destination address alone determines the
+//! node of a routed packet. Nodes then need only a few address prefixes for each other node
+//! (`model/location.rs`), instead of flows for each remote port. All of these must hold:
 //!
-//! Must not: make flows.
+//! - The domain has exactly one router, which runs on every node and has one port on each switch.
+//! - No router port has an MTU or a static MAC binding, and no two connected networks overlap.
+//! - No switch has a physical network, or hosts with addresses that no port lists.
+//! - No two ports have the same IP address.
+//! - No route for only some packets (by source, route table or node) has a longer prefix than one
+//!   of the connected networks.
 
 use std::cmp::Reverse;
 use std::net::IpAddr;
@@ -20,7 +26,7 @@ use super::residence::chassis;
 use crate::cell::{self, ConnectedNetwork, Joined, Reader};
 use crate::model::{Link, PlainRouter};
 
-/// The component that each joined datapath is in. A component is named by its lowest datapath.
+/// Maps each datapath with a link to its domain. A domain is named by the lowest UUID in it.
 pub(crate) fn components(reader: &mut Reader<'_>) -> Arc<FxHashMap<Uuid, Uuid>> {
     let mut graph = UnGraphMap::<Uuid, ()>::new();
     for Joined(left, right) in reader.each(cell::Links) {
@@ -41,20 +47,20 @@ pub(crate) fn components(reader: &mut Reader<'_>) -> Arc<FxHashMap<Uuid, Uuid>> 
     Arc::new(components)
 }
 
-/// The component that a datapath is in. A datapath that is joined to nothing is a component of its own.
+/// Returns the name of a datapath's domain. A datapath without links is a domain of its own.
 pub(crate) fn component(reader: &mut Reader<'_>, datapath: Uuid) -> Uuid {
     let components = reader.read(cell::Components);
     let component = components.and_then(|components| components.get(&datapath));
     component.copied().unwrap_or(datapath)
 }
 
-/// The nodes with a port of the domain that a datapath is in.
+/// Returns the relation with the nodes that hold a port in a datapath's domain.
 pub(crate) fn nodes_of_domain(reader: &mut Reader<'_>, datapath: Uuid) -> cell::NodesOfDomain {
     let component = reader.read(cell::Component(datapath)).copied();
     cell::NodesOfDomain(component.unwrap_or(datapath))
 }
 
-/// The networks that are connected to a switch, longest first.
+/// Returns the networks that router ports connect to a switch, longest prefix first.
 pub(crate) fn subnets(reader: &mut Reader<'_>, switch: Uuid) -> Arc<Vec<ConnectedNetwork>> {
     let mut subnets = Vec::new();
     for port in reader.members(cell::RouterPortsOn(switch)) {
@@ -68,7 +74,7 @@ pub(crate) fn subnets(reader: &mut Reader<'_>, switch: Uuid) -> Arc<Vec<Connecte
     Arc::new(subnets)
 }
 
-/// The longest network of a switch that an address is in.
+/// Returns the most specific network of a switch that contains `address`.
 pub(crate) fn subnet_of(
     reader: &mut Reader<'_>,
     switch: Uuid,
@@ -79,7 +85,8 @@ pub(crate) fn subnet_of(
     subnet.copied()
 }
 
-/// Returns true if the domain of a router has the shape of a plain one.
+/// Returns true if a router and its ports allow a plain domain. [`plain`] also checks the addresses
+/// and routes.
 pub(crate) fn plain_shape(reader: &mut Reader<'_>, router: Uuid) -> bool {
     if !reader.options().plain_path {
         return false;
@@ -88,7 +95,9 @@ pub(crate) fn plain_shape(reader: &mut Reader<'_>, router: Uuid) -> bool {
     row.is_some_and(|row| chassis(row).is_none()) && reader.is_empty(cell::IrregularPorts(router))
 }
 
-/// Records a router port that prevents a plain domain. Each port is checked alone, because a router has one for every namespace.
+/// Adds a router port to `IrregularPorts` if it prevents a plain domain. Each port has its own
+/// cell, because a router has one port for each namespace, and a new one must not recheck the
+/// others.
 pub(crate) fn port_shape(reader: &mut Reader<'_>, uuid: Uuid) {
     let Some(port) = reader.read(cell::ParsedRouterPort(uuid)).cloned() else {
         return;
@@ -96,7 +105,8 @@ pub(crate) fn port_shape(reader: &mut Reader<'_>, uuid: Uuid) {
     let is_irregular = match port.link {
         Link::None => false,
         Link::Router { .. } => true,
-        // On the plain path no stage checks the length limit of the egress port, or resolves a next hop.
+        // Packets in a plain domain skip the stages that check the egress port's MTU and resolve
+        // next hops.
         Link::Switch { switch, .. } => {
             port.is_gateway
                 || port.mtu.is_some()
@@ -138,7 +148,8 @@ pub(crate) fn plain(reader: &mut Reader<'_>, router: Uuid) -> bool {
         && !is_overruled(reader, router)
 }
 
-/// Returns true if a route for only some packets is longer than a connected network. Then the destination alone does not decide a packet's path.
+/// Returns true if a route for only some packets has a longer prefix than a connected network. It
+/// could win over that network, and then the destination alone would not determine the path.
 fn is_overruled(reader: &mut Reader<'_>, router: Uuid) -> bool {
     let routes = reader.members(cell::PartialRoutes(router));
     if routes.is_empty() {
@@ -148,7 +159,7 @@ fn is_overruled(reader: &mut Reader<'_>, router: Uuid) -> bool {
     sizes.any(|size| routes.iter().any(|route| is_longer(route, size)))
 }
 
-/// The router of a switch, if the switch is in a plain domain.
+/// Returns the router of a switch, or `None` if the switch is not in a plain domain.
 pub(crate) fn plain_router(reader: &mut Reader<'_>, switch: Uuid) -> Option<Arc<PlainRouter>> {
     let ports = reader.members(cell::RouterPortsOn(switch));
     let [port] = ports.as_slice() else {

@@ -1,6 +1,11 @@
-//! How far the floods of a switch reach: broadcast, multicast, and the search for a MAC.
+//! Decides which nodes receive the *floods* of a switch: broadcast, multicast, and unicast frames
+//! to a MAC that the sender's node does not know.
 //!
-//! Must not: hold the nodes of the switch, because every node's groups read the result.
+//! A flood sends one copy through the tunnel to each node with a port of the switch. Floods stay on
+//! the sender's node if the switch has multicast switched off, or spans too many nodes.
+//!
+//! Must not: put the list of nodes into the result. The groups of every node read it, and would all
+//! be recompiled whenever a node joins the switch.
 
 use uuid::Uuid;
 use weft_schema::internal::MULTICAST;
@@ -39,6 +44,6 @@ pub(crate) fn reach(reader: &mut Reader<'_>, switch: Uuid) -> Option<FloodReach>
     Some(FloodReach::SharedList)
 }
 
-/// Most nodes that a flood reaches. The actions of all copies have to fit into one flow of the
-/// datapath.
+/// Most nodes that a flood reaches. The actions for all copies have to fit into one flow of Open
+/// vSwitch's datapath.
 const NODES_MAX: usize = 800;

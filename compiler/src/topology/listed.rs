@@ -1,6 +1,7 @@
-//! Rows that more than one switch or router lists.
+//! Reports a port, route or NAT rule that more than one switch or router lists.
 //!
-//! Must not: choose among the listing rows; the engine's order of precedence does.
+//! The schema allows this, but the row can belong to only one of them: the first in the reader's
+//! order of precedence.
 
 use std::fmt::Display;
 
@@ -9,7 +10,8 @@ use uuid::Uuid;
 use crate::cell::{self, Reader, Relation};
 use crate::diagnostic::Diagnostic;
 
-/// Reports every switch or router that lists a row, except the one that it belongs to. `listers`: those that list it.
+/// Adds a diagnostic to each of `listers` except the first. `column` is their column that lists the
+/// row, and `what` describes the row in the message.
 pub(crate) fn listed_twice(
     reader: &mut Reader<'_>,
     listers: impl Relation<Member = Uuid> + Clone,

@@ -1,9 +1,11 @@
-//! The nodes of localnet ports: every node that is connected to the physical network and has a use for it.
+//! Finds the nodes on which a localnet port, which joins a switch to a physical network, is in use.
 //!
-//! The node's controller connects them (`ovn-bridge-mappings`), and reports the port of the node's bridge. A node uses only one localnet port of a
-//! switch. With two, it would have to forward packets between the networks.
+//! If a node maps that network to a bridge (`ovn-bridge-mappings`), the controller connects the
+//! bridge and reports the OpenFlow port of the connection, called a *plug*. The localnet port is in
+//! use on each node that has a plug and belongs to the switch's domain.
 //!
-//! Must not: read mappings; every connected port is mapped.
+//! A node uses at most one localnet port of a switch, the one with the lowest UUID. With two, it
+//! would have to forward packets between the physical networks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +18,7 @@ use crate::cell::{self, Reader};
 use crate::compilation::unit::Unit;
 use crate::node::{NodeName, Ofport};
 
-/// The nodes on which a localnet port is in use.
+/// Returns the nodes on which a localnet port is in use, each with the OpenFlow port of its plug.
 pub(crate) fn plugs(
     reader: &mut Reader<'_>,
     port: Uuid,
@@ -49,7 +51,8 @@ pub(crate) fn plugs(
         };
         reader.put(cell::NodesOfLocalnet(port), node.clone());
         reader.put(cell::Uplink(switch, node.clone()), port);
-        // A router on this node alone may have no other port of the switch there.
+        // The node may hold no other port of the switch, and be in the domain only for a router.
+        // Then nothing else demands the switch's multicast groups there.
         let groups = Unit::Groups(switch, node.clone());
         reader.demand(cell::PlacedUnit(groups));
         plugs.insert(node, ofport);
@@ -65,7 +68,7 @@ pub(crate) fn plugs(
     Some(Arc::new(plugs))
 }
 
-/// The first of these localnet ports that is connected on a node.
+/// Returns the first of these localnet ports that has a plug on `node`.
 fn first_plugged(reader: &mut Reader<'_>, node: &NodeName, ports: &[Arc<str>]) -> Option<Arc<str>> {
     let mut ports = ports.iter();
     let found = ports.find(|port| {

@@ -1,4 +1,4 @@
-//! Address sets by name, for matches such as `ip4.src == $partners`.
+//! Looks up `Address_Set` rows by name, for matches such as `ip4.src == $partners`.
 //!
 //! Must not: let a bad address affect the other members of its set.
 
@@ -13,7 +13,8 @@ use crate::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::model::address;
 
-/// Address sets for one computation. Each set that it looks up is recorded as read.
+/// Supplies the members of address sets to `weft_expr`. It reads through the reader, so the calling
+/// cell is recomputed when a set that it has used changes.
 pub(crate) struct NamedSets<'a, 'e>(RefCell<&'a mut Reader<'e>>);
 
 impl<'a, 'e> NamedSets<'a, 'e> {
@@ -31,13 +32,14 @@ impl Sets for NamedSets<'_, '_> {
         Some(addresses.filter_map(|text| constant(text, width)).collect())
     }
 
-    /// Always `None`: port groups contain switch ports, and this is for rows of routers.
+    /// Always returns `None`. These look-ups serve rows of routers, and port groups contain only
+    /// switch ports.
     fn port_group(&self, _name: &str) -> Option<Vec<Arc<str>>> {
         None
     }
 }
 
-/// Reports members of a set that are no addresses.
+/// Reports the first member of a set that is neither an IP prefix nor a MAC, and counts the others.
 pub(crate) fn check(reader: &mut Reader<'_>, set: Uuid) {
     let Some(row) = reader.read(cell::AddressSetRow(set)).cloned() else {
         return;
@@ -59,7 +61,8 @@ pub(crate) fn check(reader: &mut Reader<'_>, set: Uuid) {
     });
 }
 
-/// An address or prefix, if it is `width` bits wide.
+/// Parses a member of a set for a field of `width` bits: 32 for IPv4, 128 for IPv6, 48 for a MAC.
+/// Returns `None` if the text is invalid or of another kind.
 pub(crate) fn constant(text: &str, width: u8) -> Option<Constant> {
     if width == 48 {
         return address::parse_mac(text).ok().map(Constant::from);

@@ -1,6 +1,11 @@
-//! Switches with hosts that no port lists. Routers ask for their MACs, so the domain of such a switch is not plain.
+//! Detects switches that have *unlisted hosts*: hosts with an IP address that is in no port's
+//! `addresses`, such as virtual machines behind a port.
 //!
-//! Must not: assume such hosts only because port security is off. Most switches that are written by hand would leave the plain path.
+//! A router normally takes MACs from the rows. For unlisted hosts it has to send ARP and ND
+//! requests (`unit/neighbour.rs`), which rules out the shortcuts of a plain domain.
+//!
+//! Must not: assume such hosts only because port security is off. Most switches that are written by
+//! hand would then lose these shortcuts.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +21,8 @@ use crate::model::{Link, ParsedSwitchPort};
 use crate::node::NodeName;
 use crate::route::model::NextHop;
 
-/// Records a port with `unknown`, with a MAC that has no address, or with port security for more addresses than it lists.
+/// Records that the switch has unlisted hosts if this port suggests so. That is the case if it has
+/// `unknown`, a MAC without IP addresses, or port security that allows more than its own addresses.
 pub(super) fn of_port(reader: &mut Reader<'_>, uuid: Uuid, parsed: &ParsedSwitchPort) {
     let port = &parsed.claimed;
     let listed = || port.addresses.iter().flat_map(|(_, ips)| ips);
@@ -28,7 +34,7 @@ pub(super) fn of_port(reader: &mut Reader<'_>, uuid: Uuid, parsed: &ParsedSwitch
     }
 }
 
-/// Records a route if no port lists its next hop.
+/// Records that a switch has unlisted hosts if no port has the next hop of this route.
 pub(crate) fn of_route(reader: &mut Reader<'_>, route: Uuid, hop: &NextHop) {
     if let Some(port) = reader.read(cell::RouterPort(hop.port)).cloned()
         && let Link::Switch { switch, .. } = port.link
@@ -44,7 +50,9 @@ fn record(reader: &mut Reader<'_>, switch: Uuid, row: Uuid) {
     reader.demand(cell::AskingNodes(switch));
 }
 
-/// The nodes of a switch's routers. Each needs the groups of the switch, even without a port of it.
+/// Returns the nodes on which a router may have to resolve unlisted hosts of a switch, or `None` if
+/// there are none. Requests are flooded, so each of these nodes needs the switch's multicast
+/// groups, even if it holds no port of the switch.
 pub(crate) fn asking_nodes(
     reader: &mut Reader<'_>,
     switch: Uuid,

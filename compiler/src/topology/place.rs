@@ -1,6 +1,9 @@
-//! The node of each port and router, and the sets of nodes that follow from it.
+//! Finds the node of each switch port, and fills the sets of nodes that depend on it.
 //!
-//! Must not: list nodes if a relation can count them.
+//! Flows are addressed to sets such as "the nodes with a port of this switch". Each set is a
+//! relation. A bound port puts its node into all sets that it qualifies the node for, and the
+//! engine counts these entries. So a node leaves a set with its last such port, and no code scans
+//! the ports.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -19,7 +22,9 @@ use crate::host_route;
 use crate::host_route::row::Reach;
 use crate::model::{Fact, Link, Place, SubnetPlacement, derived_mac, encoded_address};
 
-/// The place of a switch port. `None` if the port is bound to no known node. Adds the node to every set that it belongs to because of this port.
+/// Returns the node and the OpenFlow port of a switch port, or `None` if it is not bound on a known
+/// node. Also adds the node to the sets of nodes, records the location of the port's addresses, and
+/// demands the port's flows.
 pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
     let switch_port = reader.read(cell::SwitchPort(port)).cloned()?;
     if switch_port.localnet.is_some() {
@@ -48,7 +53,9 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
     reader.demand(cell::PlacedUnit(Unit::Port(port)));
     let groups = Unit::Groups(switch, node.clone());
     reader.demand(cell::PlacedUnit(groups));
-    // A MAC that contains an address which the port does not have would attract packets to that address.
+    // In a switched subnet, routers compute the destination MAC from the IP address. If this port's
+    // MAC is derived from an address that it does not have, it would receive that address's
+    // packets. So that subnet must not be switched.
     for foreign in switch_port.addresses.iter().filter_map(|(mac, ips)| {
         let encoded = IpAddr::V4(encoded_address(*mac)?);
         (!ips.contains(&encoded)).then_some(encoded)
@@ -96,7 +103,7 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
     })
 }
 
-/// Adds the node of a router that is on one node alone to the nodes of its domain.
+/// If a router runs on only one node, adds that node to its domain, even if it holds no port.
 pub(crate) fn resident_node(reader: &mut Reader<'_>, router: Uuid) {
     let Some(node) = residence(reader, router) else {
         return;
@@ -119,7 +126,8 @@ pub(crate) fn resident_node(reader: &mut Reader<'_>, router: Uuid) {
     reader.put(domain, node);
 }
 
-/// Decides how a subnet of a router port is placed. `None` if each of its addresses is located by itself.
+/// Classifies a subnet of a router port by the nodes that its ports are on. Returns `None` if no
+/// special case applies. Location prefixes then follow from the single addresses.
 pub(crate) fn subnet_placement(
     reader: &mut Reader<'_>,
     port: Uuid,
@@ -138,7 +146,8 @@ pub(crate) fn subnet_placement(
     nodes.dedup();
     let locate = |fact| Contribution::Fact(router_port.router, fact);
     match nodes.as_slice() {
-        // Only the gateway of a block has the first address of its network.
+        // This identifies a block that northd has reserved for one node: only there does the router
+        // use the network's first address.
         [] if own == network.network() && is_of_northd(reader, port) => {
             Some(SubnetPlacement::Vacant)
         }

@@ -1,10 +1,13 @@
-//! Residences: routers that are on one node alone.
+//! Finds the *residence* of a router: the single node that runs it, if it is not distributed.
 //!
-//! Such a router's pipeline runs on that node only. Routers that translate addresses or have load balancers need it: a connection is known only on the
-//! node that translated its first packet, so all of its packets have to pass there. `options:chassis` of the router names the node. If it does not, a
-//! gateway port decides, by `gateway_chassis` or `ha_chassis_group`.
+//! By default every node runs a router for its own packets. That does not work for a router with
+//! NAT or load balancers. Only the node that translated the first packet of a connection knows the
+//! connection, so all its packets have to pass that node.
 //!
-//! Must not: move a router when a node is unreachable; only rows and the list of nodes count.
+//! The router's `options:chassis` names the node. Without that option, a *gateway port* decides: a
+//! router port that lists candidate nodes in `gateway_chassis` or `ha_chassis_group`.
+//!
+//! Must not: move a router when its node is unreachable. Only rows and the list of nodes count.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -16,18 +19,19 @@ use super::router_port::diagnostic;
 use crate::cell::{self, Reader};
 use crate::node::NodeName;
 
-/// The node that a router's row names.
+/// Returns a router's `options:chassis`, unless it is missing or empty.
 pub(super) fn chassis(row: &nb::LogicalRouter) -> Option<&str> {
     let chassis = row.options.get(CHASSIS).map(String::as_str);
     chassis.filter(|chassis| !chassis.is_empty())
 }
 
-/// The node that a router is on, if it is on one alone. The node may not exist.
+/// Returns the only node that runs a router, or `None` if every node does. The node may be unknown.
 pub(crate) fn residence(reader: &mut Reader<'_>, router: Uuid) -> Option<NodeName> {
     reader.read(cell::Residence(router)).cloned()
 }
 
-/// The node that `is_chassis_resident` is true on: that of a switch port, or of the router whose gateway port is named with the prefix `cr-`.
+/// Returns the node on which `is_chassis_resident(port)` is true. For a switch port, that is its
+/// node. For `cr-NAME`, it is the residence of the router that has the port `NAME`.
 pub(crate) fn node_of(reader: &mut Reader<'_>, port: &str) -> Option<NodeName> {
     if let Some(gateway) = port.strip_prefix("cr-")
         && let Some(port) = reader.first(cell::RouterPortsNamed(Arc::from(gateway)))
@@ -41,18 +45,19 @@ pub(crate) fn node_of(reader: &mut Reader<'_>, port: &str) -> Option<NodeName> {
         .map(|place| place.node.clone())
 }
 
-/// Returns true if a router is on one node because of a gateway port. OVN has such a router on every node.
+/// For a router with a residence, returns true if a gateway port chose it, and false if
+/// `options:chassis` did. OVN distributes a router of the first kind, so its NAT rules differ.
 pub(crate) fn is_on_gateway_port(reader: &mut Reader<'_>, router: Uuid) -> bool {
     reader.read(cell::RouterChassis(router)).is_none()
 }
 
-/// Reads the node that a router's row names.
+/// Computes the cell with a router's `options:chassis`, which changes less often than the row.
 pub(crate) fn read_chassis(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<str>> {
     let row = reader.read(cell::RouterRow(router))?;
     chassis(row).map(Arc::from)
 }
 
-/// Finds the node of a router. Other cells call [`residence`], which returns the result.
+/// Computes the cell with a router's residence. Other cells read it through [`residence`].
 pub(crate) fn read(reader: &mut Reader<'_>, router: Uuid) -> Option<NodeName> {
     let chassis = reader.read(cell::RouterChassis(router)).cloned();
     let chassis = chassis.map(|name| known(reader, &name).unwrap_or(name));
@@ -60,7 +65,8 @@ pub(crate) fn read(reader: &mut Reader<'_>, router: Uuid) -> Option<NodeName> {
     chassis.map(NodeName::from)
 }
 
-/// The node that a router is on because of its gateway port. If it has several such ports, the first one with a known node decides.
+/// Returns the node that a router's gateway ports choose. The first port with a known node decides,
+/// and ports that disagree are reported.
 fn gateway(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<str>> {
     let mut home: Option<(Arc<str>, String)> = None;
     let mut others = Vec::new();
@@ -92,7 +98,7 @@ fn gateway(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<str>> {
     home.map(|(node, _)| node)
 }
 
-/// The known node with the highest priority among those that may have a gateway port.
+/// Returns the known node with the highest priority among the candidates of a gateway port.
 fn preferred(reader: &mut Reader<'_>, port: &nb::LogicalRouterPort) -> Option<Arc<str>> {
     let mut candidates: Vec<(Reverse<i64>, String)> = Vec::new();
     match port.ha_chassis_group {
@@ -116,7 +122,7 @@ fn preferred(reader: &mut Reader<'_>, port: &nb::LogicalRouterPort) -> Option<Ar
     names.find_map(|name| known(reader, name))
 }
 
-/// The name of the known node that has this name, or else this `system-id`.
+/// Resolves a chassis name to a known node: first by the node's name, then by its `system-id`.
 fn known(reader: &mut Reader<'_>, chassis: &str) -> Option<Arc<str>> {
     let by_id = reader.first(cell::NodesWithId(Arc::from(chassis)));
     let mut nodes = [NodeName::from(chassis)].into_iter().chain(by_id);
@@ -124,5 +130,5 @@ fn known(reader: &mut Reader<'_>, chassis: &str) -> Option<Arc<str>> {
     found.map(|node| node.shared())
 }
 
-/// The node of a router: OVN's key.
+/// OVN's option that binds a router to one node.
 pub(super) const CHASSIS: &str = "chassis";

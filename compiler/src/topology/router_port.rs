@@ -1,6 +1,9 @@
-//! Router ports: their links, and the networks that are connected to them.
+//! Parses router ports, finds what each is joined to, and resolves conflicts between them.
 //!
-//! Must not: look at nodes.
+//! There are two steps. [`parse`] reads the row, and *claims* the port's MAC and addresses on its
+//! switch, and its networks on its router. [`connected`] then keeps the networks for which this
+//! port has the first claim, and reports the others. The router has a route to each network that is
+//! kept.
 
 use std::cmp::Reverse;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -65,7 +68,7 @@ pub(crate) fn addresses(row: &nb::LogicalRouterPort) -> Addresses {
     all
 }
 
-/// Returns true if only some nodes may host a port.
+/// Returns true for a gateway port: one that lists the nodes which may run it.
 fn is_gateway(row: &nb::LogicalRouterPort) -> bool {
     !row.gateway_chassis.is_empty() || row.ha_chassis_group.is_some()
 }
@@ -139,7 +142,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedRou
     }))
 }
 
-/// The value of `options:gateway_mtu`. `None` if it is missing or invalid.
+/// Parses `options:gateway_mtu`. Returns `None` if it is missing, or invalid and reported.
 fn mtu(reader: &mut Reader<'_>, row: &nb::LogicalRouterPort) -> Option<u16> {
     let text = row.options.get(GATEWAY_MTU)?;
     let mtu = text.parse().ok().filter(|mtu| *mtu >= SMALLEST_MTU);
@@ -183,7 +186,8 @@ fn emit(
     }
 }
 
-/// The switch ports that name a router port and can be joined to it, with their switches. The first one is joined.
+/// Returns the enabled switch ports that refer to the router port `name`, as switch, port and port
+/// name. They are in order of precedence, and only the first is joined to the router port.
 pub(super) fn switch_sides(
     reader: &mut Reader<'_>,
     name: &Arc<str>,
@@ -202,6 +206,7 @@ pub(super) fn switch_sides(
     sides
 }
 
+/// Finds the other end of a router port. A switch port that refers to it wins over `peer`.
 fn link(reader: &mut Reader<'_>, row: &nb::LogicalRouterPort) -> Link {
     let name: Arc<str> = Arc::from(row.name.as_str());
     let side = switch_sides(reader, &name).into_iter().next();
@@ -221,6 +226,7 @@ fn link(reader: &mut Reader<'_>, row: &nb::LogicalRouterPort) -> Link {
     }
 }
 
+/// Joins a port to the port `peer` of another router. Both have to name each other.
 fn peer_link(reader: &mut Reader<'_>, row: &nb::LogicalRouterPort, peer: &str) -> Link {
     let other = reader.first(cell::RouterPortsNamed(Arc::from(peer)));
     let Some(other) = other.filter(|other| *other != row.uuid) else {
@@ -265,7 +271,8 @@ pub(crate) fn summarize(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<Route
     }))
 }
 
-/// Returns true if a router port's MAC is its own on its switch. If two router ports had one MAC, hosts could not address either.
+/// Returns false if another router port on the same switch has a prior claim to the MAC. Hosts
+/// could not address two routers with one MAC separately, so this port is then not used.
 pub(crate) fn owns_mac(reader: &mut Reader<'_>, port: Uuid, link: &Link, mac: Mac) -> bool {
     match link {
         Link::Switch { switch, .. } => {
@@ -276,7 +283,9 @@ pub(crate) fn owns_mac(reader: &mut Reader<'_>, port: Uuid, link: &Link, mac: Ma
     }
 }
 
-/// The networks that are connected to a router by this port. Those that another port already has, or whose address belongs to another row, are reported and not included.
+/// Returns the networks that this port connects to its router, each with the port's address. A
+/// network is reported and left out if another port of the router has it, or if another router port
+/// on the switch has the address.
 pub(crate) fn connected(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<Vec<IpNet>>> {
     let read = reader.read(cell::ParsedRouterPort(port)).cloned()?;
     let mut kept = Vec::new();
@@ -331,8 +340,10 @@ pub(crate) fn connected(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<Vec<I
     Some(Arc::new(kept))
 }
 
-/// The longest network of a router's ports that holds an address. The result depends on networks of that prefix only, so a new port of a router with
-/// thousands of addresses leaves the flows of most of them as they are.
+/// Returns the most specific connected network of a router that contains `address`.
+///
+/// This looks up one prefix for each length in use, instead of reading all networks. So the caller
+/// does not depend on unrelated networks, and is not recomputed when one is added.
 pub(crate) fn connected_to(
     reader: &mut Reader<'_>,
     router: Uuid,
@@ -348,7 +359,7 @@ pub(crate) fn connected_to(
     })
 }
 
-/// The first prefix of a network's length and family.
+/// Returns the zero address with the family and prefix length of `network`, such as `0.0.0.0/24`.
 fn size(network: IpNet) -> IpNet {
     match network {
         IpNet::V4(_) => IpNet::new(Ipv4Addr::UNSPECIFIED.into(), network.prefix_len()),
@@ -357,7 +368,7 @@ fn size(network: IpNet) -> IpNet {
     .unwrap_or(network)
 }
 
-/// Reports that another router port has a MAC or an address on the switch.
+/// Reports that another router port on the switch already has the MAC or address `what`.
 fn taken(
     reader: &mut Reader<'_>,
     port: Uuid,
@@ -394,22 +405,24 @@ fn overlap(reader: &mut Reader<'_>, port: Uuid, network: IpNet, other: Uuid) {
     }
 }
 
-/// The address of a port in one of its connected networks. The result does not depend on its other networks.
+/// Returns a port's address in one of its connected networks. The caller does not become dependent
+/// on the port's other networks.
 pub(crate) fn address_in(reader: &mut Reader<'_>, port: Uuid, network: IpNet) -> Option<IpNet> {
     let router = reader.read(cell::RouterPort(port))?.router;
     let mut connected = reader.each(cell::ConnectedAt(router, network));
     connected.find(|it| it.port == port).map(|it| it.network)
 }
 
-/// The further addresses of a port, in networks in which it has one already.
+/// Returns a port's secondary addresses: all but the first in each network. `None` if there are
+/// none.
 pub(crate) fn secondary(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<Vec<IpNet>>> {
     let addresses = &reader.read(cell::ParsedRouterPort(port))?.secondary;
     (!addresses.is_empty()).then(|| Arc::new(addresses.clone()))
 }
 
-/// Maximum length of packets through a router port: OVN's key.
+/// OVN's option for the maximum length of packets through a router port.
 const GATEWAY_MTU: &str = "gateway_mtu";
-/// Name of the table of static routes: OVN's key.
+/// OVN's option that selects a table of static routes for the packets from a router port.
 const ROUTE_TABLE: &str = "route_table";
 /// Minimum MTU of every link (RFC 791).
 const SMALLEST_MTU: u16 = 68;

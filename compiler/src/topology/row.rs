@@ -1,6 +1,14 @@
-//! Rows as inputs of the engine, and what each row emits without being computed: members of relations, and demands for the cells about it.
+//! Feeds northbound rows into the engine.
 //!
-//! Must not: validate a row; the cells that read it do.
+//! Each row becomes an input cell. The engine computes only the cells that something needs, so a
+//! row also has *emissions*, which exist for as long as the row has its content:
+//!
+//! - It puts members into relations. These serve as indexes, such as "switch ports by name" or "the
+//!   switches that list this port".
+//! - It demands the cells that parse the row and compile its flows.
+//! - It requests numbers, such as the tunnel key of a datapath.
+//!
+//! Rows are not validated here. The demanded cells do that.
 
 use std::sync::Arc;
 
@@ -16,7 +24,7 @@ use crate::cell::{self, Contribution, Emission, Holder, Holding, Key, Reader, Va
 use crate::compilation::unit::Unit;
 use crate::model::address;
 
-/// The input that a change of the northbound database sets; `None` for tables that are not read.
+/// Converts a change of the northbound database to the key and new value of an input cell.
 pub(crate) fn change_of(change: nb::Change) -> Option<(Key, Option<Value>)> {
     use nb::Change;
     Some(match change {
@@ -38,7 +46,8 @@ pub(crate) fn change_of(change: nb::Change) -> Option<(Key, Option<Value>)> {
         Change::PortGroup(uuid, row) => input(cell::PortGroupRow(uuid), row),
         Change::Meter(uuid, row) => input(cell::MeterRow(uuid), row),
         Change::MeterBand(uuid, row) => input(cell::MeterBandRow(uuid), row),
-        // Progress counters belong to the controller.
+        // Only this option is taken, so that the row's frequently changing counters recompute
+        // nothing.
         Change::NbGlobal(_, row) => {
             let is_set = row.is_some_and(|row| keys::is_true(&row.options, DEFAULT_DROP));
             input(cell::DefaultDrop, is_set.then_some(true))
@@ -50,13 +59,14 @@ fn input<C: Holding>(cell: C, row: Option<C::Value>) -> (Key, Option<Value>) {
     (cell.into(), row.map(C::hold))
 }
 
-/// Returns the emissions that a row has now and had not before, and those that it no longer has.
+/// Returns the emissions to add and those to remove when a row changes from `old` to `new`.
 pub(crate) fn difference(
     old: Option<&Value>,
     new: Option<&Value>,
 ) -> (Vec<Emission>, Vec<Emission>) {
     let (old_ports, new_ports) = (listed(old), listed(new));
-    // These lists are long and hardly change, so only the differences are emitted.
+    // A list can have thousands of entries, of which few change. So compare the entries first, and
+    // build emissions only for the difference.
     let (old_set, new_set): (FxHashSet<_>, FxHashSet<_>) =
         (old_ports.iter().collect(), new_ports.iter().collect());
     let (before, after) = (emissions(old), emissions(new));
@@ -83,7 +93,8 @@ pub(crate) fn difference(
     (added, removed)
 }
 
-/// An entry of a row's list: the row, the table, and the listed row.
+/// One entry of a list in a row, such as a port of a switch. The first field is the owner of the
+/// list, and the second is the entry.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Listed {
     SwitchPort(Uuid, Uuid),
@@ -153,6 +164,7 @@ impl Listed {
     }
 }
 
+/// Returns the entries of all lists in a row.
 fn listed(row: Option<&Value>) -> Vec<Listed> {
     let Some(row) = row else {
         return Vec::new();
@@ -200,7 +212,7 @@ fn listed(row: Option<&Value>) -> Vec<Listed> {
     }
 }
 
-/// The load balancers that a switch or router lists, by themselves and in groups.
+/// Returns an entry for each load balancer and each group of them that a switch or router lists.
 fn held(holder: Holder, balancers: &[Uuid], groups: &[Uuid]) -> impl Iterator<Item = Listed> {
     let balancer = move |balancer: &Uuid| Listed::Balancer(holder, *balancer);
     let group = move |group: &Uuid| Listed::BalancerGroup(holder, *group);
@@ -210,6 +222,7 @@ fn held(holder: Holder, balancers: &[Uuid], groups: &[Uuid]) -> impl Iterator<It
         .chain(groups.iter().map(group))
 }
 
+/// Returns the emissions of a row, except those for the entries of its lists.
 fn emissions(row: Option<&Value>) -> Vec<Emission> {
     let Some(row) = row else {
         return Vec::new();
@@ -233,7 +246,8 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             let mut all = vec![Emission::Contribution(Contribution::Datapath(row.uuid))];
             all.push(Emission::demand(cell::ResidentNode(row.uuid)));
             let is_balanced = !row.load_balancer.is_empty() || !row.load_balancer_group.is_empty();
-            // Once for the router, not for each row: requests for a number are not counted.
+            // The router requests its zone, not each NAT row. Requests are not counted, so the
+            // removal of one row would release the zone that others still need.
             let translates = !row.nat.is_empty() || is_balanced;
             all.extend(translates.then_some(Emission::Contribution(Contribution::Zone(row.uuid))));
             all.extend(is_balanced.then_some(Emission::Contribution(Contribution::Set(row.uuid))));
@@ -252,7 +266,8 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             if row.kind != "router" {
                 all.push(Emission::demand(cell::SwitchPort(row.uuid)));
                 all.push(Emission::demand(cell::Place(row.uuid)));
-                // A pod has no flows before it has a place, which demands them.
+                // The port of a pod has no flows until it is bound, and then `Place` demands them.
+                // Other ports have ARP and ND replies even while they are unbound.
                 if !row.external_ids.contains_key(keys::OWNER) {
                     all.push(Emission::demand(cell::PlacedUnit(Unit::Port(row.uuid))));
                 }
@@ -351,7 +366,7 @@ pub(crate) fn datapath_name(reader: &mut Reader<'_>, datapath: Uuid) -> Option<A
     Some(Arc::from(router.name.as_str()))
 }
 
-/// Option of `NB_Global`: drops packets that no ACL applies to.
+/// Option of `NB_Global`: drops packets that match no ACL, on switches that have ACLs.
 const DEFAULT_DROP: &str = "default_acl_drop";
 
 /// Returns true if a router exists and is enabled.
@@ -360,7 +375,8 @@ pub(crate) fn router_is_on(reader: &mut Reader<'_>, router: Uuid) -> bool {
     row.is_some_and(|row| row.enabled != Some(false))
 }
 
-/// Returns true if `options:ignore_lsp_down` is switched off. It is on by default.
+/// Returns true if ARP and ND requests are answered only for ports that are bound to a node. This
+/// is the case with `options:ignore_lsp_down=false`, which is not the default.
 pub(crate) fn answers_bound_only(row: &nb::NbGlobal) -> bool {
     let value = row.options.get("ignore_lsp_down");
     value.is_some_and(|value| value.eq_ignore_ascii_case("false"))

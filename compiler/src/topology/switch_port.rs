@@ -1,9 +1,8 @@
-//! Switch ports: parsing their rows, and resolving conflicts with other rows of the switch.
+//! Parses switch ports, and resolves conflicts between the ports of a switch.
 //!
-//! There are two steps. Parsing looks at the row alone, and claims its MACs and addresses. Judging keeps those with the first claim. So if two ports
-//! have one address, exactly one gets it.
-//!
-//! Must not: read bindings.
+//! There are two steps. [`parse`] reads one row, and *claims* its MACs, IP addresses and VLAN tag.
+//! [`resolve_claims`] then keeps those for which this port has the first claim, and reports the
+//! others. So if two ports list the same address, exactly one of them gets it.
 
 use std::fmt::Display;
 use std::net::IpAddr;
@@ -148,7 +147,7 @@ pub(crate) fn unserved_type(reader: &mut Reader<'_>, kind: Arc<str>) {
     });
 }
 
-/// Parses `options` and `tag` of a localnet port. A requested tag counts like an assigned one, as with nested ports.
+/// Parses `options` and `tag` of a localnet port. `tag_request` is used if `tag` is not set.
 fn localnet(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<Localnet> {
     if row
         .options
@@ -188,7 +187,8 @@ fn localnet(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<Loca
     Some(Localnet { vlan, ethertype })
 }
 
-/// Parses `parent_name` and `tag`. A requested tag other than 0 counts like an assigned one, because no other could be chosen.
+/// Parses `parent_name` and `tag` of a port that is nested in another port's interface. If `tag` is
+/// not set yet, a `tag_request` other than 0 is used, because allocation would assign exactly that.
 fn nest(row: &nb::LogicalSwitchPort) -> Result<Option<Nest>, String> {
     let parent = row.parent_name.as_deref().filter(|name| !name.is_empty());
     let Some(parent) = parent.filter(|_| row.kind.is_empty()) else {
@@ -232,7 +232,7 @@ fn check_peer(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) {
     reader.diagnose(diagnostic(row, "options", message));
 }
 
-/// Returns true if an element is a MAC and nothing else.
+/// Parses the column `addresses` into `parsed`. Returns true if a MAC has no IP addresses.
 fn read_addresses(
     reader: &mut Reader<'_>,
     row: &nb::LogicalSwitchPort,
@@ -279,7 +279,8 @@ fn add(addresses: &mut Vec<(Mac, Vec<IpAddr>)>, mac: Mac, ips: Vec<IpAddr>) {
     }
 }
 
-/// The networks that an option lists. `None` if the row does not have it. Entries that cannot be parsed match nothing.
+/// Parses an option with a list of networks. Returns `None` if the row does not have the option.
+/// Invalid entries are reported and left out.
 fn networks(
     reader: &mut Reader<'_>,
     row: &nb::LogicalSwitchPort,
@@ -323,7 +324,8 @@ fn read_security(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort, parsed: &
     }
     parsed.security.sort();
     if parsed.security.is_empty() && !row.port_security.is_empty() {
-        // No entry could be parsed. An empty list would allow everything, so this entry blocks everything.
+        // No entry could be parsed, and an empty list would switch port security off. Fail closed
+        // by allowing only the zero MAC, which no port has.
         parsed.security.push(Security {
             mac: Mac::default(),
             networks: Vec::new(),
@@ -332,7 +334,8 @@ fn read_security(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort, parsed: &
     }
 }
 
-/// Keeps the addresses that the port owns.
+/// Returns the port without the MACs and addresses that belong to other ports. Returns `None` for a
+/// port of type `router`, and for a nested port if another port has its tag.
 pub(crate) fn resolve_claims(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<SwitchPort>> {
     let read = reader.read(cell::ParsedSwitchPort(port)).cloned()?;
     let parsed = &read.claimed;
@@ -389,7 +392,8 @@ pub(crate) fn resolve_claims(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<
     Some(owned)
 }
 
-/// Returns true if the port's claim takes precedence. Otherwise reports the port.
+/// Returns true if `port` has the first claim in `claims`. Otherwise reports the conflict on
+/// `port`.
 fn holds(
     reader: &mut Reader<'_>,
     claims: impl Relation<Member = Claim>,
@@ -418,8 +422,9 @@ fn holds(
     false
 }
 
-/// The number that a port's addresses follow from. `None` if the port needs flows of its own. All ports of a switch with physical networks do, because
-/// the path to them differs between nodes.
+/// Returns a port's addresses if it can use the shared flows for derived ports, which have the same
+/// number in their MAC and IP addresses. No port of a switch with a physical network can, because
+/// the path to it differs from node to node.
 pub(crate) fn derived_port(reader: &mut Reader<'_>, port: &SwitchPort) -> Option<Derived> {
     let is_shared =
         reader.options().derived_ports && reader.is_empty(cell::LocalnetsOf(port.switch));
@@ -437,5 +442,5 @@ const TYPES_TO_COME: [&str; 8] = [
     "vtep",
     "l3gateway",
 ];
-/// The kind of tag of a localnet port: OVN's key.
+/// OVN's option for the kind of VLAN tag on a localnet port.
 const ETHERTYPE: &str = "ethtype";

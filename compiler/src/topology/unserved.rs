@@ -1,8 +1,8 @@
-//! Columns and options that have no effect: one message for each, on the first row that sets it.
+//! Warns about columns and options that rows set, but that weft does not implement.
 //!
-//! [`weft_schema::nb::support`] has the table. A message for each row would flood the log, because clients set the same options on every port.
-//!
-//! Must not: know any column by name.
+//! [`weft_schema::nb::support`] lists these settings. Each gets one warning, attached to one of the
+//! rows that have it. A warning for each row would flood the log, because clients set the same
+//! options on every port.
 
 use std::sync::Arc;
 
@@ -13,7 +13,8 @@ use crate::cell::{self, Emission, Holding as _, Key, Reader, Value};
 use crate::diagnostic::Diagnostic;
 use crate::model::UnservedSettings;
 
-/// The input with the settings of a changed row that have no effect. The value is `None` if there are none.
+/// Returns the input cell for the unimplemented settings of a changed row. Its value is `None` if
+/// the row has none.
 pub(crate) fn unserved_of(change: &nb::Change) -> (Key, Option<Value>) {
     let (row, settings) = (change.uuid(), change.unserved());
     let value = (!settings.is_empty()).then(|| {
@@ -40,10 +41,10 @@ pub(super) fn emissions(unserved: &UnservedSettings) -> Vec<Emission> {
         .collect()
 }
 
-/// Reports a setting without effect on one of its rows, and returns that row.
+/// Reports an unimplemented setting on one of the rows that have it, and returns that row.
 pub(crate) fn warn(reader: &mut Reader<'_>, setting: &'static Setting) -> Option<Uuid> {
     let rows = || cell::RowsWith(setting);
-    // The message stays on its row while other rows come and go.
+    // Prefer the row of the previous warning, so that it is not logged again as rows come and go.
     let is_first_come = reader.options().is_first_come;
     let before = reader.before::<cell::UnservedWarning>().copied();
     let before = before.filter(|row| is_first_come && reader.contains(rows(), *row));

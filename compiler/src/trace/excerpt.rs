@@ -1,11 +1,17 @@
-//! Traces in a compiler that keeps no logical flows: writes those that a packet may match again.
+//! Runs traces in a compiler that keeps no logical flows, as that of a controller does to save
+//! memory.
+//!
+//! For each stage that the packet enters, an index finds the units that may have a matching flow.
+//! The logical flows of only those units are written again. Together they form an *excerpt* of the
+//! network.
 //!
 //! ```text
 //!  interpreter: a packet in a stage ─▶ index.rs, and the ACLs of its ports ─▶ units ─▶ their logical flows
 //! ```
 //!
-//! Invariants: the result equals that of [`interpret`](crate::interpret::interpret) on the complete [`View`]. The work is proportional to
-//! the path.
+//! Invariants: the result equals that of [`interpret`](crate::interpret::interpret) on the complete
+//! [`View`]. The work is proportional to the length of the packet's path.
+//!
 //! Must not: change a cell.
 
 use std::borrow::Cow;
@@ -27,7 +33,7 @@ use crate::trace::interpret::{Connections, CtState, Network, Outcome, Outlet, in
 use crate::trace::view::View;
 use crate::unit::{self, is_on};
 
-/// The part of a compiler's network that traces have needed so far.
+/// A network for the interpreter that writes logical flows on demand, and caches them by unit.
 pub struct Excerpt<'a> {
     compiler: RefCell<&'a mut Compiler>,
     written: RefCell<BTreeMap<Unit, Rc<[LogicalFlow]>>>,
@@ -62,7 +68,8 @@ impl Compiler {
         self.trace_as(node, datapath, port, packet, &[])
     }
 
-    /// Like [`Compiler::trace`]. Connection tracking reports the first of `states` at the sender, and the last at the receiver.
+    /// Like [`Compiler::trace`], but overrides the results of connection tracking. Ingress
+    /// pipelines see the first of `states`, and egress pipelines the last.
     pub fn trace_as(
         &mut self,
         node: &NodeName,
@@ -76,7 +83,8 @@ impl Compiler {
             interpret_among(excerpt, node, datapath, port, packet, known)
         };
         let mut known = Connections::default();
-        // An established connection has the translations of its first packet.
+        // An established connection has the translations that its first packet created, so send
+        // that packet first.
         if states.first().is_some_and(|it| it.is_established()) {
             known = send(&excerpt, known).connections;
         }
@@ -84,7 +92,8 @@ impl Compiler {
         send(&excerpt, known)
     }
 
-    /// Returns the ACLs that may judge packets of a switch port. Its node may have thousands of others.
+    /// Returns the ACLs that can apply to a switch port. Its node may have thousands of others,
+    /// which need not be written again.
     fn acls_about(&self, name: &str) -> BTreeSet<Unit> {
         let engine = self.engine();
         let mut sets = vec![PortSet::Port(name.into())];
@@ -137,7 +146,7 @@ impl Excerpt<'_> {
 }
 
 impl Network for Excerpt<'_> {
-    /// Empty, because flows are only written for a packet.
+    /// Returns no flows. They are written only for a given packet, by `matching`.
     fn flows(&self, _: &NodeName, _: DatapathRef, _: Stage) -> Vec<&LogicalFlow> {
         Vec::new()
     }

@@ -6,8 +6,10 @@
 //!                 └▶ lr_in ─▶ … ─forward("n2")─────▶ lr_out ─deliver─▶ ls_out ─▶ port   (under the router's key)
 //! ```
 //!
-//! `weft trace` and the tests share this interpreter. It runs the same logical flows that are lowered to OpenFlow, so a trace shows what the flows
-//! do. [`Network`] provides the topology. On each node, only the flows run that placement assigns to that node.
+//! `weft trace` and the tests share this interpreter. It runs the same logical flows that are
+//! lowered to OpenFlow, and on each node only those that are placed there. The steps between the
+//! pipelines, such as tunnels and floods, have no logical flows. They are modelled here by hand,
+//! with the topology that [`Network`] provides.
 //!
 //! Invariants: the result is deterministic. A run ends after at most [`MAX_LOOKUPS`] look-ups (more if load balancers have many endpoints) and
 //! [`MAX_DEPTH`] nested stages, even if the flows form a loop.
@@ -97,19 +99,20 @@ pub fn interpret_among(
     run.outcome
 }
 
-/// Location of a packet.
+/// The node and the datapath that a packet is in.
 #[derive(Clone)]
 struct Place {
     node: NodeName,
     datapath: DatapathRef,
-    /// The packet came from a tunnel or a physical network. Only answers may return there.
+    /// True if the packet came from a tunnel or a physical network. Only replies that a flow has
+    /// made from it may return there.
     from_outside: bool,
 }
 
 struct Run<'a> {
     network: &'a dyn Network,
     lookups_left: usize,
-    /// Number of look-ups that were allowed so far.
+    /// Total number of look-ups that this run may use. Load balancers increase it.
     lookups_granted: usize,
     /// Number of nested stages.
     depth: usize,
@@ -165,7 +168,8 @@ impl Run<'_> {
         self.depth = self.depth.saturating_sub(1);
     }
 
-    /// Returns the matching flow with the highest priority, and whether another match of that priority has different actions.
+    /// Returns the matching flow with the highest priority, and whether another matching flow of
+    /// that priority has different actions.
     fn best<'b>(
         network: &'b dyn Network,
         at: &Place,
@@ -224,8 +228,8 @@ impl Run<'_> {
         }
     }
 
-    /// Runs the actions that send a packet elsewhere, except `next`. They have a function of their own to save stack: most stages end with `next`, which
-    /// recurses.
+    /// Runs an action other than `next` that passes the packet on. This is a separate function to
+    /// keep the stack frame of `run_actions` small, which recurses for every `next`.
     fn act(
         &mut self,
         at: &Place,
@@ -244,7 +248,7 @@ impl Run<'_> {
                     trace.leaf(Event::Dropped(format!("{action} has no target stage")));
                     return;
                 };
-                // The switch selects by its own hash, so every choice is followed.
+                // The interpreter cannot compute the switch's hash, so it follows every choice.
                 for number in 0..*choices {
                     let mut packet = packet.clone();
                     packet.set(*destination, u128::from(number));
@@ -348,7 +352,7 @@ impl Run<'_> {
             DatapathKind::Router => router_zone(at, NatSide::Destination),
         };
         self.grant(backends.len());
-        // The switch selects by its own hash, so every endpoint is followed.
+        // The interpreter cannot compute the switch's hash, so it follows every endpoint.
         for backend in backends {
             let connections = &mut self.outcome.connections;
             let packet = connections.commit(&zone, packet, *backend);
@@ -472,7 +476,8 @@ impl Run<'_> {
             pipeline: Pipeline::Egress,
             port: outport,
         });
-        // A switch's egress gets no registers and no flag but loopback, so that its result is the same on every node.
+        // A switch's egress pipeline may run on another node, where registers are lost. So it never
+        // gets them, nor any flag except loopback.
         let mut fresh = match at.datapath.kind {
             DatapathKind::Switch => bare_on_node(packet),
             DatapathKind::Router => packet.clone(),
@@ -505,7 +510,7 @@ impl Run<'_> {
                 }
                 Some(Outlet::Bound(_)) => {}
                 Some(Outlet::Localnet(_)) if uplink.as_ref() == Some(&port) => {}
-                // A packet from outside has already reached the router on its first node.
+                // A packet from another node has already reached the router on that node.
                 Some(Outlet::Joined { .. }) if !at.from_outside => {}
                 _ => continue,
             }
@@ -545,8 +550,9 @@ impl Run<'_> {
         }
     }
 
-    /// Returns whether a packet may enter a physical network: it comes from a port of this node or from a router that is bound to it, or it is such a
-    /// router's answer.
+    /// Returns whether a packet may enter a physical network. It must come from a port of this
+    /// node, or from a router that runs only on this node. That includes the ARP and ND replies for
+    /// such a router to requests from the network.
     fn may_leave_by_localnet(&self, at: &Place, packet: &Packet) -> bool {
         let is_answer = packet.get(Symbol::FlagsLoopback) == 1
             && packet.port(PortSymbol::Outport) == packet.port(PortSymbol::Inport);
@@ -639,7 +645,7 @@ impl Run<'_> {
             self.first_stage(at, Pipeline::Egress, &bare_on_node(packet), trace);
             return;
         }
-        // An answer may return to where the request came from.
+        // A packet from the tunnel may not enter it again, unless it has become a reply.
         if at.from_outside && packet.get(Symbol::FlagsLoopback) == 0 {
             let reason = format!("a packet from outside may not enter the tunnel to {node}");
             trace.leaf(Event::Dropped(reason));
@@ -685,7 +691,7 @@ impl Run<'_> {
             Some(Outlet::Joined { datapath, port }) => {
                 let at = Place {
                     datapath,
-                    // The next datapath treats the packet as one of this node.
+                    // The router's next datapath treats the packet as one that this node has sent.
                     from_outside: false,
                     ..at.clone()
                 };
@@ -704,7 +710,8 @@ impl Run<'_> {
     }
 }
 
-/// Like [`bare`], for a packet that stays on its node: what is known about the sender stays too.
+/// Like [`bare`], for a packet that stays on its node. It keeps the field that identifies its
+/// sender.
 fn bare_on_node(packet: &Packet) -> Packet {
     let mut bare = bare(packet);
     bare.set_field(Field::Origin, packet.field(Field::Origin));

@@ -1,8 +1,8 @@
-//! A view of the compiled network: logical flows as `lflow-list` prints them, and the topology for the interpreter.
+//! A read-only view of a compiler's results: its logical flows, for listings, and its topology, for
+//! the interpreter.
 //!
-//! A view serves one purpose (a trace, a listing, a test) and is then dropped. Making it takes time proportional to the number of flows.
-//!
-//! Must not: compute anything that the compiler has not computed.
+//! Creating a view sorts all logical flows. It is meant for one trace, listing or test, and borrows
+//! the compiler until it is dropped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -37,7 +37,8 @@ impl Compiler {
     /// Returns a view of the logical flows and the topology, as of the last compilation.
     #[must_use]
     pub fn view(&self) -> View<'_> {
-        // If flows contradict each other, the one of the unit that sorts first comes first, as on the nodes.
+        // Two units may have flows with the same match and different actions. Nodes get the flow of
+        // the unit that sorts first, so list that one first.
         let mut units: Vec<_> = self.engine().units().collect();
         units.sort_by_key(|(unit, _)| *unit);
         let units = units.into_iter();
@@ -211,7 +212,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// The ports in a group.
+    /// Returns the ports of the port group with this name, or `None` if there is no such group.
     fn grouped(&self, name: &str) -> Option<impl Iterator<Item = &'a SwitchPort>> {
         let group = self.first(cell::PortGroupsNamed(Arc::from(name)))?;
         let ports = self.get(cell::PortGroupRow(group))?.ports.iter();
@@ -328,7 +329,8 @@ impl Network for View<'_> {
     }
 }
 
-/// The sets that ACLs name.
+/// Resolves the address sets and port groups that ACLs refer to. `NAME_ip4` and `NAME_ip6` are the
+/// addresses of the port group `NAME`.
 impl Sets for View<'_> {
     fn address_set(&self, name: &str, width: u8) -> Option<Vec<Constant>> {
         if let Some(set) = self.first(cell::AddressSetsNamed(Arc::from(name))) {

@@ -1,4 +1,8 @@
-//! The IPv4 addresses that a node announces on a physical network: those of its ports, and of routers that are on this node alone.
+//! Chooses the IPv4 addresses that a node announces on a physical network by gratuitous ARP: those
+//! of its own ports, and those of routers that run only on this node.
+//!
+//! Each address gets a flow in the table `announce`. When the controller installs such a flow, it
+//! sends the ARP request, and the flow passes it to the localnet port.
 //!
 //! Must not: announce an address from more than one node.
 
@@ -63,7 +67,7 @@ pub(super) fn of_port(
     }
 }
 
-/// Announces an address by a router port.
+/// Announces an address through a router port, if the router runs on only one node.
 pub(crate) fn of_router(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -77,7 +81,7 @@ pub(crate) fn of_router(
     }
 }
 
-/// Announces the addresses of `nat-addresses="MAC IP…"`.
+/// Announces the addresses in the joined switch port's `options:nat-addresses="MAC IP…"`.
 pub(crate) fn listed(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPort) {
     let Some(row) = switch_side(reader, router_port) else {
         return;
@@ -101,14 +105,16 @@ pub(crate) fn listed(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &R
     }
 }
 
-/// The use of an address that a router translates.
+/// The origin of an address that a router translates: a NAT rule, or a load balancer.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Translated {
     Nat,
     Balancer,
 }
 
-/// Announces such an address on its network, with `nat-addresses=router`.
+/// Announces a NAT or virtual address of a router on the connected network that contains it. This
+/// requires `options:nat-addresses=router` on the joined switch port, and that no port has the
+/// address.
 pub(crate) fn translated(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -140,5 +146,5 @@ fn switch_side(
     reader.read(cell::SwitchPortRow(port)).cloned()
 }
 
-/// More addresses that a router port announces: OVN's key.
+/// OVN's option for additional addresses that a router port announces.
 const NAT_ADDRESSES: &str = "nat-addresses";

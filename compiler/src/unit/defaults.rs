@@ -1,6 +1,8 @@
-//! Default flows: those that every switch, or every router, has on every node.
+//! Default flows, which are the same for every switch or every router, and are on every node.
 //!
-//! The flows of a port allow what this port may send and receive. Default flows allow what every port may, and decide about all other packets.
+//! A packet that matches no flow of a stage is dropped. So most stages need a flow here with
+//! priority 0 that passes the packet on. The other flows here implement rules that hold for all
+//! ports, such as dropping invalid addresses, or returning ICMP errors when the TTL expires.
 //!
 //! Must not: depend on rows.
 
@@ -79,7 +81,7 @@ fn switch_port_security(draft: &mut Draft) {
     switch(draft, stage, 0, Expr::True, vec![Action::Output]);
 }
 
-/// IPv4 multicast and broadcast.
+/// Matches IPv4 multicast and broadcast destinations.
 pub(super) fn to_group4() -> Expr {
     Symbol::Ip4Dst.one_of([
         Constant::prefix(Ipv4Addr::new(224, 0, 0, 0), 4),
@@ -87,12 +89,12 @@ pub(super) fn to_group4() -> Expr {
     ])
 }
 
-/// IPv6 multicast.
+/// Matches IPv6 multicast destinations.
 pub(super) fn to_group6() -> Expr {
     Symbol::Ip6Dst.in_prefix(Ipv6Addr::new(0xff00, 0, 0, 0, 0, 0, 0, 0), 8)
 }
 
-/// A DHCP request without an address.
+/// Matches the DHCP requests of a client that has no address yet.
 pub(super) fn dhcp() -> Expr {
     Symbol::Ip4Src.is(Ipv4Addr::UNSPECIFIED)
         & Symbol::Ip4Dst.is(Ipv4Addr::BROADCAST)
@@ -100,7 +102,8 @@ pub(super) fn dhcp() -> Expr {
         & Symbol::UdpDst.is(67)
 }
 
-/// Duplicate address detection and multicast listeners' reports (RFC 4862 §5.4, RFC 3810 §5.2.13).
+/// Matches the ICMPv6 messages that a host may send from `::`: duplicate address detection and
+/// multicast listener reports (RFC 4862 §5.4, RFC 3810 §5.2.13).
 pub(crate) fn unspecified() -> Expr {
     let link_scope = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0);
     Symbol::Ip6Src.is(Ipv6Addr::UNSPECIFIED)
@@ -108,7 +111,8 @@ pub(crate) fn unspecified() -> Expr {
         & Symbol::Icmp6Type.one_of([131, 135, 143])
 }
 
-/// Neighbour discovery with a repeated option. Open vSwitch then parses neither target nor options, but hosts do.
+/// Matches neighbour discovery messages with a repeated option. Open vSwitch parses neither their
+/// target nor their options, but hosts accept them. So they could bypass port security.
 pub(super) fn unreadable() -> Expr {
     Predicate::Nd & Symbol::NdTarget.is(Ipv6Addr::UNSPECIFIED)
 }
@@ -217,7 +221,7 @@ fn router_ingress(draft: &mut Draft) {
     );
 }
 
-/// Answers packets to an address of the router, which listens on no port.
+/// Handles packets to the router's own addresses: replies to pings, and rejects TCP and UDP.
 fn router_local(draft: &mut Draft) {
     let stage = Stage::LrInLocal;
     let route = || Action::next_stage(Pipeline::Ingress, Stage::LrInIpRouting.number());
@@ -242,7 +246,8 @@ fn expired(draft: &mut Draft, stage: Stage, priority: u16, which: &Expr) {
     router_error(draft, stage, priority, &which, [(11, 0), (3, 0)]);
 }
 
-/// Answers packets with an ICMP error. The array has type and code for ICMP and for ICMPv6.
+/// Replies to the packets that match `which` with an ICMP error. The array has type and code, first
+/// for ICMP and then for ICMPv6.
 fn router_error(
     draft: &mut Draft,
     stage: Stage,
@@ -261,7 +266,8 @@ fn router_error(
 fn router_egress(draft: &mut Draft) {
     let stage = Stage::LrOutLocate;
     let lost = || outport("");
-    // Errors from the router itself have no source yet. Flows of ports and locations set it. Errors that match none of these are dropped.
+    // The router creates its ICMP errors without a source address. Flows for its ports and networks
+    // fill it in, with a higher priority. An error that none of them matches is dropped.
     let unspecified4 = Symbol::Ip4Src.is(Ipv4Addr::UNSPECIFIED);
     let unspecified6 = Symbol::Ip6Src.is(Ipv6Addr::UNSPECIFIED);
     router(draft, stage, 5, unspecified4, drop_it());
@@ -278,6 +284,7 @@ fn router_egress(draft: &mut Draft) {
     );
 }
 
+/// Adds the default flows of the tables between the logical pipelines.
 fn physical(draft: &mut Draft) {
     let resubmit = |table: crate::pipeline::TableId| OfAction::Resubmit { table: table.get() };
     let mut add = |table: crate::pipeline::TableId, priority, matches, actions| {
@@ -285,7 +292,7 @@ fn physical(draft: &mut Draft) {
         draft.physical(&Scope::Everywhere, flow);
     };
     let to_port = |key: u16| Match::new().exact(Field::Reg(register::OUTPORT), key);
-    // Packets from the tunnel only go to ports of this node.
+    // This flag limits a packet from the tunnel to the ports of this node, which prevents loops.
     let from_outside = || OfAction::SetField {
         field: Field::Reg(register::FLAGS),
         value: register::FROM_OUTSIDE.into(),

@@ -1,16 +1,22 @@
-//! Ports with a MAC and addresses that follow from one number. Two entries for each address family describe such a port completely.
+//! The flows of *derived* ports, which have the same 32-bit number, the *key*, in their MAC and IP
+//! addresses. For example, `10.128.1.9` has the MAC `0a:58:0a:80:01:09`. Most pods have such a
+//! port.
 //!
-//! ```text
-//!   own    inport, MAC, address    addresses of the port itself      looked up for the sender of a packet, for ARP and ND targets (a port
-//!                                                                    gets no answer about itself), and at the end for the destination
-//!   found  address                 the port that has it              looked up for destination MACs, ARP and ND targets, and routed packets
-//! ```
+//! An ordinary port needs separate flows for port security, ARP, ND, switching and routing. A
+//! derived port has only two *entries* for each address family, in two stages that work like
+//! subroutines:
 //!
-//! To look an address up, a flow puts a question into registers and calls the stage with the entries. Only the entries differ between ports. The flows
-//! that ask ([`shared`]) are the same for all switches. They can compute MACs, because the low 32 bits of every address of such a port are those of its
-//! MAC.
+//! | entry | stage | result |
+//! | --- | --- | --- |
+//! | *own* | `ls_in_own` | confirms that a MAC and an IP address belong to `inport` |
+//! | *found* | `ls_in_port_lkup` | sets `outport` to the port that has an address |
 //!
-//! Must not: know ports that are not [`Derived`]; those have flows of their own, with higher priority.
+//! The calling flows are in [`shared`], and are the same for all ports and switches. A caller
+//! copies the address from the packet into registers, and jumps to one of the stages. It also
+//! stores a *question*: the kind of address, and an [`Asker`] that identifies the caller, so that
+//! the next stage knows where to continue.
+//!
+//! Other ports have their own flows, with a higher priority than the shared ones.
 
 mod shared;
 
@@ -24,7 +30,7 @@ use crate::pipeline::Stage;
 
 pub(super) use shared::{can_store_source, compile, store_source};
 
-/// Adds the entries for the addresses that a port may send from and receive at.
+/// Adds the *own* entries of a port: the addresses that it may send from and receive at.
 pub(super) fn own(draft: &mut Draft, datapath: Datapath, port: &str, of: &Derived, here: &Scope) {
     let mut add = |matches: Expr| {
         let matches = inport(port) & matches;
@@ -38,7 +44,8 @@ pub(super) fn own(draft: &mut Draft, datapath: Datapath, port: &str, of: &Derive
             scope: here,
         });
     };
-    // Every port may send before it has an address. A port with IPv6 addresses also has a link-local one.
+    // One entry serves three questions: the MAC alone, the IPv4 address, and the link-local
+    // address. Its mask excludes the kinds of address that the port does not have.
     let is_any = with(IS_IPV6 | refused(of));
     add(masked(MAC_BITS | is_any, bits(of.mac)) & KEY.is(of.key));
     for address in &of.ipv6 {
@@ -47,7 +54,8 @@ pub(super) fn own(draft: &mut Draft, datapath: Datapath, port: &str, of: &Derive
     }
 }
 
-/// Adds the entry that finds a port by its MAC and its IPv4 address, on the nodes of a scope.
+/// Adds the *found* entry for a port's MAC and IPv4 address, on the nodes of `scope`. `node` is the
+/// port's node.
 pub(super) fn found(
     draft: &mut Draft,
     datapath: Datapath,
@@ -59,7 +67,7 @@ pub(super) fn found(
     find(draft, datapath, port, kind & KEY.is(of.key), (scope, node));
 }
 
-/// Adds the entry that finds a port by an IPv6 address.
+/// Adds the *found* entry for one IPv6 address of a port.
 pub(super) fn found_by_ipv6(
     draft: &mut Draft,
     datapath: Datapath,
@@ -93,7 +101,8 @@ fn find(
     );
 }
 
-/// The kinds of questions that a port's entry must not match, because the port has no such address.
+/// Returns the bits for the kinds of address that a port does not have. Its entries require them to
+/// be 0.
 const fn refused(of: &Derived) -> u16 {
     let mut kinds = 0;
     if !of.has_ipv4 {
@@ -109,7 +118,7 @@ fn masked(mask: u64, value: u64) -> Expr {
     Symbol::XReg4.is(Constant::masked(u128::from(value), u128::from(mask)))
 }
 
-/// The question, in the bits above the MAC.
+/// Shifts a question to its place in `xreg4`, above the MAC.
 fn with(question: u16) -> u64 {
     u64::from(question) << 48
 }
@@ -118,52 +127,54 @@ fn bits(mac: Mac) -> u64 {
     mac.to_bits()
 }
 
-/// The register with the address to look up. An IPv4 address, or the number that the others follow from, is in its low 32 bits.
+/// The register with the address to look up. An IPv6 address fills it. For all other kinds, only
+/// [`KEY`] is used.
 const ADDRESS: Symbol = Symbol::XxReg1;
 /// The low 32 bits of [`ADDRESS`].
 const KEY: Symbol = Symbol::Reg7;
 /// Mask of the MAC to look up: the low 48 bits of the register with the question.
 const MAC_BITS: u64 = (1 << 48) - 1;
 
-// Kinds of questions. Without any of these bits, only the MAC is looked up.
-/// Look up the whole address register.
+// The kinds of address in a question. Without any of these bits, only the MAC is looked up.
+/// [`ADDRESS`] holds an IPv6 address.
 const IS_IPV6: u16 = 1;
-/// Look up the number, as an IPv4 address.
+/// [`KEY`] holds an IPv4 address.
 const IS_IPV4: u16 = 1 << 1;
-/// Look up the number, as part of the link-local address that follows from the MAC.
+/// [`KEY`] was extracted from the IPv6 link-local address of a derived MAC.
 const IS_LINK_LOCAL: u16 = 1 << 2;
-/// Set after a look-up of a MAC that found no port.
+/// Set after the look-up of a MAC has failed, so that `ls_in_l2_lkup` does not start it again.
 const WAS_SOUGHT: u16 = 1 << 15;
 
-/// The flow that has asked. It determines what happens after the look-up.
+/// The caller of a look-up. It determines where the packet continues afterwards.
 #[derive(Clone, Copy)]
 enum Asker {
-    /// Port security: frame and packet.
+    /// Ingress port security, for the source MAC and the source IP address.
     Sender = 0,
-    /// Port security: the sender inside ARP and ND.
+    /// Ingress port security, for the addresses inside an ARP or ND message.
     SenderAgain = 1,
-    /// The responder to ARP and ND.
+    /// The flows that reply to ARP and ND requests.
     Responder = 2,
-    /// Port security at the other end.
+    /// Egress port security, for the destination address.
     Receiver = 3,
-    /// The look-up of a MAC's port.
+    /// Switching, which needs the port of a destination MAC.
     Switch = 4,
-    /// The look-up of a routed packet's port.
+    /// Routing, which needs the port of a destination IP address.
     Router = 5,
 }
 
 impl Asker {
-    /// The value of the register for a question.
+    /// Returns the question for this caller and a kind of address.
     const fn asking(self, kind: u16) -> u16 {
         (self as u16) << 8 | kind
     }
 
+    /// Matches the packets of look-ups that this caller has started.
     fn asks(self) -> Expr {
         asker().is(self as u16)
     }
 }
 
-/// The register bits with the kind of question and the asker.
+/// The register bits that hold the question: the kind of address and the caller.
 fn question() -> Part {
     Symbol::XReg4.bits(48, 63)
 }

@@ -1,10 +1,17 @@
-//! The flows and groups of a unit, and how they are encoded.
+//! [`Draft`] collects the flows and groups of a unit, and then lowers and encodes them.
 //!
-//! Most flows are logical, and the same on every node. Two actions depend on the node, which units need not know. On the node of its port, `output`
-//! continues in the output table, and on other nodes it sends into the tunnel. `forward` continues in place on the node that it names, and sends into
-//! the tunnel elsewhere.
+//! A unit writes each logical flow once, with a *scope* that names the nodes which need it. Most
+//! flows lower to the same OpenFlow on all of these nodes. A flow that sends a packet towards one
+//! node does not. The unit marks it with a [`Target`], and this file creates two variants:
 //!
-//! Must not: know which nodes a scope has.
+//! | action | on the target node | on the other nodes of the scope |
+//! | --- | --- | --- |
+//! | `output` | continues in the output table | sends into the tunnel |
+//! | `forward` | continues in the router's egress pipeline | sends into the tunnel |
+//! | sets `outport` | unchanged | also sets the tunnel's destination, for a later `output` |
+//!
+//! The file also has the builders and look-ups that units share for physical flows, which are
+//! written directly in OpenFlow.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -31,11 +38,11 @@ use crate::topology::residence;
 pub(crate) struct Draft {
     owner: Option<Owner>,
     flows: Vec<(LogicalFlow, Target)>,
-    /// Logical flows that are only shown. Physical flows do what they say.
+    /// Logical flows that are not lowered. They describe physical flows for listings and traces.
     described: Vec<LogicalFlow>,
     physical: Vec<(Scope, Flow)>,
     groups: Vec<(Scope, Group, Option<CtFlush>)>,
-    /// Name of the row under which a flow that cannot be lowered is reported.
+    /// Name of the owner's row, for diagnostics.
     name: String,
 }
 
@@ -51,22 +58,24 @@ pub(crate) struct NewFlow<'a> {
     pub(crate) scope: &'a Scope,
 }
 
-/// The target of a flow's actions, if it changes how the flow is lowered.
+/// The destination of a flow's actions, where lowering needs to know it.
 pub(crate) enum Target {
     /// No target: the flow is the same on every node.
     Any,
-    /// The last action is `output`, to a port on this node.
+    /// The last action is `output`, to a port that is on the given node.
     OutputTo(NodeName),
-    /// The last action is `forward`, to this node.
+    /// The last action is `forward`, to the given node.
     ForwardTo(NodeName),
-    /// The actions set `outport` to a port on this node. Other flows output the packet.
+    /// The actions set `outport` to a port that is on the given node. A later flow outputs the
+    /// packet.
     FoundOn(NodeName),
     /// The last action is `ct_lb_mark(backends=…)`, which chooses from this group.
     Group(GroupId),
 }
 
 impl Draft {
-    /// Sets the row that the flows are made from. It is named in messages about them.
+    /// Sets the row that owns the flows which are added from now on. Diagnostics and traces name
+    /// it.
     pub(crate) fn own(&mut self, table: &'static str, uuid: uuid::Uuid, name: &str) {
         self.owner = Some(Owner { table, uuid });
         name.clone_into(&mut self.name);
@@ -109,12 +118,13 @@ impl Draft {
         self.flows.push((flow, target));
     }
 
-    /// Adds a logical flow that is only shown, because physical flows do what it says.
+    /// Adds a logical flow for listings and traces only. The caller adds physical flows that
+    /// implement it.
     pub(crate) fn describe(&mut self, flow: LogicalFlow) {
         self.described.push(flow);
     }
 
-    /// The OpenFlow actions for these actions in a stage of every switch.
+    /// Lowers logical actions for use in a physical flow, as if they ran in `stage` of any switch.
     pub(crate) fn actions(
         &self,
         reader: &mut Reader<'_>,
@@ -131,7 +141,7 @@ impl Draft {
             owner: self.owner,
         };
         let names = &mut ReaderNames(reader, &Target::Any);
-        // Without actions, a packet is dropped.
+        // If lowering fails, the empty list of actions drops the packet.
         lowering::lower_actions(&flow, names).unwrap_or_default()
     }
 
@@ -145,7 +155,8 @@ impl Draft {
         self.groups.push((scope.clone(), group, None));
     }
 
-    /// Adds a group that chooses endpoints. `connections`: those that have to end with their endpoint.
+    /// Adds a select group of a load balancer. `connections` matches the tracked connections that
+    /// have to be flushed when their endpoint leaves the group.
     pub(crate) fn balancer_group(
         &mut self,
         scope: &Scope,
@@ -155,7 +166,7 @@ impl Draft {
         self.groups.push((scope.clone(), group, connections));
     }
 
-    /// Returns the logical flows alone.
+    /// Returns the logical flows without lowering them, and discards everything else.
     pub(super) fn into_logical(self, reader: &mut Reader<'_>) -> Vec<LogicalFlow> {
         let flows = self.flows.into_iter().map(|(mut flow, _)| {
             confine(reader, &mut flow);
@@ -206,7 +217,7 @@ impl Draft {
     }
 }
 
-/// Limits a flow of a router that is on one node alone to that node.
+/// If a flow belongs to a router that runs on only one node, narrows its scope to that node.
 fn confine(reader: &mut Reader<'_>, flow: &mut LogicalFlow) {
     if let Datapath::One(datapath) = &flow.datapath
         && datapath.kind == DatapathKind::Router
@@ -217,8 +228,10 @@ fn confine(reader: &mut Reader<'_>, flow: &mut LogicalFlow) {
     }
 }
 
+/// The state of lowering and encoding one draft.
 struct Finish<'a> {
-    /// Flows by their bytes: those of the previous version, and those of this one.
+    /// Encoded flows of the unit's previous and current version, by their bytes. Equal flows reuse
+    /// the same `Arc`, so that later steps can compare them by pointer.
     known: FxHashMap<bytes::Bytes, Arc<CompiledFlow>>,
     known_groups: &'a [(Scope, Arc<CompiledGroup>)],
     owner: Option<Owner>,
@@ -227,6 +240,7 @@ struct Finish<'a> {
 }
 
 impl Finish<'_> {
+    /// Lowers a logical flow, and adds its variants for the target node and for the other nodes.
     fn logical(&mut self, reader: &mut Reader<'_>, mut flow: LogicalFlow, target: &Target) {
         confine(reader, &mut flow);
         let lowered = lowering::lower(&flow, &mut ReaderNames(reader, target), &weft_expr::NoSets);
@@ -333,7 +347,7 @@ impl Finish<'_> {
     }
 }
 
-/// Number of the conjunctive match that a flow is part of. `None` if it is part of none.
+/// Returns the ID of the conjunctive match that a flow is part of, if any.
 fn number_of(flow: &Flow) -> Option<u32> {
     match flow.actions.as_slice() {
         [OfAction::Conjunction { id, .. }] => Some(*id),
@@ -344,7 +358,7 @@ fn number_of(flow: &Flow) -> Option<u32> {
     }
 }
 
-/// The rest of a scope without the near node. `None` if nothing is left.
+/// Returns the nodes of `scope` other than `near`. `None` unless the scope is a set of nodes.
 fn far(scope: &Scope, near: &NodeName) -> Option<Scope> {
     match scope {
         Scope::Everywhere => None,
@@ -356,7 +370,8 @@ fn far(scope: &Scope, near: &NodeName) -> Option<Scope> {
     }
 }
 
-/// Continues in the egress pipeline of this router, without an egress port.
+/// Returns actions that enter the router's egress pipeline with no egress port. Its first stage
+/// then finds the port by the destination address.
 fn continue_in_egress() -> Vec<OfAction> {
     let egress = Stage::first(DatapathKind::Router, Pipeline::Egress);
     let mut actions = vec![OfAction::set(Field::Reg(register::OUTPORT), 0u8)];
@@ -366,7 +381,8 @@ fn continue_in_egress() -> Vec<OfAction> {
     actions
 }
 
-/// Marks the egress port that the actions set as a port on another node.
+/// Changes actions that set an egress port so that the output table sends the packet through the
+/// tunnel to `address`.
 fn mark_far(actions: &mut Vec<OfAction>, address: IpAddr) {
     for action in actions.iter_mut() {
         if let OfAction::SetField { field, value, .. } = action
@@ -386,14 +402,15 @@ pub(super) fn set_tunnel(address: IpAddr) -> OfAction {
     }
 }
 
-/// Sends into the tunnel to a node, with the datapath's key and the logical ports.
+/// Returns actions that send the packet through the tunnel to the node with this address.
 pub(crate) fn tunnel_to(address: IpAddr) -> Vec<OfAction> {
     let mut actions = vec![set_tunnel(address)];
     actions.extend(tunnel());
     actions
 }
 
-/// Sends into the tunnel, with the datapath's key and the logical ports.
+/// Returns actions that send the packet to the tunnel destination that is already set. The
+/// datapath's key travels as the VNI, and the logical ports in the Geneve option.
 pub(crate) fn tunnel() -> Vec<OfAction> {
     let option = Field::TunMetadata(crate::pipeline::OPTION_FIELD);
     let bits = |field, offset, bits| Subfield::new(field, offset, bits);
@@ -406,7 +423,8 @@ pub(crate) fn tunnel() -> Vec<OfAction> {
     ]
 }
 
-/// Moves the packet into a datapath by one of its ports, as a new packet.
+/// Returns actions that let the packet enter another datapath by `port`. They clear the logical
+/// registers and flags, so the packet starts the ingress pipeline like a new one.
 pub(super) fn cross(datapath: DatapathKey, port: PortKey, kind: DatapathKind) -> Vec<OfAction> {
     let mut actions: Vec<OfAction> = [Field::XxReg(0), Field::XxReg(1), Field::XReg(4)]
         .into_iter()
@@ -414,7 +432,8 @@ pub(super) fn cross(datapath: DatapathKey, port: PortKey, kind: DatapathKind) ->
         .map(|field| OfAction::set(field, 0u8))
         .collect();
     let ingress = Stage::first(kind, Pipeline::Ingress);
-    // The ingress port is cleared, because the packet may leave by it again.
+    // Open vSwitch never sends a packet out of its `in_port`, but a routed packet may have to leave
+    // there. So clear it.
     actions.push(OfAction::set(Field::InPort, 0xffffu16));
     actions.push(OfAction::set(Field::Metadata, datapath.get()));
     actions.push(OfAction::set(Field::Reg(register::INPORT), port.get()));
@@ -562,5 +581,6 @@ impl Names for ReaderNames<'_, '_> {
     }
 }
 
-/// Number of preceding flows among which a flow looks for its scope. Some units have thousands.
+/// Number of preceding flows that are searched for an equal scope to share. The search is limited
+/// because some units have thousands of flows.
 const RECENT_SCOPES: usize = 4;

@@ -1,8 +1,14 @@
-//! Fragments in stages that need ports: the first fragment stands for its whole datagram.
+//! Lets stages that match TCP and UDP ports treat all fragments of an IP datagram alike.
 //!
-//! In the kernel's datapath, `ct` reassembles a datagram. In userspace it holds the fragments until the last one arrives, and then all of them continue
-//! with the actions of that one, up to the next recirculation. Only the first fragment has ports. In Open vSwitch 3.1 the others lack `ct_tp_dst` too.
-//! So these flows let the first fragment arrive last, at the cost of one recirculation:
+//! Only the first fragment has the ports, and in Open vSwitch 3.1 the others lack `ct_tp_dst` too.
+//! The kernel datapath solves this, because its `ct` action reassembles the datagram. The userspace
+//! datapath does not reassemble. Its `ct` holds the fragments until the last one arrives. Then all
+//! of them continue with the actions of that last one, up to the next recirculation.
+//!
+//! So these flows arrange for the first fragment to arrive last. Once the datagram is complete, it
+//! is sent through `ct` twice, at the cost of one recirculation. Of the first pass, a marked copy,
+//! only the later fragments are kept, and wait in `ct` again. Of the second pass, only the first
+//! fragment is kept. It completes the datagram, and the others follow its path:
 //!
 //! ```text
 //!   ct: waits for all ─┬─ 1. a marked copy: ct ─▶ fragments: only the later ones ─▶ ct: they wait
@@ -23,7 +29,7 @@ use crate::lowering::{port_zone, resubmit};
 use crate::pipeline::{Stage, register, table};
 use crate::punt::packet::{IP4, IP6};
 
-/// A stage that needs whole datagrams, in the order in which packets pass them.
+/// The stages that need whole datagrams, in the order in which packets pass them.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reassembly {
     Host,
@@ -46,13 +52,15 @@ impl Reassembly {
         }
     }
 
-    /// Limits a match of IP packets to fragments that this reassembly has not seen.
+    /// Narrows a match of IP packets to fragments that have not been reassembled for this stage
+    /// yet.
     pub(crate) fn pending(self, ip: Match) -> Match {
         let fragments = ip.masked(Field::IpFrag, ANY, ANY);
         fragments.masked(FLAGS, 0u32, self.flag())
     }
 
-    /// Actions that track fragments in the zone of `reg13`, and continue in the stage. For load balancers they translate known connections.
+    /// Returns actions that reassemble fragments in the conntrack zone that `reg13` holds, and then
+    /// continue in the stage. For load balancers, they also translate known connections.
     pub(crate) fn actions(self) -> Vec<OfAction> {
         let translates = matches!(self, Self::SwitchBalancer | Self::RouterBalancer);
         let track = OfAction::Ct(Ct {
@@ -79,7 +87,7 @@ impl Reassembly {
         let wait = || wait(Zone::Field(Subfield::whole(Field::CtZone)));
         let resume = || resubmit(table::RESUME);
         for ip in families() {
-            // Connection tracking holds no fragment that it considers invalid.
+            // Connection tracking does not hold invalid fragments, so these skip the procedure.
             let valid = ip.clone().masked(Field::CtState, 0u32, INVALID);
             let fragment = |bits: u8| valid.clone().masked(Field::IpFrag, bits, ANY | LATER);
             let hold = vec![set_bits(Field::PktMark, 0, COPY), wait()];
@@ -108,7 +116,7 @@ impl Reassembly {
     }
 }
 
-/// Matches of all IPv4 and of all IPv6 packets.
+/// Returns two matches: all IPv4 packets, and all IPv6 packets.
 pub(crate) fn families() -> [Match; 2] {
     [IP4, IP6].map(|family| Match::new().exact(Field::EthType, family))
 }
@@ -131,7 +139,7 @@ fn with_address([field4, field6]: [Field; 2], address: IpAddr) -> Match {
     }
 }
 
-/// Holds a fragment until its datagram is complete.
+/// Returns an action that holds a fragment until its datagram is complete.
 fn wait(zone: Zone) -> OfAction {
     OfAction::Ct(Ct {
         zone,
@@ -145,7 +153,7 @@ fn set_bits(field: Field, value: u32, mask: u32) -> OfAction {
 }
 
 const FLAGS: Field = Field::Reg(register::FLAGS);
-/// The bit of `pkt_mark` for the copy.
+/// The bit of `pkt_mark` that marks the copy.
 const COPY: u32 = 1 << 31;
 /// Bits of `ip_frag`: any fragment, and any but the first.
 const ANY: u8 = 1;

@@ -1,9 +1,14 @@
-//! An address of a router port, and the network connected there.
+//! The flows for one network that is connected to a router port, and for the router's address in
+//! it.
 //!
-//! The router answers packets to its address in the network. In a plain domain, if the subnet is on one node alone, only that node answers, and other
-//! nodes reach the address by location, like that of a port. Otherwise every node with the router answers by itself.
+//! These are the route to the network, the ARP and ND replies for the router's address, the
+//! handling of packets to that address, and the source address of the router's ICMP errors.
 //!
-//! Must not: answer for other addresses of the network.
+//! In a plain domain (`topology/domain.rs`), the network is usually *located*: location prefixes
+//! bring its packets to the destination's node, which delivers them. If all ports of the network
+//! are on one node, that node is its *home*. Only the home then handles packets to the router's
+//! address, and other nodes need no flow for the network. In all other cases, every node handles
+//! them itself.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
@@ -89,7 +94,9 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, ne
         let source = derived::can_store_source(own).then(|| own.addr());
         locate(reader, draft, &router_port, (network, source), &scope);
     }
-    // Errors to hosts that are located get their source on the host's node. Others get it where they leave by the router port.
+    // The router's ICMP errors need a source address. In a located network they get it on the
+    // receiver's node, where `locate` already handles derived ports. Otherwise they get it when
+    // they leave by the router port.
     if let (Some(switch), true) = (switch, is_located) {
         let is_told = reader.options().derived_ports && derived::can_store_source(own);
         let here = on(match is_told {
@@ -119,11 +126,13 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, ne
 /// How static routes overlap a connected network.
 #[derive(Default)]
 struct Overlap {
-    /// A route covers the whole network.
+    /// A forwarding route covers the whole network.
     is_within_route: bool,
-    /// A route for a part of the network covers the router's own address. Then no location prefix covers the address, although the router still has it.
+    /// A more specific route covers the router's own address. Then no location prefix leads to the
+    /// home node for that address, so every node has to handle it.
     is_routed_away: bool,
-    /// A route covers a part of the network. Location prefixes leave out that part and the addresses next to it.
+    /// A more specific route covers a part of the network, so one location prefix cannot cover it
+    /// all.
     is_cut: bool,
 }
 
@@ -143,7 +152,7 @@ fn overlap_of(reader: &mut Reader<'_>, router: Uuid, own: IpNet) -> Overlap {
     };
     let leading = longest_around(reader.members(cell::StaticPrefixes(router)));
     let discarding = longest_around(reader.members(cell::DiscardedPrefixes(router)));
-    // If a route that discards is longer, the packets are dropped in any case.
+    // A forwarding route does not count if a more specific route discards the packets anyway.
     let is_within = leading.is_some() && leading >= discarding;
     Overlap {
         is_within_route: is_within,
@@ -152,7 +161,9 @@ fn overlap_of(reader: &mut Reader<'_>, router: Uuid, own: IpNet) -> Overlap {
     }
 }
 
-/// Sets the source of the router's errors to hosts of the network: the router's address there.
+/// Adds the flow that makes `own` the source of the router's ICMP errors to hosts in `network`.
+/// Such errors are created with a zero source. `port` is their egress port, or empty if they have
+/// arrived by a location prefix.
 pub(super) fn own_errors(
     draft: &mut Draft,
     router: Datapath,
@@ -190,7 +201,8 @@ fn on(nodes: NodeSet) -> Scope {
     }
 }
 
-/// Adds the flows for the port's other addresses in the network. No location prefix covers them, so every node answers by itself.
+/// Adds the flows for the port's additional addresses in the network. No location prefix covers
+/// these, so every node handles them itself.
 fn secondary(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -221,7 +233,8 @@ fn secondary(
     }
 }
 
-/// Finds packets to an address of the router. `home`: the only node that answers, if there is one.
+/// Adds the flows that send packets for the router's address `own` to `lr_in_local`, which replies.
+/// If `home` is set, only that node gets the flows.
 pub(crate) fn local(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -234,7 +247,8 @@ pub(crate) fn local(
         && reader.read(cell::ZoneNumber(router)).is_some();
     let matches = match (translates, own) {
         (false, _) => destined_to(own.into()),
-        // Other packets may belong to a translation or to a load balancer.
+        // A router with NAT takes only pings here. Other packets may belong to a NAT rule or a load
+        // balancer on the same address.
         (true, IpAddr::V4(own)) => reply::ping4(own),
         (true, IpAddr::V6(own)) => reply::ping6(own),
     };
@@ -252,7 +266,9 @@ pub(crate) fn local(
     let router = Datapath::One(DatapathRef::router(router));
     let mut add = draft.flows(router, &scope);
     if translates {
-        // Nothing has translated these. TCP gets no reset, because a late segment would end its translated connection.
+        // UDP that reaches routing with this destination matched no translation, so reject it. TCP
+        // is not rejected, because the reset for a late segment would end its translated
+        // connection.
         let unclaimed = destined_to(own.into()) & weft_expr::Predicate::Udp;
         add(
             Stage::LrInIpRouting,
@@ -264,8 +280,9 @@ pub(crate) fn local(
     add(stage, priority, matches, vec![answer]);
 }
 
-/// Delivers routed packets that have reached the node of their destination's port. The switch finds the port. Ports that are not derived have flows
-/// of higher priority. `source`: the source of the router's errors, unless other flows set it.
+/// Adds the flow that delivers routed packets to the derived ports in `network`, on the
+/// destination's node. The switch looks up the port by IP address. Other ports have flows with a
+/// higher priority. If `source` is set, it becomes the source address of the router's ICMP errors.
 pub(crate) fn locate(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -292,8 +309,8 @@ pub(crate) fn locate(
     });
 }
 
-/// Answers ARP and ND requests for an address of the router, on the nodes of `askers`. If the router is on one node alone, that node also
-/// answers hosts of physical networks.
+/// Adds the ARP or ND reply for a router's address `own`, on the nodes of `askers`. If the router
+/// runs on only one node, that node also replies to requests from physical networks.
 pub(crate) fn answer(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -342,7 +359,8 @@ pub(crate) fn answer(
     }
 }
 
-/// Drops packets with the router's own address, or a broadcast address, as source. Only ports without port security can send them.
+/// Drops packets that enter the router with its own address, or the network's broadcast address, as
+/// their source. Only nodes with a port that can forge its source need this flow.
 pub(crate) fn own_sources(
     draft: &mut Draft,
     router: Datapath,
@@ -369,7 +387,8 @@ pub(crate) fn own_sources(
     });
 }
 
-/// The ports of other routers on the same switch, or at the other end of this port. These routers resolve its address without ARP.
+/// Returns the other router ports on the same switch, or the peer of this port. Their routers get
+/// flows with this port's MAC, and need no ARP.
 pub(crate) fn neighbours(
     reader: &mut Reader<'_>,
     router_port: &RouterPort,
@@ -386,7 +405,8 @@ pub(crate) fn neighbours(
         .collect()
 }
 
-/// Resolves a next hop out of a router port to its MAC.
+/// Adds the flow that sets the destination MAC for packets that leave by `router_port` to the next
+/// hop `ip`.
 pub(crate) fn resolve(
     draft: &mut Draft,
     router_port: &RouterPort,
@@ -397,7 +417,7 @@ pub(crate) fn resolve(
     resolve_at(draft, 100, router_port, mac, ip, scope);
 }
 
-/// Resolves a next hop with a flow of this priority.
+/// Like [`resolve`], with a given priority.
 pub(super) fn resolve_at(
     draft: &mut Draft,
     priority: u16,
@@ -423,7 +443,8 @@ pub(super) fn resolve_at(
     });
 }
 
-/// Resolves all next hops in an IPv4 subnet to MACs that follow from their addresses. The MAC of a free address belongs to no port.
+/// Adds one flow that computes the destination MAC for every next hop in an IPv4 subnet of derived
+/// ports. For an unused address, no port has the resulting MAC, and the switch drops the packet.
 fn resolve_computed(draft: &mut Draft, router_port: &RouterPort, network: IpNet, scope: &Scope) {
     let hop = Symbol::Reg0.in_prefix(network.addr(), network.prefix_len());
     let matches = outport(router_port.name.clone()) & weft_expr::Predicate::Ip4 & hop;
@@ -432,7 +453,7 @@ fn resolve_computed(draft: &mut Draft, router_port: &RouterPort, network: IpNet,
         Symbol::EthDst.bits(0, 31).copy_from(Symbol::Reg0),
         Action::Output,
     ];
-    // Below the next hops of routes.
+    // The priority is below that of the flows for single next hops.
     let router = Datapath::One(DatapathRef::router(router_port.router));
     draft.add(NewFlow {
         datapath: router,

@@ -1,12 +1,15 @@
-//! The multicast groups of a switch, on one node that holds ports of it, or a router that asks them for MACs.
+//! The OpenFlow groups and flows by which one node floods the packets of a switch.
 //!
-//! A group sends one copy to each other node, and one to each port here. Packets from a tunnel enter no tunnel, because Open vSwitch sends no packet
-//! out of its ingress port.
+//! A flood uses two groups. The *remote* group sends one copy through the tunnel to each other node
+//! with a port of the switch. The *local* group sends one copy to each port on this node. The
+//! receivers do not flood to other nodes again, because Open vSwitch sends no packet out of its
+//! ingress port, the tunnel. A second pair of groups serves the ports that accept unknown MACs.
 //!
-//! The group of nodes is usually the same on all of them, so it is compiled and stored once. It
-//! then has a bucket for the node itself too, which the table `copy` drops.
+//! Usually all nodes share the remote group, so that it is compiled and stored once. It then
+//! includes the sending node itself, and the table `copy` drops that copy.
 //!
-//! If the node is connected to a physical network of the switch, one copy goes there, for all nodes that share it. Other nodes get theirs by the tunnel.
+//! If the node is connected to a physical network of the switch, one copy goes to that network. It
+//! reaches all nodes that are connected to it, so the remote group leaves these out.
 //!
 //! Must not: flood to nodes that hold no port of the switch.
 
@@ -24,7 +27,7 @@ use crate::model::FloodReach;
 use crate::node::NodeName;
 use crate::pipeline::{DatapathKey, GroupId, PortKey, register, table};
 
-/// Adds the group of nodes that all nodes of the switch share.
+/// Adds the remote group that all nodes of the switch share.
 pub(super) fn compile_shared(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid) {
     let Some(datapath) = begin(reader, draft, switch) else {
         return;
@@ -38,6 +41,7 @@ pub(super) fn compile_shared(reader: &mut Reader<'_>, draft: &mut Draft, switch:
     flood.add(GroupId::remote(datapath), copies(reader, nodes));
 }
 
+/// Adds the groups and flows that are specific to `node`.
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid, node: &NodeName) {
     let Some(datapath) = begin(reader, draft, switch) else {
         return;
@@ -58,7 +62,8 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid, 
         }
     };
     let is_plain = flood.others.is_some() && reader.read(cell::PlainRouter(switch)).is_some();
-    // Once for all buckets, because Open vSwitch limits the look-ups of a packet.
+    // Write the sender's identity once, before the group, and not in each bucket. Open vSwitch
+    // limits the number of table look-ups for a packet.
     let to_others = flood.others.clone().filter(|_| is_plain);
     let to_others = to_others.map(|group| vec![resubmit(table::SENDER), group]);
     if let Some(actions) = &to_others {
@@ -115,13 +120,14 @@ fn unknown(
 struct Uplink {
     port: Uuid,
     takes_unknown: bool,
-    /// The nodes that receive packets by its physical network.
+    /// The nodes that are connected to the same physical network.
     receivers: Vec<NodeName>,
 }
 
 impl Uplink {
     fn of(reader: &mut Reader<'_>, switch: Uuid, node: &NodeName) -> Option<Uplink> {
-        // Each read keeps a cell alive, so ask first what all nodes of the switch share.
+        // Reading the cell of this node would create one for each pair of switch and node. Most
+        // switches have no localnet port, so check that first.
         if reader.is_empty(cell::LocalnetsOf(switch)) {
             return None;
         }
@@ -174,7 +180,8 @@ impl<'a> Multicast<'a> {
         Some(OfAction::Group(id))
     }
 
-    /// Adds the flows that send to all. `is_bridged`: true if the switch has physical networks. Packets from these go to no other node.
+    /// Adds the flow that sends packets for the multicast key `port` to both groups. `is_bridged`
+    /// is true if the switch has physical networks. Packets from those reach only the local group.
     fn finish(self, port: PortKey, is_bridged: bool) {
         let here: Vec<OfAction> = self.here.into_iter().collect();
         let has_others = self.others.is_some();

@@ -1,8 +1,14 @@
-//! A node's host: packets from its port, `weft0`, to load balancers.
+//! Source NAT for packets that a node's *host*, its own network stack, sends to a load balancer.
+//! The host is attached to a switch by the port `weft0`.
 //!
-//! Clients beyond the host send packets to load balancers through it. The endpoint's answers have to return through the connection tracking of the
-//! host's port, so the host's own address replaces the source of these clients. An endpoint outside the cluster is reached through the host again. It may
-//! even be the host itself, which refuses packets from its own address. So for such endpoints the masquerade address replaces the source.
+//! Clients outside the cluster reach load balancers through a host, for example at a node port. The
+//! endpoint's replies must return to the same host port, because its connection tracking restores
+//! the virtual address. So the host's own address replaces the client's, unless the load balancer
+//! keeps sources (`skip_snat`).
+//!
+//! An endpoint outside the cluster is reached through the host again. It may even be the host
+//! itself, which refuses incoming packets from its own address. So on the way back to the host, a
+//! reserved *masquerade address* replaces the host's address as the source.
 //!
 //! ```text
 //!                                            new source                  answers, in reverse order
@@ -12,10 +18,12 @@
 //!                         unless it is kept
 //! ```
 //!
-//! If a client's source is kept, the host itself answers it, past the router. The host sends such answers to a MAC address of their own, and the
-//! switch turns them back (`ls_in_pre_stateful`), as if they came from an endpoint.
+//! If the client's source is kept and the host is the endpoint, the host would reply to the client
+//! directly, and the virtual address would not be restored. So the host sends such replies to a
+//! reserved MAC on `weft0`. The switch returns them to the host (`ls_in_pre_stateful`), as if they
+//! came from any other endpoint.
 //!
-//! Each of these translations has a conntrack zone of its own on each node. Must not: know a Service.
+//! Each of the two source translations has its own conntrack zone on each node.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -31,7 +39,8 @@ use crate::logical_flow::{Datapath, Scope};
 use crate::model::RouterPort;
 use crate::pipeline::Stage;
 
-/// Replaces the source of clients beyond the host with an address of the host's port.
+/// Adds the switch's flows for one address of the host, `own`. They make it the source of
+/// load-balanced packets from other clients, and restore the client's address in the replies.
 pub(super) fn replace_source(
     draft: &mut Draft,
     datapath: Datapath,
@@ -74,8 +83,9 @@ pub(super) fn replace_source(
     );
 }
 
-/// Lets a router send load-balanced packets back to the host that they came from. `returning` matches packets from the host whose route leads back to it,
-/// and `way` has the actions of this route.
+/// Adds the router's flows that let load-balanced packets return to the host that they came from.
+/// `returning` matches packets from the host whose route leads back to it, and `way` has the
+/// actions of that route.
 pub(crate) fn send_back(
     mut add: impl FnMut(Stage, u16, Expr, Vec<Action>),
     router_port: &RouterPort,
@@ -119,7 +129,7 @@ const fn family(address: IpAddr) -> Predicate {
     }
 }
 
-/// Restores the address that was replaced.
+/// Returns the action that reverts the source translation for a reply.
 const fn restore_source() -> Action {
     Action::CtNat {
         side: NatSide::Source,
@@ -128,6 +138,7 @@ const fn restore_source() -> Action {
     }
 }
 
-/// Ports that the host does not use for its own connections (`net.ipv4.ip_local_port_range` begins at 32,768). Those connections are not tracked, so
-/// their answers must not match a translated one.
+/// Source ports for translated connections. They are below the range that the host uses for its own
+/// connections (`net.ipv4.ip_local_port_range` begins at 32,768). Those are not tracked, so with
+/// the same port their replies would be mistaken for replies of a translated connection.
 const PORTS: (u16, u16) = (1024, 32_767);

@@ -1,7 +1,9 @@
-//! A localnet port: the connection of a switch to a physical network, on every node that has this network.
+//! The flows of a localnet port, which joins a switch to a physical network on every node that is
+//! connected to that network.
 //!
-//! These nodes reach each other by the physical network, not by the tunnel. A multicast packet is sent there once for all of them. Other nodes of the
-//! switch are reached by the tunnel as usual.
+//! Two such nodes exchange the switch's packets over the physical network, and not through the
+//! tunnel. A multicast packet is sent there once for all of them. The switch's other nodes are
+//! reached through the tunnel as usual.
 //!
 //! ```text
 //!   port ─▶ ls_in ─▶ output ─▶ ls_out ─▶ deliver (tag) ─▶ network ─▶ (tag) classify ─▶ ls_in ─▶ output ─▶ ports of this node
@@ -9,10 +11,12 @@
 //!
 //! Two rules prevent loops: packets from the network reach only ports of their node, and packets from the tunnel do not enter the network.
 //!
-//! A router on every node is not reachable from the network, because the network would see its MAC on every node. Its packets stay in the tunnel. A router
-//! that is on one node alone is reachable there. No node answers requests from the network for the addresses of ports, because the ports do.
+//! A distributed router is not reachable from the physical network, because its MAC would appear
+//! there on every node. Its packets always use the tunnel. A router that runs on only one node is
+//! reachable.
 //!
-//! Must not: know how the node is connected.
+//! The switch does not reply to ARP and ND requests from the physical network for its ports,
+//! because every connected node would reply. The request is flooded, and the port replies itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -80,8 +84,9 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     }
 }
 
-/// Adds the flows from the network and to it. `answers`: true if a router on the node answers requests from the network. Only these answers may return
-/// there.
+/// Adds the flows that receive packets from the physical network on `node`, and send packets to it.
+/// `answers` is true if a router on the node replies to ARP and ND requests from the network. These
+/// replies are the only packets from the network that may return to it.
 fn connect(
     draft: &mut Draft,
     (datapath, port): (DatapathKey, PortKey),
@@ -120,7 +125,7 @@ fn connect(
         None => {
             let bare = from().masked(Field::VlanTci, 0u16, VLAN_PRESENT);
             classify(bare, enter);
-            // A tag with VLAN 0 only sets a priority.
+            // A tag with VLAN ID 0 only carries a priority, so the frame counts as untagged.
             classify(in_vlan(0), untag);
         }
     }
@@ -157,8 +162,9 @@ fn tag(
     }
 }
 
-/// Adds the paths from other nodes to a port of a switch with physical networks: by the network that they share with its node, otherwise by the tunnel.
-/// Packets from a physical network take neither.
+/// Adds the flows by which other nodes reach a port on `node`, in a switch with physical networks.
+/// A node uses the physical network if both are connected to it, and otherwise the tunnel. Routed
+/// packets always use the tunnel. Packets from a physical network are not passed on to other nodes.
 pub(super) fn reach(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -199,7 +205,9 @@ pub(super) fn reach(
     }
 }
 
-/// Returns the nodes of routers that are on one node alone, each with the routers' networks on this switch, and the switch ports of all other routers.
+/// Splits the routers of a switch into two kinds. For routers that run on only one node, returns
+/// their networks on this switch by node. For distributed routers, returns the keys of their switch
+/// ports.
 fn router_sides(
     reader: &mut Reader<'_>,
     switch: Uuid,
@@ -216,7 +224,7 @@ fn router_sides(
     (residents, sides)
 }
 
-/// The router ports on the switch, each with the key of the switch port that it is joined to.
+/// Returns the router ports on a switch, each with the key of the switch port that it is joined to.
 fn all_router_sides(
     reader: &mut Reader<'_>,
     switch: Uuid,
@@ -239,14 +247,14 @@ fn from_port(mut flow: Flow, port: PortKey) -> Flow {
     flow
 }
 
-/// Limits a flow to packets of this node's own ports and routers.
+/// Limits a flow to packets that came neither from the tunnel nor from a physical network.
 fn from_inside(mut flow: Flow) -> Flow {
     let (flags, outside) = (Field::Reg(register::FLAGS), register::FROM_OUTSIDE);
     flow.matches = flow.matches.masked(flags, 0u32, outside);
     flow
 }
 
-/// The bit of `vlan_tci` for the presence of a tag. It counts as part of `vlan_vid` when that is written.
+/// The bit of `vlan_tci` that is set if the frame has a tag. A write to `vlan_vid` must include it.
 const VLAN_PRESENT: u16 = 0x1000;
 /// Mask of that bit and the VLAN number, without the priority.
 const VLAN_MASK: u16 = 0x1fff;

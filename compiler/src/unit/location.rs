@@ -1,6 +1,8 @@
-//! The location prefixes of a node in a plain domain. Routed packets to them travel under the router's key.
+//! The flows for the *location prefixes* of one node: the address ranges in which all of a router's
+//! destinations are on that node. `model/location.rs` computes them.
 //!
-//! Must not: compute prefixes.
+//! The sender's node routes a matching packet straight into the tunnel, with the router's key and
+//! no egress port. The receiving node finds the port in the router's egress pipeline.
 
 use ipnet::IpNet;
 use uuid::Uuid;

@@ -1,4 +1,5 @@
-//! A configured MAC of a next hop (`Static_MAC_Binding`): that of a host that no port lists.
+//! The flows of a `Static_MAC_Binding` row, which tells a router the MAC of a next hop that no port
+//! lists.
 //!
 //! Must not: override a port that has the address.
 

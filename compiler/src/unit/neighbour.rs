@@ -1,5 +1,9 @@
-//! Neighbours of a router that no port lists: hosts on a physical network, or behind ports. The controller sends ARP and ND requests for their MACs, and
-//! the switch on each node of the router learns them.
+//! Dynamic ARP and ND for a router's *neighbours*: next hops that no port lists, such as hosts on a
+//! physical network.
+//!
+//! Open vSwitch itself learns their MACs, with the `learn` action, into the table `neighbour`. The
+//! controller keeps no cache. If a MAC is missing, the packet goes to the controller, which turns
+//! it into an ARP request or a neighbour solicitation.
 //!
 //! ```text
 //!   ls_in_pre_lb     ARP, ND from the network ─▶ learn ─▶ on      switch, address → MAC, a flow of table neighbour
@@ -10,8 +14,9 @@
 //!                           else                                  the controller turns the packet into a request, to the network or to all ports
 //! ```
 //!
-//! The switch learns from all ARP and ND messages of a neighbour, not only from answers. So a changed MAC is learned at once, and few requests are needed.
-//! The packet that triggers a request is lost, and its sender repeats it.
+//! The switch learns from a neighbour's requests as well as from its replies. So a changed MAC is
+//! noticed at once, and the router seldom has to ask. The packet that triggers a request is lost,
+//! and its sender has to retransmit it.
 //!
 //! Must not: override a port that has the address; learn addresses outside the router's networks.
 
@@ -38,13 +43,13 @@ use crate::pipeline::{
 use crate::punt::{Opcode, Request};
 use crate::topology::residence;
 
-/// The link-local network. Every IPv6 port has an address there.
+/// Returns the port's link-local address in `fe80::/10`, or `None` if the port has no IPv6.
 pub(super) fn link_scope(router_port: &RouterPort) -> Option<IpNet> {
     let network = Ipv6Net::new(link_local(router_port.mac), 10).ok()?;
     router_port.has_ipv6.then_some(IpNet::V6(network))
 }
 
-/// The networks in which a router port has neighbours.
+/// Returns the networks in which a router port can have neighbours, including the link-local one.
 pub(super) fn networks(
     reader: &mut Reader<'_>,
     port: Uuid,
@@ -56,7 +61,9 @@ pub(super) fn networks(
     all.map(|network| network.trunc()).collect()
 }
 
-/// The nodes on which a router port asks for neighbours, and the port or group that gets its requests. `None` if it does not ask.
+/// Returns the nodes on which a router port sends ARP and ND requests, and the switch's egress port
+/// for them. They are flooded if neighbours may be behind ports, and otherwise go to the physical
+/// network. Returns `None` if the port sends no requests.
 fn asking(reader: &mut Reader<'_>, router_port: &RouterPort) -> Option<(Scope, PortKey)> {
     let Link::Switch { switch, .. } = router_port.link else {
         return None;
@@ -89,7 +96,8 @@ fn to_egress() -> OfAction {
     resubmit(egress.map_or(table::DELIVER, Stage::table))
 }
 
-/// Uses a configured MAC in place of a request, as long as no other is learned.
+/// Adds the flow that uses a configured MAC for a next hop, instead of sending a request. A learned
+/// MAC takes precedence.
 pub(super) fn assume(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -105,7 +113,8 @@ pub(super) fn assume(
     }
 }
 
-/// Adds the look-up of next hops that are in one of a router port's networks and belong to no port. `own`: the router's address there.
+/// Adds the flows that resolve unlisted next hops in one network of a router port: by a learned
+/// MAC, or else by a request. `own` is the router's address in that network.
 pub(super) fn look_up(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -179,7 +188,8 @@ pub(super) fn look_up(
     }
 }
 
-/// Actions that complete the request which the controller creates. Only the address to resolve comes from the packet.
+/// Returns the actions that fill in the blank request which the controller sends back to the
+/// switch. The address to resolve is still in the register for the next hop.
 fn complete_request(router_port: &RouterPort, own: IpAddr) -> Vec<OfAction> {
     let mac = router_port.mac.to_bits();
     let mut actions = vec![OfAction::set(Field::EthSrc, mac)];
@@ -205,7 +215,8 @@ fn complete_request(router_port: &RouterPort, own: IpAddr) -> Vec<OfAction> {
     actions
 }
 
-/// Adds the flows that learn neighbours beyond a localnet port in these networks, on a node that has routers on the switch.
+/// Adds the flows that learn the neighbours in `networks` from packets of a localnet port. `node`
+/// runs a router of the switch.
 pub(super) fn learn_from_network(
     draft: &mut Draft,
     (switch, localnet): (DatapathKey, PortKey),
@@ -224,7 +235,8 @@ pub(super) fn learn_from_network(
     });
 }
 
-/// Adds the flows of a node for neighbours behind ports. An answer does not show which node has asked, so all nodes of the routers get a copy, by
+/// Adds the flows by which `node` learns neighbours that are behind switch ports. A reply does not
+/// show which node has sent the request, so all nodes of the routers get a copy through the action
 /// `to_others`. Port security has checked the message by then.
 pub(super) fn learn_from_ports(
     reader: &mut Reader<'_>,
@@ -273,7 +285,8 @@ pub(super) fn learn_from_ports(
     });
 }
 
-/// Calls `add` with priority, match and `learn` action of each kind of message from these networks. Invalid messages have no action.
+/// Calls `add` with a priority, a match and a `learn` action for each kind of ARP and ND message
+/// from these networks. For messages that must not be learned from, the action is `None`.
 fn learn(
     switch: DatapathKey,
     networks: &BTreeSet<IpNet>,
@@ -318,14 +331,15 @@ fn learn(
             }
             IpNet::V6(_) => {
                 learn(nd(SOLICITATION), network, Field::Ipv6Src, Field::EthSrc);
-                // Before a host takes an address, it asks without a source address for duplicates (RFC 4862 §5.4).
+                // A host that probes for duplicates has no source address yet, and is about to take
+                // the target (RFC 4862 §5.4).
                 let taken = nd(SOLICITATION).exact(Field::Ipv6Src, 0u8);
                 learn(taken, network, Field::NdTarget, Field::EthSrc);
                 learn(nd(ADVERTISEMENT), network, Field::NdTarget, Field::NdTll);
             }
         }
     }
-    // A multicast MAC belongs to no neighbour, and an advertisement may omit the MAC.
+    // Learn no multicast MAC, and nothing from an advertisement that omits the MAC.
     let arp = Match::new().exact(Field::EthType, ARP);
     for nonsense in [
         arp.masked(Field::ArpSha, GROUP, GROUP),
@@ -340,13 +354,13 @@ fn nd(kind: u8) -> Match {
     Match::new()
         .exact(Field::EthType, IPV6)
         .exact(Field::IpProto, ICMP6)
-        // This proves that the sender is on the link (RFC 4861 §7.1).
+        // A hop limit of 255 proves that the sender is on the link (RFC 4861 §7.1).
         .exact(Field::IpTtl, 255u8)
         .exact(Field::Icmpv6Type, kind)
         .exact(Field::Icmpv6Code, 0u8)
 }
 
-/// `eth_type` of packets to a network, and the field of their next hop.
+/// Returns the `eth_type` of a network's family, and the register that holds such next hops.
 const fn next_hop(network: IpNet) -> (u16, Field) {
     match network {
         IpNet::V4(_) => (IPV4, Field::Reg(0)),

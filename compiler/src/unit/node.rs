@@ -1,9 +1,10 @@
-//! A node: the flows by which other nodes accept packets from its tunnel, and the flow by which
-//! it leaves itself out of floods.
+//! The flows for a node as a tunnel endpoint.
 //!
-//! A tunnel packet from an unknown address matches nothing, and is dropped.
+//! Every other node gets one flow that accepts tunnel packets from this node's address. A tunnel
+//! packet from an unknown address matches no flow, and is dropped. The node itself gets one flow
+//! that drops the copy of a flood which is addressed to itself.
 //!
-//! Must not: add flows per node and datapath; the packet carries the datapath's key.
+//! Must not: add a flow for each pair of node and datapath. The packet carries the datapath's key.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,5 @@
-//! Ports with a maximum packet length. Senders of longer packets get an error with the limit, and so find the path's MTU.
+//! Enforces MTUs. The sender of a packet that is too long gets an ICMP error with the limit, so
+//! that path MTU discovery works. Open vSwitch cannot fragment packets.
 //!
 //! A router port with `options:gateway_mtu`:
 //!
@@ -10,21 +11,23 @@
 //!         lr_in_ip_input          inport == P && reg9[1]        the same errors
 //! ```
 //!
-//! `options:gateway_mtu_bypass` names packets that are not checked, for example TCP, because its segments fit anyway.
+//! `options:gateway_mtu_bypass` is a match for packets that are not checked.
 //!
-//! A switch port with an interface that sends longer packets than tunnels carry, on its node:
+//! A switch port with an interface that can send packets that are too long for a tunnel:
 //!
 //! ```text
 //!   ls_in_check_port_sec   inport == P && !reg9[0]   reg9[0] = 1; reg9[1] = check_pkt_larger(MTU and Ethernet); next(this same stage)
 //!                          inport == P && reg9[1]    the errors, with the packet's destination as source; the packet continues
 //! ```
 //!
-//! The limit holds for all packets of the port, because only a later stage determines their path. So senders may find a smaller MTU than necessary.
+//! This check applies to all packets of the port, because it comes before the stage that chooses
+//! their path. So a sender may learn a smaller MTU than its path needs. The packet itself is not
+//! dropped.
 //!
-//! `ofproto/trace` with a packet's bytes executes all outputs that follow `check_pkt_larger` (`prune_output_actions` in Open vSwitch). So a switch checks
-//! a copy, and answers in table `too_long`. A router has to drop the packet, so there the output follows the check, as in OVN.
-//!
-//! Must not: fragment, because Open vSwitch does not.
+//! `ofproto/trace` with a packet's bytes really executes the outputs that follow `check_pkt_larger`
+//! (see `prune_output_actions` in Open vSwitch). To keep a trace from sending packets, a switch
+//! checks a copy, and creates the error in the table `too_long`. A router has to drop the long
+//! packet, so its output must follow the check, as in OVN.
 
 use std::sync::Arc;
 
@@ -43,7 +46,7 @@ use crate::model::RouterPort;
 use crate::pipeline::{Stage, table};
 use crate::topology::router_port_diagnostic;
 
-/// Adds the checks of a router port.
+/// Adds the checks for packets that enter or leave by a router port with an MTU.
 pub(crate) fn compile(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -71,7 +74,7 @@ pub(crate) fn compile(
         let look = vec![check.clone(), Action::next()];
         add(checking, 50, through.clone(), look);
         if let Some(bypass) = &bypass {
-            // A packet may have been checked on its way in.
+            // The bit may still be set from the check at the ingress port.
             let pass = vec![is_larger().set(0u8), Action::next()];
             add(checking, 55, through.clone() & bypass.clone(), pass);
         }
@@ -86,7 +89,8 @@ pub(crate) fn compile(
     }
 }
 
-/// Continues after the choice of a route, to the stages that check a packet's length. Without a limit the packet skips them.
+/// Returns the action that follows the choice of an egress port with this MTU. It continues with
+/// the stages that check the length, or skips them if there is no MTU.
 pub(crate) fn check_or_skip(mtu: Option<u16>) -> Action {
     match mtu {
         Some(_) => Action::next(),
@@ -94,7 +98,8 @@ pub(crate) fn check_or_skip(mtu: Option<u16>) -> Action {
     }
 }
 
-/// Adds the checks for packets of a switch port, which is given by datapath, name and scope. `from_port` matches its packets.
+/// Adds the check for packets that a switch port sends. `here` is the port's node, and `from_port`
+/// matches its packets in OpenFlow.
 pub(super) fn of_sender(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -110,7 +115,7 @@ pub(super) fn of_sender(
         Action::check_larger(is_larger(), mtu.saturating_add(ETHERNET)),
         again(),
     ];
-    // Multicast packets get no answer, and ports on this node may still receive them.
+    // Multicast packets must not cause an error, and ports on this node can still receive them.
     let answerable = inport(Arc::clone(port)) & Predicate::Ip & Symbol::EthMcast.is(0);
     draft.flows(datapath, here)(stage, 110, answerable & is_seen.is(0), look);
     let long = inport(Arc::clone(port)) & is_larger().is(1) & Symbol::EthMcast.is(0);
@@ -133,12 +138,12 @@ pub(super) fn of_sender(
     }
 }
 
-/// The register bit for a packet that is longer than the port lets through.
+/// The register bit that is set if the packet exceeds the MTU.
 fn is_larger() -> Part {
     Symbol::Reg9.bit(1)
 }
 
-/// The packets that `options:gateway_mtu_bypass` names.
+/// Parses `options:gateway_mtu_bypass`. Returns `None` if it is missing, or invalid and reported.
 fn bypass(reader: &mut Reader<'_>, port: Uuid) -> Option<Expr> {
     let row = reader.read(cell::RouterPortRow(port));
     let row = row.cloned()?;
@@ -153,7 +158,7 @@ fn bypass(reader: &mut Reader<'_>, port: Uuid) -> Option<Expr> {
     }
 }
 
-/// Packets that may have any length: OVN's key.
+/// OVN's option with a match for packets that are exempt from the MTU.
 const BYPASS: &str = "gateway_mtu_bypass";
 /// Length of the Ethernet header, which the switch counts and an MTU does not.
 const ETHERNET: u16 = 14;

@@ -1,7 +1,10 @@
-//! Placement: the nodes that get the flows of a unit. Flows for a wide set of nodes go into the
-//! layer of that set, and all others to a list of nodes.
+//! Placement: resolves the scope of each compiled flow, such as "the nodes of this switch", to
+//! nodes.
 //!
-//! Must not: lower or encode.
+//! This is a separate cell from compilation, so a node that joins a scope causes no flow to be
+//! lowered or encoded again. Flows for a wide set of nodes go into a *layer*, which is stored once
+//! and shared by all these nodes. All other flows are grouped into *parts*, each with a list of
+//! nodes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +19,7 @@ use crate::logical_flow::{NodeSet, Scope};
 use crate::lowering::renumber;
 use crate::node::NodeName;
 
-/// Resolves the scopes of a unit's flows.
+/// Groups the flows of a unit by scope, and assigns each group to a layer or to a list of nodes.
 pub(crate) fn place(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<PlacedUnit>> {
     let compiled = reader.read(cell::CompiledUnit(unit)).cloned()?;
     let mut scopes: Vec<(&Scope, Part)> = Vec::new();
@@ -51,7 +54,7 @@ pub(crate) fn nodes_of_layer(reader: &mut Reader<'_>, set: Arc<NodeSet>) -> Arc<
     nodes.into_iter().collect()
 }
 
-/// Takes the flows and groups out of a part that go into a layer. `None` if there are none.
+/// Moves the flows and groups that can go into a layer out of `part`. `None` if there are none.
 fn take_shared(reader: &mut Reader<'_>, scope: &Scope, part: &mut Part) -> Option<SharedPart> {
     let (layer, except) = match scope {
         Scope::At(_) => return None,
@@ -76,15 +79,17 @@ fn take_shared(reader: &mut Reader<'_>, scope: &Scope, part: &mut Part) -> Optio
     })
 }
 
-/// Returns the set that names the layer of these nodes. `None` if they get their flows one by one.
+/// Returns the key of the layer for a set of nodes. `None` if the set has no layer, so that each
+/// node stores the flows itself.
 ///
-/// A node searches all its layers for a key, so it must have few. Sets of a switch or a port group
-/// have no layer, because a node may be in one for each of its pods.
+/// To find a flow, a node searches all its layers, so it must have few. The sets of a switch or a
+/// port group have no layer, because a node can be in one such set for each of its pods.
 fn layer_of(reader: &mut Reader<'_>, set: &NodeSet) -> Option<NodeSet> {
     match set {
         NodeSet::Known | NodeSet::Balanced(_) | NodeSet::Policed => Some(set.clone()),
         NodeSet::Domain(datapath) => Some(NodeSet::Domain(name_of_domain(reader, *datapath))),
-        // Most subnets are blocks on one node. Others have flows for each port on each node.
+        // Most subnets are the block of one node, and need no layer. A subnet that spans nodes has
+        // flows for each port on each node, which are worth sharing.
         NodeSet::Subnets(..) | NodeSet::Apart(..) => {
             let relations = relations_of(set, |_| None).into_iter();
             let nodes = relations.map(|relation| reader.relation(relation).len());
@@ -97,8 +102,9 @@ fn layer_of(reader: &mut Reader<'_>, set: &NodeSet) -> Option<NodeSet> {
     }
 }
 
-/// Returns a router of a switch, so that its switches share one layer, or else the datapath itself.
-/// The domain's component would not do, because a new switch may change it.
+/// Returns a stable name for the layer of a datapath's domain. A switch uses its router, so that
+/// all switches of the router share a layer. Other datapaths use their own UUID. The domain's usual
+/// name is its lowest UUID, which a new switch could change.
 fn name_of_domain(reader: &mut Reader<'_>, datapath: Uuid) -> Uuid {
     let port = reader.each(cell::RouterPortsOn(datapath)).next().copied();
     let router = port.and_then(|port| Some(reader.read(cell::RouterPort(port))?.router));
@@ -117,7 +123,8 @@ fn part_of<'a, 'b>(scopes: &'b mut Vec<(&'a Scope, Part)>, scope: &'a Scope) -> 
     &mut scopes[at].1
 }
 
-/// The unit's flows, if some of their conjunctive matches need other numbers than those they were lowered with.
+/// Gives the conjunctive matches of a unit their final IDs. Lowering uses a provisional ID, which
+/// differs from the assigned one after a collision. Returns `None` if no flow has to change.
 fn numbered(
     unit: &CompiledUnit,
     mut number: impl FnMut(Uuid) -> Option<u32>,
@@ -142,7 +149,7 @@ fn numbered(
     flows
 }
 
-/// The known nodes of a scope.
+/// Returns the known nodes of a scope, and records the dependency on them.
 fn resolve(reader: &mut Reader<'_>, scope: &Scope) -> BTreeSet<NodeName> {
     if let Scope::At(node) = scope {
         let is_known = reader.read(cell::Node(node.clone())).is_some();
@@ -152,7 +159,7 @@ fn resolve(reader: &mut Reader<'_>, scope: &Scope) -> BTreeSet<NodeName> {
     let relations = relations(scope, component);
     let mut nodes = BTreeSet::new();
     for relation in relations {
-        // Members are sorted, so this takes no search for each node.
+        // The members are sorted, so building a set and merging it is cheaper than inserting each.
         nodes.append(&mut nodes_in(reader.relation(relation)).collect());
     }
     without_exception(nodes, scope)
@@ -183,7 +190,7 @@ pub(crate) fn is_on(scope: &Scope, node: &NodeName, engine: &Engine) -> bool {
     }
 }
 
-/// The relations that together hold the nodes of a scope.
+/// Returns the relations that together hold the nodes of a scope.
 fn relations(scope: &Scope, component: impl FnOnce(Uuid) -> Option<Uuid>) -> Vec<Key> {
     match scope {
         Scope::Everywhere => relations_of(&NodeSet::Known, component),

@@ -1,21 +1,27 @@
-//! A switch port: an interface on a node, and its addresses.
+//! The flows of a switch port that is bound to an interface on a node.
+//!
+//! Each flow goes only to the nodes that can use it. The *domain* is the set of switches and
+//! routers that are connected to the port's switch. In a *plain* domain (`topology/domain.rs`),
+//! routed packets find the port's node by an address prefix, so most nodes need no flow for the
+//! port at all.
 //!
 //! | flows | nodes |
 //! | --- | --- |
-//! | packets from the port and to it | its node |
-//! | answers to ARP and ND for its addresses | those with ports in the same subnet, because others do not ask |
-//! | look-up of its MAC | the same nodes, or every node of the domain if these may route to the port by MAC |
-//! | delivery of routed packets, in a plain domain | its node |
-//! | its [host route](host_route), outside plain domains | every node of the domain |
-//! | its address as next hop, if it may be one | every node of the domain. Its own node, if only routes of that node use it |
-//! | the path to it, in a switch with physical networks | every node of the domain |
+//! | packets from and to the interface, port security | the port's node |
+//! | ARP and ND replies for its addresses | those with ports in the same subnet |
+//! | look-up of its MAC | the same, or the whole domain if routers forward to it by MAC |
+//! | delivery of routed packets, in a plain domain | the port's node |
+//! | its [host route](host_route), outside plain domains | the whole domain |
+//! | its MAC as a next hop | the whole domain, or its node if only that node's routes use it |
+//! | the path to it, if the switch has physical networks | the whole domain |
 //!
-//! Nodes route to a port by MAC outside plain domains, in a switched subnet, and if routes name the port as next hop.
+//! Routers forward to a port by MAC in three cases: outside plain domains, in a subnet that spans
+//! nodes and is switched, and if a route has the port as its next hop.
 //!
-//! A port with a MAC and addresses that follow from one number has a few entries in place of most of these ([`derived`]). The entry for its MAC also
-//! serves its IPv4 address, and is on all nodes that need the MAC.
+//! If the port's MAC can be computed from its IP addresses, a few [`derived`] entries replace most
+//! of these flows.
 //!
-//! Must not: add flows for a port that is on no node, except the answers to ARP and ND.
+//! Must not: add flows for a port that is on no node, except the ARP and ND replies.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -68,7 +74,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
             switch_port.ips(),
         );
     }
-    // Packets to a physical network need not fit a tunnel.
+    // With a physical network, packets may bypass the tunnel, so its MTU is not enforced.
     if let Some(mtu) = place.enforced_mtu.filter(|_| !unit.is_bridged)
         && let Some(from) = from_port(unit.reader, switch_port.switch, port)
     {
@@ -149,7 +155,8 @@ impl PortUnit<'_, '_, '_> {
             None => (100, matches, Vec::new()),
             Some(nest) => {
                 let tagged = matches.masked(Field::VlanTci, VLAN_PRESENT | nest.tag, VLAN_MASK);
-                // A packet from one port of an interface may leave by another port of it.
+                // Clear `in_port`, so that the packet can leave by the same interface to another
+                // nested port or to the parent.
                 let forget = OfAction::set(Field::InPort, NO_PORT);
                 (150, tagged, vec![OfAction::PopVlan, forget])
             }
@@ -188,8 +195,10 @@ impl PortUnit<'_, '_, '_> {
         }
     }
 
-    /// Adds the flows for packets to a nested port: in its VLAN, by an interface that may also be the ingress port. Packets from the port do not return to
-    /// it. Open vSwitch ensures that only for ports with an interface of their own.
+    /// Adds the flows that deliver packets to a nested port: with its VLAN tag, out of the parent's
+    /// interface. That interface may also be where the packet came in, so `in_port` is cleared.
+    /// Open vSwitch then no longer keeps the port's own packets from returning to it, and a flow
+    /// has to.
     fn nested(&mut self, datapath: DatapathKey, port: PortKey, tag: u16) {
         let mut back = port_flow(table::OUTPUT, datapath, port, Vec::new());
         back.priority = 110;
@@ -208,7 +217,7 @@ impl PortUnit<'_, '_, '_> {
         self.draft.physical(&self.here, deliver);
     }
 
-    /// Adds the flows of one MAC and its addresses.
+    /// Adds the flows by which switches and routers find one MAC of the port, and its IP addresses.
     fn mac(&mut self, mac: Mac, ips: &[IpAddr]) {
         let mut subnets = Vec::new();
         let (mut is_in_none, mut is_wanted_everywhere) = (ips.is_empty(), false);
@@ -279,7 +288,8 @@ impl PortUnit<'_, '_, '_> {
         derived::found_by_ipv6(self.draft, self.datapath, &self.port.name, ip, at);
     }
 
-    /// Returns true if routers reach a subnet by switching.
+    /// Returns true if routers reach the subnet by computing the destination MAC and letting the
+    /// switch look it up, and not by location prefixes.
     fn is_switched(&mut self, subnet: Option<ConnectedNetwork>) -> bool {
         let Some(ConnectedNetwork { network, port }) = subnet.filter(|_| self.routed.is_some())
         else {
@@ -289,12 +299,14 @@ impl PortUnit<'_, '_, '_> {
         placement == Some(&SubnetPlacement::Switched)
     }
 
-    /// Nodes with ports that may send ARP or ND requests for an address in these subnets.
+    /// Returns the nodes with ports that may send ARP or ND requests for an address in `subnets`.
+    /// With `is_in_none`, the address is in no subnet, and any port of the switch may ask.
     fn asking(&self, subnets: &[ipnet::IpNet], is_in_none: bool) -> Scope {
         let switch = self.port.switch;
         let nodes = match is_in_none {
             true => NodeSet::Switch(switch),
-            // Ports with host routes have no neighbours.
+            // The address has a host route. Other ports reach it through their gateway, and do not
+            // ask.
             false if subnets.is_empty() => return self.here.clone(),
             false => {
                 let mut subnets = subnets.to_vec();
@@ -309,7 +321,7 @@ impl PortUnit<'_, '_, '_> {
         }
     }
 
-    /// Every node with a port of the domain.
+    /// Returns the scope of all nodes with a port in the domain.
     fn domain(&self) -> Scope {
         let nodes = NodeSet::Domain(self.port.switch);
         Scope::On {
@@ -318,9 +330,10 @@ impl PortUnit<'_, '_, '_> {
         }
     }
 
-    /// Adds the flows by which routers find the address. Returns true if routes use it as next hop.
+    /// Adds the flows by which routers deliver to an address. Returns true if it is the next hop of
+    /// a route that other nodes use too.
     fn route(&mut self, mac: Mac, ip: IpAddr, is_in_subnet: bool, is_switched: bool) -> bool {
-        // The router's port has a flow for all derived addresses of a subnet.
+        // Derived ports need no such flow, because the router port has one for the whole subnet.
         if let (Some(routed), true, false) = (self.routed, is_in_subnet, is_switched)
             && self.derived.is_none()
         {
@@ -361,7 +374,7 @@ impl PortUnit<'_, '_, '_> {
         gateway::own_errors(self.draft, router, "", (ip.into(), own), &self.here);
     }
 
-    /// The routes that name the address as next hop.
+    /// Returns which nodes have routes with `ip` as their next hop.
     fn hops(&mut self, router: Uuid, ip: IpAddr) -> Hops {
         let routes = self.reader.members(cell::RoutesVia(router, ip));
         if routes.is_empty() {
@@ -377,7 +390,8 @@ impl PortUnit<'_, '_, '_> {
         }
     }
 
-    /// Delivers a routed packet that has reached this node because the address is here.
+    /// Adds the flow that delivers a routed packet which a location prefix has brought to this
+    /// node. It goes from the router straight to the switch's egress pipeline.
     fn locate(&mut self, routed: &PlainRouter, mac: Mac, ip: IpAddr) {
         let destination = match ip {
             IpAddr::V4(ip) => Symbol::Ip4Dst.is(ip),
@@ -407,7 +421,7 @@ impl PortUnit<'_, '_, '_> {
         gateway::resolve(self.draft, router_port, mac, ip, &scope);
     }
 
-    /// Sends frames with unknown MACs to the ports that take them.
+    /// Adds the flow that sends frames with an unknown MAC to the ports that have `unknown`.
     fn unknown(&mut self) {
         let actions = vec![Action::outport(UNKNOWN), Action::Output];
         let scope = self.domain();
@@ -433,7 +447,7 @@ enum Hops {
     OfAll,
 }
 
-/// The bit of `vlan_tci` for the presence of a tag. It counts as part of `vlan_vid` when that is written.
+/// The bit of `vlan_tci` that is set if the frame has a tag. A write to `vlan_vid` must include it.
 pub(crate) const VLAN_PRESENT: u16 = 0x1000;
 /// Mask of that bit and the VLAN number, without the priority.
 pub(crate) const VLAN_MASK: u16 = 0x1fff;

@@ -1,6 +1,9 @@
-//! Port security: the packets that a port may send and receive (ovn-nb(5), `port_security`).
+//! Port security: limits the MACs and IP addresses that a port may send from and receive at
+//! (ovn-nb(5), `port_security`).
 //!
-//! These flows only allow packets. Those of [`defaults`](super::defaults) drop the rest.
+//! Most flows here allow packets. The rest is dropped by the flows that all switches share, or
+//! because no flow matches. This file also enforces `options:weft-peers`, a list of the only
+//! networks that a port may exchange packets with.
 //!
 //! Must not: use `addresses`. Without `port_security` nothing is checked, as in OVN.
 
@@ -71,7 +74,8 @@ impl Flows<'_> {
         inport(self.port.name.clone()) & Symbol::EthSrc.is(mac)
     }
 
-    /// Matches packets to the port's peers, or all packets if it has no list of peers.
+    /// Matches the packets that the port may send according to its list of peers, or all packets if
+    /// it has no list. To peers that are also in `askers`, it may send only replies.
     fn to_peers(&self) -> Expr {
         let peers = self.port.peers.as_deref();
         peers.map_or(Expr::True, |peers| {
@@ -84,7 +88,7 @@ impl Flows<'_> {
         })
     }
 
-    /// Limits the packets that a port with a list of peers receives.
+    /// If the port has a list of peers, drops IP packets to it from all other sources.
     fn limit_senders(&mut self) {
         let Some(peers) = self.port.peers.as_deref() else {
             return;
@@ -97,6 +101,8 @@ impl Flows<'_> {
         self.add(stage, 140, others, vec![Action::Drop]);
     }
 
+    /// Adds the ingress flows for an entry with only a MAC. It allows any IP address, but ARP and
+    /// ND messages must contain that MAC.
     fn any_address_of(&mut self, mac: Mac) {
         let from = self.sent_by(mac);
         let stage = Stage::LsInIpPortSec;
@@ -120,6 +126,7 @@ impl Flows<'_> {
         );
     }
 
+    /// Adds the ingress flows for an entry with a MAC and IP addresses.
     fn networks_of(&mut self, entry: &Security) {
         let (mac, from, stage) = (entry.mac, self.sent_by(entry.mac), Stage::LsInIpPortSec);
         let ipv4 = constants(&entry.networks, true);
@@ -152,13 +159,14 @@ impl Flows<'_> {
         }
     }
 
+    /// Adds the egress flows, which check the destination of packets to the port.
     fn towards_port(&mut self) {
         let stage = Stage::LsOutCheckPortSec;
         let to = outport(self.port.name.clone());
         let output = || vec![Action::Output];
         let macs: Vec<Mac> = self.port.security.iter().map(|entry| entry.mac).collect();
-        // The MAC has been looked up, so it is one of `addresses`. Only a port whose `addresses` are unknown, or exceed its `port_security`, can get a
-        // wrong frame.
+        // The switch has chosen this port by its `addresses`, so the destination MAC normally needs
+        // no check. It does if the port has `unknown`, or a MAC that `port_security` does not list.
         let is_mac_open = !macs.is_empty()
             && (self.port.takes_unknown
                 || self
@@ -217,14 +225,14 @@ impl Flows<'_> {
     }
 }
 
-/// Matches packets between a port and its peers, by the peers' addresses in these fields, and neighbour discovery.
+/// Matches ARP, ND, and IP packets in which the field `ipv4` or `ipv6` has the address of a peer.
 fn exchanged(peers: &[IpNet], ipv4: Symbol, ipv6: Symbol) -> Expr {
     let neighbours = [Predicate::Arp, Predicate::Nd, Predicate::NdRs];
     let neighbours = neighbours.into_iter().map(Expr::from);
     Expr::any(neighbours.chain(among(peers, ipv4, ipv6)))
 }
 
-/// Matches a field against these networks, by family.
+/// Returns a match for each family of these networks, on the field `ipv4` or `ipv6`.
 fn among(networks: &[IpNet], ipv4: Symbol, ipv6: Symbol) -> Vec<Expr> {
     let families = [(ipv4, true), (ipv6, false)].into_iter();
     let families = families.map(|(symbol, is_ipv4)| (symbol, constants(networks, is_ipv4)));
@@ -234,7 +242,8 @@ fn among(networks: &[IpNet], ipv4: Symbol, ipv6: Symbol) -> Vec<Expr> {
         .collect()
 }
 
-/// Matches packets that open no connection: TCP segments with ACK or RST, datagrams to the ports that hosts use as clients, and ICMP.
+/// Matches packets that look like replies, without connection tracking: TCP segments with ACK or
+/// RST, UDP to the ports that clients use, and all ICMP.
 fn is_answer() -> Expr {
     let flag = |flag: u16| Symbol::TcpFlags.is(Constant::masked(flag.into(), flag.into()));
     let datagram = Symbol::UdpDst.is(Constant::masked(ASKING.into(), ASKING.into()));
@@ -251,7 +260,7 @@ fn constants(networks: &[IpNet], is_ipv4: bool) -> Vec<Constant> {
         .collect()
 }
 
-/// The IPv6 networks of an entry. If there are any, the link-local address is included.
+/// Returns the IPv6 networks of an entry. If there are any, adds the link-local address of its MAC.
 fn with_link_local(entry: &Security) -> Vec<Constant> {
     let mut ipv6 = constants(&entry.networks, false);
     if !ipv6.is_empty() {
@@ -260,5 +269,6 @@ fn with_link_local(entry: &Security) -> Vec<Constant> {
     ipv6
 }
 
-/// The highest bit of a port number. The ports of clients have it, because `net.ipv4.ip_local_port_range` begins at 32,768.
+/// The highest bit of a port number. Ports of clients have it, because
+/// `net.ipv4.ip_local_port_range` begins at 32,768.
 const ASKING: u16 = 1 << 15;

@@ -1,4 +1,5 @@
-//! Answers of a switch to ARP requests and neighbour solicitations, for the addresses of its ports and load balancers.
+//! The ARP and ND responder. A switch replies to requests for the addresses of its ports and load
+//! balancers on the sender's node, so that these requests need not be flooded.
 //!
 //! Must not: answer for a port with `unknown`. A host behind it may have the address with another MAC, so the request is flooded.
 
@@ -17,7 +18,8 @@ use crate::model::{Link, SwitchPort};
 use crate::pipeline::Stage;
 use crate::topology::connected_to;
 
-/// Answers for an address on the nodes of `askers`. `here`: the port's node, if it has one.
+/// Adds the reply for one address of a port, on the nodes of `askers`. `here` is the port's node,
+/// if it is bound.
 pub(crate) fn answer(
     draft: &mut Draft,
     port: &SwitchPort,
@@ -45,7 +47,8 @@ pub(crate) fn answer(
     draft.flows(datapath, askers)(stage, 50, request, answer);
 }
 
-/// Answers for a port that is on no node. Pods of northd are left out: they are about to start, and each would cost its node another bundle.
+/// Adds the replies for a port that is not bound to a node. Pods are left out: they are about to
+/// start, and the early flows would cost their node an additional update.
 pub(super) fn unbound(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, port: &SwitchPort) {
     let row = reader.read(cell::SwitchPortRow(uuid));
     let is_pod = row.is_some_and(|row| row.external_ids.contains_key(keys::OWNER));
@@ -63,8 +66,12 @@ pub(super) fn unbound(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, po
     }
 }
 
-/// Answers for virtual addresses within the subnets of the clients, with the MAC of their router, which then routes the balanced packets. A router that
-/// lists the load balancer answers by itself, and Services have a network of their own.
+/// Adds the replies for virtual addresses that lie within a subnet of their clients, so that these
+/// ask for them directly. The reply has the router's MAC, so the router forwards the balanced
+/// packets.
+///
+/// Two cases need no such flows. A router that lists the load balancer replies itself, and the
+/// addresses of Kubernetes Services are outside the clients' subnets.
 pub(crate) fn virtual_addresses(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -97,7 +104,7 @@ pub(crate) fn virtual_addresses(
     }
 }
 
-/// Returns true if no host of a switch can have an address.
+/// Returns true if no port of the switch has the address, and no unlisted host could have it.
 fn is_free(reader: &mut Reader<'_>, switch: Uuid, ip: IpAddr) -> bool {
     reader.is_empty(cell::AddressClaims(switch, ip))
         && reader.is_empty(cell::LocalnetsOf(switch))

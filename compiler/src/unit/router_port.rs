@@ -1,9 +1,9 @@
-//! A router port: the flows into the router and out of it.
+//! The flows of a router port that move packets between the router and the switch or router that it
+//! is joined to. The port's networks have their own units (`gateway.rs`).
 //!
-//! Routers are on every node, so a packet crosses a router port in place, and enters the other datapath as a new packet. If a router is on one node
-//! alone (`options:chassis`), packets enter it there, and other nodes send them by a tunnel.
-//!
-//! Must not: add flows for networks; each has a unit of its own.
+//! A router normally runs on every node. So a packet crosses the port without leaving its node: it
+//! starts the ingress pipeline of the other datapath like a new packet. If the router runs on only
+//! one node, the other nodes send its packets there through the tunnel.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -70,7 +70,9 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
                 (*switch, *side, name),
                 inward,
             );
-            // In a plain domain packets skip the switch's ingress. Those to the next hop of a route, and those to switched subnets, do not.
+            // In a plain domain, routed packets normally go straight to the switch's egress
+            // pipeline. These flows are needed there only for next hops of routes, and for switched
+            // subnets.
             if !is_plain || is_routed_to {
                 let outward = &domain;
                 let switch_side = (*switch, *side, DatapathKind::Switch);
@@ -142,8 +144,9 @@ fn on(nodes: NodeSet) -> Scope {
     }
 }
 
-/// Adds the flows from the switch into the router: the look-up of its MAC, and the step into its datapath. Packets from the tunnel do not enter, because
-/// the sending node has already routed them.
+/// Adds the flows from the switch into the router: the look-up of the router's MAC, and the jump
+/// into its pipeline. Packets from the tunnel do not enter a distributed router, because their
+/// sending node has run it already.
 fn into(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -188,7 +191,7 @@ fn into(
     }
 }
 
-/// Limits a flow to packets of this node's own ports and routers.
+/// Limits a flow to packets that came neither from the tunnel nor from a physical network.
 fn from_inside(mut flow: openflow_rs::Flow) -> openflow_rs::Flow {
     let from_outside = register::FROM_OUTSIDE.into();
     flow.matches
@@ -219,7 +222,8 @@ fn out(
     }
 }
 
-/// Sets the source of the router's errors to destinations beyond the port that are in none of its networks: the gateway of its host routes, or else its first address.
+/// Adds the fallback source address for ICMP errors that leave by this port to a host outside its
+/// networks. It is the gateway of the port's host routes, or else the port's first address.
 fn own_errors(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPort, port: Uuid) {
     let connected = reader.read(cell::Connected(port)).cloned();
     let Some(networks) = connected else { return };
@@ -261,7 +265,8 @@ fn own_errors(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPo
     }
 }
 
-/// Resolves the port's link-local address for neighbouring routers whose routes name it as next hop.
+/// Gives neighbouring routers this port's MAC, if their routes use its link-local address as next
+/// hop.
 fn link_local_hops(
     reader: &mut Reader<'_>,
     draft: &mut Draft,

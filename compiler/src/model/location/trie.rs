@@ -1,6 +1,14 @@
-//! The binary trie under the location prefixes.
+//! The binary trie from which [location prefixes](super) are read.
 //!
-//! Invariant: a node holds a flag, an owner or a child; all others are pruned. Must not: know address families.
+//! A trie node stands for a prefix, and has two children for its halves. It counts the routes for
+//! exactly that prefix, and a leaf lists the ports that have its address. Each trie node also has a
+//! [`Sum`], which says on which cluster node the addresses below it are. The highest trie nodes
+//! with [`Sum::Node`] are the location prefixes.
+//!
+//! A sum depends on the longest route above the trie node. So a trie node stores one sum for each
+//! [`Decision`] that such a route can make, and a new short route recomputes no sum below itself.
+//!
+//! Invariant: every trie node except the root has a route, an owner or a child. Others are pruned.
 
 use rustc_hash::FxHashMap;
 use uuid::Uuid;
@@ -8,7 +16,7 @@ use uuid::Uuid;
 use super::Fact;
 use crate::node::NodeName;
 
-/// Leading bits: `length` of them, left-aligned; the rest 0.
+/// A prefix of either family. `bits` is left-aligned, and 0 after the first `length` bits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Prefix {
     pub(super) bits: u128,
@@ -35,20 +43,22 @@ impl Prefix {
     }
 }
 
-/// The route that decides about an address.
+/// The kind of the longest route that covers an address.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Decision {
     /// No route covers it.
     NoRoute = 0,
     /// A connected network. The packet goes to the node that has the address.
     Connected = 1,
-    /// A static route.
+    /// A static route that forwards, or a switched subnet.
     Static = 2,
-    /// A static route that discards. Packets may go to any node, unless a port has the address.
+    /// A static route that discards. A location prefix may cover such an address only if no port
+    /// has it.
     Discarded = 3,
 }
 
-/// Number of low bits in which neighbouring addresses may differ: a /24, or a /120.
+/// An address without a route counts as free if it differs from a port's address only in this many
+/// low bits. That is a /24 in IPv4, and a /120 in IPv6.
 const NEIGHBOURHOOD: u8 = 8;
 
 const DECISIONS: [Decision; 4] = [
@@ -58,16 +68,18 @@ const DECISIONS: [Decision; 4] = [
     Decision::Discarded,
 ];
 
-/// Summary of the part below a trie node.
+/// Summary of the addresses below a trie node. *Free* addresses may be sent to any node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Sum {
     /// Only free addresses.
     Nothing,
-    /// Addresses on this node, and otherwise only free ones.
+    /// Addresses on one cluster node, and otherwise only free ones. The number indexes
+    /// `Trie::names`.
     Node(u32),
-    /// Addresses that a static route decides about, and otherwise only free ones.
+    /// Addresses that normal routing must handle, and otherwise only free ones.
     Static,
-    /// Addresses on several nodes, or some on a node and some that a static route decides about.
+    /// Addresses on several cluster nodes, or a mix of `Node` and `Static`. The prefix must be
+    /// split.
     Many,
 }
 
@@ -83,15 +95,15 @@ impl Sum {
 
 #[derive(Debug)]
 struct TrieNode {
-    /// 0 means no child, because the root is never one.
+    /// Indexes in `Trie::nodes`. 0 means no child, because the root is never one.
     children: [u32; 2],
     connected: u32,
     statics: u32,
     discards: u32,
     switched: u32,
-    /// The rows that have the address, each with its node. Sorted.
+    /// The ports that have this address, each with the number of its cluster node. Sorted.
     owners: Vec<(Uuid, u32)>,
-    /// Summaries of the part below, indexed by the decision of the routes above.
+    /// The summary of this subtree for each [`Decision`] of the routes above it.
     sums: [Sum; DECISIONS.len()],
 }
 
@@ -117,7 +129,9 @@ impl TrieNode {
             && self.owners.is_empty()
     }
 
-    /// The decision within this prefix, given the one above. A connected network takes precedence over a static route of the same length.
+    /// Returns the decision for this prefix: that of its own routes, or else the one from `above`.
+    /// Among its own routes, a switched subnet comes first, then a connected network, a static
+    /// route, and a route that discards.
     fn decision(&self, above: Decision) -> Decision {
         match (self.switched, self.connected, self.statics, self.discards) {
             (0, 0, 0, 0) => above,
@@ -127,7 +141,8 @@ impl TrieNode {
         }
     }
 
-    /// Returns true if another route of the same kind has this prefix, before and after the change.
+    /// Returns whether the change only adds or removes a duplicate of a static route, and so
+    /// changes no decision.
     fn is_repeated(&self, fact: &Fact, is_added: bool) -> bool {
         let others = |count: u32| count > u32::from(!is_added);
         match fact {
@@ -143,7 +158,8 @@ impl TrieNode {
     }
 }
 
-/// The changed prefixes.
+/// The location prefixes that were added (`true`) or removed. `double` is set if the address has
+/// become a duplicate (`true`), or is no longer one.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     pub(super) prefixes: Vec<(Prefix, NodeName, bool)>,
@@ -179,7 +195,8 @@ impl<const BITS: u8> Trie<BITS> {
         if let Some(index) = self.find(at)
             && self.node(index).is_repeated(fact, is_added)
         {
-            // Every node has a default route, and all location prefixes are below that one.
+            // Skip the search for changed prefixes. Each cluster node has its own default route,
+            // and the search below a default route would visit all location prefixes.
             self.note(index, fact, is_added);
             return Changes::default();
         }
@@ -217,7 +234,8 @@ impl<const BITS: u8> Trie<BITS> {
         })
     }
 
-    /// Returns the trie nodes from the root to `at`, and the number of those that existed before. Creates the others.
+    /// Returns the trie nodes from the root to `at`, creating the missing ones. Also returns how
+    /// many of them existed before.
     fn path(&mut self, at: Prefix) -> (Vec<u32>, usize) {
         let mut path = Vec::with_capacity(usize::from(at.length) + 1);
         path.push(0);
@@ -278,8 +296,9 @@ impl<const BITS: u8> Trie<BITS> {
         };
     }
 
-    /// Updates the summaries from the end of the path towards the root, until one does not change, and prunes empty trie nodes. Only the first `known`
-    /// trie nodes of the path have summaries from before.
+    /// Recomputes the sums from the end of `path` towards the root, and prunes empty trie nodes.
+    /// Stops at the first unchanged sum. The trie nodes after the first `known` are new, and have
+    /// no old sum to compare.
     fn sum_up(&mut self, path: &[u32], known: usize, at: Prefix) {
         for (depth, index) in path.iter().enumerate().rev() {
             let sums = DECISIONS.map(|above| self.sum(*index, depth, above));
@@ -301,8 +320,9 @@ impl<const BITS: u8> Trie<BITS> {
         let decision = node.decision(above);
         let missing = match decision {
             Decision::Static => Sum::Static,
-            // A sender to an address without a route gets an error from its own router. Addresses near a port are an exception: otherwise one more
-            // network would change the prefixes of its node everywhere.
+            // Addresses without a route must stay out of location prefixes, so that the sender's
+            // node reports the error. Those near a port are exempt. Otherwise each small network
+            // that is added would change the prefixes of its node on all nodes.
             Decision::NoRoute if depth < usize::from(BITS - NEIGHBOURHOOD) => Sum::Static,
             Decision::NoRoute | Decision::Connected | Decision::Discarded => Sum::Nothing,
         };
@@ -320,7 +340,8 @@ impl<const BITS: u8> Trie<BITS> {
         below[0].with(below[1])
     }
 
-    /// The location prefixes that a change at `at` may change: those on its path, next to it and below it. They are sorted.
+    /// Returns the location prefixes that a change at `at` can affect, sorted: those on its path,
+    /// next to the path, and below it.
     fn frontier(&self, at: Prefix) -> Vec<(Prefix, u32)> {
         let mut found = Vec::new();
         self.collect(0, Prefix::ROOT, Decision::NoRoute, at, &mut found);
@@ -352,7 +373,7 @@ impl<const BITS: u8> Trie<BITS> {
                     if here.length >= at.length || at.bit(here.length) == side {
                         self.collect(child, below, decision, at, found);
                     } else if let Sum::Node(number) = self.node(child).sums[decision as usize] {
-                        // Next to the path. Nothing below this changes.
+                        // This is a sibling of the path, so nothing below it can change.
                         found.push((below, number));
                     }
                 }

@@ -1,10 +1,13 @@
-//! A simple model of connection tracking: enough to follow a packet through load balancers and NAT, and its answer back.
+//! A simple model of connection tracking for the interpreter. It is enough to follow a packet
+//! through load balancers and NAT, and its reply back.
 //!
-//! As on nodes, a zone belongs to a port, or to a datapath that translates addresses on a node. A switch selects
-//! one endpoint for a connection, by a hash that the model cannot compute. So the model keeps one connection for each possible endpoint, and follows
-//! later packets to all of them. An answer belongs to the connection with the endpoint that sent it.
+//! As on real nodes, connections are kept in zones: one for each port, and two for each datapath
+//! and node that translates addresses. A switch selects one endpoint for a connection by a hash,
+//! which the model cannot compute. So the model stores a connection for each possible endpoint, and
+//! follows later packets to all of them. A reply belongs to the connection with the endpoint that
+//! sent it.
 //!
-//! Must not: model time or the states of protocols. A connection never ends.
+//! The model has no time and no protocol states, so a connection never ends.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -49,7 +52,7 @@ impl Connections {
         let mut all: Vec<Packet> = known
             .filter_map(|known| {
                 let mut packet = packet.clone();
-                // An answer is translated back on the opposite side.
+                // A reply is translated on the opposite side: SNAT is reverted on its destination.
                 let (translated, back) = match known.side {
                     _ if known.original == known.translated => (0, 0),
                     NatSide::Source => (SNAT, DNAT),
@@ -95,7 +98,7 @@ impl Connections {
         found.collect()
     }
 
-    /// Keeps the connection of a packet, and sets whether it has been denied.
+    /// Commits the connection of a packet, and records whether an ACL blocks it.
     pub(super) fn keep(&mut self, zone: &Arc<str>, packet: &Packet, is_blocked: bool) {
         let Some(headers) = Headers::of(packet) else {
             return;
@@ -129,7 +132,8 @@ impl Connections {
         }
     }
 
-    /// Returns the endpoints of earlier connections from the packet's sender to the same address and port.
+    /// Returns the endpoints of earlier connections from the packet's sender to the same address
+    /// and port. Session affinity chooses among these.
     pub(super) fn endpoints(&self, packet: &Packet) -> BTreeSet<Backend> {
         let Some(headers) = Headers::of(packet) else {
             return BTreeSet::new();
@@ -230,7 +234,7 @@ impl CtState {
         self.0 & ESTABLISHED != 0
     }
 
-    /// Replaces the state of a packet. Its translations stay.
+    /// Overrides the `ct_state` of a packet, except for the bits that say it was translated.
     pub(super) fn impose(self, packet: &mut Packet) {
         packet.set(
             Symbol::CtState,

@@ -35,7 +35,8 @@ pub trait Network {
     fn given_state(&self, _pipeline: Pipeline) -> Option<CtState> {
         None
     }
-    /// The switch that `deliver` names, with its port. Several switches may have the name.
+    /// Returns the switch that the action `deliver(name, port)` refers to. Names of switches need
+    /// not be unique, so an implementation can use the port to choose.
     fn switch_with(&self, name: &str, _port: &str) -> Option<DatapathRef> {
         self.datapath(name)
     }
@@ -43,7 +44,7 @@ pub trait Network {
     fn datapath(&self, name: &str) -> Option<DatapathRef>;
     /// Name of a switch or router.
     fn datapath_name(&self, datapath: DatapathRef) -> Arc<str>;
-    /// The place that a port connects its datapath to. `None` if the datapath has no such port.
+    /// Returns what is at the other end of a port. `None` if the datapath has no such port.
     fn outlet(&self, datapath: DatapathRef, port: &str) -> Option<Outlet>;
     /// All ports of a datapath: the members of its multicast groups.
     fn ports(&self, datapath: DatapathRef) -> Vec<Arc<str>>;
@@ -70,12 +71,12 @@ pub trait Network {
     }
 }
 
-/// The place that a port connects its datapath to.
+/// The other end of a logical port.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Outlet {
-    /// An interface on this node.
+    /// An interface on the given node.
     Bound(NodeName),
-    /// None yet: no interface is bound to the port.
+    /// Nothing, because no interface is bound to the port yet.
     Unbound,
     /// A physical network, on each of these nodes.
     Localnet(BTreeSet<NodeName>),

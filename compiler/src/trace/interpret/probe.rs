@@ -1,6 +1,7 @@
 //! Test packets that users name as `icmp`, `tcp:PORT` or `udp:PORT`.
 //!
-//! `weft trace` runs a probe through the interpreter; a fabric sends the same probe between real pods.
+//! `weft trace` runs a probe through the interpreter. The demo and the tests send the same probe
+//! between real pods.
 //!
 //! Must not: build or send a packet.
 

@@ -1,4 +1,9 @@
-//! The flows that use the entries of derived ports. They are the same for every switch.
+//! The flows that implement port security, ARP and ND replies, switching and routing for all
+//! derived ports. The [parent module](super) defines these ports and their two kinds of entries.
+//!
+//! Each function copies an address from the packet into registers, calls a look-up, and adds the
+//! flows that handle its result. `own` checks that an address belongs to the port, and `found`
+//! finds the port that has an address:
 //!
 //! ```text
 //!   ls_in_check_port_sec ─▶ own ─▶ (ARP, ND: own again) ─▶ the rest of ingress
@@ -8,7 +13,7 @@
 //!   ls_out_check_port_sec ─▶ own ─▶ ls_out_apply_port_sec   no: dropped
 //! ```
 //!
-//! Must not: match a port or an address.
+//! Must not: match a particular port or address. These flows exist once for all switches.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -34,7 +39,7 @@ fn call(stage: Stage) -> Action {
     Action::next_stage(Pipeline::Ingress, stage.number())
 }
 
-/// Continues in ingress, after a stage.
+/// Returns the action that continues in the ingress stage after `stage`.
 fn behind(stage: Stage) -> Action {
     match stage.following() {
         Some(stage) => call(stage),
@@ -42,19 +47,20 @@ fn behind(stage: Stage) -> Action {
     }
 }
 
-/// Looks up whether MAC and address belong to the port.
+/// Returns the actions `what`, which load the registers, followed by a call of the *own* look-up.
 fn ask_own(mut what: Vec<Action>, asker: Asker, kind: u16) -> Vec<Action> {
     what.extend([question().set(asker.asking(kind)), call(Stage::LsInOwn)]);
     what
 }
 
-/// Looks up the port of an address.
+/// Returns the action `what`, which loads the address, followed by a call of the *found* look-up.
 fn ask_found(what: Action, asker: Asker, kind: u16) -> Vec<Action> {
     let ask = question().set(asker.asking(kind));
     vec![what, ask, call(Stage::LsInPortLkup)]
 }
 
-/// The MAC that follows from the number.
+/// Returns actions that write the derived MAC of `key` into a field. `mac` selects bits of that
+/// field.
 fn set_derived(
     mac: impl Fn(u8, u8) -> weft_expr::Part,
     key: impl Into<weft_expr::Part>,
@@ -62,14 +68,14 @@ fn set_derived(
     [mac(32, 47).set(DERIVED_MAC_HIGH), mac(0, 31).copy_from(key)]
 }
 
-/// A link-local address that follows from a derived MAC.
+/// Matches if the field `address` has the IPv6 link-local address of a derived MAC.
 fn is_link_local(address: Symbol) -> Expr {
     let value = Ipv6Addr::new(0xfe80, 0, 0, 0, 0x0858, 0x00ff, 0xfe00, 0);
     let mask = Ipv6Addr::new(0xffff, 0xffff, 0xffff, 0xffff, 0xffff, 0x00ff, 0xff00, 0);
     address.is(Constant::masked(value.to_bits(), mask.to_bits()))
 }
 
-/// Extracts the number from such a link-local address.
+/// Returns actions that extract the key from such a link-local address. `ff:fe` splits it there.
 fn key_of_link_local(address: Symbol) -> [Action; 2] {
     [
         KEY.bits(24, 31).copy_from(address.bits(40, 47)),
@@ -77,7 +83,7 @@ fn key_of_link_local(address: Symbol) -> [Action; 2] {
     ]
 }
 
-/// Checks the sender of frame and packet. Ports that are not derived have flows of higher priority.
+/// Ingress port security: checks that the source MAC and IP address belong to the port.
 fn sender(draft: &mut Draft) {
     let stage = Stage::LsInCheckPortSec;
     let mac_and = |more: &[Action]| {
@@ -132,7 +138,7 @@ fn sender(draft: &mut Draft) {
     );
 }
 
-/// Checks the sender address inside ARP and ND messages.
+/// Ingress port security, second step: checks the addresses inside ARP and ND messages.
 fn sender_again(draft: &mut Draft) {
     let stage = Stage::LsInOwnThen;
     let again = |what: &[Action], kind| ask_own(what.to_vec(), Asker::SenderAgain, kind);
@@ -207,7 +213,7 @@ fn sender_again(draft: &mut Draft) {
     add(draft, stage, 0, Expr::True, on());
 }
 
-/// Answers ARP and ND for derived ports. Other ports have flows of higher priority.
+/// Replies to ARP and ND requests for the addresses of derived ports.
 fn responder(draft: &mut Draft) {
     let stage = Stage::LsInArpRsp;
     let own = |of: Symbol, key: weft_expr::Part, kind| {
@@ -268,7 +274,7 @@ fn responder(draft: &mut Draft) {
     add(draft, stage, 50, asks() & Predicate::NdNs, turn);
 }
 
-/// Looks up MACs that derived ports may have.
+/// Switching: finds the port of a destination MAC that starts with the derived prefix.
 fn switch(draft: &mut Draft) {
     let stage = Stage::LsInL2Lkup;
     let is_sought = Symbol::EthDst.bits(32, 47).is(DERIVED_MAC_HIGH);
@@ -287,13 +293,15 @@ fn switch(draft: &mut Draft) {
     add(draft, Stage::LsInPortThen, 50, asks(), vec![Action::Output]);
 }
 
-/// Returns true if a router's address can be computed from its low 32 bits and any address of the network.
+/// Returns true if the router's address `own` can be rebuilt from its low 32 bits and any other
+/// address of its network. See [`store_source`].
 pub(in crate::unit) fn can_store_source(own: IpNet) -> bool {
     own.addr().is_ipv4() || own.prefix_len() >= 96
 }
 
-/// Stores the low 32 bits of the router's address in this network, as the source of its errors. They are in `eth.dst` until the destination's MAC is
-/// known.
+/// Returns an action that passes the router's address to `ls_in_locate`, which uses it as the
+/// source of the router's ICMP errors. The low 32 bits travel in `eth.dst`, which is unused until
+/// the destination's port is found.
 pub(in crate::unit) fn store_source(own: IpAddr) -> Action {
     let number = match own {
         IpAddr::V4(own) => own.to_bits(),
@@ -309,7 +317,8 @@ fn stored_source() -> weft_expr::Part {
     Symbol::EthDst.bits(0, 31)
 }
 
-/// Finds the port of routed packets that have reached the node of their destination.
+/// Routing: finds the port of a routed packet that has reached the node of its destination. A
+/// packet with a zero source is an ICMP error of the router, and gets its source here.
 fn router(draft: &mut Draft) {
     let stage = Stage::LsInLocate;
     let by4 = ask_found(KEY.copy_from(Symbol::Ip4Dst), Asker::Router, IS_IPV4);
@@ -332,7 +341,8 @@ fn router(draft: &mut Draft) {
     add(draft, Stage::LsInPortThen, 50, Asker::Router.asks(), out);
 }
 
-/// Checks packets to a port, which may only receive packets for its own addresses. The look-up is the same as for its own packets.
+/// Egress port security: checks that the destination address belongs to the port. The *own* entries
+/// match `inport`, so `outport` is copied there first.
 fn receiver(draft: &mut Draft) {
     let stage = Stage::LsOutCheckPortSec;
     let mac = |low, high| Symbol::XReg4.bits(low, high);
@@ -351,7 +361,8 @@ fn receiver(draft: &mut Draft) {
             ask_own(actions, Asker::Receiver, kind),
         );
     };
-    // A packet to a group may have the port's own MAC, if the port has an address of that family.
+    // A multicast or broadcast IP packet may come in a frame to the port's own MAC. It is accepted
+    // if the port has an address of that family.
     let number = [KEY.copy_from(Symbol::EthDst.bits(0, 31))];
     ask(90, to_group4(), &number, IS_IPV4);
     ask(90, to_group6(), &number, IS_LINK_LOCAL);

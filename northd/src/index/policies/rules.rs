@@ -235,8 +235,8 @@ impl Drafting<'_, '_> {
         }
     }
 
-    /// Adds the egress ACLs for a named port whose peers are networks (`ipBlock`). Only pods have
-    /// named ports, so these ACLs match the pods with an address in one of the networks.
+    /// Adds the egress ACLs for a named port in a rule with networks as peers (`ipBlock`). Only
+    /// pods have named ports, so these ACLs match the pods with an address in one of the networks.
     fn named_in_blocks(
         &mut self,
         name: &str,
