@@ -2,8 +2,6 @@
 //!
 //! The interface exists before the row, so that the time covers weft and the switch's flow table, but not the creation of
 //! a device.
-//!
-//! Must not: include anything before the transaction.
 
 use std::path::Path;
 use std::time::Instant;

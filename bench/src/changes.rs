@@ -1,6 +1,4 @@
 //! Small changes in a large cluster, which must not cost more because the cluster is large.
-//!
-//! Must not: start a process.
 
 use std::time::Instant;
 

@@ -2,8 +2,6 @@
 //!
 //! The nodes have their interfaces before the clock starts. This is like restarting the controller of a cluster with
 //! empty flow tables.
-//!
-//! Must not: leave a process running.
 
 use std::fmt::Write as _;
 use std::fs;

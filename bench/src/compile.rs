@@ -1,6 +1,4 @@
 //! The compiler alone, on the rows of a running cluster's database: everything from scratch, and one added pod.
-//!
-//! Must not: change the cluster.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,8 +1,6 @@
 //! Connections and datagrams per second between pods on two nodes: directly, through a Service and through a policy.
 //!
 //! This sends real packets, which needs network namespaces. So the program starts itself again in a sandbox, as `weft demo` does.
-//!
-//! Must not: start a process outside the sandbox.
 
 use std::ffi::OsString;
 use std::fs;

@@ -1,6 +1,4 @@
 //! `weft run` as a separate process with its nodes, and the northbound database that it serves.
-//!
-//! Must not: outlive the measurement.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

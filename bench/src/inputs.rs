@@ -1,6 +1,4 @@
 //! Turns northd's rows into the compiler's inputs, as the database and the controller do.
-//!
-//! Must not: copy a row.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,4 @@
 //! The conditions of a measurement: the machine, and how much of it other programs used.
-//!
-//! Must not: name the host.
 
 use std::fs::read_to_string;
 use std::time::Duration;

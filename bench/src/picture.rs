@@ -2,8 +2,6 @@
 //! the measurement below it.
 //!
 //! A picture has its own background, so it looks the same on light and dark pages.
-//!
-//! Must not: know what was measured.
 
 use anyhow::Result;
 use plotters::coord::Shift;

@@ -1,6 +1,4 @@
 //! Very many NetworkPolicies: from objects to rows, and to the flows of one node. No socket and no file is involved.
-//!
-//! Must not: start a process.
 
 use std::time::Instant;
 

@@ -1,6 +1,4 @@
 //! Processor time and memory of processes, from /proc (proc_pid_stat(5), proc_pid_status(5)).
-//!
-//! Must not: communicate with the processes.
 
 use std::fs::read_to_string;
 use std::time::Duration;

@@ -1,6 +1,4 @@
 //! The printed report: one line for each figure. A series of times is printed as its median and 99th percentile.
-//!
-//! Must not: judge a figure.
 
 use std::fmt::Display;
 use std::io::{Write as _, stdout};

@@ -2,8 +2,6 @@
 //!
 //! The bytes are those sent to the switch, according to the controller's recording. The time is from the commit to
 //! `hv_cfg`, which follows the barrier.
-//!
-//! Must not: include what was sent before the change.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,6 +1,4 @@
 //! Size of the measured cluster, and where its pods are.
-//!
-//! Must not: know how a cluster is built.
 
 /// How large the cluster is.
 #[derive(Clone, Copy)]

@@ -2,8 +2,6 @@
 //!
 //! The `kubernetes` Service may not work before weft does, so its address comes last. A wrong
 //! address is harmless: the client sends nothing to a server without a certificate of the cluster.
-//!
-//! Must not: connect to any of them.
 
 use std::fs::{self, Permissions};
 use std::net::{AddrParseError, IpAddr, Ipv4Addr, SocketAddr};

@@ -1,8 +1,6 @@
 //! The command line: options and help texts of every command.
 //!
 //! All values are parsed here, so commands receive valid types.
-//!
-//! Must not: execute a command.
 
 mod certificates;
 pub(crate) mod exam;

@@ -1,6 +1,4 @@
 //! `weft clean-up`: the part of the removal that concerns the API server.
-//!
-//! Must not: change a node; `weft-cni uninstall` does.
 
 use std::path::PathBuf;
 

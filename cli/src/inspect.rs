@@ -3,8 +3,6 @@
 //! ```text
 //!  arguments ─▶ Query ─▶ the controller here | every replica, by kubectl | a database alone ─▶ Snapshot ─▶ Answer ─▶ stdout
 //! ```
-//!
-//! Must not: judge facts, or word an answer. `weft-inspect` does.
 
 mod exam;
 mod replicas;

@@ -1,6 +1,4 @@
 //! `weft nb`, which serves the northbound database alone, and connections of other commands to such a database.
-//!
-//! Must not: read or write rows.
 
 use std::time::Duration;
 

@@ -7,8 +7,6 @@
 //!
 //! Each port is assumed to be on the node that its row requests, and each localnet port on all nodes. Logical flows do not depend on which nodes are
 //! connected, or on their addresses.
-//!
-//! Must not: connect to a running controller, or print flows that the compiler did not produce.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,6 +1,4 @@
 //! Replaces `weft demo` in builds without it. Images do not include the demo, because they have no Open vSwitch.
-//!
-//! Must not: offer a function that `demo` lacks.
 
 use std::{ffi::OsString, process::ExitCode};
 

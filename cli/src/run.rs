@@ -1,6 +1,4 @@
 //! `weft run`, `weft northd`, `weft controller`: the long-running parts, together or each alone.
-//!
-//! Must not: start a part itself. `weft-replica` composes them.
 
 use std::path::Path;
 use std::time::Duration;

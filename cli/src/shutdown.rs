@@ -3,8 +3,6 @@
 //! ```text
 //! signal ─▶ cancel token ─▶ all tasks of the command end, and the command awaits them
 //! ```
-//!
-//! Must not: end the process at the first signal.
 
 use std::io;
 

@@ -1,6 +1,4 @@
 //! Reads whole tables of a database.
-//!
-//! Must not: write to the database, or interpret rows.
 
 use anyhow::{Result, bail};
 use uuid::Uuid;

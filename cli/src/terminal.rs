@@ -1,8 +1,6 @@
 //! Output to stdout and stderr: handles colours, and readers that close the pipe early.
 //!
 //! Colours are used only on a terminal, and not if `TERM` is `dumb` or `NO_COLOR` is set and not empty (<https://no-color.org>).
-//!
-//! Must not: decide what is printed.
 
 use std::{
     fmt::Display,

@@ -1,6 +1,4 @@
 //! The program's command line: parses arguments, calls the library, and prints an error in one line.
-//!
-//! Must not: implement the commands.
 
 mod node;
 

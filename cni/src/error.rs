@@ -1,6 +1,4 @@
 //! Errors of attachments, of their removal, and of the set-up of a node.
-//!
-//! Must not: hide the step that failed. Each variant names the step, the place, and what to check.
 
 use std::{ffi::OsStr, fmt, io, net::IpAddr, path::PathBuf, time::Duration};
 

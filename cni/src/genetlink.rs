@@ -3,8 +3,6 @@
 //! Each request has one acknowledgement, over a blocking socket with a receive timeout. It exists because the ioctl
 //! alternative needs `unsafe`, and nodes do not always have the `ethtool` program.
 //! Source: `linux/netlink.h`, `linux/genetlink.h`.
-//!
-//! Must not: panic on the kernel's answers.
 
 use std::{io, os::fd::AsRawFd, time::Duration};
 

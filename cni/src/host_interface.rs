@@ -1,8 +1,6 @@
 //! The node's end of a pod's veth pair: its name, and how its row in the local OVSDB names the pod.
 //!
 //! Both follow from the pod's sandbox, so removal needs neither a record nor the pod's network namespace.
-//!
-//! Must not: create or remove an interface.
 
 use uuid::{Uuid, uuid};
 use weft_schema::{keys, vswitch::Interface};

@@ -2,8 +2,6 @@
 //!
 //! A [`Links`] stays in the namespace of the thread that opened it. Changes can be repeated, except the creation of an interface: they skip what is
 //! already done, and removals ignore what no longer exists.
-//!
-//! Must not: depend on pods, Open vSwitch or the controller.
 
 mod alias;
 mod diverted;

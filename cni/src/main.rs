@@ -1,6 +1,4 @@
 //! The program `weft-cni`. All code is in the library, so that test binaries can run it too.
-//!
-//! Must not: contain logic.
 
 use std::process::ExitCode;
 

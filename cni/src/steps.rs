@@ -1,6 +1,4 @@
 //! Durations of an attachment's steps, which show why a pod starts slowly.
-//!
-//! Must not: decide anything.
 
 use std::{
     fmt,

@@ -5,8 +5,6 @@
 //! ```
 //!
 //! Wire format: version, opcode, severity, verdict and direction (1 byte each), then the name.
-//!
-//! Must not: change the packet.
 
 use std::fmt::Write as _;
 use std::net::{Ipv4Addr, Ipv6Addr};

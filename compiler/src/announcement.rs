@@ -1,8 +1,6 @@
 //! Gratuitous ARP requests (RFC 5227 §2.3), which show a physical network where an address is now.
 //!
 //! Each flow of [`table::ANNOUNCE`] matches one such request, and sends it to its network. So a session creates the packet from the flow alone.
-//!
-//! Must not: keep time, or decide which addresses are announced.
 
 use std::net::Ipv4Addr;
 

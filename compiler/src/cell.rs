@@ -14,8 +14,6 @@
 //!
 //! A new kind of cell is one more row, and its function. Each row becomes a type by which the cell is read:
 //! `reader.read(cell::SwitchPort(port))` is an `Option<&Arc<SwitchPort>>`.
-//!
-//! Must not: compute anything.
 
 mod context;
 mod define;

@@ -2,8 +2,6 @@
 //!
 //! A flow is encoded once, and all nodes that have it share the encoded bytes. Flows that many
 //! nodes have are also listed once, in a layer (`compilation/layers.rs`).
-//!
-//! Must not: know what a node has acknowledged. The node's session keeps that.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;

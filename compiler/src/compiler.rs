@@ -1,7 +1,5 @@
 //! The public interface of the compiler. [`Compiler::apply`] records inputs, and
 //! [`Compiler::compile`] returns what has to change on each node because of them.
-//!
-//! Must not: compute anything itself. It only passes values to the engine, and results to nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

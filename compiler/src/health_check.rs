@@ -7,8 +7,6 @@
 //! ```
 //!
 //! `schema/src/health_check.rs` describes the rows, and `controller/src/health_check.rs` how the results are stored.
-//!
-//! Must not: decide whether an endpoint is online.
 
 mod flow;
 mod probe;

@@ -18,7 +18,7 @@
 //!
 //! Wire format: version, opcode, family, a zero byte, then the fields of [`HostProbe`] with fixed widths.
 //!
-//! Invariant: decoding accepts any bytes and never panics. Must not: keep time, or decide whether a host works.
+//! Invariant: decoding accepts any bytes and never panics.
 #![cfg_attr(
     not(test),
     deny(

@@ -1,8 +1,6 @@
 //! Inputs of the compiler: northbound rows, nodes, and the interfaces that logical ports are bound to.
 //!
 //! Each input contains the complete current state of one object, and replaces the previous input for that object. Inputs may arrive in any order.
-//!
-//! Must not: contain anything that only one node's session knows, except bindings.
 
 use std::sync::Arc;
 

@@ -16,7 +16,6 @@
 //!
 //! Invariants: the lowered flows match exactly the packets that the logical flow matches (tested with random packets). The same logical flow lowers to
 //! the same flows on every node.
-//! Must not: decide where a flow is placed, or assign numbers. These come from [`Names`] and [`crate::pipeline`].
 
 mod action;
 mod conntrack;

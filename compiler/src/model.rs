@@ -6,8 +6,6 @@
 //! ```text
 //!   model (values)  ◀──  cell (the table)  ◀──  topology (computes them)  ◀──  unit (makes flows of them)
 //! ```
-//!
-//! Must not: read cells.
 
 pub(crate) mod address;
 mod derived;

@@ -1,6 +1,4 @@
 //! Nodes and their bound interfaces, as the controller reports them.
-//!
-//! Must not: know how the controller connects to a node.
 
 use std::fmt;
 use std::net::IpAddr;

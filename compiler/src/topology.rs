@@ -14,8 +14,6 @@
 //! fill), or `demand` that another cell is computed. Both effects are undone automatically. A
 //! *claim* is such a member: rows that want the same unique value put themselves into one relation,
 //! and the `first` of them gets the value.
-//!
-//! Must not: make flows.
 
 pub(crate) mod domain;
 pub(crate) mod flood;

@@ -2,8 +2,6 @@
 //!
 //! Invariant: only a connection that lasted for [`Backoff::STABLE`] resets the wait. So a peer that accepts and closes
 //! connections at once causes no more attempts than one that refuses them.
-//!
-//! Must not: read the clock or create random numbers. The caller passes both.
 
 use std::time::{Duration, Instant};
 

@@ -8,8 +8,6 @@
 //! | `OFPMP_METER_STATS` | packets that were sent to the controller, or limited |
 //!
 //! Requests have transaction ID 0, which no request of a session has. A switch answers in order, so the meters end a round.
-//!
-//! Must not: do IO, or report a round that was not requested.
 
 use bytes::Bytes;
 use openflow_rs::{ALL_METERS, FlowRequest, Message, MultipartReply, MultipartRequest, Part};

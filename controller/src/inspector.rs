@@ -4,8 +4,6 @@
 //!  Inspector::ask ─mpsc(QUERIES)─▶ main loop: Observer, and the compiler for a trace ─▶ Snapshot
 //!                                      └─▶ OpenFlow tasks: signs of life, and traffic ──▶
 //! ```
-//!
-//! Must not: interpret a query. `weft-inspect` does.
 
 use std::time::Duration;
 

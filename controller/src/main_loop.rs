@@ -12,8 +12,6 @@
 //! merges them. All other events are handled.
 //!
 //! At shutdown, the nodes' tasks end first, without changing a flow. Then the loop awaits the write-back, for up to 2 s, and the compilation.
-//!
-//! Must not: make decisions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -8,8 +8,6 @@
 //!
 //! The main loop never waits for a node, because mailboxes merge their contents. If the channel of reports is full, a node's
 //! tasks wait and stop reading from their peers.
-//!
-//! Must not: make decisions.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -20,8 +20,6 @@
 //! list is invalid: it is more likely truncated than meant to remove all nodes.
 //!
 //! Invariants: names and addresses are unique within a file.
-//!
-//! Must not: connect to a node, or depend on what sessions do with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

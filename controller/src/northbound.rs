@@ -11,8 +11,6 @@
 //!
 //! Invariants: an invalid row is reported once and ignored, without effect on others. Columns that the controller writes itself (`up`, `sb_cfg`, …)
 //! are not passed to the compiler, since each acknowledgement would cause a compilation.
-//!
-//! Must not: do IO, read the clock, or compile.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

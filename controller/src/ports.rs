@@ -12,8 +12,6 @@
 //!   exception: an interface that already had the port's flows when this controller first read it takes the port from one that had none.
 //! - `options:requested-chassis` limits a port to one node, and `options:iface-id-ver` to one incarnation.
 //! - Work is proportional to the number of changed claims and terms.
-//!
-//! Must not: write rows, log, or depend on flows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -7,8 +7,6 @@
 //!
 //! The result of a transaction must be reported after its changes have arrived by the monitor ([`weft_ovsdb::Monitor::told`]). Otherwise the next
 //! transaction would repeat them.
-//!
-//! Must not: read the clock.
 
 use std::time::{Duration, Instant};
 

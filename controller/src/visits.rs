@@ -1,6 +1,4 @@
 //! Counts the ports, nodes and flows that an event visits, for tests that bound the work of an event.
-//!
-//! Must not: cost anything outside tests.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;

@@ -1,6 +1,4 @@
 //! A test bench: nodes, a northbound database on a socket, and a controller.
-//!
-//! Must not: hide a failure. After a timeout, the expected and the actual state are printed.
 
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;

@@ -2,8 +2,6 @@
 //!
 //! Each test has its own nodes, database and nodes file, and ends with [`Bench::audit`]: a second controller reads the
 //! switches and must find nothing to change. Every controller is recorded, and its recording is replayed when it ends.
-//!
-//! Must not: share anything between tests, or sleep.
 
 mod bench;
 mod refusals;

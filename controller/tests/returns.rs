@@ -1,6 +1,4 @@
 //! Nodes, ports and databases that disappear and return, and bridges that do not belong to weft.
-//!
-//! Must not: sleep.
 
 use weft_schema::nb;
 

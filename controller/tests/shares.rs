@@ -1,6 +1,4 @@
 //! Two controllers that share the nodes: one keeps a node and the other reads it. An outdated controller cannot change it.
-//!
-//! Must not: sleep.
 
 use std::time::Duration;
 

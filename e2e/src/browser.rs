@@ -1,6 +1,4 @@
 //! A headless Chromium, driven by the DevTools protocol over a pipe.
-//!
-//! Must not: know weft's pages.
 
 use std::process::Stdio;
 use std::time::{Duration, Instant};

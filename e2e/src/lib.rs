@@ -5,7 +5,7 @@
 //! - [`steady`]: a stream of packets that counts the lost ones.
 //! - [`stand_in`]: a node without a network, for tests that need Open vSwitch but no packets.
 //!
-//! The cases themselves are in `e2e/tests/`. Must not: be linked into the product.
+//! The cases themselves are in `e2e/tests/`.
 
 pub mod audit;
 pub mod browser;

@@ -2,8 +2,6 @@
 //!
 //! Its datapath is Open vSwitch's dummy (`--enable-dummy=override`). Everything above it is real, OpenFlow and OVSDB
 //! included, and no network device of the machine is touched.
-//!
-//! Must not: outlive the test, even if the test panics.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};

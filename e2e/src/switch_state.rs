@@ -5,8 +5,6 @@
 //! ```
 //!
 //! Open vSwitch encodes its flows for every answer, so equal flows have equal bytes on all switches.
-//!
-//! Must not: interpret an entry. Only the offsets of its parts are needed.
 
 use std::collections::BTreeSet;
 

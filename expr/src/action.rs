@@ -16,8 +16,6 @@
 //! `icmp4 { … };`, `icmp6 { … };`, `tcp_reset { … };` and `reject { … };` are OVN's. They create a new packet in response to the
 //! current one ([`Replacement`]) and run the actions between the braces on it. The current packet continues unchanged.
 //! Between these braces, `icmp4.frag_mtu = N;` sets the MTU that the ICMP error reports.
-//!
-//! Must not: know how an action is expressed in OpenFlow.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};

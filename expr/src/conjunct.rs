@@ -2,7 +2,6 @@
 //!
 //! Invariants: no mask is 0, and no value has bits outside its mask or field. So two conjuncts that match the same packets are
 //! equal.
-//! Must not: hold any test other than "these bits have this value", and "this is a member of that set".
 
 use std::fmt;
 use std::sync::Arc;

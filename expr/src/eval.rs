@@ -2,8 +2,7 @@
 //!
 //! The [`Packet`] here is a record of field values, not bytes. The interpreter in `weft-compiler` converts Ethernet frames.
 //!
-//! Invariant: a value never exceeds the width of its field. Must not: know stages. The interpreter runs `next`, `output` and
-//! similar actions.
+//! Invariant: a value never exceeds the width of its field.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};

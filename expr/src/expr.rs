@@ -11,8 +11,6 @@
 //!
 //! A comparison implies the prerequisites of its symbol: `tcp.dst == 80` holds for no UDP packet, and neither does
 //! `!(tcp.dst == 80)`. As in OVN, negation inverts the comparison and keeps the prerequisites.
-//!
-//! Must not: look up address sets or port groups. Callers supply their members when an expression is evaluated or normalized.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::{BitAnd, BitOr, Not};

@@ -1,7 +1,6 @@
 //! Splits text into tokens, and notes the column of each.
 //!
 //! Invariants: columns count characters from 1. Time and memory are linear in the length of the text, which is limited.
-//! Must not: know symbols. The parser checks whether a token is valid at its position.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;

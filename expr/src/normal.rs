@@ -9,7 +9,6 @@
 //!
 //! Invariants: the result holds for exactly the packets for which the expression holds (tested with random ones). It is sorted
 //! and has no duplicates. If it is not very long, no member covers another. Its size, and the time to compute it, are limited.
-//! Must not: know port numbers, registers or OpenFlow.
 
 use std::sync::{Arc, LazyLock};
 

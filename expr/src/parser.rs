@@ -4,7 +4,6 @@
 //! does `!` before a comparison. A range is written `a <= field <= b`.
 //!
 //! Invariants: the length of the text and the depth of recursion are limited. Parsing printed text returns the same value.
-//! Must not: look up address sets or port groups.
 
 mod actions;
 mod error;

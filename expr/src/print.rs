@@ -1,6 +1,4 @@
 //! Text of expressions and actions. Each value has exactly one text, and parsing this text returns the same value.
-//!
-//! Must not: print text that the parser refuses.
 
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};

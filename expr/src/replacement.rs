@@ -1,8 +1,6 @@
 //! Fields of the packets that a [`Replacement`] creates. `weft trace` and the tests use them.
 //!
 //! In a running network the controller creates the actual packet. Both must agree on which packets get no answer.
-//!
-//! Must not: know the payload of the packet.
 
 use crate::action::Replacement;
 use crate::eval::Packet;

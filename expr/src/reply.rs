@@ -15,8 +15,6 @@
 //! advertisement that a host has sent.
 //!
 //! Every answer ends by sending the packet back to its port (`outport = inport; flags.loopback = 1; output;`).
-//!
-//! Must not: decide which requests are answered. The compiler adds a match for that.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 

@@ -1,8 +1,6 @@
 //! `is_chassis_resident("port")`: conditions on the node that handles the packet.
 //!
 //! A flow is for one node, so such a condition becomes true or false before flows are made.
-//!
-//! Must not: know where a port is.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,6 +1,4 @@
 //! Negation and simplification of expressions.
-//!
-//! Must not: change which packets an expression matches.
 
 use crate::expr::Expr;
 

@@ -9,7 +9,7 @@
 //! `nd.reserved`, `nd.options_type` and `flags.nd_reply`, which flows need to create a neighbour advertisement, and `origin.host`,
 //! which marks packets that a node's own host sends.
 //!
-//! Invariant: a symbol lies within its field (tested). Must not: hold values.
+//! Invariant: a symbol lies within its field (tested).
 
 use std::fmt;
 

@@ -1,6 +1,4 @@
 //! Type checks of comparisons, for parsed expressions and for those built in Rust.
-//!
-//! Must not: know text or columns. The parser adds them to an error.
 
 use crate::expr::{Constant, Operand, Relation};
 use crate::symbol::{Level, Part, Predicate};

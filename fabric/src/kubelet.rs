@@ -7,8 +7,6 @@
 //! Level, not edge: after every change the requested pods are compared with the running ones. A failed start is retried
 //! with back-off, as a real kubelet does. If the UID or the addresses of a port change, the pod is replaced, because a
 //! running pod cannot change its addresses.
-//!
-//! Must not: write to the northbound database.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -14,8 +14,6 @@
 //! - [`probe`], [`tap`]: packets between pods. [`expectation`], [`policy`]: which of them should arrive.
 //! - [`switch`]: flows and counters of the switches.
 //! - [`patience`]: time limits, longer on a slow machine.
-//!
-//! Must not: know flows, or write a northbound row.
 
 pub mod expectation;
 pub mod fabric;

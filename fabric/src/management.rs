@@ -6,8 +6,6 @@
 //!                                       br-int        pssl:6653 (configured by the controller over OVSDB)
 //! host "controller" pssl:6640, pssl:6653 ◀── the same two, if the nodes connect
 //! ```
-//!
-//! Must not: do what a controller does.
 
 use std::{
     fmt::Write,

@@ -8,8 +8,6 @@
 //!
 //! With the userspace datapath, tunnels leave through a bridge that has the underlay address. With the kernel's, the
 //! node's interface keeps it. Nothing else differs. The controller creates the integration bridge.
-//!
-//! Must not: do the controller's work.
 
 use std::{
     fs,

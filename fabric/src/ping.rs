@@ -3,8 +3,6 @@
 //! ```text
 //! Pinger ─owns─▶ a task per family: raw ICMP socket ─▶ replies by token ─▶ the caller that waits
 //! ```
-//!
-//! Must not: know pods.
 
 use std::{
     collections::HashMap,

@@ -4,8 +4,6 @@
 //! Pod ─owns─▶ a task that records which probes its interface received
 //!     ─owns─▶ its responder's tasks        ─owns─▶ its pinger's tasks
 //! ```
-//!
-//! Must not: configure the network; the CNI code does.
 
 use std::{
     collections::HashSet,

@@ -5,8 +5,6 @@
 //! - TCP, UDP: the answer contains the intended pod's name and the token.
 //!
 //! An answer from the sender itself, or from another tenant's pod with the same address, therefore does not count.
-//!
-//! Must not: judge whether the outcome is correct.
 
 use std::{
     io,

@@ -6,8 +6,6 @@
 //! ```text
 //! Responder ─owns─▶ a task per socket ─TCP─▶ a task per connection, which ends after one answer or a timeout
 //! ```
-//!
-//! Must not: answer for another pod.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 

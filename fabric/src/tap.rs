@@ -1,8 +1,6 @@
 //! A tap on an interface: receives every frame that enters or leaves it, and sends arbitrary frames.
 //!
 //! It is a packet socket (packet(7)), created in the interface's network namespace and usable from any thread.
-//!
-//! Must not: change a frame.
 
 use std::{
     io,

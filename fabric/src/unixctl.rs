@@ -1,8 +1,6 @@
 //! Commands to an Open vSwitch daemon, as `ovs-appctl` sends them, without starting a program.
 //!
 //! The protocol is JSON-RPC with one request and one answer (`lib/unixctl.c` of Open vSwitch).
-//!
-//! Must not: wait without a time limit.
 
 use std::{path::Path, time::Duration};
 

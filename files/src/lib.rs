@@ -7,8 +7,6 @@
 //!
 //! A half-written file may parse without an error, although a part of its content is missing. So a file is read only after its
 //! writer has closed it.
-//!
-//! Must not: know what is in a file.
 
 #![cfg_attr(
     not(test),

@@ -1,6 +1,4 @@
 //! Fuzzer for match expressions and actions. The properties that it checks are in `fuzz/src/expr_match.rs`.
-//!
-//! Must not: contain anything but the call.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| weft_fuzz::expr_match::check(data));

@@ -1,6 +1,4 @@
 //! Fuzzer for packets. The properties that it checks are in `fuzz/src/frame.rs`.
-//!
-//! Must not: contain anything but the call.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| weft_fuzz::frame::check(data));

@@ -1,6 +1,4 @@
 //! Fuzzer for messages from an OVSDB client. The properties that it checks are in `fuzz/src/ovsdb_message.rs`.
-//!
-//! Must not: contain anything but the call.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| weft_fuzz::ovsdb_message::check(data));

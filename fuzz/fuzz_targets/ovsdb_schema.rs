@@ -1,6 +1,4 @@
 //! Fuzzer for OVSDB schemas. The properties that it checks are in `fuzz/src/ovsdb_schema.rs`.
-//!
-//! Must not: contain anything but the call.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| weft_fuzz::ovsdb_schema::check(data));

@@ -1,6 +1,4 @@
 //! OVN's match expressions and actions: their printed text parses to the same value, and a normal form matches the same packets.
-//!
-//! Must not: know flows.
 
 use weft_expr::{Action, Expr, NoSets, Packet, factor, normalize, parse_actions, parse_match};
 

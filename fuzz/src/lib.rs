@@ -10,8 +10,6 @@
 //! decoding, encoding and decoding must give the same value.
 //!
 //! When a fuzzer finds a panic, add a named test next to the faulty code.
-//!
-//! Must not: be a dependency of another crate; require that any input is accepted.
 #![forbid(unsafe_code)]
 
 pub mod expr_match;

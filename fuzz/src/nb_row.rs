@@ -1,6 +1,4 @@
 //! Rows of the northbound database: a typed row survives a round trip, and its update operations turn one row into another.
-//!
-//! Must not: know any column by name.
 
 use arbitrary::{Arbitrary, Result, Unstructured};
 use uuid::Uuid;

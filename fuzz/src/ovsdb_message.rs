@@ -1,6 +1,4 @@
 //! Bytes that an OVSDB client sends: each message survives a round trip, and the server stays consistent.
-//!
-//! Must not: check the content of the server's replies.
 
 use std::time::{Duration, Instant};
 

@@ -1,6 +1,4 @@
 //! Bytes that an OVSDB server sends: a client either accepts them or closes the connection.
-//!
-//! Must not: read the client's internal state. Its events and results are enough.
 
 use std::collections::BTreeMap;
 use std::time::Instant;

@@ -1,6 +1,4 @@
 //! OVSDB schemas: the printed JSON parses to the same schema, and a database with it handles transactions.
-//!
-//! Must not: limit what a schema may contain. The parser does that.
 
 use serde_json::{Value, json};
 use weft_ovsdb::{Database, DatabaseSchema, Operation, Row};

@@ -1,6 +1,4 @@
 //! OVSDB transactions: the database always stays consistent, and a failed transaction changes nothing.
-//!
-//! Must not: check results beyond their number and form. The differential tests compare them with `ovsdb-server`.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

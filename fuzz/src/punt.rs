@@ -1,8 +1,6 @@
 //! Packets that a switch sends to the controller, with a request for a reply: the reply is a valid packet within the size limit.
 //!
 //! An input consists of 8 bytes of userdata (without actions) and the packet.
-//!
-//! Must not: require a reply.
 
 use weft_compiler::interpret::frame::Frame;
 use weft_compiler::punt::{Request, packet};

@@ -1,6 +1,4 @@
 //! Writes the seeds of all targets: `seeds FOLDER` creates `FOLDER/TARGET/seed-N`.
-//!
-//! Must not: change or delete other files there, which fuzzers have added.
 
 use std::path::Path;
 use std::{env, fs, io};

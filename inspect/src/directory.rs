@@ -1,8 +1,6 @@
 //! The rows and bindings that the compiler has received, under the names that users know.
 //!
 //! Rows are shared with the compiler and kept by UUID alone. A change costs one insertion; queries, which are rare, search.
-//!
-//! Must not: judge rows. The compiler does.
 
 mod fabric;
 pub(crate) mod names;

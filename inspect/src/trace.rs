@@ -4,8 +4,6 @@
 //!  names or microflow ─ends.rs───▶ Sending ─compiler─▶ tree of events ─┬─paths.rs───▶ where each copy ends, and why
 //!                                                                      └─listing.rs─▶ the forms of ovn-trace
 //! ```
-//!
-//! Must not: interpret flows itself, or know the state of nodes.
 
 mod ends;
 mod listing;

@@ -1,6 +1,4 @@
 //! Numbers, times and lists as they appear in sentences.
-//!
-//! Must not: depend on a locale or a time zone.
 
 /// `1 pod`, `3 pods`.
 pub fn count(number: usize, noun: &str) -> String {

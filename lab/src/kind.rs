@@ -1,8 +1,6 @@
 //! A cluster by kind: each node is a container with the node's name.
 //!
 //! Uses `KIND_NODE_IMAGE` and `DOCKER_HOST` if they are set. `make images` must have run before.
-//!
-//! Must not: install weft.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

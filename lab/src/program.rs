@@ -1,6 +1,4 @@
 //! Runs programs with a time limit, so that a hanging cluster fails a case with a message.
-//!
-//! Must not: depend on a case.
 
 use std::ffi::OsStr;
 use std::io::Write as _;

@@ -1,8 +1,6 @@
 //! Diagnostics: one line for each problem of an object, with its place, what was found, and a remedy.
 //!
 //! `FILE: Pod shop/web-0: spec.nodeName: unknown node "n9"; known nodes are n1, n2, n3`
-//!
-//! Must not: affect other objects than its own.
 
 use std::{borrow::Cow, fmt, path::PathBuf};
 

@@ -1,6 +1,4 @@
 //! Lets another task read the index of a running northd, between two of its steps.
-//!
-//! Must not: let the reader change anything.
 
 use tokio::sync::mpsc;
 

@@ -7,8 +7,6 @@
 //! ```
 //!
 //! The task that feeds the index owns a keeper, and calls it after each change of the index.
-//!
-//! Must not: interpret rows.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

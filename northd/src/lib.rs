@@ -9,8 +9,6 @@
 //!
 //! [`index`] is the translation: plain objects in, typed rows out, no IO. [`standalone`] feeds it
 //! from files, [`kubernetes`] from an API server. [`allocation`] is independent of them: it allocates addresses and tags for rows that users write.
-//!
-//! Must not: know OpenFlow, nodes' databases or how rows are compiled.
 
 #![cfg_attr(
     not(test),

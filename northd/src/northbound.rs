@@ -5,8 +5,6 @@
 //! `external_ids`. If a user changes or removes a row of northd, it is repaired.
 //!
 //! Invariant: after the operations of [`Northbound::plan`], the next plan has none.
-//!
-//! Must not: do IO; the caller submits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -1,6 +1,4 @@
 //! OFPT_SET_ASYNC: selects the asynchronous messages that a switch sends, by reason and role (OpenFlow 1.5 §7.3.10).
-//!
-//! Must not: define defaults.
 
 use crate::error::{DecodeError, EncodeError};
 use crate::property::{PROPERTIES_MAX, decode_property, encode_property};

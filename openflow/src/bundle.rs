@@ -5,8 +5,6 @@
 //! all messages before it opens the bundle.
 //!
 //! An error about a bundled message carries the transaction ID that the message was added with.
-//!
-//! Must not: keep track of bundles (the session does).
 
 use bytes::Bytes;
 

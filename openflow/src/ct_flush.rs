@@ -1,6 +1,4 @@
 //! NXT_CT_FLUSH: removes tracked connections (Open vSwitch `struct nx_ct_flush`).
-//!
-//! Must not: know what a zone is used for (the pipeline does).
 
 use std::net::{IpAddr, Ipv6Addr};
 

@@ -2,8 +2,6 @@
 //!
 //! A standard error has a type and a code. Open vSwitch's own errors have type 0xffff, a number, and experimenter
 //! 0x2320. The names are those that `ovs-ofctl` prints (Open vSwitch `ofp-errors.h`).
-//!
-//! Must not: decide what to do about an error (the session does).
 
 use std::fmt;
 

@@ -8,8 +8,6 @@
 //! Open vSwitch does.
 //!
 //! Source: Open vSwitch `include/openvswitch/meta-flow.h`, ovs-fields(7).
-//!
-//! Must not: know values (see `value.rs`) or matches (see `matches.rs`).
 
 use std::collections::BTreeSet;
 use std::fmt;

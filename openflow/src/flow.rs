@@ -2,8 +2,6 @@
 //!
 //! [`Flow::canonical`] returns a flow as it is in a dump of Open vSwitch, so that desired and installed flows can be
 //! compared with `==`. A flow has no timeouts and flags, because weft uses none. [`crate::FlowMod`] has them.
-//!
-//! Must not: contain counters or ages (see [`crate::FlowDesc`]).
 
 mod text;
 

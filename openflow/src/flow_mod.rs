@@ -1,6 +1,4 @@
 //! OFPT_FLOW_MOD: adds, changes or deletes flows (OpenFlow 1.5 §7.3.4.2).
-//!
-//! Must not: check that a command is possible (the switch does).
 
 use bytes::Bytes;
 

@@ -2,8 +2,6 @@
 //!
 //! After a message with an invalid body, the stream continues: the header contains the length, so the next message can
 //! be found. Only a header with an invalid length ends the stream.
-//!
-//! Must not: buffer more than one incomplete message (65,535 bytes).
 
 use bytes::{Bytes, BytesMut};
 #[cfg(feature = "io")]

@@ -1,6 +1,4 @@
 //! Groups and their buckets (OpenFlow 1.5 §7.3.4.3, `struct ofp15_bucket`).
-//!
-//! Must not: choose buckets or bucket IDs (the compiler does).
 
 mod text;
 

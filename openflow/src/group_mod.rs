@@ -1,6 +1,4 @@
 //! OFPT_GROUP_MOD: adds, changes and deletes groups, and single buckets of them (OpenFlow 1.5 §7.3.4.3).
-//!
-//! Must not: check that a command is possible (the switch does).
 
 use bytes::Bytes;
 

@@ -1,6 +1,4 @@
 //! Header of every OpenFlow message, 8 bytes: version, type, length, transaction ID.
-//!
-//! Must not: know message bodies.
 
 use bytes::Bytes;
 

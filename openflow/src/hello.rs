@@ -1,6 +1,4 @@
 //! OFPT_HELLO with its version bitmap (OpenFlow 1.5 §7.5.1).
-//!
-//! Must not: negotiate (see `connection.rs`).
 
 use crate::error::{DecodeError, EncodeError};
 use crate::property::{PROPERTIES_MAX, decode_property, encode_property};

@@ -1,8 +1,6 @@
 //! All messages by type, with the numbers of the types (OpenFlow 1.5 §7.1.1, Open vSwitch `ofp-msgs.h`).
 //!
 //! A message of any other type is kept as [`Message::Unknown`].
-//!
-//! Must not: define the bodies of messages. Each has its own file.
 
 use bytes::Bytes;
 

@@ -1,6 +1,4 @@
 //! OFPT_METER_MOD and meters: rate limits (OpenFlow 1.5 §7.3.4.5).
-//!
-//! Must not: choose meter IDs.
 
 use crate::error::{DecodeError, EncodeError};
 use crate::wire::{Reader, Writer};

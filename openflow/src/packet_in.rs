@@ -1,7 +1,5 @@
 //! Packets that a switch sends to the controller: OFPT_PACKET_IN, and NXT_PACKET_IN2 with more data (Open vSwitch
 //! `enum nx_packet_in2_prop_type`).
-//!
-//! Must not: parse packets.
 
 use bytes::Bytes;
 

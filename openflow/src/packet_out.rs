@@ -1,6 +1,4 @@
 //! OFPT_PACKET_OUT: a packet that the controller sends (OpenFlow 1.5 §7.3.6).
-//!
-//! Must not: build packets.
 
 use bytes::Bytes;
 

@@ -2,8 +2,6 @@
 //!
 //! Port numbers have 32 bits in OpenFlow 1.1 and later, and 16 bits in Open vSwitch, which maps the reserved ones
 //! (0xff00…0xffff) to 0xffffff00…0xffffffff.
-//!
-//! Must not: know interfaces. The switch's database contains them.
 
 use std::fmt;
 

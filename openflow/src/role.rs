@@ -1,7 +1,5 @@
 //! OFPT_ROLE_REQUEST, OFPT_ROLE_REPLY and OFPT_ROLE_STATUS: which controllers may change a switch (OpenFlow 1.5 §7.3.8,
 //! §7.4.4).
-//!
-//! Must not: elect a master (Leases do).
 
 use crate::error::{DecodeError, EncodeError};
 use crate::wire::{Reader, Writer};

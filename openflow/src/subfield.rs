@@ -1,6 +1,4 @@
 //! Parts of fields, which actions copy, push and write: `NXM_NX_REG0[0..15]`.
-//!
-//! Must not: check whether an action may use a subfield (the switch does).
 
 use std::fmt;
 

@@ -1,7 +1,5 @@
 //! Capabilities and configuration of a switch: OFPT_FEATURES_REPLY, OFPT_SET_CONFIG and OFPT_GET_CONFIG_REPLY (OpenFlow
 //! 1.5 §7.3.1, §7.3.2).
-//!
-//! Must not: send requests (the session does).
 
 use crate::error::{DecodeError, EncodeError};
 use crate::wire::{Reader, Writer};

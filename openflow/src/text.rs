@@ -1,6 +1,4 @@
 //! Parser for the elements of flow text: pieces between commas, with their columns, and numbers.
-//!
-//! Must not: know fields or actions.
 
 use crate::error::TextError;
 

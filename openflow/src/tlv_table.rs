@@ -2,8 +2,6 @@
 //! `struct nx_tlv_table_mod`).
 //!
 //! A mapping cannot be changed while flows use it, and flows cannot use a field that is not mapped.
-//!
-//! Must not: choose options (the pipeline does).
 
 use crate::error::{DecodeError, EncodeError};
 use crate::wire::{Reader, Writer};

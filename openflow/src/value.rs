@@ -1,6 +1,4 @@
 //! Text of field values, as `ovs-ofctl` prints it: addresses, flags, numbers, masks.
-//!
-//! Must not: find out whether a value is in a match or an action. The caller selects the function.
 
 use std::fmt::Write;
 use std::net::{Ipv4Addr, Ipv6Addr};

@@ -2,8 +2,6 @@
 //!
 //! Invariants: the reader never reads beyond its bytes, and its errors contain how many were needed. A reader of a part
 //! cannot read beyond that part. The writer only appends, except for lengths.
-//!
-//! Must not: know any OpenFlow structure.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

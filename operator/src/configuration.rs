@@ -8,8 +8,6 @@
 //!
 //! A running replica never changes its configuration. [`Settings::changed`] returns when there is a new one, and the replica
 //! restarts with it.
-//!
-//! Must not: know what the networks are used for.
 
 pub(crate) mod defaults;
 mod layout;

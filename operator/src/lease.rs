@@ -23,8 +23,6 @@
 //! `LEASE_DURATION`.
 //!
 //! Invariant: a replica that cannot renew its Lease stops writing before another replica may take it.
-//!
-//! Must not: know what a replica does with a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

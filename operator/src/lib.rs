@@ -12,8 +12,6 @@
 //! ```
 //!
 //! The reasons for this design are in `docs/design/kubernetes.md`.
-//!
-//! Must not: know rows or flows; connect to a node.
 
 #![cfg_attr(
     not(test),

@@ -10,8 +10,6 @@
 //!
 //! A host may have a packet filter that drops probes and nothing else. So the condition becomes true only if the host has answered before: this replica
 //! has seen it, or the node's condition records it.
-//!
-//! Must not: know how a host is probed or set up.
 
 mod job;
 mod plan;

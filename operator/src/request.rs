@@ -2,8 +2,6 @@
 //!
 //! This runs on the node, once in each node setup. The private key never leaves the node. The pod's service account token
 //! authenticates the request.
-//!
-//! Must not: touch Open vSwitch.
 
 use std::path::Path;
 use std::time::Duration;

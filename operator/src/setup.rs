@@ -17,8 +17,6 @@
 //! `authorities`).
 //!
 //! Every replica watches, and only the leader writes. So a new leader continues at once, without a list.
-//!
-//! Must not: know what a Job does on the node.
 
 mod admission;
 mod authorities;

@@ -1,6 +1,4 @@
 //! One interface to a database, over the wire or in process.
-//!
-//! Must not: differ in what a caller sees between the two.
 
 mod local;
 

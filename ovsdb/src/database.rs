@@ -12,8 +12,6 @@
 //!
 //! Invariants: between transactions every strong reference names a row, every non-root row has a strong reference
 //! from another row, indexes are unique. A transaction that fails leaves no trace.
-//!
-//! Must not: do IO; read the clock.
 
 mod audit;
 mod commit;

@@ -1,6 +1,4 @@
 //! Errors of requests to a database.
-//!
-//! Must not: carry details that a caller cannot act on.
 
 #[cfg(feature = "io")]
 use crate::schema::SchemaError;

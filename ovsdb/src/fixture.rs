@@ -1,6 +1,4 @@
 //! A small schema that the unit tests share.
-//!
-//! Must not: be part of the library.
 
 #[cfg(feature = "io")]
 mod served;

@@ -5,8 +5,6 @@
 //!
 //! Size, nesting and number of elements are bounded while scanning, before anything is parsed or allocated for them. For a server that may be hostile,
 //! [`Framer::for_rows`] also bounds the memory that the parsed message takes.
-//!
-//! Must not: check more of the syntax than it needs; the JSON parser does that.
 
 /// Bounds of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

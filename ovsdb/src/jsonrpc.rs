@@ -2,8 +2,6 @@
 //!
 //! Both sides send requests, so one decoder serves client and server. Messages are written straight into the buffer
 //! that goes to the socket.
-//!
-//! Must not: know methods.
 
 use serde::Serialize;
 use serde_json::Value;

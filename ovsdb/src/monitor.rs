@@ -1,6 +1,4 @@
 //! The tables that a monitor watches, and the events it reports.
-//!
-//! Must not: know how events travel; `Connection` does that.
 
 use std::sync::Arc;
 

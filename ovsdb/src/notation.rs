@@ -2,8 +2,6 @@
 //!
 //! Decoding is directed by a column's type, since `1` may be an integer or a real. Encoding needs no type: a set of
 //! one prints as its atom, any other set as `["set", […]]`, a map as `["map", [[k, v], …]]`.
-//!
-//! Must not: panic on any JSON.
 
 use std::collections::HashMap;
 

@@ -2,8 +2,6 @@
 //!
 //! Rows are named by a UUID chosen up front (the `uuid` member of `insert`, Open vSwitch 2.13 and newer); the
 //! `named-uuid` of the wire is resolved while decoding, see `operation/json.rs`.
-//!
-//! Must not: do IO; evaluate anything, which is the database's work.
 
 pub(crate) mod json;
 

@@ -4,8 +4,6 @@
 //! OVSDB JSON 145 f383ad08dda211c006e854d970975db8fe6fc442\n
 //! {"_date":1795575214155,"_is_diff":true,"Parent":{…}}\n      the 145 bytes that the checksum covers
 //! ```
-//!
-//! Must not: interpret the content of a record; panic on any bytes.
 
 use std::fmt::Write as _;
 

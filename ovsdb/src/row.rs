@@ -3,8 +3,6 @@
 //! **A column that is absent holds its type's default** (an empty set or map; 0, "", false for a mandatory scalar).
 //! Rows in the database, in monitors and in results leave out every column that holds its default, so a sparse row
 //! takes little memory. Operations may name defaults explicitly: in an update that is how a column is emptied.
-//!
-//! Must not: know a schema.
 
 use std::fmt;
 use std::sync::Arc;

@@ -2,8 +2,6 @@
 //!
 //! A schema is read from and printed as JSON (`schema/json.rs`) or built in Rust. It checks values
 //! ([`ColumnType::check`]) and knows defaults; it holds no rows.
-//!
-//! Must not: do IO.
 
 mod difference;
 mod json;

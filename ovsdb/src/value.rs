@@ -6,8 +6,6 @@
 //! allocation beyond its string.
 //!
 //! Invariants: elements of [`Set`] and keys of [`Map`] are sorted and distinct; a [`Real`] is finite and never -0.
-//!
-//! Must not: know a schema; do IO.
 
 mod map;
 mod set;

@@ -1,7 +1,5 @@
 //! The tables, columns and conditions of a monitor. Turns changes into its updates, for the wire (update, update2,
 //! update3) and in process.
-//!
-//! Must not: hold rows.
 
 mod any_of;
 mod rows;

@@ -6,8 +6,6 @@
 //!
 //! Sockets use the same framing, decoding and sessions. Through this module, fuzzers and tests of hostile peers feed them any
 //! bytes. The sessions belong to the feature `io`.
-//!
-//! Must not: do IO; decide anything that the sessions decide.
 
 #[cfg(feature = "io")]
 pub use crate::client::ClientEnd;

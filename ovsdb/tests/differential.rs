@@ -3,8 +3,6 @@
 //!
 //! Random UUIDs are numbered in order of appearance before the comparison. The script marks errors that this crate
 //! words differently; of those only the names are compared.
-//!
-//! Must not: compare an answer with anything but the other server's.
 
 use std::collections::HashMap;
 use std::path::Path;

@@ -1,6 +1,4 @@
 //! weft without other replicas and without its ConfigMap: everything in one process, or northd alone.
-//!
-//! Must not: read a Lease.
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

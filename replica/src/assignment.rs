@@ -6,8 +6,6 @@
 //! ```
 //!
 //! A replica connects to every node: it installs the flows of those that it keeps, and only reads the databases of the others.
-//!
-//! Must not: read a Lease, or connect to a node.
 
 use weft_compiler::NodeName;
 use weft_controller::nodes::{Nodes, Shares};

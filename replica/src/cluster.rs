@@ -8,8 +8,6 @@
 //! A change of configuration or CAs is never applied to running parts: all of them stop, and start with the new values. A lost Lease
 //! stops no part, only its writes (`membership`). The process continues, because Kubernetes delays the restart of containers that end often: five minutes in
 //! the end, in which no new pod gets a network. It ends only if `apiServer` changed, which the container's environment contains.
-//!
-//! Must not: decide which replica leads, or what the configuration means to a part.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 

@@ -1,6 +1,4 @@
 //! The state of the hosts of this replica's nodes, from the controller's status to the operator, which repairs them.
-//!
-//! Must not: decide what is done about a host.
 
 use std::time::Duration;
 

@@ -7,8 +7,6 @@
 //! ```
 //!
 //! The listeners outlive the parts. So a replica that waits for its API server still reports that.
-//!
-//! Must not: judge facts. `weft-inspect` does.
 
 mod metrics;
 mod objects;

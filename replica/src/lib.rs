@@ -19,8 +19,6 @@
 //! - `unattached`: pods that run without a network, which the leader restarts or reports.
 //! - `inspection`: queries of commands such as `weft trace`, and metrics.
 //! - `northbound`: the database server. `parts` starts northd and the controller. `tasks` runs them.
-//!
-//! Must not: do any part's work, or read the command line.
 
 #![cfg_attr(
     not(test),

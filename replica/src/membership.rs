@@ -6,8 +6,6 @@
 //!
 //! The renewal has a thread, a runtime and connections of its own, so no other work delays it. A
 //! paused replica keeps its watches, its rows and the flows of its nodes.
-//!
-//! Must not: assign nodes (`assignment`), or do the work of a leader.
 
 use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::sync::{CancellationToken, DropGuard};

@@ -1,6 +1,4 @@
 //! Converts the networks and ports in the ConfigMap `weft` to northd's configuration.
-//!
-//! Must not: read the ConfigMap.
 
 use ipnet::IpNet;
 use weft_northd::index::{self, HostConfig, Index};

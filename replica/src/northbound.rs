@@ -1,8 +1,6 @@
 //! The server of the northbound database.
 //!
 //! The database starts with the rows of its file, or empty without a file.
-//!
-//! Must not: read or write rows.
 
 use std::path::{Path, PathBuf};
 

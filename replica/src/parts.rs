@@ -1,6 +1,4 @@
 //! Starts northd, the allocation of dynamic addresses, and the controller, each on a thread.
-//!
-//! Must not: decide which of them run.
 
 use std::{
     collections::BTreeMap,

@@ -3,8 +3,6 @@
 //! ```text
 //!  caller cancels, or one task ends ──▶ token ──▶ every task ends ──▶ join returns the first error
 //! ```
-//!
-//! Must not: know what a task does.
 
 use tokio::{runtime::Handle, sync::watch, task::JoinSet};
 use tokio_util::sync::CancellationToken;

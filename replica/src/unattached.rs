@@ -6,8 +6,6 @@
 //!
 //! A pod that starts is unattached for a moment. So a port counts only after it was down for a while, and only if its node's own port (`weft0`) was up for the
 //! same time. A node whose switch or host restarts has its own port down too, and its pods are left alone. The ports of a disconnected node stay up.
-//!
-//! Must not: look at pods, or act if this replica does not lead.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -5,8 +5,6 @@
 //! ```
 //!
 //! A node that starts is unreachable for a while, so the first Event waits. It is repeated, because an API server deletes Events after an hour.
-//!
-//! Must not: change how a node is treated.
 
 use std::{
     collections::BTreeMap,

@@ -5,7 +5,7 @@
 //! type cannot express: references, ranges and enumerations.
 //!
 //! Invariants: a datum of the wrong shape is an error that names table, row, column and the datum. A `Vec` that was read from a
-//! row is sorted. Must not: know any column by name.
+//! row is sorted.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -10,8 +10,6 @@
 //!
 //! ovn-nb(5) describes all of this but the last line. OVN stores the results in its southbound database. weft stores them in the
 //! row of the health check, so that they survive a restart, and the compiler and users can read them.
-//!
-//! Must not: know how an endpoint is probed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};

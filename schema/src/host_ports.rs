@@ -2,8 +2,6 @@
 //!
 //! An API server accepts any range of node ports, and `80-32767` contains the ports of SSH, the kubelet and the API server. A node that sent
 //! them to Services could no longer be reached.
-//!
-//! Must not: know which programs run on a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

@@ -20,8 +20,6 @@
 //! - [`service`]: options of a Service's load balancer that OVN does not have, and fixed addresses.
 //! - [`shared`]: one copy of a typed row for all parts of a process.
 //! - [`RowId`]: row UUIDs derived from names.
-//!
-//! Must not: do IO, know Kubernetes, or interpret the content of a column.
 
 #![cfg_attr(
     not(test),

@@ -3,8 +3,6 @@
 //! [`database_schema`] returns the schema that weft's database serves. It is generated from these types. [`Change`] is the input
 //! of the compiler. [`support`] says what weft does with each column. The schema has the version of OVN 26.03 ([`VERSION`]). It
 //! also works with older clients, such as the `ovn-nbctl` of OVN 23.03.
-//!
-//! Must not: know the source of a row.
 
 use std::{collections::BTreeMap, sync::Arc};
 

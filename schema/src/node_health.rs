@@ -6,8 +6,6 @@
 //!
 //! The endpoint that a node uses for a check is an address that contains the answer. So the answer changes together with the flows of its Service,
 //! needs no credentials on the node, and stays while no controller runs.
-//!
-//! Must not: know HTTP.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -5,8 +5,6 @@
 //! ```
 //!
 //! The words have no `=`, so plugins that do not know them skip them.
-//!
-//! Must not: know Kubernetes.
 
 use std::net::IpAddr;
 

@@ -15,8 +15,7 @@
 //! if that has no endpoint, the node drops the packets. The option `reject` applies only to a virtual address without any
 //! endpoint in the cluster.
 //!
-//! Invariant: [`Placement::of`] returns the placement that [`Placement::write`] has written. Must not: know more of nodes and zones
-//! than their names.
+//! Invariant: [`Placement::of`] returns the placement that [`Placement::write`] has written.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

@@ -14,8 +14,6 @@
 //!
 //! This defines the struct (with the `uuid` of the row as first field), its [`Table`] implementation and its schema. [`property`]
 //! has functions for properties of the table, and [`crate::column::rule`] for constraints of columns.
-//!
-//! Must not: know any table by name.
 
 use std::{any::Any, fmt::Debug, sync::Arc};
 

@@ -2,8 +2,6 @@
 //!
 //! A connection reads only while it has nothing left to write, as in Open vSwitch. It yields after
 //! each read and each part of a list, so that thousands of switches progress together.
-//!
-//! Must not: decide what a message does.
 
 use std::sync::Arc;
 use std::time::Duration;

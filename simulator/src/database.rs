@@ -2,8 +2,6 @@
 //!
 //! weft's own OVSDB server holds the rows. A task takes the part of `ovs-vswitchd` and numbers new
 //! interfaces. It also notices `ovn-installed`, for which the CNI plugin waits.
-//!
-//! Must not: look at flows.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;

@@ -1,6 +1,4 @@
 //! A simulated node: its certificate, its database, its switch, and how it behaves.
-//!
-//! Must not: decode a message.
 
 use std::fs;
 use std::net::{IpAddr, SocketAddrV4};

@@ -2,8 +2,6 @@
 //!
 //! Nearly all messages add a flow or a group to a bundle. These are looked up in the [`Pool`] by
 //! their bytes, and decoded only if no switch has received them before.
-//!
-//! Must not: do IO. Replies wait in the output of their peer, which is one connection.
 
 mod groups;
 mod host;

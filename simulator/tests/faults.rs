@@ -1,6 +1,4 @@
 //! The faults of a node, as a controller sees them: it is slow, hangs, dies or lies.
-//!
-//! Must not: assert that anything is fast.
 
 use std::time::Duration;
 

@@ -1,6 +1,4 @@
 //! A simulated node and a real one, and an OpenFlow client for both.
-//!
-//! Must not: treat the two differently once it is connected.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddrV4};

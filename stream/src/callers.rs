@@ -8,8 +8,6 @@
 //! Invariants:
 //! - A connection goes only to a session that accepts the certificate: it waits for a name in it, or for any peer of the CA.
 //! - A slow peer does not delay the others, nor does one that dials again and again.
-//!
-//! Must not: exchange data with a peer after the handshake.
 
 use std::collections::BTreeMap;
 use std::io;

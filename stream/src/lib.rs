@@ -15,8 +15,6 @@
 //! - Over `ssl:`, data is exchanged only with a peer that has a certificate from a configured CA.
 //! - Every wait for a peer has a timeout.
 //! - No private key is ever printed.
-//!
-//! Must not: know the protocol that runs on a stream.
 
 #![cfg_attr(
     not(test),

@@ -12,8 +12,6 @@
 //!     tracing::warn!(withheld = permit.withheld, "client refused");
 //! }
 //! ```
-//!
-//! Must not: read the clock.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};

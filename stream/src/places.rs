@@ -6,8 +6,6 @@
 //! A new connection always gets a place. If none is free, the oldest connection of its address loses its own, or the
 //! oldest of the address that has the most. Neither wait is long for a valid peer, so this closes connections that lead
 //! nowhere, and valid peers get through even from the same address.
-//!
-//! Must not: do IO; read the clock.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;

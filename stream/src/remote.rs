@@ -1,7 +1,5 @@
 //! Addresses to connect to (`unix:…`, `tcp:…`, `ssl:…`) and to listen on (`punix:…`, `ptcp:…`, `pssl:…`), in the notation of
 //! `ovsdb(7)`.
-//!
-//! Must not: resolve names or open connections.
 
 use std::fmt;
 use std::net::IpAddr;

@@ -1,8 +1,6 @@
 //! Limits how often the connection problems of a peer are logged.
 //!
 //! A problem is logged when it begins or changes. If it keeps changing, it is logged at most once a minute.
-//!
-//! Must not: read the clock.
 
 use std::time::{Duration, Instant};
 

@@ -1,6 +1,4 @@
 //! Limits how much a peer may cause in a period: bytes of answers, or lines in the log.
-//!
-//! Must not: read the clock.
 
 use std::time::{Duration, Instant};
 

@@ -7,8 +7,6 @@
 //! ```
 //!
 //! The crate has no dependencies, so every crate can use it. The feature `log` adds [`log`] for programs that set up logging.
-//!
-//! Must not: do IO, or read the clock.
 
 mod allowance;
 #[cfg(feature = "log")]

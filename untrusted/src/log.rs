@@ -4,8 +4,6 @@
 //! text  fields ──▶ LogFields ───▶ escaped and shortened values ──▶ writer
 //! JSON  a line ──▶ JsonWriter ──▶ shortened strings, and escapes for what serde_json leaves as it is ──▶ writer
 //! ```
-//!
-//! Must not: change a line that has only short and printable text.
 
 use std::error::Error;
 use std::fmt::{self, Debug};

@@ -7,8 +7,6 @@
 //! ```
 //!
 //! Invariant: a problem that lasts is reported once, and so is its end. Parties take turns, each with its oldest report.
-//!
-//! Must not: read the clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

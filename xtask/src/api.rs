@@ -7,8 +7,6 @@
 //!
 //! Invariant: a line holds everything that a user may rely on for its item. So each break makes a
 //! line disappear, and each compatible addition only adds lines.
-//!
-//! Must not: write lists that break the promise.
 
 mod list;
 mod names;

@@ -1,6 +1,4 @@
 //! `cargo xtask e2e`: builds the images, then runs the tests, which create a cluster with them.
-//!
-//! Must not: know the cases.
 
 use std::path::Path;
 use std::process::Command;

@@ -7,8 +7,6 @@
 //!
 //! This replaces cargo-fuzz, which needs a nightly compiler for sanitizers. Code without `unsafe` hardly benefits from
 //! those, and the stable compiler can instrument for coverage.
-//!
-//! Must not: know the checks of a target.
 
 use std::{
     path::{Path, PathBuf},

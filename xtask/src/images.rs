@@ -8,8 +8,6 @@
 //! ```
 //!
 //! Without access to an image registry, mmdebstrap builds the Debian image from its packages.
-//!
-//! Must not: push images.
 
 use std::{
     fs,

@@ -1,6 +1,4 @@
 //! `cargo xtask e2e-machines`: builds the images, then runs the cluster tests on virtual machines.
-//!
-//! Must not: know the cases, or the machines (`weft_lab::machines`).
 
 use std::path::Path;
 use std::process::Command;

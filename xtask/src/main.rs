@@ -5,8 +5,6 @@
 //! ```
 //!
 //! Invariant: a task exits with a non-zero status if any step failed, and prints what to do about it.
-//!
-//! Must not: be needed at run time, or by a build of the `weft` program.
 #![allow(
     clippy::disallowed_macros,
     reason = "a command-line program prints to stdout and stderr"

@@ -2,8 +2,6 @@
 //!
 //! mmdebstrap installs them into a root below `target`. The packet cases run there, and OVN's northbound schema is
 //! compared with the one that weft serves.
-//!
-//! Must not: change the packages or the mounts of this machine.
 
 use std::{ffi::OsString, fs, path::Path, process::Command};
 

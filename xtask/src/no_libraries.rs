@@ -1,7 +1,5 @@
 //! Stands in for the functions that call weft's own crates, in a build without the feature
 //! `libraries`.
-//!
-//! Must not: succeed.
 
 use std::{ffi::OsString, path::Path};
 

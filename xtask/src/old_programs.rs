@@ -4,8 +4,6 @@
 //! The commit is unpacked into `target/old-programs`. Each package gets the prefix `old-`, an empty
 //! library, and a dependency on today's package of its name. `cli` keeps its library, because
 //! that is the program.
-//!
-//! Must not: change the source of an old program.
 
 use std::{fs, path::Path, process::Command};
 

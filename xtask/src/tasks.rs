@@ -1,6 +1,4 @@
 //! Tasks that run other tools one after the other, and stop at the first that fails.
-//!
-//! Must not: check anything itself; `tidy` has the repository's own checks.
 
 use std::{
     path::{Path, PathBuf},

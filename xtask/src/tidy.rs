@@ -2,8 +2,6 @@
 //!
 //! Each rule is a function from the repository to findings. All rules run, and any finding fails the check. The checked
 //! files are those that git tracks or would add; ignored files are skipped.
-//!
-//! Must not: change a file. `cargo xtask docs` writes generated documents.
 
 mod documents;
 mod layers;

@@ -2,8 +2,6 @@
 //!
 //! weft reaches both over mutual TLS. This program calls the stand-in directly, because 150,000
 //! pods would take minutes of requests.
-//!
-//! Must not: let a step depend on the kind of server.
 
 mod real;
 mod selector;

@@ -1,6 +1,4 @@
 //! The command line, and the clusters that it describes.
-//!
-//! Must not: start anything.
 
 use std::env;
 use std::path::PathBuf;

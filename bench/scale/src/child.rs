@@ -1,6 +1,4 @@
 //! A process with a log file, which ends when its value is dropped.
-//!
-//! Must not: outlive the measurement of its cluster.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

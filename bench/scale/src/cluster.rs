@@ -1,8 +1,6 @@
 //! A measured cluster: the actions of its kubelets, and the conditions that steps wait for.
 //!
 //! No wait has a deadline of its own. The guard ends the whole cluster at its time limit.
-//!
-//! Must not: record a figure.
 
 use std::cell::Cell;
 use std::net::SocketAddrV4;

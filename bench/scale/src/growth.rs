@@ -2,8 +2,6 @@
 //!
 //! Both axes are logarithmic, so a figure that is proportional to the cluster follows the dashed
 //! line. Clusters with a real API server are left out, because they repeat a size.
-//!
-//! Must not: draw a point that was not measured.
 
 use std::collections::BTreeSet;
 

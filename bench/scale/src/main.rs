@@ -9,8 +9,6 @@
 //!
 //! Everything runs in a sandbox, with its files in the sandbox's `/run`. So no process, address or
 //! file stays behind, however the program ends.
-//!
-//! Must not: judge a figure.
 
 mod api;
 mod arguments;

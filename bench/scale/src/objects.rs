@@ -1,8 +1,6 @@
 //! The Kubernetes objects of a measured cluster, as JSON.
 //!
 //! A pod has the fields that a Deployment and a kubelet give it, because weft has to parse them.
-//!
-//! Must not: send anything.
 
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};

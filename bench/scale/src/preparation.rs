@@ -2,8 +2,6 @@
 //!
 //! weft itself allocates the addresses, before any node exists that it could connect to. That
 //! process is not measured.
-//!
-//! Must not: know how weft divides addresses.
 
 use std::time::{Duration, Instant};
 

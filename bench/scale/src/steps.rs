@@ -1,6 +1,4 @@
 //! The measured steps, in their order. Each begins and ends with weft at rest.
-//!
-//! Must not: format a figure.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};

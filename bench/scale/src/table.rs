@@ -3,8 +3,6 @@
 //! An *exponent* describes growth: with 1 a figure doubles with the cluster, with 2 it quadruples.
 //! It is the slope of the least-squares line through the logarithms of figure and nodes. Only
 //! clusters with the same load on each node as the first one count.
-//!
-//! Must not: measure.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

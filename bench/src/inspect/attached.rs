@@ -1,6 +1,4 @@
 //! Commands, the page and a scrape, answered by a compiler and an observer in this process.
-//!
-//! Must not: leave out a pod.
 
 use std::process::Stdio;
 use std::{path::Path, time::Duration};

@@ -1,6 +1,4 @@
 //! Commands that read a switch, northd or the database, answered by `weft run`.
-//!
-//! Must not: leave out a command of ovn-nbctl that weft has.
 
 use std::process::Stdio;
 use std::{fs, path::Path, time::Instant};

@@ -1,6 +1,4 @@
 //! The command line of `make bench-ovn`, and the workloads that it describes.
-//!
-//! Must not: start anything.
 
 use std::path::PathBuf;
 

@@ -2,8 +2,6 @@
 //!
 //! weft and OVN both set `ovn-installed` on an interface after the switch has acknowledged its
 //! flows. All connections stay open, so no measured time includes the start of `ovs-vsctl`.
-//!
-//! Must not: know which system runs.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

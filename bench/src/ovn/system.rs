@@ -2,8 +2,6 @@
 //! `ovn-northd` and an `ovn-controller` for each node.
 //!
 //! Both systems have their default settings, keep their databases in files, and use unix sockets.
-//!
-//! Must not: outlive its value.
 
 use std::fmt::Write as _;
 use std::fs;

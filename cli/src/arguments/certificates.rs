@@ -1,6 +1,4 @@
 //! Options for certificates: those that a command uses for its connections, and those that `weft pki` creates.
-//!
-//! Must not: read a file.
 
 use std::path::PathBuf;
 

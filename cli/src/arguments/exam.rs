@@ -1,6 +1,4 @@
 //! The command line of the commands that examine switches.
-//!
-//! Must not: execute a command.
 
 use std::path::PathBuf;
 

@@ -1,6 +1,4 @@
 //! The command line of the commands that ask a running controller.
-//!
-//! Must not: execute a command.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;

@@ -1,8 +1,6 @@
 //! The objects that `weft check` judges, as JSON, and the few of their fields that it needs.
 //!
 //! Any field may be missing or have another type. It then counts as empty.
-//!
-//! Must not: do IO.
 
 use std::net::IpAddr;
 

@@ -3,8 +3,6 @@
 //! The controller's own functions complete and validate the settings. If a default network is
 //! taken, the check chooses another one. It never changes a network that the user has named or
 //! that an installed weft uses.
-//!
-//! Must not: do IO.
 
 use std::net::IpAddr;
 

@@ -1,6 +1,4 @@
 //! What the Nodes say about their machines: addresses, operating system, firewall.
-//!
-//! Must not: do IO.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

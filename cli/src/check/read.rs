@@ -2,8 +2,6 @@
 //!
 //! Invariant: every request is a GET, except the reviews of the user's own permissions. The API
 //! server answers those and stores nothing.
-//!
-//! Must not: judge what it reads.
 
 use std::time::Duration;
 

@@ -1,6 +1,4 @@
 //! Programs that already do weft's job: another pod network, and kube-proxy.
-//!
-//! Must not: do IO.
 
 use std::net::IpAddr;
 

@@ -1,6 +1,4 @@
 //! Whether the controller can run on any node, given the nodes' taints.
-//!
-//! Must not: do IO.
 
 use std::collections::BTreeSet;
 

@@ -2,8 +2,6 @@
 //!
 //! A value comes from the first of these that has one: `--set`, the installed weft, the check's own
 //! choice, the profile. Those of the profile are not printed, because `profile` stands for them.
-//!
-//! Must not: do IO.
 
 use std::collections::BTreeMap;
 

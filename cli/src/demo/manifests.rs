@@ -7,8 +7,6 @@
 //! ```
 //!
 //! The user's directory is only read. The facts come from the manifests alone, not from weft's compiler or the running network.
-//!
-//! Must not: write outside the sandbox's own directory.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

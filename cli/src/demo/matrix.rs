@@ -7,8 +7,6 @@
 //! ```
 //!
 //! The matrix fits a given width: with many pods the cells shrink to a mark, then the columns are split into blocks.
-//!
-//! Must not: judge a pair; `reached` and `expected` come from the report.
 
 use std::{collections::HashMap, fmt::Write};
 

@@ -1,6 +1,4 @@
 //! Which packets the policies in the manifests let through.
-//!
-//! Must not: decide it. [`weft_fabric::policy`] does.
 
 use std::{collections::BTreeMap, sync::Arc};
 

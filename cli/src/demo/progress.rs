@@ -1,8 +1,6 @@
 //! Progress lines: one for each step, with its duration.
 //!
 //! They go to stdout with the results, or to stderr if stdout is for the JSON report.
-//!
-//! Must not: replace the log.
 
 use std::{
     fmt::Display,

@@ -2,8 +2,6 @@
 //!
 //! Invariant: `ok` is true only if every result is as expected, weft has refused nothing, and no stage
 //! failed.
-//!
-//! Must not: know how the results were obtained.
 
 use serde::Serialize;
 use weft_fabric::probe::{Family, Probe};

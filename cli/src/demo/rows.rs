@@ -1,8 +1,6 @@
 //! Reads the switches, routers and ports of a northbound database.
 //!
 //! All rows are read in one transaction, so they are consistent.
-//!
-//! Must not: write to the database.
 
 use anyhow::Result;
 use weft_ovsdb::Connection;

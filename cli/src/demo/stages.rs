@@ -5,8 +5,6 @@
 //! ```
 //!
 //! A signal or a failure ends the current stage. The shutdown follows in any case.
-//!
-//! Must not: create anything that outlives the sandbox.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

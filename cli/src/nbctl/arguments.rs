@@ -1,6 +1,4 @@
 //! The command line of ovn-nbctl(8): `[OPTIONS] COMMAND [OPERANDS] [-- [OPTIONS] COMMAND [OPERANDS]]...`.
-//!
-//! Must not: know what a command prints.
 
 use std::{collections::BTreeMap, ffi::OsString};
 

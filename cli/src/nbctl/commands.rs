@@ -1,6 +1,4 @@
 //! The table of commands. It drives the parser, the help, completion and the transaction.
-//!
-//! Must not: list a command that writes.
 
 use anyhow::Result;
 

@@ -4,7 +4,6 @@
 //! results, and all are repeated until the plan stays the same.
 //!
 //! Invariant: all returned rows come from one transaction.
-//! Must not: decide what is printed. The commands filter the rows again.
 
 use std::{collections::BTreeSet, sync::Arc};
 

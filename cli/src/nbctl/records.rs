@@ -1,6 +1,4 @@
 //! `list`, `find`, `get` and `wait-until`, which work on any table (ovs-vsctl(8), Database Commands).
-//!
-//! Must not: assume a schema, except for the columns that identify rows.
 
 use std::{cmp::Ordering, fmt, sync::Arc};
 

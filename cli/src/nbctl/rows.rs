@@ -1,6 +1,4 @@
 //! Rows of one transaction, by the server's own schema. A table or column that it lacks is empty.
-//!
-//! Must not: read more than the caller needs, except to explain an unknown name.
 
 use std::{collections::BTreeMap, sync::Arc};
 

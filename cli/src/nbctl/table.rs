@@ -1,8 +1,6 @@
 //! Formats of `list` and `find` (ovs-vsctl(8), Table Formatting Options), and columns of fixed width.
 //!
 //! Widths count bytes, as in ovn-nbctl.
-//!
-//! Must not: choose rows or columns.
 
 use clap::{Args, ValueEnum};
 use serde_json::{Value, json};

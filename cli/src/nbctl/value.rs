@@ -1,6 +1,4 @@
 //! Values in the notation of the command line (ovs-vsctl(8), Database Values).
-//!
-//! Must not: know a table.
 
 use anyhow::{Context, Result, bail, ensure};
 use uuid::Uuid;

@@ -10,8 +10,6 @@
 //! | a route to a part of any network | problem: it hides that part |
 //!
 //! An address is *additional* if the node does not need it to reach its neighbours.
-//!
-//! Must not: change an address or a route.
 
 use std::net::IpAddr;
 

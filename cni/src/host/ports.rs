@@ -2,8 +2,6 @@
 //!
 //! Programs are found by their sockets in the kernel's lists below `/proc/net`. For packets from outside, the packet filter also finds those of programs
 //! that start later.
-//!
-//! Must not: know which ports Services have.
 
 use std::{
     fs,

@@ -1,6 +1,4 @@
 //! Chooses the directories of the plugin's files, from the settings and the container runtime.
-//!
-//! Must not: write a file.
 
 use std::{
     fs,

@@ -1,6 +1,4 @@
 //! Aliases: free text on an interface, which exists for as long as the interface.
-//!
-//! Must not: interpret the text.
 
 use rtnetlink::packet_route::link::{LinkAttribute, LinkMessage};
 

@@ -1,8 +1,6 @@
 //! Routes through one interface, replaced as a set.
 //!
 //! Only static routes of the main table are changed (protocol `static`). The kernel's own routes to an interface's addresses stay.
-//!
-//! Must not: touch another interface's routes.
 
 use std::{
     collections::BTreeSet,

@@ -3,8 +3,6 @@
 //! The request is constant and the reply is short, so the call needs only the frames of HTTP/2
 //! (RFC 9113 §4.1) and two kinds of protobuf field. A gRPC library would double the size of a
 //! program that starts with every pod.
-//!
-//! Must not: change the runtime's state, or panic on its reply.
 
 use std::io;
 

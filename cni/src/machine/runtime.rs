@@ -3,8 +3,6 @@
 //! Its configuration files would not be enough: distributions compile other defaults in, and
 //! some generate the files at each start. containerd reports the directories in its CRI status.
 //! CRI-O serves its effective configuration at `/config`.
-//!
-//! Must not: change the runtime's configuration.
 
 use std::{
     io,

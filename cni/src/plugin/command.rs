@@ -1,6 +1,4 @@
 //! The command of a container runtime, parsed from environment variables.
-//!
-//! Must not: read the environment itself. The caller passes a function that does.
 
 use std::path::{Path, PathBuf};
 

@@ -1,6 +1,4 @@
 //! Versions of the CNI specification that the plugin supports.
-//!
-//! Must not: implement their differences. It defines only their order.
 
 use serde::{Serialize, Serializer};
 

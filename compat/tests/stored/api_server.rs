@@ -1,6 +1,4 @@
 //! An API server that keeps objects in memory, as far as weft's requests need one.
-//!
-//! Must not: check what is written.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,6 +1,4 @@
 //! Makes the types of the cells from the rows of their table.
-//!
-//! Must not: name a cell.
 
 use super::{Entry, Key, Value};
 

@@ -1,7 +1,6 @@
 //! A layer as one node has it: entries that many nodes share, without a few hidden ones.
 //!
 //! Invariant: no key is visible in two layers of a node, or in a layer and in its own entries.
-//! Must not: decide which entries are shared (`layers.rs`) or hidden (`node_state/overlay.rs`).
 
 use std::hash::Hash;
 use std::sync::Arc;

@@ -4,7 +4,6 @@
 //! of them, and a change copies one. Two versions are compared without reading shared shards.
 //!
 //! Invariant: the order of entries depends on their keys alone.
-//! Must not: know flows or nodes.
 
 use std::cmp::Ordering;
 use std::hash::{BuildHasher, Hash};

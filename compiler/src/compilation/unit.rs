@@ -1,6 +1,4 @@
 //! Units: pieces of the network with flows that are compiled together, and the result for each.
-//!
-//! Must not: compile a unit; `crate::unit` does.
 
 use std::sync::Arc;
 

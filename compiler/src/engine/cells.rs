@@ -1,7 +1,5 @@
 //! The cells, by number, in blocks of fixed size. A single vector of a hundred thousand cells would be copied when it grows, and reserve space for as
 //! many again.
-//!
-//! Must not: know what a cell holds.
 
 use std::ops::{Index, IndexMut};
 

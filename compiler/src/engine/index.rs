@@ -2,8 +2,6 @@
 //!
 //! In a large network, most of a look-up's time is spent waiting for memory. So keys that differ only in their variant are neighbours in the table: a
 //! computation reads several cells about the same row.
-//!
-//! Must not: hold a key.
 
 use std::hash::{Hash, Hasher};
 

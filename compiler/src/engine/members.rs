@@ -1,8 +1,6 @@
 //! A sorted map from members to values: a single entry, a vector while it is small, and a tree once it is large.
 //!
 //! Most relations have one member. The smallest B-tree reserves space for eleven, which is too much for a hundred thousand relations.
-//!
-//! Must not: know what a member means.
 
 use std::collections::BTreeMap;
 

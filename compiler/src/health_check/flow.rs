@@ -4,8 +4,6 @@
 //!   classify       in_port, endpoint → source, port → 49152…49407    controller(userdata = HealthCheck)
 //!   ls_in_arp_rsp  inport, ARP or ND for the source                  MAC of the probes, if no port has the address
 //! ```
-//!
-//! Must not: send probes, or know whether an endpoint is online.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -11,7 +11,7 @@
 //!
 //! Wire format: version, opcode, protocol, family, then the other fields of [`HealthCheck`] with fixed widths. The port's name takes the rest.
 //!
-//! Invariant: decoding accepts any bytes and never panics. Must not: keep time, or count answers.
+//! Invariant: decoding accepts any bytes and never panics.
 #![cfg_attr(
     not(test),
     deny(

@@ -1,6 +1,4 @@
 //! Previous names of the functions of [`HealthCheck`].
-//!
-//! Must not: be used by weft itself.
 
 use openflow_rs::Action;
 

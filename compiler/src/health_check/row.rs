@@ -1,6 +1,4 @@
 //! The health check rows of a load balancer: which endpoints are checked, and which are offline.
-//!
-//! Must not: report problems; the load balancer does, since it knows its row.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

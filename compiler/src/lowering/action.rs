@@ -2,8 +2,6 @@
 //!
 //! Moving to another stage becomes `resubmit`. Actions that create a packet, such as an ICMP error,
 //! become a message to the controller that describes the packet.
-//!
-//! Must not: change the order. Open vSwitch runs actions in order too.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,6 +1,4 @@
 //! Translates fields of logical flows into OpenFlow fields.
-//!
-//! Must not: know values of fields.
 
 use openflow_rs::{Field as OfField, Subfield};
 use weft_expr::{Field, Part};

@@ -1,7 +1,5 @@
 //! Parsers for the addresses in rows, mainly for the columns `addresses` and `port_security` of
 //! `Logical_Switch_Port` (ovn-nb(5)). The text comes from users, so the lints below forbid panics.
-//!
-//! Must not: panic on any text; know the row.
 #![deny(
     clippy::unwrap_used,
     clippy::indexing_slicing,

@@ -1,6 +1,4 @@
 //! Numbers that identify datapaths, ports, groups and flows in packets and switches.
-//!
-//! Must not: assign keys. `key_table.rs` does that.
 
 use std::fmt;
 

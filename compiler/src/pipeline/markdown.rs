@@ -1,6 +1,4 @@
 //! Generates `docs/design/pipeline.md` from the tables of this folder.
-//!
-//! Must not: describe a stage, table or register. The tables do that.
 
 use std::fmt::Write as _;
 

@@ -1,7 +1,5 @@
 //! The layout of the OpenFlow registers, which carry a packet's state from table to table. Where
 //! OVN has a register for the same purpose, weft uses the same one.
-//!
-//! Must not: omit a register that flows use.
 
 /// A range of bits in an OpenFlow field that has one meaning in every table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

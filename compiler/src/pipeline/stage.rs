@@ -1,8 +1,6 @@
 //! The stages of the logical pipelines, as a table.
 //!
 //! A stage with the same job as one of OVN's has its name. The numbers have gaps, so that a new stage changes no other number.
-//!
-//! Must not: know the flows of a stage.
 
 use std::fmt;
 

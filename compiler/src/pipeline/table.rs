@@ -1,6 +1,4 @@
 //! OpenFlow tables outside the logical pipelines.
-//!
-//! Must not: use a number in the range of a pipeline (tested).
 
 use std::fmt;
 

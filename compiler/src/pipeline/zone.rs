@@ -1,8 +1,6 @@
 //! The layout of conntrack zones. A zone is a separate table of tracked connections on a node.
 //!
 //! A port's zone is its OpenFlow port number. So ports need no allocation of zones, and flows read the zone from a register.
-//!
-//! Must not: number routers; the compiler's key tables do that.
 
 use weft_expr::NatSide;
 

@@ -9,7 +9,6 @@
 //! host; at most 576 bytes); RFC 4443 §2.4 (the same for IPv6, at most 1,280 bytes); RFC 9293 §3.5.2 (resets); RFC 1191 and RFC 8201 (the MTU).
 //!
 //! Invariants: no input causes a panic. A created packet has correct checksums and lengths, and at most 1,294 bytes.
-//! Must not: know the reason for a packet.
 #![cfg_attr(
     not(test),
     deny(

@@ -6,7 +6,6 @@
 //! the stage compare, as the classifier of a switch does.
 //!
 //! Invariant: a look-up may return too many units, and never too few.
-//! Must not: know the kinds of units.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher as _;

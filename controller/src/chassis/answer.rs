@@ -3,8 +3,6 @@
 //! Invariants:
 //! - An answer is written only if the interface still claims the same logical port.
 //! - `ovn-installed` is never set before the other keys, and never removed.
-//!
-//! Must not: compute the answers.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;

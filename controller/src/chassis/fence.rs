@@ -6,8 +6,6 @@
 //!
 //! The number of the controller's format is written with the term. A controller leaves a node alone if it finds a higher number than its own, because it
 //! cannot know what the node's rows, flows and tunnel options mean.
-//!
-//! Must not: decide which controller keeps a node.
 
 use std::collections::BTreeSet;
 

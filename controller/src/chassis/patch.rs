@@ -13,8 +13,6 @@
 //! - On other bridges than the integration bridge, only these ports are changed.
 //! - No port is removed before the list of localnet ports has arrived.
 //! - A transaction that removes ports creates none, because port names must be unique across all bridges.
-//!
-//! Must not: decide which localnet port a logical switch uses on a node, which is the compiler's job.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,6 +1,4 @@
 //! Bindings of logical switch ports to nodes: forwards changes to the compiler and to the northbound database.
-//!
-//! Must not: decide which claim gets a port (`ports.rs`).
 
 use std::time::Instant;
 

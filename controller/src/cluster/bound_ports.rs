@@ -8,8 +8,6 @@
 //! ```
 //!
 //! Invariant: the indexes agree with the stages. So each event visits only the ports that it changes, and numbers are kept instead of counted.
-//!
-//! Must not: decide when a port reaches a stage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -3,8 +3,6 @@
 //! ```text
 //! inputs ─▶ start_compilation ─▶ compiled: generation + 1, a delta per node ─▶ acknowledged by all connected nodes: goal reached
 //! ```
-//!
-//! Must not: run two compilations at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 

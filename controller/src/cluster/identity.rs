@@ -11,8 +11,6 @@
 //! the file has for a node belongs to this node, even if another one reports it first.
 //!
 //! Invariants: if two nodes report the same, the first one stays trusted. A conflict ends when its cause does.
-//!
-//! Must not: decide how an untrusted node is treated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,7 +1,5 @@
 //! Marks bound ports as installed once their node has acknowledged all of their flows. For nodes of other controllers, this is read from the rows of
 //! the interfaces.
-//!
-//! Must not: decide which flows belong to a port.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

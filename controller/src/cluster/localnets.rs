@@ -6,8 +6,6 @@
 //! ```
 //!
 //! A localnet port can be on many nodes, so it has no holder. A false report of a node affects only its own pods.
-//!
-//! Must not: depend on bridge mappings, which each node has for itself.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,6 +1,4 @@
 //! The nodes: their entries in the nodes file, their reports, and which reports are used.
-//!
-//! Must not: check identities (`identity.rs`), or decide which claim gets a port (`ports.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,8 +1,6 @@
 //! Logical switch ports that are nested in another (`parent_name`): they use the parent's interface, with a VLAN tag.
 //!
 //! They have no claims and no answers of their own. The cluster only determines when they are up.
-//!
-//! Must not: depend on VLAN tags, which only the compiler uses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -6,7 +6,6 @@
 //! node, and it is not reported as unreachable.
 //!
 //! Invariant: every attempt has a timeout, so a node is pending only while the controller is busy.
-//! Must not: read the clock.
 
 use weft_compiler::NodeName;
 

@@ -1,6 +1,4 @@
 //! Lasting problems that the controller finds outside the compiler, for `weft status`.
-//!
-//! Must not: hold state.
 
 use weft_compiler::NodeName;
 use weft_inspect::Snapshot;

@@ -1,6 +1,4 @@
 //! How many nodes have each value, so that the lowest value is found without a visit of each node.
-//!
-//! Must not: know what the values mean.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,6 +1,4 @@
 //! Reads changes of the northbound database, and writes the controller's columns, one transaction at a time.
-//!
-//! Must not: compute what is written (`northbound.rs`).
 
 use std::time::{Duration, Instant};
 

@@ -3,8 +3,6 @@
 //! The number of a port's zone is its OpenFlow port, which Open vSwitch reuses after the port is removed. The new port must not inherit the
 //! connections of the old one, so its zone is flushed right before its flows are sent. After a restart of the controller or the switch, a port keeps
 //! its connections: its interface is marked as installed (`ovn-installed`).
-//!
-//! Must not: manage other zones than those of ports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

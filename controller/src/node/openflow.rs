@@ -1,6 +1,4 @@
 //! The OpenFlow task of a node: connects to the switch, and runs a [`Session`].
-//!
-//! Must not: make decisions.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,6 +1,4 @@
 //! The OVSDB task of a node: monitors its database, and executes the transactions of a [`Chassis`].
-//!
-//! Must not: make decisions.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -10,7 +10,6 @@
 //! postpone that. Otherwise a busy controller would admit ever more sessions, each slower than the last.
 //!
 //! Invariant: a silent switch holds a place for [`SILENCE_MAX`] at most, and any for [`HOLD_MAX`].
-//! Must not: decide when a read is needed (`session/turn.rs`).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

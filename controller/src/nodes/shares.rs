@@ -2,8 +2,6 @@
 //!
 //! A term is a number that grows whenever the list of controllers changes.
 //! The term of a node does not change while the same controller keeps it. So its sessions continue when other controllers join or leave.
-//!
-//! Must not: decide which controller keeps a node.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,4 @@
 //! Valid and invalid nodes files, and files that change.
-//!
-//! Must not: sleep. The tests of the watcher await the published value.
 
 use std::time::Duration;
 

@@ -2,8 +2,6 @@
 //!
 //! A database of another version is accepted if it has these. Optional columns are monitored if the database has them, and
 //! unknown columns are ignored.
-//!
-//! Must not: do IO.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,6 +1,4 @@
 //! Which claims get a port, and which are refused.
-//!
-//! Must not: use a database.
 
 use super::*;
 

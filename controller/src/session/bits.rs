@@ -1,6 +1,4 @@
 //! A set of small numbers, with one bit for each.
-//!
-//! Must not: know what the numbers mean.
 
 /// See the [module](self).
 #[derive(Clone, Debug, Default)]

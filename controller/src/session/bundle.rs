@@ -16,8 +16,6 @@
 //!
 //! Whole layers come before the single groups and flows. Their messages are not listed, so after
 //! any error in such a bundle the switch is read again, and gets its entries one by one.
-//!
-//! Must not: decide what a bundle contains.
 
 use std::sync::Arc;
 

@@ -12,8 +12,6 @@
 //!
 //! Each flush makes Open vSwitch search all connections of the node, so their rate is limited. If many translations of one kind end, one flush covers all
 //! connections of this kind. Most of these are then tracked again with the same translation.
-//!
-//! Must not: decide which port owns a zone (the cluster does), or which connections end with their endpoint or their address (the compiler does).
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -6,8 +6,6 @@
 //! meters, but the switch can forward requests of other connections that change them (OFPT_REQUESTFORWARD, §7.4.7).
 //!
 //! Flows that the switch learns by itself, for client affinity, are in separate tables and are ignored.
-//!
-//! Must not: interpret the changed flow. The session reads the switch again.
 
 use bytes::{Bytes, BytesMut};
 use openflow_rs::{

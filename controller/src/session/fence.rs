@@ -2,8 +2,6 @@
 //!
 //! A switch refuses a request with an earlier term, and demotes the previous master. So a controller that was suspended cannot change the switch after
 //! another one has taken it over. If there is only one controller, it does not request a role, and every connection can write.
-//!
-//! Must not: decide which controller keeps a node.
 
 use bytes::Bytes;
 use openflow_rs::{ControllerRole, ErrorMessage, Message, Role};

@@ -2,8 +2,6 @@
 //!
 //! A changed bucket is removed and inserted again, because Open vSwitch cannot change one in place. Both are in one bundle, so no packet uses the group in
 //! between.
-//!
-//! Must not: depend on references between groups.
 
 use std::collections::BTreeMap;
 

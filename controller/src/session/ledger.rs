@@ -14,8 +14,6 @@
 //! - `installed` and `foreign` have no common key.
 //! - After a plan is applied, there is nothing to plan.
 //! - A refused entry is planned again only after it has changed, or after [`Ledger::forgive`] or [`Ledger::retry`].
-//!
-//! Must not: depend on the protocol, or clone an entry.
 
 mod layers;
 

@@ -1,6 +1,4 @@
 //! The switch's map from Geneve options to `tun_metadata` fields. It must be set before any flow that uses such a field.
-//!
-//! Must not: choose the option, which the pipeline does.
 
 use bytes::Bytes;
 use openflow_rs::{Message, TlvCommand, TlvMapping, TlvTableMod};

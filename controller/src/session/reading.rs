@@ -3,8 +3,6 @@
 //! If a part cannot be decoded, for example because another program has added a flow with an unknown action, single flows can no longer be deleted by key.
 //! Then the next bundle deletes everything first. The same happens if the switch has so many other entries that their keys would take more than
 //! [`STALE_MAX`] bytes.
-//!
-//! Must not: send anything.
 
 use std::borrow::Borrow;
 

@@ -2,8 +2,6 @@
 //!
 //! A full table may have space later, but the switch does not report when. So refused entries are sent again after [`RETRY_FIRST`], and then with doubled
 //! delays up to [`RETRY_MAX`].
-//!
-//! Must not: read the clock, or decide what is sent.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;

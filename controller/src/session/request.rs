@@ -1,6 +1,4 @@
 //! Encoded requests of a session, other than bundles.
-//!
-//! Must not: keep state.
 
 use bytes::Bytes;
 use openflow_rs::{

@@ -1,6 +1,4 @@
 //! Plans a session's next bundle from its ledgers, and applies the result of the last one to them.
-//!
-//! Must not: encode messages (`bundle.rs`), or compare entries (`ledger.rs`).
 
 use std::time::Instant;
 

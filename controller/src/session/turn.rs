@@ -4,8 +4,6 @@
 //! A read costs time and memory in proportion to the switch's flows. So a controller's sessions take
 //! turns: a session states its [`Need`], and reads once a delivery grants the turn. While it waits
 //! for a later read than the first, it keeps sending changes.
-//!
-//! Must not: know other sessions. `node/turns.rs` decides between them.
 
 use std::time::{Duration, Instant};
 

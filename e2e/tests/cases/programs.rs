@@ -1,6 +1,4 @@
 //! The programs of weft in a case, as one process or as separate parts, and their connections to the nodes.
-//!
-//! Must not: outlive the sandbox, or depend on a case.
 
 use std::{
     collections::BTreeMap,

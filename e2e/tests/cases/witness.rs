@@ -1,8 +1,6 @@
 //! A witness: a server that answers with its name and the client address that it sees.
 //!
 //! Sockets belong to the network namespace in which they were created, so any thread can use them.
-//!
-//! Must not: outlive its owner.
 
 use std::{
     io,

@@ -1,6 +1,4 @@
 //! A cluster with weft, and the programs that control it.
-//!
-//! Must not: wait without a time limit.
 
 use std::env;
 use std::fs;

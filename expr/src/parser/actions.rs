@@ -1,6 +1,4 @@
 //! Parser for lists of actions.
-//!
-//! Must not: know which stages and datapaths allow an action. The compiler checks that.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::num::NonZeroU16;

@@ -1,6 +1,4 @@
 //! An answer in the form of `weft status`, from findings that another crate has made.
-//!
-//! Must not: know what the findings are about.
 
 use serde_json::{Value, json};
 

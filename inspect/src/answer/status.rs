@@ -1,6 +1,4 @@
 //! `weft status`: everything to act on, the worst first.
-//!
-//! Must not: list what is fine.
 
 use serde_json::json;
 

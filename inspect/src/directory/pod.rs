@@ -1,6 +1,4 @@
 //! Everything that the rows contain about one pod.
-//!
-//! Must not: claim that a packet arrives. A trace does.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,4 @@
 //! Describes changes of routes, NAT and other rows that no query reads.
-//!
-//! Must not: describe a row by its UUID.
 
 use weft_schema::nb::Change;
 

@@ -1,6 +1,4 @@
 //! Traffic between nodes, as arcs above the columns of the fabric.
-//!
-//! Must not: draw an arc that no switch has counted.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,4 @@
 //! The pages of a pod and of a node, and the lists of both.
-//!
-//! Must not: judge differently than the commands.
 
 use maud::{Markup, html};
 

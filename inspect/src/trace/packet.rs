@@ -1,6 +1,4 @@
 //! The packet of a trace: the first one that the sender would send, or the one that a microflow describes.
-//!
-//! Must not: decide where it ends.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -2,8 +2,6 @@
 //!
 //! A packet that leaves by a port is not always delivered: it may be a reset for the sender, or reach another tenant's pod with the
 //! same address.
-//!
-//! Must not: know the state of nodes.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -2,8 +2,6 @@
 //!
 //! A recipe is any text that changes whenever the result would. It is written last, so an
 //! interrupted build is repeated.
-//!
-//! Must not: know what it stores.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,6 @@
 //! etcd, the API server, the controller manager and the scheduler, as processes on the router.
 //!
 //! kubeadm creates their certificates, and CoreDNS. Authorization is that of its clusters.
-//!
-//! Must not: know the guests, apart from their names and the first one's address.
 
 use std::fs;
 use std::os::unix::fs::symlink;

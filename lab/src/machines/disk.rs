@@ -1,8 +1,6 @@
 //! The disk that all guests start from: Debian, the files of `lab/guest`, a kubelet, and images.
 //!
 //! The guests' own containerd imports the images here, since an emulated one needs minutes.
-//!
-//! Must not: contain what differs between guests, or a CNI plugin.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

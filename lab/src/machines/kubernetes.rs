@@ -2,8 +2,6 @@
 //!
 //! The node image has the kubelet, kubeadm and kubectl as files. Everything else is an image in
 //! the store of its containerd, which runs for a moment to export them.
-//!
-//! Must not: download anything but that image.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs};

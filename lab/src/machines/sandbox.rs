@@ -2,8 +2,6 @@
 //!
 //! One process, the holder, owns both. When it ends, the kernel ends every process inside, and the
 //! network goes with them. So deletion is one signal, and nothing can be left behind.
-//!
-//! Must not: link the network to another one.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};

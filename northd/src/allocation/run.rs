@@ -2,8 +2,6 @@
 //!
 //! It wakes up for changes of the database, and submits what is missing as one transaction. After a refused write or a lost
 //! connection it tries again.
-//!
-//! Must not: decide what is allocated.
 
 use std::time::Duration;
 

@@ -1,6 +1,4 @@
 //! The addresses of one logical switch: which can be allocated, and which are in use.
-//!
-//! Must not: know ports.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

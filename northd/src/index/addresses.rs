@@ -10,7 +10,6 @@
 //!
 //! Invariants: no index is in use twice in a domain or subnet. A released index is used again only when no fresh one is left,
 //! the first released one first.
-//! Must not: decide which networks exist.
 
 mod adoption;
 mod assign;

@@ -1,6 +1,4 @@
 //! From an index to addresses, gateways, networks and a MAC address, and back.
-//!
-//! Must not: allocate.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

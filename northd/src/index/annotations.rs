@@ -20,8 +20,6 @@
 //! | `weft.dev/allocation.net1` | Pod | the same for a secondary interface |
 //! | `k8s.v1.cni.cncf.io/network-status` | Pod | its interfaces with their addresses, for other programs |
 //! | `weft.dev/host-address` | Node | the address of the node's host in the join network |
-//!
-//! Must not: look at other objects.
 
 use std::net::IpAddr;
 

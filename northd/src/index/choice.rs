@@ -1,6 +1,4 @@
 //! Choice of numbers and addresses by the hash of a name, so that it does not depend on what came first.
-//!
-//! Must not: remember what was chosen.
 
 use std::net::IpAddr;
 

@@ -1,6 +1,4 @@
 //! Read access to the sub-indexes that Services and rows build on.
-//!
-//! Must not: change anything.
 
 use super::addresses::Addresses;
 use super::hosts::Hosts;

@@ -1,6 +1,4 @@
 //! Configuration of the index: which addresses the cluster uses, and where assignments are stored.
-//!
-//! Must not: check anything; [`Settings`](super::settings::Settings) does.
 
 use std::ops::RangeInclusive;
 

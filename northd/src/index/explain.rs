@@ -1,6 +1,4 @@
 //! Facts for operators that the rows do not contain: why a Service has no endpoints, and how many addresses are left.
-//!
-//! Must not: change the index.
 
 use std::cmp::Reverse;
 

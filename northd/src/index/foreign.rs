@@ -1,8 +1,6 @@
 //! Policies of other networks. weft does not enforce them, so each one is a problem.
 //!
 //! A cluster that had another network may still have them, and its users may rely on them.
-//!
-//! Must not: read the specification of such a policy.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 

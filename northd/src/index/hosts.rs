@@ -8,8 +8,6 @@
 //!
 //! A host has a number, which gives its address in each join network. The number is a hash of the node's name. If two names have the same hash, the node
 //! that came first has this number, and the other one gets another. If they come together, the first by name has it.
-//!
-//! Must not: choose a node for a pod.
 
 mod health;
 mod node;

@@ -12,7 +12,6 @@
 //! UUIDs of rows follow from these names, and weft reads the rows of earlier versions after a restart. So the format of the names must not change.
 //!
 //! Identifiers sort as their names do. Networks are set up and pods get their addresses in this order.
-//! Must not: know what an identifier stands for.
 
 use std::cmp::Ordering;
 use std::fmt;

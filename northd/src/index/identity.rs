@@ -7,8 +7,6 @@
 //!
 //! A pod gets its identity with its address, and keeps it. Otherwise its node and all receivers would have to change at the same moment.
 //! The annotation holds the digest, so a user who edits it stays among the identities of the same network.
-//!
-//! Must not: decide where an identity stands for its pods. The compiler does.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;

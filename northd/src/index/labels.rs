@@ -11,7 +11,6 @@
 //! of its labels.
 //!
 //! Invariant: every pod is here, whether it has a port or not.
-//! Must not: know what a selection is for.
 
 mod namespace;
 mod selector;

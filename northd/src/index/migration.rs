@@ -13,8 +13,6 @@
 //! of weft's, because its next sandbox will ask for one.
 //!
 //! Without an old network this sub-index stays empty.
-//!
-//! Must not: assign addresses.
 
 mod progress;
 mod rows;

@@ -1,6 +1,4 @@
 //! Network specifications: what a namespace or a NetworkAttachmentDefinition asks for.
-//!
-//! Must not: look at other objects.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -4,7 +4,6 @@
 //! they have. If pods store their addresses in annotations, a network stays until its last pod is gone, because kubelets know the pods by these addresses.
 //!
 //! Invariant: networks on one router do not overlap.
-//! Must not: assign addresses to pods.
 
 mod check;
 mod multicast;

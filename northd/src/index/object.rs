@@ -1,8 +1,6 @@
 //! Objects that the index accepts. They are Kubernetes' own types, except for pods.
 //!
 //! A cluster has very many pods, and a complete one takes 2.6 kB, mostly for fields without a value. So a pod is reduced to the fields that weft uses.
-//!
-//! Must not: judge values.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

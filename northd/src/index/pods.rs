@@ -9,8 +9,6 @@
 //! If hosts take part ([`Config::hosts`](super::Config::hosts)), a namespace with a router of its own is a **tenant**, and its pods have two interfaces. The
 //! first one is on the cluster's router, where only their host and the cluster's DNS can reach them. All other traffic uses `tenant0`, which also gets the
 //! addresses that a pod asks for.
-//!
-//! Must not: assign addresses, or know which networks exist.
 
 mod interface;
 mod options;

@@ -1,6 +1,4 @@
 //! Problems: the diagnostics of all objects, and which of them are new or resolved.
-//!
-//! Must not: judge objects.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

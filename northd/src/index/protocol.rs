@@ -1,6 +1,4 @@
 //! Transport protocols and port numbers, as Kubernetes objects write them.
-//!
-//! Must not: depend on another module of the index.
 
 /// A transport protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,6 +1,4 @@
 //! Rows of the tables that northd writes, and their changes.
-//!
-//! Must not: know the objects that a row follows from.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -10,8 +10,6 @@
 //!
 //! Invariants: which Service has an address follows from the objects, not from their order, except for assigned addresses. A problem of one Service
 //! affects no other Service, and only the part that it is about.
-//!
-//! Must not: assign addresses to pods.
 
 mod assign;
 mod backend;

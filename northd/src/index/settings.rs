@@ -1,6 +1,4 @@
 //! A checked configuration, with what follows from it: the address spaces of pods.
-//!
-//! Must not: change.
 
 use std::net::IpAddr;
 use std::ops::RangeInclusive;

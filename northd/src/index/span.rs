@@ -1,6 +1,4 @@
 //! A span: an aligned power of two of indices, that is, a prefix of 32-bit numbers.
-//!
-//! Must not: hold host bits.
 
 use std::{fmt, net::Ipv4Addr};
 

@@ -1,6 +1,4 @@
 //! Translation: updates the sub-indexes one after the other, each with the changes of those before it.
-//!
-//! Must not: hold state, or decide anything that a sub-index can.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

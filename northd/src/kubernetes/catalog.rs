@@ -7,8 +7,6 @@
 //! Unless something has changed, the API server answers with status 304 and no body.
 //!
 //! Invariant: while an API server starts, its list may be incomplete. So a kind that is missing here may still be served.
-//!
-//! Must not: know which kinds weft reads.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -5,8 +5,6 @@
 //! on its own pod, and waits until the watch reports it. All earlier changes have arrived by then.
 //!
 //! If the replica has no pod, or the marker does not arrive, the caller lists the objects again.
-//!
-//! Must not: decide which replica leads.
 
 use std::time::Duration;
 

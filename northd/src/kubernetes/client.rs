@@ -6,8 +6,6 @@
 //! ```
 //!
 //! Invariant: no request is sent to a server without a certificate of the cluster's CA.
-//!
-//! Must not: watch or write anything.
 
 mod requests;
 mod servers;

@@ -2,8 +2,6 @@
 //!
 //! Objects that belong together may arrive one after the other, for example a Service and its EndpointSlices. So an Event waits for a moment, and is dropped if its problem is
 //! resolved by then.
-//!
-//! Must not: decide what is a problem.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,8 +1,6 @@
 //! Lists: which objects still exist when a watch restarts.
 //!
 //! A watch starts with a list, and does so again if the API server no longer has its revision (status 410). Objects that are not on the list were deleted.
-//!
-//! Must not: do IO.
 
 use std::collections::{BTreeMap, BTreeSet};
 

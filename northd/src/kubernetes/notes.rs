@@ -6,8 +6,6 @@
 //!
 //! Every patch contains the UID. So it neither creates an object that was deleted nor changes a new one of the same name. A failed write is retried with
 //! back-off, and does not delay other notes.
-//!
-//! Must not: decide what is written.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};

@@ -7,8 +7,6 @@
 //! ```
 //!
 //! A kind that is missing costs nothing, because all of them share the requests of the [`Catalog`].
-//!
-//! Must not: interpret objects.
 
 use std::time::Duration;
 

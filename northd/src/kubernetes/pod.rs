@@ -2,8 +2,6 @@
 //!
 //! Most of a pod's JSON is `managedFields`, containers and volumes. Building them only to drop them
 //! would take longer than everything else that northd does with a pod.
-//!
-//! Must not: interpret a field; the conversion to the index's pod does.
 
 use std::collections::BTreeMap;
 

@@ -6,8 +6,6 @@
 //! ```text
 //!  follows ─gets the Lease─▶ catches up (`catch_up`) ─▶ leads ─loses the Lease─▶ follows
 //! ```
-//!
-//! Must not: interpret objects or rows.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

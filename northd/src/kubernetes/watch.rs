@@ -2,8 +2,6 @@
 //!
 //! After a lost connection, a watch continues at its last revision. If the API server no longer has that revision, the watch starts again with a list. Failures
 //! are retried with back-off.
-//!
-//! Must not: interpret objects.
 
 use std::fmt::Debug;
 

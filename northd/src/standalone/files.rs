@@ -1,8 +1,6 @@
 //! The files of a manifest directory.
 //!
 //! Files with a name that begins with a dot are ignored, because editors create them.
-//!
-//! Must not: parse.
 
 use std::collections::BTreeMap;
 use std::io;

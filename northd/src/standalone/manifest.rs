@@ -2,8 +2,6 @@
 //!
 //! A file is a list of documents. If an edit makes one of them unreadable, the version before the edit stays
 //! in force, so that a half-written file changes nothing. A Deployment becomes its pods.
-//!
-//! Must not: read files, know nodes, or assign addresses.
 
 mod parse;
 mod policy;

@@ -2,8 +2,6 @@
 //!
 //! It wakes up for changes of files and nodes, and for events of the database. Each time it
 //! translates what has changed, and submits what is missing.
-//!
-//! Must not: interpret objects or rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

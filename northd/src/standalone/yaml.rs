@@ -9,8 +9,6 @@
 //!
 //! kubectl reads YAML 1.1, in which an unquoted `no` is false and `0440` is an octal number. These
 //! *ambiguous* values are read in the same way, except in a field that takes only text.
-//!
-//! Must not: know kinds of objects.
 
 mod ambiguous;
 mod content;

@@ -1,6 +1,4 @@
 //! Encoding of `ct` and `nat` (Open vSwitch `struct nx_action_conntrack`, `struct nx_action_nat`).
-//!
-//! Must not: check that a range starts below its end (the switch does).
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -2,8 +2,6 @@
 //!
 //! A flow's list contains the actions of apply-actions, followed by the other instructions in the order in which a
 //! switch executes them: clear-actions, write-actions, write-metadata, goto-table.
-//!
-//! Must not: be used for groups and packet-outs, which contain only actions.
 
 use super::Action;
 use super::table::{Kind, Number};

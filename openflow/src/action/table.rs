@@ -2,8 +2,6 @@
 //!
 //! Decoder, encoder and text parser all use this table.
 //! Source: Open vSwitch `lib/ofp-actions.c` (`enum ofp_raw_action_type`), ovs-actions(7).
-//!
-//! Must not: know the bodies of actions (see `wire.rs`).
 
 /// One row of the action table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,8 +1,6 @@
 //! Text of flows, as `ovs-ofctl --no-stats dump-flows` prints it.
 //!
 //! The parser ignores the counters and ages that other dumps contain.
-//!
-//! Must not: know actions or fields.
 
 use std::fmt;
 use std::str::FromStr;

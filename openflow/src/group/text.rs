@@ -1,6 +1,4 @@
 //! Text of groups, as `ovs-ofctl dump-groups` prints it.
-//!
-//! Must not: know actions or fields.
 
 use std::fmt;
 use std::str::FromStr;

@@ -3,8 +3,6 @@
 //! `ip`, `tcp6`, `arp`, … are abbreviations of Ethernet type and IP protocol. The parser accepts them, the names in the
 //! field table, and older names such as `dl_vlan`. The meaning of `tp_dst` and `icmp_type` depends on the protocol
 //! before them.
-//!
-//! Must not: print priority, cookie or table (the flow does).
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,7 +1,5 @@
 //! OFPMP_TABLE_FEATURES and OFPMP_TABLE_DESC: capabilities and configuration of tables (OpenFlow 1.5 §7.3.5.4,
 //! §7.3.5.18).
-//!
-//! Must not: decode the properties. Installing a flow shows whether a table supports it.
 
 use bytes::Bytes;
 

@@ -1,7 +1,5 @@
 //! The pod and Service networks of a configuration that names none: the cluster's own, or else
 //! weft's defaults. `weft check` uses the same functions as the controller.
-//!
-//! Must not: do IO.
 
 use ipnet::IpNet;
 use serde::Deserialize;

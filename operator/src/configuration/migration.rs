@@ -1,6 +1,4 @@
 //! The key `migrateFrom`: the networks of the pods of another pod network, which weft replaces.
-//!
-//! Must not: know what a migration does with them.
 
 use ipnet::IpNet;
 

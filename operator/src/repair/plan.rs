@@ -7,8 +7,6 @@
 //! ```
 //!
 //! The caller takes the steps and reports what it has done. A step without a report is due again.
-//!
-//! Must not: do IO, read the clock.
 
 use std::collections::BTreeMap;
 

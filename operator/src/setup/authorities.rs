@@ -7,8 +7,6 @@
 //! | others | when they are set up, or when a user ends the change |
 //!
 //! Anybody with a key of the old CAs can use it until then. So an Event on each missing Node says what ends it earlier.
-//!
-//! Must not: set up a node.
 
 use std::collections::BTreeMap;
 

@@ -5,8 +5,6 @@
 //! objects alone, so a leader that has not seen the boot happen decides the same.
 //!
 //! Each change is written once, because [`repair`](crate::repair) writes the condition too.
-//!
-//! Must not: do IO.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -12,8 +12,6 @@
 //! Some clouds create nodes with this condition set to true. A taint keeps pods away while it is true.
 //!
 //! A completed Job shows that the node was set up, not whether its network still works. So a Job does not end `WeftHostSilent`; an answer does.
-//!
-//! Must not: decide whether a host works.
 
 use futures::future::join_all;
 use k8s_openapi::api::batch::v1::Job;

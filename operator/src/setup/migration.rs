@@ -1,7 +1,5 @@
 //! Records on each Node how far a migration from another network has taken it. Users wait for this
 //! annotation before they let pods start on a node again, and `weft status` counts it.
-//!
-//! Must not: decide when a node is set up.
 
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;

@@ -18,8 +18,6 @@
 //! that fails no longer than [`AWAITED_MAX`].
 //!
 //! Invariant: a node never has two Jobs at a time, because they would undo each other's work.
-//!
-//! Must not: do IO, read the clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 

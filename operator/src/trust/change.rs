@@ -10,8 +10,6 @@
 //!
 //! Between `begin` and `end` every node is set up again: it gets a certificate of the new CA, and trusts both controllers' CAs.
 //! After `end` it is set up once more, and then trusts only the new one.
-//!
-//! Must not: do IO, know what a Secret is.
 
 use std::collections::BTreeMap;
 

@@ -2,8 +2,6 @@
 //!
 //! It is in an annotation of the Secret `weft-authorities`. The leader writes it, and users can change it: `now` ends the change at
 //! once. A Secret without the annotation, as earlier versions of weft write it, gets one when the leader first reads it.
-//!
-//! Must not: end the change.
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;

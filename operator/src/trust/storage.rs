@@ -10,8 +10,6 @@
 //! ```
 //!
 //! Invariant: during an upgrade, the replicas of both versions use the same Secret.
-//!
-//! Must not: know what the Secret contains.
 
 use std::convert::Infallible;
 

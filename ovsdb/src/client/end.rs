@@ -1,6 +1,4 @@
 //! A client's end of a connection without a socket; see [`crate::wire`].
-//!
-//! Must not: decide anything that the session decides.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

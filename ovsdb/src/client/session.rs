@@ -7,8 +7,6 @@
 //! After a reconnect a monitor requests only the changes since the last transaction it knows. Its reader gets a snapshot if the
 //! server no longer has them. With an older server, which has no `monitor_cond_since`, the session uses `monitor_cond` or, if
 //! that is missing too, `monitor`. A monitor with conditions needs one of the first two.
-//!
-//! Must not: do IO; read the clock (it is passed in).
 
 mod answer;
 

@@ -8,8 +8,6 @@
 //! Since Open vSwitch 2.15, a record with `_is_diff` holds differences for columns that may have several elements. If
 //! such a column holds its default, Open vSwitch reads the difference as the new value, so the new value is written.
 //! Ephemeral columns are in no record.
-//!
-//! Must not: do IO; read the clock.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

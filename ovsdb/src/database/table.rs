@@ -1,6 +1,4 @@
 //! A table's rows, its declared indexes and its columns' defaults and references.
-//!
-//! Must not: check constraints; transactions do.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Deref;

@@ -2,8 +2,6 @@
 //!
 //! Decoding follows the schema and stops at the first bad operation. The ones before it are carried out and then undone,
 //! because the answer has their results before the error (RFC 7047 §4.1.3).
-//!
-//! Must not: panic on any JSON.
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,6 +1,4 @@
 //! Differences between two schemas, as sentences.
-//!
-//! Must not: compare names, versions or checksums of databases.
 
 use std::collections::BTreeSet;
 

@@ -2,8 +2,6 @@
 //!
 //! Unknown members are refused, because a constraint that is silently ignored is worse than an error. Members that start with
 //! an underscore are ignored. Printing omits members with their default value, as Open vSwitch does.
-//!
-//! Must not: do IO.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

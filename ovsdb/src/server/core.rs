@@ -7,8 +7,6 @@
 //!
 //! With a database in a file, a transaction is answered once it is on disk (`saving.rs`). Other clients see its changes
 //! at once.
-//!
-//! Must not: do IO; read the clock (it is passed in).
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Weak};

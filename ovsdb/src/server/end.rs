@@ -1,6 +1,4 @@
 //! A server's end of a connection without a socket; see [`crate::wire`].
-//!
-//! Must not: decide anything that the session decides.
 
 use std::time::{Duration, Instant};
 

@@ -2,8 +2,6 @@
 //!
 //! Tools read it before they use a database. All databases of this server are stand-alone, so they are always connected
 //! and leader.
-//!
-//! Must not: be written by clients.
 
 use crate::database::Database;
 use crate::operation::Operation;

@@ -2,8 +2,6 @@
 //!
 //! Pending updates are written before any answer. So a client has seen a change before it gets the answer to the
 //! request that made it, or to a later one.
-//!
-//! Must not: do IO; read the clock (it is passed in).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

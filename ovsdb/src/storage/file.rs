@@ -1,6 +1,4 @@
 //! The file of a log: appends bytes durably, or replaces the whole content.
-//!
-//! Must not: interpret the bytes.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};

@@ -8,8 +8,6 @@
 //!
 //! Invariant: the file holds the records of all deltas that were reported saved. It holds no part of any other, except while
 //! the log is broken.
-//!
-//! Must not: hold rows; decide what happens to refused changes.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,6 @@
 //! A sorted map from atom to atom that is cheap to clone and compare.
 //!
 //! Stored as a shared sorted slice of pairs, or as nothing when empty; see [`Set`](crate::value::Set).
-//!
-//! Must not: hold a key twice.
 
 use std::collections::BTreeMap;
 use std::fmt;

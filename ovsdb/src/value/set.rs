@@ -2,8 +2,6 @@
 //!
 //! A set of one is stored in place, a larger one as a shared sorted slice. A change builds a new slice, so clones of the old
 //! set stay as they are.
-//!
-//! Must not: hold duplicates.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,6 +1,4 @@
 //! `Address_Set`: a named set of addresses, `$name` in a match.
-//!
-//! Must not: validate addresses. The crates that use them do that.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,4 @@
 //! `Connection`: an address on which the database listens or to which it connects.
-//!
-//! Must not: be root. The database deletes rows that `NB_Global` does not refer to.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,4 @@
 //! `Gateway_Chassis`: one chassis that may host a router's gateway port.
-//!
-//! Must not: know which nodes exist.
 
 use std::collections::BTreeMap;
 

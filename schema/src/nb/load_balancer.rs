@@ -1,6 +1,4 @@
 //! `Load_Balancer`: virtual addresses and the endpoints behind them.
-//!
-//! Must not: know which switches and routers refer to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,4 @@
 //! `Load_Balancer_Group`: load balancers that are applied together.
-//!
-//! Must not: know which switches and routers refer to it.
 
 use uuid::Uuid;
 

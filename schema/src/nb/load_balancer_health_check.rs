@@ -1,6 +1,6 @@
 //! `Load_Balancer_Health_Check`: the health check for the endpoints of a virtual address.
 //!
-//! [`crate::health`] evaluates its columns together with those of the load balancer. Must not: know how endpoints are probed.
+//! [`crate::health`] evaluates its columns together with those of the load balancer.
 
 use std::collections::BTreeMap;
 

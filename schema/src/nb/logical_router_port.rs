@@ -1,8 +1,6 @@
 //! `Logical_Router_Port`: an interface of a logical router.
 //!
 //! A `Logical_Switch_Port` of type `router` connects it to a switch, or `peer` to another router.
-//!
-//! Must not: parse networks. The crates that use them do that.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,4 @@
 //! `Logical_Router_Static_Route`: one static route of a router.
-//!
-//! Must not: parse the prefix or next hop. The crates that use them do that.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,8 +3,6 @@
 //! With an empty `type`, it is the interface of a VM or container. It is bound to the OVS interface that has its `name` in
 //! `external_ids:iface-id`. With the type `router`, it is connected to the [`LogicalRouterPort`](super::LogicalRouterPort) in
 //! `options:router-port`.
-//!
-//! Must not: parse addresses. The crates that use them do that.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,4 @@
 //! `NAT`: one address translation of a router.
-//!
-//! Must not: know which routers support NAT.
 
 use std::collections::BTreeMap;
 

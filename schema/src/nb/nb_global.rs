@@ -2,8 +2,6 @@
 //!
 //! `ovn-nbctl --wait` uses `nb_cfg`, `sb_cfg` and `hv_cfg`. A client increments `nb_cfg`. The controller copies it to `sb_cfg` when
 //! it is compiled, and to `hv_cfg` when every connected node has acknowledged it.
-//!
-//! Must not: be inserted twice (`maxRows` is 1).
 
 use std::collections::BTreeMap;
 

@@ -5,8 +5,6 @@
 //! no meaning, but it is always the same for the same rows.
 //!
 //! Unlike the tool, it escapes control characters. So text in a row can neither begin a line that looks like another row, nor control a terminal.
-//!
-//! Must not: read the database. The caller supplies the rows.
 
 pub mod client_order;
 

@@ -1,6 +1,4 @@
 //! `SSL`: TLS configuration of the database.
-//!
-//! Must not: be root. The database deletes the row when `NB_Global` does not refer to it.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,4 @@
 //! `Static_MAC_Binding`: the MAC address of a next hop, configured instead of learned.
-//!
-//! Must not: know which router ports exist.
 
 use crate::table::table;
 

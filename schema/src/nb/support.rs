@@ -8,8 +8,6 @@
 //!
 //! To serve a column or option, change its line in `table.rs`, and run `make docs`. If a whole table is served now, replace its reason by
 //! lines for its columns.
-//!
-//! Must not: check the value of a setting that weft serves. The compiler does that.
 
 mod markdown;
 mod table;

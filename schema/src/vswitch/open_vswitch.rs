@@ -1,7 +1,6 @@
 //! `Open_vSwitch`: one row about the node's Open vSwitch.
 //!
-//! The set-up of a node, by weft or OVN, writes `external_ids`, and the controller reads them. Must not: be inserted or deleted by
-//! weft.
+//! The set-up of a node, by weft or OVN, writes `external_ids`, and the controller reads them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

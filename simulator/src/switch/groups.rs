@@ -5,8 +5,6 @@
 //! ```text
 //! │ type, padding 2 │ ID 4 │ length of the properties 2 │ properties │ buckets │
 //! ```
-//!
-//! Must not: decode the actions of a group that the pool has.
 
 use bytes::BufMut as _;
 use openflow_rs::{ALL_GROUPS, BUCKET_ALL, BUCKET_FIRST, BUCKET_LAST, HEADER_LENGTH};

@@ -2,8 +2,6 @@
 //!
 //! A working host forwards a probe to the address of the node ports, and returns the reply from
 //! there to the probe's source. Only addresses are rewritten: the controller verifies no checksum.
-//!
-//! Must not: answer any other packet.
 
 use bytes::Bytes;
 use openflow_rs::{Action, Match, Message, NO_BUFFER, PacketIn2, PacketOut};

@@ -1,8 +1,6 @@
 //! The flows, groups and meters of one switch, and their changes (OpenFlow 1.5 §6.4, §7.3.4).
 //!
 //! Invariant: the groups and meters that a flow uses exist. Deleting one deletes these flows.
-//!
-//! Must not: store the bytes of an entry. The [`Pool`] has them, so a copy of the tables is cheap.
 
 use std::collections::BTreeMap;
 

@@ -3,8 +3,6 @@
 //! A peer that refuses this process's certificate sends an alert and closes the connection. In TLS 1.3 the alert arrives
 //! after the handshake has succeeded here. An alert alone does not name the cause, so it is explained with the validity of
 //! this process's own certificate ([`OwnCertificate`]).
-//!
-//! Must not: decide whether a peer is accepted.
 
 use std::io;
 use std::path::PathBuf;

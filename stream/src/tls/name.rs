@@ -5,8 +5,6 @@
 //!
 //! Names follow Kubernetes' rule for nodes (RFC 1123 subdomain). It allows no upper-case letters, so two different names
 //! are never equal to TLS, which ignores case.
-//!
-//! Must not: resolve names.
 
 use std::fmt;
 use std::net::IpAddr;

@@ -3,8 +3,6 @@
 //!
 //! rustls's own verifier always requires a name, and Open vSwitch's certificates need not have one. So this verifier calls
 //! rustls's two checks separately.
-//!
-//! Must not: accept a certificate that no trusted CA has signed.
 
 use std::sync::Arc;
 

@@ -9,8 +9,6 @@
 //! pub struct weft_compiler::Node // exhaustive: encap_ip, tunnel_ofport
 //! pub trait weft_expr::Sets // required: addresses, ports
 //! ```
-//!
-//! Must not: list hidden items. rustdoc leaves them out.
 
 use std::collections::BTreeSet;
 

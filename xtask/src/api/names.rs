@@ -3,8 +3,6 @@
 //! rustdoc names an item by the place of its definition. That changes when the item moves to
 //! another module or crate, although a `pub use` keeps users' code working. So an item is named
 //! by a public path here: by the one that the lists already use, otherwise by the shortest.
-//!
-//! Must not: depend on the private modules of `std`, which differ between versions of Rust.
 
 use std::collections::{BTreeMap, BTreeSet};
 

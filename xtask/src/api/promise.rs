@@ -3,8 +3,6 @@
 //! Every line that a list has had in any commit is promised. So it does not help to regenerate,
 //! edit or delete a list. Only an entry with a reason in `compat/api-exceptions.txt` ends a
 //! promise, or allows a new exhaustive type.
-//!
-//! Must not: change a file.
 
 use std::{collections::BTreeSet, fs, path::Path, process::Command};
 

@@ -2,8 +2,6 @@
 //!
 //! The rule covers relative Markdown links, and code in backticks that looks like a path of this repository because its
 //! first part is a root folder. It skips placeholders (`<file>`, `*`, `NAME`) and accepts `file:line`.
-//!
-//! Must not: follow links to other sites.
 
 use std::{collections::BTreeSet, path::Path};
 

@@ -1,8 +1,6 @@
 //! Rule about layers: some modules of the compiler may import only the modules below them (`LAYERS`).
 //!
 //! The engine, for example, is generic, so it may import only itself.
-//!
-//! Must not: parse Rust. The rule looks at paths that start with `crate::`.
 
 use std::{collections::BTreeSet, path::Path};
 

@@ -5,8 +5,6 @@
 //! ```
 //!
 //! A phrase is a place to look, not an error: a folder may have a few of them. Names of tests are not counted.
-//!
-//! Must not: judge grammar.
 
 mod text;
 

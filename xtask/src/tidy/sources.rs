@@ -1,8 +1,6 @@
 //! Rules about Rust files: a header, a size, and a target that compiles them.
 //!
 //! The rule finds compiled files as rustc does, by following `mod` lines from each target's root file.
-//!
-//! Must not: parse more of Rust than lines; rustfmt keeps `mod name;` on a separate line.
 
 use std::{
     collections::BTreeSet,
@@ -46,7 +44,7 @@ fn check_text(file: &str, text: &str) -> Vec<Finding> {
     if !text.starts_with("//!") {
         findings.push(Finding::new(
             file,
-            "does not start with `//!`: describe the purpose of the file, its model and what it must not do",
+            "does not start with `//!`: describe the purpose of the file and its model",
         ));
     }
     let lines = text.lines().count();

@@ -3,8 +3,6 @@
 //! 1. It loads kernel modules, and mounts the host's files as `/`, with an overlay in memory.
 //! 2. It runs the commands one after the other. Their output goes to the second serial line.
 //! 3. It writes the exit status to that line, and powers the machine off.
-//!
-//! Must not: run except as the first process of a virtual machine.
 
 use std::{
     env,

@@ -5,8 +5,6 @@
 //! ```
 //!
 //! The folder is named after the package and its version, so that each version is downloaded once.
-//!
-//! Must not: change the host's own kernel, or leave an incomplete folder.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

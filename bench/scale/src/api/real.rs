@@ -2,8 +2,6 @@
 //!
 //! No controller manager and no scheduler runs. Every client with a certificate may do anything,
 //! within the server's usual limits of priority and fairness.
-//!
-//! Must not: write outside the given directories.
 
 use std::cell::RefCell;
 use std::path::Path;

@@ -1,6 +1,4 @@
 //! Selects the stand-in's objects by namespace, fields and labels.
-//!
-//! Must not: parse an object for its name, node or phase. Those are needed for each pod of a list.
 
 use serde_json::Value;
 

@@ -2,8 +2,6 @@
 //!
 //! It has a thread of its own, so busy nodes delay no Lease. Later pages of a list may show newer
 //! objects than the first one. The watch that follows the list reports these changes again.
-//!
-//! Must not: keep objects. The [`Store`] does.
 
 use std::collections::HashMap;
 use std::convert::Infallible;

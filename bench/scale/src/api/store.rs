@@ -3,8 +3,6 @@
 //! It stores any kind of object as JSON text, with one revision for all kinds. It checks UIDs and
 //! revisions, on which Leases depend. It validates nothing, sets no defaults, and treats a
 //! server-side apply as a merge.
-//!
-//! Must not: know HTTP beyond methods and status codes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::fmt;

@@ -1,6 +1,4 @@
 //! The three blocks of pcapng that a capture needs (draft-ietf-opsawg-pcapng §4.1 to §4.3), in big-endian order.
-//!
-//! Must not: do IO.
 
 use weft_inspect::exam::Frame;
 

@@ -2,8 +2,6 @@
 //!
 //! An *offer* is one entry from one unit for one layer. Several may have the same key. The layer
 //! then publishes the first in the order of unit and encoded bytes, as a node does with its own.
-//!
-//! Must not: know which nodes have a layer.
 
 use std::collections::hash_map::Entry;
 use std::fmt::Debug;

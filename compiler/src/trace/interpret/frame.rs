@@ -6,7 +6,6 @@
 //! Invariants: `parse(build(frame)) == frame` if the fields of the frame are consistent. Parsing verifies every checksum and length, and returns an
 //! error instead of a guess. These parts are lost: IP options, IPv6 extension headers before the transport, TCP's options, sequence numbers and
 //! window, and all options of neighbour discovery except a link-layer address that comes first.
-//! Must not: panic on any input.
 #![cfg_attr(
     not(test),
     deny(

@@ -1,6 +1,4 @@
 //! The interpreter's view of a network, and the result of a run.
-//!
-//! Must not: run a flow.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

@@ -2,8 +2,6 @@
 //!
 //! `weft trace` runs a probe through the interpreter. The demo and the tests send the same probe
 //! between real pods.
-//!
-//! Must not: build or send a packet.
 
 use std::{fmt, str::FromStr};
 

@@ -1,6 +1,4 @@
 //! The path of a packet as a tree of events: below each event are those that it caused.
-//!
-//! Must not: decide what happens to a packet.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,6 +1,4 @@
 //! Properties of the ledger, with simple entries of a number and a text.
-//!
-//! Must not: need a switch.
 
 use proptest::prelude::*;
 use std::collections::BTreeMap;

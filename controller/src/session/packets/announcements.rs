@@ -1,6 +1,4 @@
 //! Sends the gratuitous ARP requests of new flows: when the switch has its flows, and again after 1, 2, 4 and 8 s, since some may be lost.
-//!
-//! Must not: read the clock, or know the logical network.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -10,8 +10,6 @@
 //! waits until the switch has all flows, because answers would be lost before that. While the switch is disconnected, endpoints keep their last state.
 //!
 //! The time is an argument, so a replayed recording sends the same probes.
-//!
-//! Must not: depend on load balancers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

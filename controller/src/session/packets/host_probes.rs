@@ -12,8 +12,6 @@
 //! path as the answer. Misses are counted anew after each disconnect.
 //!
 //! The time is an argument, so a replayed recording sends the same probes.
-//!
-//! Must not: depend on Kubernetes, or repair a host.
 
 use std::time::{Duration, Instant};
 

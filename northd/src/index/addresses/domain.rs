@@ -17,7 +17,6 @@
 //! Pods in subnets without IPv4 get indices that no other pod of the domain has or can get.
 //!
 //! Invariants: a block lies in one aggregate, and an address in at most one block.
-//! Must not: know what a network or node is, only its name.
 
 mod aggregates;
 mod error;

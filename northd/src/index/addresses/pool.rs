@@ -1,8 +1,6 @@
 //! A pool of numbers. Fresh numbers are taken first, ascending, then the one that was released first.
 //!
 //! Each call takes logarithmic time.
-//!
-//! Must not: shrink or move.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

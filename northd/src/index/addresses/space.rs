@@ -1,6 +1,4 @@
 //! The addresses of one network: which interface has which.
-//!
-//! Must not: decide whether an interface keeps its address.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

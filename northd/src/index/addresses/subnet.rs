@@ -3,8 +3,6 @@
 //! With IPv4 the index is the IPv4 address. Without IPv4, indices are counted from 2 for all such subnets of
 //! the router's domain together, because MAC addresses follow from them and must differ within a domain. The gateway is the first
 //! address of a host: `10.0.0.1`, and the IPv6 address that belongs to it.
-//!
-//! Must not: be shared between switches.
 
 use std::net::IpAddr;
 

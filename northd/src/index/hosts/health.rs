@@ -2,8 +2,6 @@
 //!
 //! A node understands them if it has a pod on the host's network with the annotation [`HEALTH_CHECKS`]. The pod becomes ready once a check has reached
 //! it that way. Until then, checks of Services go to the node's own address. So controllers, pods and hosts can be upgraded in any order.
-//!
-//! Must not: know Services.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};

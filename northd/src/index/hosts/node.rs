@@ -1,6 +1,4 @@
 //! Nodes: the fields of a Node object that weft uses.
-//!
-//! Must not: look at other nodes.
 
 use std::net::IpAddr;
 use std::sync::Arc;

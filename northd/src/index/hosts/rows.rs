@@ -1,6 +1,4 @@
 //! Rows of hosts: a switch with a port for each, and routes to them.
-//!
-//! Must not: assign addresses.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

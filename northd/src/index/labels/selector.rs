@@ -1,6 +1,4 @@
 //! Label selectors: which labels an object must have.
-//!
-//! Must not: know which objects exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

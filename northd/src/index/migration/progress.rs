@@ -1,6 +1,4 @@
 //! The progress of a migration and its next step, in words for `weft status`.
-//!
-//! Must not: list more than a few nodes.
 
 use std::sync::Arc;
 

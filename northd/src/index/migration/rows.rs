@@ -5,8 +5,6 @@
 //!
 //! The ports are on the switch `_old`, which has no router, and no interface ever has them. They
 //! only add the addresses of old pods to the port groups that select these pods.
-//!
-//! Must not: decide which pods are old.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -1,6 +1,4 @@
 //! Checks of the subnets that a network asks for.
-//!
-//! Must not: change anything.
 
 use std::net::Ipv4Addr;
 

@@ -1,6 +1,4 @@
 //! An interface of a pod: what the pod asks for, and what it has stored.
-//!
-//! Must not: know what the interface gets.
 
 use std::net::IpAddr;
 use std::sync::Arc;

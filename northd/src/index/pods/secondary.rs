@@ -1,7 +1,6 @@
 //! Secondary interfaces: the list of networks in a pod's annotation.
 //!
 //! The annotation is that of the Network Plumbing Working Group's specification (v1.3), as Multus reads it.
-//! Must not: know which networks exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

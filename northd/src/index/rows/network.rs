@@ -1,6 +1,4 @@
 //! Rows of networks: a switch, a router, and the pair of ports between them.
-//!
-//! Must not: know pods.
 
 use std::sync::Arc;
 

@@ -1,6 +1,4 @@
 //! Rows of pods: the port of an interface.
-//!
-//! Must not: assign addresses.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

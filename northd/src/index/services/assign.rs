@@ -1,8 +1,6 @@
 //! Addresses and node ports for Services that request none.
 //!
 //! They are chosen by hash of the Service's name among those that no Service claims, and stay as long as no Service requests them.
-//!
-//! Must not: make rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

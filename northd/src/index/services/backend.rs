@@ -1,6 +1,4 @@
 //! Pods as endpoints, where there are no EndpointSlices.
-//!
-//! Must not: know which Services select a pod.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -2,8 +2,6 @@
 //!
 //! If several Services claim the same, the first in the order of [`Origin`] has it, then the older one, then the lower name. So the result follows from
 //! the objects, not from the order in which they came.
-//!
-//! Must not: know what a Service is, only its name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -7,8 +7,6 @@
 //! | `@pods` | pods | external addresses, `externalTrafficPolicy: Local` | all |
 //! | `@hosts` | hosts | node ports; external addresses, `externalTrafficPolicy: Local` | by `externalTrafficPolicy` |
 //! | `@health` | hosts | `healthCheckNodePort` | the address that stands for the node's number of ready endpoints |
-//!
-//! Must not: decide which Service has an address; claims do.
 
 mod row;
 mod vip;

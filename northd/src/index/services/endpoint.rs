@@ -1,6 +1,4 @@
 //! The endpoints of one port of a Service, and which of them are used.
-//!
-//! Must not: know virtual addresses or rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

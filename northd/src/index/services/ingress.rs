@@ -4,8 +4,6 @@
 //! not write a status, so they cannot change the record.
 //!
 //! Invariants: entries of other controllers stay as they are.
-//!
-//! Must not: decide which addresses a Service has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -1,6 +1,4 @@
 //! Resolves the receivers of traces that no row names: named ports, headless Services, and Services as outside clients reach them.
-//!
-//! Must not: change the index.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

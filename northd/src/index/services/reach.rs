@@ -1,6 +1,4 @@
 //! Questions of Services to the other sub-indexes: routers, addresses of pods, and which addresses are in reach.
-//!
-//! Must not: change anything.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,6 +1,4 @@
 //! EndpointSlices: what each one says, and which Service it belongs to.
-//!
-//! Must not: know Services but by name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -1,6 +1,4 @@
 //! The specification of a Service that has virtual addresses.
-//!
-//! Must not: look at other objects, or assign anything.
 
 mod external;
 mod read;

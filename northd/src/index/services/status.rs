@@ -1,8 +1,6 @@
 //! The load balancer addresses that weft adds to a Service's status, or removes from it.
 //!
 //! Users and other programs look for them there. weft reads them too, so a Service keeps its address after a restart.
-//!
-//! Must not: know how a status is written.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

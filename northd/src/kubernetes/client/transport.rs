@@ -3,8 +3,6 @@
 //! kube's own stack has no option for keep-alive, so this one is built from kube's parts. A watch
 //! sends nothing for minutes. Without keep-alive, a load balancer may forget its connection, and a
 //! server that is gone looks like one without changes.
-//!
-//! Must not: limit the time of a request, or know other addresses.
 
 use std::time::Duration;
 

@@ -2,8 +2,6 @@
 //!
 //! Everything happens in the recorded order. A request, and each part of an answer, waits until all earlier lines have happened. A request that
 //! is not in the recording gets no answer, and [`Player::finish`] reports it.
-//!
-//! Must not: interpret answers.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,8 +1,6 @@
 //! Parsing of one file: its documents become manifests, or problems with their place in the file.
 //!
 //! A `List`, or a list of one kind such as `PodList`, counts as its items.
-//!
-//! Must not: judge names or annotations.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,6 +1,4 @@
 //! Unquoted values that are text in YAML 1.2, and a boolean or a number for kubectl.
-//!
-//! Must not: decide which of the two meanings a field takes.
 
 use serde_json::Value;
 

@@ -2,8 +2,6 @@
 //!
 //! Kubernetes' types are large, and the program already contains the code that reads them from JSON, for the API server. So a document is written as JSON. If
 //! the JSON does not fit the type, the position of the error in it identifies the value in the YAML.
-//!
-//! Must not: parse YAML.
 
 use std::borrow::Cow;
 use std::fmt::{self, Write as _};

@@ -1,6 +1,4 @@
 //! Handles the answers to a client session's requests.
-//!
-//! Must not: panic on any answer.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 

@@ -1,6 +1,4 @@
 //! `docs/reference/columns.md`, generated from the table.
-//!
-//! Must not: add anything to the table but the introduction.
 
 use std::fmt::Write as _;
 

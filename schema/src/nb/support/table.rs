@@ -10,8 +10,6 @@
 //! ```
 //!
 //! [`Support`] explains the words. A text follows "has no effect:" in a message, and says what to do instead if there is something.
-//!
-//! Must not: contain logic.
 
 use super::{Setting, Support, TableSupport};
 

@@ -2,8 +2,6 @@
 //!
 //! A string literal is prose if it has three words in a row. Identifiers, flows, JSON and regular expressions do not have them.
 //! Byte strings and raw strings of several lines always count as data.
-//!
-//! Must not: know the phrases that the rule counts.
 
 /// A line of prose.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,7 +4,6 @@
 //! `spec.podCIDRs` names it.
 //!
 //! Invariants: aggregates overlap neither each other nor reserved subnets.
-//! Must not: know which pod or network has an address.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,6 +1,4 @@
 //! Why an address or a subnet is not available in a domain.
-//!
-//! Must not: name pods; a domain does not know them.
 
 use std::sync::Arc;
 

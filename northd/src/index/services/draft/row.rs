@@ -1,6 +1,4 @@
 //! The rows of a Service, from its virtual addresses and endpoints.
-//!
-//! Must not: report problems.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;

@@ -1,6 +1,4 @@
 //! The virtual addresses of a Service, and the clients that each one is for.
-//!
-//! Must not: know endpoints.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -3,8 +3,6 @@
 //! Every author of a Service can name addresses, and all pods use them. So an address that the Service names counts only if the cluster's configuration sets
 //! it aside for Services. Otherwise an author could take over the traffic to any address (CVE-2020-8554). Authors may not write the status, so the
 //! addresses in there need no such check.
-//!
-//! Must not: look at other objects, or assign anything.
 
 use k8s_openapi::api::core::v1 as core;
 

@@ -1,8 +1,6 @@
 //! Reading a Service.
 //!
 //! A field that cannot be used is left out, with a diagnostic, and the others count.
-//!
-//! Must not: look at other objects, or assign anything.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
