@@ -95,7 +95,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: WEFT_API_SERVER
               valueFrom: {configMapKeyRef: {name: weft, key: apiServer, optional: true}}
-          # The limit is for a fault or a hostile node: it suffices for about 70,000 pods (docs/performance). Without it, the node itself would run out of memory.
+          # The limit is for a fault or a hostile node: docs/performance has the number of pods that it suffices for. Without it, the node itself would run out of memory.
           resources:
             requests: {cpu: 50m, memory: 64Mi}
             limits: {memory: 4Gi}
