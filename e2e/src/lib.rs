@@ -10,9 +10,16 @@
 pub mod audit;
 pub mod browser;
 pub mod ginkgo;
+mod manual;
 pub mod stand_in;
 pub mod steady;
 mod switch_state;
+
+/// Items for this crate's own tests. They may change in any version.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::manual::{blocks, scripts};
+}
 
 /// Keeps the paths that this crate had before `weft-fabric` was split from it.
 macro_rules! moved_to_fabric {

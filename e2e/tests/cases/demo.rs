@@ -242,7 +242,7 @@ pub(super) async fn a_kept_demo_can_be_inspected_with_the_printed_commands_and_f
 }
 
 /// Returns the next line that contains this text.
-async fn line_with(
+pub(super) async fn line_with(
     lines: &mut Lines<BufReader<ChildStdout>>,
     text: &str,
 ) -> anyhow::Result<String> {

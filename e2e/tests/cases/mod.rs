@@ -18,6 +18,7 @@ mod examine;
 mod exposed;
 mod faults;
 mod fragments;
+mod guides;
 mod harness;
 mod health_check;
 mod host;
@@ -157,6 +158,7 @@ cases! {
     demo::the_services_demo_probes_every_port_of_every_service_from_every_pod,
     demo::the_quickstart_demo_succeeds_and_prints_one_json_object,
     demo::a_kept_demo_can_be_inspected_with_the_printed_commands_and_follows_its_files,
+    guides::the_commands_of_the_guides_print_what_the_pages_show,
     bad_input::bad_manifests_are_reported_with_file_and_field_and_affect_no_other_pod,
     bad_input::a_second_demo_is_refused_while_the_first_continues,
     bad_input::a_demo_that_cannot_start_prints_the_reason_in_one_line,

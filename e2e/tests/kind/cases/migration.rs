@@ -248,8 +248,8 @@ fn status_shows(cluster: &Cluster, text: &str) -> Result<()> {
 
 /// Returns the manual's first script with this text.
 fn script(text: &str) -> Result<&'static str> {
-    let scripts = include_str!("../../../../docs/guide/migration.md").split("```sh");
-    let mut scripts = scripts.skip(1).filter_map(|it| it.split("```").next());
+    let mut scripts =
+        weft_e2e::internal::scripts(include_str!("../../../../docs/guide/migration.md"));
     let script = scripts.find(|script| script.contains(text));
     script.with_context(|| format!("docs/guide/migration.md has no script with {text:?}"))
 }

@@ -100,10 +100,7 @@ pub(crate) fn the_documented_rollback_loses_no_packet(cluster: &Cluster) -> Resu
     let (_, section) = include_str!("../../../../docs/guide/upgrade.md")
         .split_once("## Return to an earlier version")
         .context("the section about a rollback")?;
-    let scripts = section
-        .split("```sh")
-        .skip(1)
-        .filter_map(|it| it.split("```").next());
+    let scripts = weft_e2e::internal::scripts(section);
     // The second script is for versions without that namespace.
     let count = if manifests.contains("namespace: weft-authorities") {
         1
