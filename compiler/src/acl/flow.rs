@@ -41,7 +41,7 @@ use crate::pipeline::register::access::{
 };
 use crate::pipeline::register::mode;
 use crate::pipeline::{DatapathKind, Stage, register};
-use crate::unit::defaults::switch;
+use crate::unit::defaults::shared;
 use crate::unit::draft::{Draft, physical_flow};
 use crate::unit::fragments::{self, Reassembly};
 
@@ -58,7 +58,7 @@ pub(crate) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
         (Stage::LsOutPoliced, Stage::LsOutCheckPortSec),
     ];
     for (stage, past) in skip {
-        switch(draft, stage, 0, Expr::True, to(past));
+        shared(draft, stage).otherwise(to(past));
     }
     let datapath = Datapath::Every(DatapathKind::Switch);
     let scope = Scope::On {

@@ -14,7 +14,7 @@ use rustc_hash::FxBuildHasher;
 
 use super::CompiledFlow;
 use crate::pipeline::register::{generation, mode};
-use crate::pipeline::{Stage, table};
+use crate::pipeline::{Stage, priority, table};
 
 /// See the [module](self).
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
@@ -44,8 +44,8 @@ impl Generation {
         };
         let current = Match::new().masked(Field::CtMark, number, generation::MASK);
         let flows = [
-            (100, current, vec![is_current, load.clone()]),
-            (0, Match::new(), vec![load]),
+            (priority::ENTRY, current, vec![is_current, load.clone()]),
+            (priority::DEFAULT, Match::new(), vec![load]),
         ];
         let flows = flows.map(|(priority, matches, actions)| Flow {
             table: table::GENERATION.get(),

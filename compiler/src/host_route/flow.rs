@@ -21,7 +21,7 @@ use crate::cell::Reader;
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::{Link, RouterPort};
 use crate::pipeline::Stage;
-use crate::route::flow::{route_priority, towards_destination};
+use crate::route::flow::{Rank, route_priority, towards_destination};
 use crate::unit::draft::{Draft, datapath_name};
 use crate::unit::gateway;
 use crate::unit::location::destined_to;
@@ -59,7 +59,7 @@ pub(crate) fn route(draft: &mut Draft, router_port: &RouterPort, address: IpAddr
     let router = Datapath::One(DatapathRef::router(router_port.router));
     draft.flows(router, domain)(
         Stage::LrInIpRouting,
-        route_priority(host, 2),
+        route_priority(host, Rank::Connected),
         destined_to(host),
         towards_destination(router_port, host),
     );

@@ -16,7 +16,7 @@ use crate::logical_flow::Scope;
 use crate::lowering::resubmit;
 use crate::model::DERIVED_MAC_HIGH;
 use crate::pipeline::register::{FLAGS, ORIGIN, OUTPORT, OWN_MAC, SENDER};
-use crate::pipeline::table;
+use crate::pipeline::{priority, table};
 use crate::punt::packet::{IP4, IP6};
 use crate::unit::draft::{Draft, physical_flow};
 
@@ -31,19 +31,16 @@ pub(crate) fn compile_common(draft: &mut Draft) {
         (Subfield::new(Field::Reg(ORIGIN), 0, 16), mac(32, 16)),
         (Subfield::new(Field::Reg(SENDER), 0, 32), mac(0, 32)),
     ];
-    let send = places.map(|(register, mac)| OfAction::copy(register, mac));
+    let send = || Vec::from(places.map(|(register, mac)| OfAction::copy(register, mac)));
     let receive = places.map(|(register, mac)| OfAction::copy(mac, register));
     let of_family = |family: u16| Match::new().exact(Field::EthType, family);
     let switched = |family| of_family(family).masked(Field::Reg(FLAGS), OWN_MAC, OWN_MAC);
     for (family, source) in [IPV4, IPV6] {
         // The MAC does not follow from an unspecified address.
-        add(
-            table::SENDER,
-            110,
-            switched(family).exact(source, 0u8),
-            Vec::new(),
-        );
-        add(table::SENDER, 100, switched(family), send.to_vec());
+        let unspecified = switched(family).exact(source, 0u8);
+        add(table::SENDER, priority::KEEP_MAC, unspecified, Vec::new());
+        let others = switched(family);
+        add(table::SENDER, priority::IDENTITY_SWITCHED, others, send());
         let mut actions = receive.to_vec();
         actions.extend([
             OfAction::set(Field::EthSrc, u64::from(DERIVED_MAC_HIGH) << 32),
@@ -51,14 +48,14 @@ pub(crate) fn compile_common(draft: &mut Draft) {
             resubmit(table::TUNNEL_IN),
         ]);
         let marked = of_family(family).masked(Field::EthSrc, Identity::MARK, Identity::MARK);
-        add(table::TUNNEL_IN, 200, marked, actions);
+        add(table::TUNNEL_IN, priority::IDENTITY_IN, marked, actions);
     }
     let link_local = switched(IPV6.0).masked(IPV6.1, 0xfe80u128 << 112, 0xffc0u128 << 112);
-    add(table::SENDER, 110, link_local, Vec::new());
+    add(table::SENDER, priority::KEEP_MAC, link_local, Vec::new());
     let routed = Match::new().exact(Field::Reg(OUTPORT), 0u8);
     let routed = routed.masked(Field::Reg(ORIGIN), HAS_IDENTITY, HAS_IDENTITY);
-    add(table::SENDER, 90, routed, send.to_vec());
-    add(table::SENDER, 0, Match::new(), Vec::new());
+    add(table::SENDER, priority::IDENTITY_ROUTED, routed, send());
+    add(table::SENDER, priority::DEFAULT, Match::new(), Vec::new());
 }
 
 /// Actions for packets that enter by a port with an identity.

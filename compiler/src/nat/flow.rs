@@ -37,8 +37,8 @@ use crate::model::Link;
 use crate::model::address::parse_prefix;
 use crate::nat::model::{Nat, Others};
 use crate::nat::row;
-use crate::pipeline::Stage;
 use crate::pipeline::register::balancing::{is_answer, is_stateless, turns_back};
+use crate::pipeline::{Stage, priority};
 use crate::topology::{self, NamedSets, is_on_gateway_port, residence};
 use crate::unit::announce::{self, Translated};
 use crate::unit::draft::Draft;
@@ -229,7 +229,7 @@ fn translate(
     };
     if nat.of_sources && !nat.is_stateless {
         let back = vec![track(NatSide::Source, None, None)];
-        inwards(Stage::LrInUnsnat, 90, outside(), back);
+        inwards(Stage::LrInUnsnat, priority::UNSNAT, outside(), back);
     }
     if nat.of_destinations {
         let (inside, mark) = (nat.logical.addr(), is_stateless().set(1u8));
@@ -239,11 +239,12 @@ fn translate(
             (true, IpAddr::V6(inside)) => vec![Symbol::Ip6Dst.set(inside), mark, Action::next()],
         };
         let matches = limited(outside(), sent_from);
-        inwards(Stage::LrInDnat, ranked(100), matches, actions);
+        inwards(Stage::LrInDnat, ranked(priority::DNAT), matches, actions);
         let stays = excepted(outside(), sent_from);
-        add(Stage::LrInDnat, 105, stays, vec![Action::next()]);
+        let next = vec![Action::next()];
+        add(Stage::LrInDnat, priority::DNAT_EXEMPT, stays, next);
         if !nat.is_stateless {
-            answer_back(&mut add, 100, &sent_from(nat.logical));
+            answer_back(&mut add, priority::DNAT, &sent_from(nat.logical));
         }
     }
     if nat.of_sources && !nat.is_stateless {
@@ -294,7 +295,8 @@ fn keep_incoming(
         is_blocked: false,
         label: None,
     };
-    add(Stage::LrOutSnat, 1, matches, vec![keep, Action::next()]);
+    let actions = vec![keep, Action::next()];
+    add(Stage::LrOutSnat, priority::KEEP_INCOMING, matches, actions);
 }
 
 /// Adds the flows that revert DNAT for the packets in `matches`, so that replies get the outside

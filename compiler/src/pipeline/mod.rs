@@ -22,6 +22,7 @@
 mod key;
 mod markdown;
 pub mod meter;
+pub(crate) mod priority;
 pub mod register;
 mod stage;
 pub mod table;

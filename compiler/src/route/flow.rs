@@ -37,8 +37,8 @@ use crate::diagnostic::Diagnostic;
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::RouterPort;
 use crate::node::NodeName;
-use crate::pipeline::Stage;
 use crate::pipeline::register::ROUTE_TABLE;
+use crate::pipeline::{Stage, priority};
 use crate::route::model::{Route, RouteTable, Side};
 use crate::unit::draft::{Draft, port_key};
 use crate::unit::host;
@@ -79,8 +79,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, route: Uuid) {
     };
     draft.own("Logical_Router_Static_Route", route, "");
     let rank = match read.side {
-        Side::Destination => 1,
-        Side::Source => 0,
+        Side::Destination => Rank::Static,
+        Side::Source => Rank::Fallback,
     };
     let priority = route_priority(read.prefix, rank);
     let scope = Scope::On {
@@ -102,7 +102,12 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, route: Uuid) {
     }
     let chosen = group.is(name) & number.is(position) & matches;
     continue_after_choice(&mut actions, mtu);
-    add(Stage::LrInIpRoutingEcmp, 100, chosen, actions);
+    add(
+        Stage::LrInIpRoutingEcmp,
+        priority::CHOSEN_ROUTE,
+        chosen,
+        actions,
+    );
 }
 
 /// Returns the match for the packets that a route applies to. `None` if its table has no number.
@@ -138,7 +143,7 @@ pub(crate) fn select_table(reader: &mut Reader<'_>, draft: &mut Draft, router_po
     let again = Action::next_stage(stage.pipeline(), stage.number());
     let select = vec![ROUTE_TABLE.set(number.get()), again];
     let entered = inport(router_port.name.clone()) & ROUTE_TABLE.is(0);
-    draft.flows(datapath, &scope)(stage, TABLE_PRIORITY, entered, select);
+    draft.flows(datapath, &scope)(stage, priority::ROUTE_TABLE, entered, select);
 }
 
 /// Adds the flows of a route for one node.
@@ -158,14 +163,14 @@ fn compile_for_one_node(
     let datapath = Datapath::One(DatapathRef::router(read.router));
     let mut add = draft.flows(datapath, &scope);
     let (group, number) = (Symbol::Reg8.bits(0, 15), Symbol::Reg8.bits(16, 31));
-    let priority = route_priority(read.prefix, 0);
+    let priority = route_priority(read.prefix, Rank::Fallback);
     let name = priority;
     let choose = vec![group.set(name), number.set(ONE_NODE), Action::next()];
     add(Stage::LrInIpRouting, priority, matches.clone(), choose);
     let chosen = group.is(name) & number.is(ONE_NODE) & matches;
     add(
         Stage::LrInIpRoutingEcmp,
-        100,
+        priority::CHOSEN_ROUTE,
         chosen.clone(),
         actions.clone(),
     );
@@ -176,7 +181,7 @@ fn compile_for_one_node(
     let returning = inport(router_port.name.clone()) & chosen;
     add(
         Stage::LrInIpRoutingEcmp,
-        110,
+        priority::HOST_LOOP,
         returning.clone(),
         vec![Action::Drop],
     );
@@ -205,10 +210,19 @@ fn continue_after_choice(actions: &mut [Action], mtu: Option<u16>) {
     }
 }
 
-/// A longer prefix takes precedence over a shorter one. For the same length the order is as in OVN: a connected network (2), a static route (1), then
-/// routes by source or for one node alone (0). Never 0, which is the priority of the flow for packets without a route.
-pub(crate) fn route_priority(prefix: IpNet, rank: u16) -> u16 {
-    u16::from(prefix.prefix_len()) * 3 + rank + 1
+/// The order of routes with the same prefix length, from last to first. It is the same as in OVN.
+#[derive(Clone, Copy)]
+pub(crate) enum Rank {
+    /// A route by source, or for one node only.
+    Fallback = 1,
+    Static = 2,
+    Connected = 3,
+}
+
+/// Returns the priority of a route. A longer prefix takes precedence, whatever the rank. The result
+/// is never 0, which is the priority of the flow for packets without a route.
+pub(crate) fn route_priority(prefix: IpNet, rank: Rank) -> u16 {
+    u16::from(prefix.prefix_len()) * Rank::Connected as u16 + rank as u16
 }
 
 /// Sends the packet out of a router port, to a next hop.
@@ -242,8 +256,6 @@ fn leave(router_port: &RouterPort, hop: Action) -> Vec<Action> {
     ]
 }
 
-/// Above every route and every location prefix.
-const TABLE_PRIORITY: u16 = 2000;
 /// Stands for the route of one node, in place of the number of a route in its group. No group is that large.
 const ONE_NODE: u16 = 0xffff;
 /// Maximum number of routes in a group.

@@ -14,7 +14,7 @@ use weft_expr::{Action, Constant, Expr, Pipeline, Predicate, Replacement, Symbol
 use super::draft::{Draft, physical_flow, tunnel};
 use super::packet_length;
 use crate::logical_flow::{Datapath, Scope};
-use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, PortKey, Stage, register, table};
+use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, PortKey, Stage, priority, register, table};
 
 pub(crate) fn compile(draft: &mut Draft) {
     switch_port_security(draft);
@@ -26,27 +26,24 @@ pub(crate) fn compile(draft: &mut Draft) {
     physical(draft);
 }
 
-/// A flow of every switch, on every node.
-pub(crate) fn switch(
-    draft: &mut Draft,
-    stage: Stage,
-    priority: u16,
-    matches: impl Into<Expr>,
-    actions: Vec<Action>,
-) {
-    let datapath = Datapath::Every(DatapathKind::Switch);
-    draft.flows(datapath, &Scope::Everywhere)(stage, priority, matches.into(), actions);
+/// A stage of every switch or of every router, on every node.
+pub(crate) struct SharedStage<'a>(&'a mut Draft, Stage);
+
+impl SharedStage<'_> {
+    pub(crate) fn add(&mut self, priority: u16, matches: impl Into<Expr>, actions: Vec<Action>) {
+        let datapath = Datapath::Every(self.1.kind());
+        self.0.flows(datapath, &Scope::Everywhere)(self.1, priority, matches.into(), actions);
+    }
+
+    /// Adds the flow for packets that no other flow of the stage matches.
+    pub(crate) fn otherwise(&mut self, actions: Vec<Action>) {
+        self.add(priority::DEFAULT, Expr::True, actions);
+    }
 }
 
-fn router(
-    draft: &mut Draft,
-    stage: Stage,
-    priority: u16,
-    matches: impl Into<Expr>,
-    actions: Vec<Action>,
-) {
-    let datapath = Datapath::Every(DatapathKind::Router);
-    draft.flows(datapath, &Scope::Everywhere)(stage, priority, matches.into(), actions);
+/// Returns the place for the flows that all datapaths have in a stage.
+pub(crate) fn shared(draft: &mut Draft, stage: Stage) -> SharedStage<'_> {
+    SharedStage(draft, stage)
 }
 
 fn next() -> Vec<Action> {
@@ -58,27 +55,27 @@ fn drop_it() -> Vec<Action> {
 }
 
 fn switch_port_security(draft: &mut Draft) {
-    let stage = Stage::LsInCheckPortSec;
+    let mut stage = shared(draft, Stage::LsInCheckPortSec);
     let bad = Expr::from(Predicate::VlanPresent) | Symbol::EthSrc.bit(40).is(1);
-    switch(draft, stage, 100, bad, drop_it());
+    stage.add(priority::BAD_FRAME, bad, drop_it());
 
     // Packets that reach this stage have a MAC of their port.
-    let stage = Stage::LsInIpPortSec;
-    switch(draft, stage, 100, dhcp(), next());
-    switch(draft, stage, 100, unspecified(), next());
+    let mut stage = shared(draft, Stage::LsInIpPortSec);
+    stage.add(priority::NO_SOURCE, dhcp(), next());
+    stage.add(priority::NO_SOURCE, unspecified(), next());
 
-    let stage = Stage::LsInNdPortSec;
-    switch(draft, stage, 110, unreadable(), drop_it());
+    let mut stage = shared(draft, Stage::LsInNdPortSec);
+    stage.add(priority::ND_UNREADABLE, unreadable(), drop_it());
     // A solicitation without a link-layer address cannot contain a wrong one.
-    switch(draft, stage, 100, reply::nd_bare_solicitation(), next());
-    switch(draft, stage, 80, Predicate::Nd, drop_it());
-    switch(draft, stage, 0, Expr::True, next());
+    stage.add(priority::ND_BARE, reply::nd_bare_solicitation(), next());
+    stage.add(priority::ND_FOREIGN, Predicate::Nd, drop_it());
+    stage.otherwise(next());
 
-    let stage = Stage::LsOutCheckPortSec;
+    let mut stage = shared(draft, Stage::LsOutCheckPortSec);
     // In a frame to a port's own MAC, the port's entries decide.
     let to_group = Symbol::EthMcast.is(1) & (to_group4() | to_group6());
-    switch(draft, stage, 100, to_group, vec![Action::Output]);
-    switch(draft, stage, 0, Expr::True, vec![Action::Output]);
+    stage.add(priority::TO_GROUP, to_group, vec![Action::Output]);
+    stage.otherwise(vec![Action::Output]);
 }
 
 /// Matches IPv4 multicast and broadcast destinations.
@@ -123,80 +120,59 @@ fn switch_balancing(draft: &mut Draft) {
     let past = past.map_or(Action::Drop, |stage| {
         Action::next_stage(Pipeline::Ingress, stage.number())
     });
-    switch(draft, Stage::LsInPreLb, 0, Expr::True, vec![past]);
+    shared(draft, Stage::LsInPreLb).otherwise(vec![past]);
     for stage in [Stage::LsOutUnsnat, Stage::LsOutPreLb] {
-        switch(draft, stage, 0, Expr::True, next());
+        shared(draft, stage).otherwise(next());
     }
 }
 
 fn switch_forwarding(draft: &mut Draft) {
-    let stage = Stage::LsInArpRsp;
-    switch(draft, stage, 110, reply::nd_bare_solicitation(), next());
+    let mut stage = shared(draft, Stage::LsInArpRsp);
+    let bare = reply::nd_bare_solicitation();
+    stage.add(priority::ND_UNANSWERED, bare, next());
     for reserved in [reply::ND_HOST, reply::ND_ROUTER] {
         let (half_made, answer) = (reply::nd_half_made(reserved), reply::nd_answer(reserved));
-        switch(draft, stage, 60, half_made, answer);
+        stage.add(priority::ND_COMPLETE, half_made, answer);
     }
-    switch(draft, stage, 0, Expr::True, next());
-    let stage = Stage::LsInL2Lkup;
+    stage.otherwise(next());
+    let mut stage = shared(draft, Stage::LsInL2Lkup);
     let flood = vec![Action::outport(FLOOD), Action::Output];
-    switch(draft, stage, 70, Symbol::EthMcast.is(1), flood);
+    stage.add(priority::MULTICAST, Symbol::EthMcast.is(1), flood);
     // Only switches of plain domains have this group. In other domains every node knows every MAC.
     let elsewhere = vec![Action::outport(ELSEWHERE), Action::Output];
-    switch(draft, stage, 0, Expr::True, elsewhere);
+    stage.otherwise(elsewhere);
 }
 
 fn router_ingress(draft: &mut Draft) {
-    let stage = Stage::LrInAdmission;
+    let mut stage = shared(draft, Stage::LrInAdmission);
     let bad = Predicate::VlanPresent | Symbol::EthSrc.bit(40).is(1);
-    router(draft, stage, 100, bad, drop_it());
-    router(draft, stage, 100, Symbol::EthMcast.is(1), drop_it());
-    router(draft, stage, 0, Expr::True, next());
+    stage.add(priority::BAD_FRAME, bad, drop_it());
+    stage.add(priority::BAD_FRAME, Symbol::EthMcast.is(1), drop_it());
+    stage.otherwise(next());
 
-    let stage = Stage::LrInIpInput;
+    let mut stage = shared(draft, Stage::LrInIpInput);
     let prefix4 = |a, length| Constant::prefix(Ipv4Addr::new(a, 0, 0, 0), length);
     let prefix6 = |a, length| Constant::prefix(Ipv6Addr::new(a, 0, 0, 0, 0, 0, 0, 0), length);
     let (this, loopback, group) = (prefix4(0, 8), prefix4(127, 8), prefix4(224, 4));
     let broadcast = Constant::from(Ipv4Addr::BROADCAST);
     let nowhere4 = [this, loopback, group, broadcast];
-    router(
-        draft,
-        stage,
-        100,
-        Symbol::Ip4Src.one_of(nowhere4),
-        drop_it(),
-    );
-    router(
-        draft,
-        stage,
-        100,
-        Symbol::Ip4Dst.one_of(nowhere4),
-        drop_it(),
-    );
+    let mut refuse = |address| stage.add(priority::BAD_ADDRESS, address, drop_it());
+    refuse(Symbol::Ip4Src.one_of(nowhere4));
+    refuse(Symbol::Ip4Dst.one_of(nowhere4));
     let low6 = Constant::prefix(Ipv6Addr::UNSPECIFIED, 127);
-    router(
-        draft,
-        stage,
-        100,
-        Symbol::Ip6Src.one_of([low6, prefix6(0xff00, 8)]),
-        drop_it(),
-    );
-    router(
-        draft,
-        stage,
-        100,
-        Symbol::Ip6Dst.one_of([low6, prefix6(0xff00, 8)]),
-        drop_it(),
-    );
+    refuse(Symbol::Ip6Src.one_of([low6, prefix6(0xff00, 8)]));
+    refuse(Symbol::Ip6Dst.one_of([low6, prefix6(0xff00, 8)]));
     // Link-local packets stay on their link (RFC 4291 §2.5.6); pings to the router itself come before this.
     let link_local = prefix6(0xfe80, 10);
-    router(draft, stage, 30, Symbol::Ip6Src.is(link_local), drop_it());
-    router(draft, stage, 30, Symbol::Ip6Dst.is(link_local), drop_it());
+    for address in [Symbol::Ip6Src, Symbol::Ip6Dst] {
+        stage.add(priority::LINK_LOCAL, address.is(link_local), drop_it());
+    }
     // Only IP packets are routed.
-    router(draft, stage, 0, Expr::True, next());
+    stage.otherwise(next());
 
     // Without a route: "network unreachable" or "no route to destination" (RFC 792, RFC 4443 §3.1).
-    let routing = Stage::LrInIpRouting;
-    router_error(draft, routing, 0, &Expr::True, [(3, 0), (1, 0)]);
+    let routing = &mut shared(draft, Stage::LrInIpRouting);
+    router_error(routing, priority::DEFAULT, &Expr::True, [(3, 0), (1, 0)]);
 
     for stage in [
         Stage::LrInUnsnat,
@@ -205,25 +181,20 @@ fn router_ingress(draft: &mut Draft) {
         Stage::LrOutUndnat,
         Stage::LrOutSnat,
     ] {
-        router(draft, stage, 0, Expr::True, next());
+        shared(draft, stage).otherwise(next());
     }
     let onwards = vec![packet_length::check_or_skip(None)];
-    router(draft, Stage::LrInIpRoutingEcmp, 0, Expr::True, onwards);
+    shared(draft, Stage::LrInIpRoutingEcmp).otherwise(onwards);
 
-    let stage = Stage::LrInIpTtl;
-    expired(draft, stage, 100, &Expr::True);
-    router(
-        draft,
-        stage,
-        0,
-        Predicate::Ip,
-        vec![Action::DecrementTtl, Action::next()],
-    );
+    let mut stage = shared(draft, Stage::LrInIpTtl);
+    expired(&mut stage, priority::EXPIRED, &Expr::True);
+    let decrement = vec![Action::DecrementTtl, Action::next()];
+    stage.add(priority::DEFAULT, Predicate::Ip, decrement);
 }
 
 /// Handles packets to the router's own addresses: replies to pings, and rejects TCP and UDP.
 fn router_local(draft: &mut Draft) {
-    let stage = Stage::LrInLocal;
+    let mut stage = shared(draft, Stage::LrInLocal);
     let route = || Action::next_stage(Pipeline::Ingress, Stage::LrInIpRouting.number());
     let ping4 = Symbol::Icmp4Type.is(8) & Symbol::Icmp4Code.is(0);
     let ping6 = Symbol::Icmp6Type.is(128) & Symbol::Icmp6Code.is(0);
@@ -232,25 +203,24 @@ fn router_local(draft: &mut Draft) {
         (ping6, reply::ping6_answer()),
     ] {
         answer.push(route());
-        router(draft, stage, 90, ping, answer);
+        stage.add(priority::PING, ping, answer);
     }
     let back = vec![Symbol::FlagsLoopback.set(1), route()];
     let refuse = vec![Action::replace(Replacement::Reject, back)];
     let transport = Expr::any([Predicate::Tcp, Predicate::Udp]);
-    router(draft, stage, 80, transport, refuse);
+    stage.add(priority::CLOSED_PORT, transport, refuse);
 }
 
 /// Answers packets with an expired TTL with "exceeded in transit" (RFC 792, RFC 4443 §3.3).
-fn expired(draft: &mut Draft, stage: Stage, priority: u16, which: &Expr) {
+fn expired(stage: &mut SharedStage<'_>, priority: u16, which: &Expr) {
     let which = which.clone() & Symbol::IpTtl.one_of([0, 1]);
-    router_error(draft, stage, priority, &which, [(11, 0), (3, 0)]);
+    router_error(stage, priority, &which, [(11, 0), (3, 0)]);
 }
 
 /// Replies to the packets that match `which` with an ICMP error. The array has type and code, first
 /// for ICMP and then for ICMPv6.
 fn router_error(
-    draft: &mut Draft,
-    stage: Stage,
+    stage: &mut SharedStage<'_>,
     priority: u16,
     which: &Expr,
     [ip4, ip6]: [(u8, u8); 2],
@@ -259,29 +229,23 @@ fn router_error(
     let error4 = reply::router_error4(ip4.0, ip4.1, routing);
     let error6 = reply::router_error6(ip6.0, ip6.1, routing);
     let of = |family: Predicate| which.clone() & family;
-    router(draft, stage, priority, of(Predicate::Ip4), vec![error4]);
-    router(draft, stage, priority, of(Predicate::Ip6), vec![error6]);
+    stage.add(priority, of(Predicate::Ip4), vec![error4]);
+    stage.add(priority, of(Predicate::Ip6), vec![error6]);
 }
 
 fn router_egress(draft: &mut Draft) {
-    let stage = Stage::LrOutLocate;
+    let mut stage = shared(draft, Stage::LrOutLocate);
     let lost = || outport("");
     // The router creates its ICMP errors without a source address. Flows for its ports and networks
     // fill it in, with a higher priority. An error that none of them matches is dropped.
     let unspecified4 = Symbol::Ip4Src.is(Ipv4Addr::UNSPECIFIED);
     let unspecified6 = Symbol::Ip6Src.is(Ipv6Addr::UNSPECIFIED);
-    router(draft, stage, 5, unspecified4, drop_it());
-    router(draft, stage, 5, unspecified6, drop_it());
-    expired(draft, stage, 80, &lost());
-    router(draft, stage, 10, lost(), drop_it());
-    router(draft, stage, 0, Expr::True, next());
-    router(
-        draft,
-        Stage::LrOutDelivery,
-        0,
-        Expr::True,
-        vec![Action::Output],
-    );
+    stage.add(priority::ERROR_NO_SOURCE, unspecified4, drop_it());
+    stage.add(priority::ERROR_NO_SOURCE, unspecified6, drop_it());
+    expired(&mut stage, priority::EXPIRED_HERE, &lost());
+    stage.add(priority::LOCATE_NOTHING, lost(), drop_it());
+    stage.otherwise(next());
+    shared(draft, Stage::LrOutDelivery).otherwise(vec![Action::Output]);
 }
 
 /// Adds the default flows of the tables between the logical pipelines.
@@ -303,33 +267,21 @@ fn physical(draft: &mut Draft) {
         OfAction::set(Field::Reg(register::OUTPORT), 0u8),
         resubmit(Stage::LsInL2Lkup.table()),
     ];
-    add(
-        table::TUNNEL_IN,
-        100,
-        to_port(PortKey::ELSEWHERE.get()),
-        lookup,
-    );
+    let (arrived, elsewhere) = (table::TUNNEL_IN, to_port(PortKey::ELSEWHERE.get()));
+    add(arrived, priority::TUNNEL_LOOK_UP, elsewhere, lookup);
     let egress = Stage::first(DatapathKind::Router, Pipeline::Egress);
     let locate = egress
         .map(|stage| resubmit(stage.table()))
         .into_iter()
         .collect();
-    add(table::TUNNEL_IN, 100, to_port(0), locate);
-    add(
-        table::TUNNEL_IN,
-        0,
-        Match::new(),
-        vec![from_outside(), resubmit(table::OUTPUT)],
-    );
+    add(arrived, priority::TUNNEL_LOOK_UP, to_port(0), locate);
+    let output = vec![from_outside(), resubmit(table::OUTPUT)];
+    add(arrived, priority::DEFAULT, Match::new(), output);
     let far = Match::new().masked(Field::Reg(register::OUTPORT), register::FAR, register::FAR);
     let send = [resubmit(table::SENDER)].into_iter().chain(tunnel());
-    add(table::OUTPUT, 120, far, send.collect());
-    add(table::COPY, 0, Match::new(), tunnel());
+    add(table::OUTPUT, priority::FAR_PORT, far, send.collect());
+    add(table::COPY, priority::DEFAULT, Match::new(), tunnel());
     let ofport = Subfield::new(Field::Reg(register::OFPORT), 0, 16);
-    add(
-        table::DELIVER,
-        0,
-        Match::new(),
-        vec![OfAction::OutputField(ofport)],
-    );
+    let deliver = vec![OfAction::OutputField(ofport)];
+    add(table::DELIVER, priority::DEFAULT, Match::new(), deliver);
 }

@@ -26,7 +26,7 @@ use super::draft::{Draft, NewFlow, Target};
 use crate::logical_flow::{Datapath, Scope};
 use crate::model::Derived;
 use crate::node::NodeName;
-use crate::pipeline::Stage;
+use crate::pipeline::{Stage, priority};
 
 pub(super) use shared::{can_store_source, compile, store_source};
 
@@ -35,14 +35,8 @@ pub(super) fn own(draft: &mut Draft, datapath: Datapath, port: &str, of: &Derive
     let mut add = |matches: Expr| {
         let matches = inport(port) & matches;
         let (stage, next) = (Stage::LsInOwn, vec![Action::next()]);
-        draft.add(NewFlow {
-            datapath,
-            stage,
-            priority: 50,
-            matches,
-            actions: next,
-            scope: here,
-        });
+        let mut add = draft.flows(datapath, here);
+        add(stage, priority::DERIVED_ENTRY, matches, next);
     };
     // One entry serves three questions: the MAC alone, the IPv4 address, and the link-local
     // address. Its mask excludes the kinds of address that the port does not have.
@@ -92,7 +86,7 @@ fn find(
         NewFlow {
             datapath,
             stage,
-            priority: 50,
+            priority: priority::DERIVED_ENTRY,
             matches,
             actions,
             scope,

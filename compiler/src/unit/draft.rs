@@ -29,7 +29,7 @@ use crate::lowering;
 use crate::node::NodeName;
 use crate::pipeline::{
     DatapathKey, DatapathKind, ELSEWHERE, FLOOD, GroupId, PortKey, Stage, TUNNEL_OFPORT, TableId,
-    UNKNOWN, register, zone,
+    UNKNOWN, priority, register, zone,
 };
 use crate::topology::residence;
 
@@ -134,7 +134,7 @@ impl Draft {
         let flow = LogicalFlow {
             datapath: Datapath::Every(DatapathKind::Switch),
             stage,
-            priority: 0,
+            priority: priority::DEFAULT,
             matches: Expr::True,
             actions: actions.to_vec(),
             scope: Scope::Everywhere,
@@ -469,7 +469,7 @@ pub(super) fn port_flow(
     let matches = openflow_rs::Match::new()
         .exact(Field::Metadata, datapath.get())
         .exact(Field::Reg(register::OUTPORT), port.get());
-    physical_flow(table, 100, matches, actions)
+    physical_flow(table, priority::EGRESS_PORT, matches, actions)
 }
 
 pub(super) fn tunnel_address(reader: &mut Reader<'_>, node: &NodeName) -> Option<IpAddr> {

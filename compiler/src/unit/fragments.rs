@@ -26,7 +26,7 @@ use openflow_rs::{Action as OfAction, Ct, Field, Match, Nat, Subfield, Zone};
 use super::draft::{Draft, physical_flow};
 use crate::logical_flow::Scope;
 use crate::lowering::{port_zone, resubmit};
-use crate::pipeline::{Stage, register, table};
+use crate::pipeline::{Stage, priority, register, table};
 use crate::punt::packet::{IP4, IP6};
 
 /// The stages that need whole datagrams, in the order in which packets pass them.
@@ -85,26 +85,23 @@ impl Reassembly {
         };
         let of_copy = |matches: Match| matches.masked(Field::PktMark, COPY, COPY);
         let wait = || wait(Zone::Field(Subfield::whole(Field::CtZone)));
+        let sort = table::FRAGMENTS;
         let resume = || resubmit(table::RESUME);
         for ip in families() {
             // Connection tracking does not hold invalid fragments, so these skip the procedure.
             let valid = ip.clone().masked(Field::CtState, 0u32, INVALID);
             let fragment = |bits: u8| valid.clone().masked(Field::IpFrag, bits, ANY | LATER);
             let hold = vec![set_bits(Field::PktMark, 0, COPY), wait()];
-            add(table::FRAGMENTS, 120, of_copy(fragment(ANY | LATER)), hold);
-            add(table::FRAGMENTS, 100, fragment(ANY | LATER), Vec::new());
+            let (first, later) = (fragment(ANY), fragment(ANY | LATER));
+            add(sort, priority::HOLD_LATER, of_copy(later.clone()), hold);
+            add(sort, priority::ORIGINAL, later, Vec::new());
             // `ct` clears `ct_state`. A clone with only `resubmit` restores it, and copies no packet.
             let release = OfAction::Clone(vec![resubmit(table::RELEASE)]);
-            add(
-                table::FRAGMENTS,
-                100,
-                fragment(ANY),
-                vec![release, resume()],
-            );
-            add(table::RELEASE, 0, ip, vec![wait()]);
+            add(sort, priority::ORIGINAL, first, vec![release, resume()]);
+            add(table::RELEASE, priority::DEFAULT, ip, vec![wait()]);
         }
-        add(table::FRAGMENTS, 110, of_copy(Match::new()), Vec::new());
-        add(table::FRAGMENTS, 0, Match::new(), vec![resume()]);
+        add(sort, priority::DROP_COPY, of_copy(Match::new()), Vec::new());
+        add(sort, priority::DEFAULT, Match::new(), vec![resume()]);
         // The flags of earlier stages stay set, so later stages take precedence.
         let own = Match::new().masked(FLAGS, self.flag(), self.flag());
         let stage = vec![resubmit(self.stage().table())];

@@ -17,7 +17,7 @@ use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::{Action, Constant, Expr, Mac, Pipeline, Symbol, inport, outport, reply};
 
-use super::draft::{Draft, NewFlow, datapath_name};
+use super::draft::{Draft, datapath_name};
 use super::location::destined_to;
 use super::neighbour;
 use super::{announce, derived};
@@ -25,8 +25,8 @@ use crate::cell::{self, Claim, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::{DERIVED_MAC_HIGH, Link, RouterPort, SubnetPlacement};
 use crate::node::NodeName;
-use crate::pipeline::Stage;
-use crate::route::flow::{route_priority, towards_destination};
+use crate::pipeline::{Stage, priority};
+use crate::route::flow::{Rank, route_priority, towards_destination};
 use crate::topology::residence;
 use crate::topology::router_port::address_in;
 
@@ -63,20 +63,14 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, ne
     };
     local(reader, draft, router_port.router, own.addr(), home);
     secondary(reader, draft, (port, &router_port), network);
-    let priority = route_priority(network, 2);
+    let priority = route_priority(network, Rank::Connected);
     // If the whole network is on one node, its location prefix replaces this flow. Otherwise the location prefixes leave out free addresses, and this
     // flow keeps packets to those from matching a shorter route.
     let is_located = is_plain && !is_switched;
     if !is_located || overlap.is_within_route || overlap.is_cut || !is_on_one_node {
         let actions = towards_destination(&router_port, network);
-        draft.add(NewFlow {
-            datapath: router,
-            stage: Stage::LrInIpRouting,
-            priority,
-            matches: destined_to(network),
-            actions,
-            scope: &domain,
-        });
+        let matches = destined_to(network);
+        draft.flows(router, &domain)(Stage::LrInIpRouting, priority, matches, actions);
     }
     if is_switched {
         resolve_computed(draft, &router_port, network, &domain);
@@ -184,14 +178,8 @@ pub(super) fn own_errors(
     let stage = Stage::LrOutLocate;
     let again = Action::next_stage(stage.pipeline(), stage.number());
     let matches = outport(port) & open & destined_to(network);
-    draft.add(NewFlow {
-        datapath: router,
-        stage,
-        priority: 110,
-        matches,
-        actions: vec![fill, again],
-        scope,
-    });
+    let mut add = draft.flows(router, scope);
+    add(stage, priority::ERROR_SOURCE, matches, vec![fill, again]);
 }
 
 fn on(nodes: NodeSet) -> Scope {
@@ -253,12 +241,17 @@ pub(crate) fn local(
         (true, IpAddr::V6(own)) => reply::ping6(own),
     };
     let (scope, stage, priority, matches) = match home {
-        None => (on(NodeSet::Domain(router)), Stage::LrInIpInput, 90, matches),
+        None => (
+            on(NodeSet::Domain(router)),
+            Stage::LrInIpInput,
+            priority::TO_ROUTER,
+            matches,
+        ),
         // This precedes the check of the TTL, which may be 1 in a packet to the router itself.
         Some(home) => (
             Scope::At(home),
             Stage::LrOutLocate,
-            100,
+            priority::TO_ROUTER_HERE,
             outport("") & matches,
         ),
     };
@@ -272,7 +265,7 @@ pub(crate) fn local(
         let unclaimed = destined_to(own.into()) & weft_expr::Predicate::Udp;
         add(
             Stage::LrInIpRouting,
-            u16::MAX,
+            priority::UNTRANSLATED,
             unclaimed,
             vec![answer.clone()],
         );
@@ -299,14 +292,8 @@ pub(crate) fn locate(
     actions.push(Action::locate(switch_name, name.clone()));
     let matches = outport("") & destined_to(network);
     let router = Datapath::One(DatapathRef::router(router_port.router));
-    draft.add(NewFlow {
-        datapath: router,
-        stage: Stage::LrOutLocate,
-        priority: 40,
-        matches,
-        actions,
-        scope,
-    });
+    let stage = Stage::LrOutLocate;
+    draft.flows(router, scope)(stage, priority::LOCATE_DERIVED, matches, actions);
 }
 
 /// Adds the ARP or ND reply for a router's address `own`, on the nodes of `askers`. If the router
@@ -347,14 +334,15 @@ pub(crate) fn answer(
             }
         }
     };
-    add(50, None, &on(askers));
+    add(priority::ANSWER, None, &on(askers));
     let Some(node) = residence(reader, router_port.router) else {
         return;
     };
     for localnet in reader.members(cell::LocalnetsOf(switch)) {
         if let Some(port) = reader.read(cell::SwitchPort(localnet)) {
             // Takes precedence over the flow that ignores requests from physical networks.
-            add(105, Some(&port.name), &Scope::At(node.clone()));
+            let here = Scope::At(node.clone());
+            add(priority::ANSWER_NETWORK, Some(&port.name), &here);
         }
     }
 }
@@ -377,14 +365,8 @@ pub(crate) fn own_sources(
     };
     let matches = inport(router_port.name.clone()) & sources;
     let scope = on(NodeSet::Unguarded(switch));
-    draft.add(NewFlow {
-        datapath: router,
-        stage: Stage::LrInIpInput,
-        priority: 100,
-        matches,
-        actions: vec![Action::Drop],
-        scope: &scope,
-    });
+    let stage = Stage::LrInIpInput;
+    draft.flows(router, &scope)(stage, priority::BAD_ADDRESS, matches, vec![Action::Drop]);
 }
 
 /// Returns the other router ports on the same switch, or the peer of this port. Their routers get
@@ -414,7 +396,7 @@ pub(crate) fn resolve(
     ip: IpAddr,
     scope: &Scope,
 ) {
-    resolve_at(draft, 100, router_port, mac, ip, scope);
+    resolve_at(draft, priority::HOP_OF_PORT, router_port, mac, ip, scope);
 }
 
 /// Like [`resolve`], with a given priority.
@@ -433,14 +415,8 @@ pub(super) fn resolve_at(
     let matches = outport(router_port.name.clone()) & hop;
     let actions = vec![Symbol::EthDst.set(mac), Action::Output];
     let router = Datapath::One(DatapathRef::router(router_port.router));
-    draft.add(NewFlow {
-        datapath: router,
-        stage: Stage::LrInArpResolve,
-        priority,
-        matches,
-        actions,
-        scope,
-    });
+    let mut add = draft.flows(router, scope);
+    add(Stage::LrInArpResolve, priority, matches, actions);
 }
 
 /// Adds one flow that computes the destination MAC for every next hop in an IPv4 subnet of derived
@@ -455,12 +431,6 @@ fn resolve_computed(draft: &mut Draft, router_port: &RouterPort, network: IpNet,
     ];
     // The priority is below that of the flows for single next hops.
     let router = Datapath::One(DatapathRef::router(router_port.router));
-    draft.add(NewFlow {
-        datapath: router,
-        stage: Stage::LrInArpResolve,
-        priority: 50,
-        matches,
-        actions,
-        scope,
-    });
+    let stage = Stage::LrInArpResolve;
+    draft.flows(router, scope)(stage, priority::HOP_COMPUTED, matches, actions);
 }

@@ -25,7 +25,7 @@ use crate::logical_flow::{NodeSet, Scope};
 use crate::lowering::resubmit;
 use crate::model::FloodReach;
 use crate::node::NodeName;
-use crate::pipeline::{DatapathKey, GroupId, PortKey, register, table};
+use crate::pipeline::{DatapathKey, GroupId, PortKey, priority, register, table};
 
 /// Adds the remote group that all nodes of the switch share.
 pub(super) fn compile_shared(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid) {
@@ -193,7 +193,7 @@ impl<'a> Multicast<'a> {
         self.draft.physical(&self.at, flow);
         if is_bridged && has_others {
             let mut flow = port_flow(table::OUTPUT, self.datapath, port, here);
-            flow.priority = 110;
+            flow.priority = priority::EGRESS_BY_SENDER;
             let (flags, outside) = (Field::Reg(register::FLAGS), register::FROM_OUTSIDE);
             flow.matches = flow.matches.masked(flags, outside, outside);
             self.draft.physical(&self.at, flow);

@@ -37,7 +37,7 @@ use super::packet_length::check_or_skip;
 use crate::balancer::flow::out_again;
 use crate::logical_flow::{Datapath, Scope};
 use crate::model::RouterPort;
-use crate::pipeline::Stage;
+use crate::pipeline::{Stage, priority};
 
 /// Adds the switch's flows for one address of the host, `own`. They make it the source of
 /// load-balanced packets from other clients, and restore the client's address in the replies.
@@ -53,7 +53,7 @@ pub(super) fn replace_source(
     let from_host = || inport(port.clone());
     add(
         Stage::LsInLbSnat,
-        110,
+        priority::HOST_KEEPS_SOURCE,
         from_host() & sent_from(own.into()),
         vec![Action::next()],
     );
@@ -65,19 +65,19 @@ pub(super) fn replace_source(
     };
     add(
         Stage::LsInLbSnat,
-        100,
+        priority::HOST_SNAT,
         from_host() & is_translated & family,
         vec![to_own],
     );
     add(
         Stage::LsOutUnsnat,
-        100,
+        priority::HOST_UNSNAT,
         outport(port.clone()) & destined_to(own.into()),
         vec![restore_source()],
     );
     add(
         Stage::LsInPreStateful,
-        110,
+        priority::HOST_REPLY,
         from_host() & Symbol::EthDst.is(service::ANSWERS_MAC) & family,
         out_again().into(),
     );
@@ -102,7 +102,8 @@ pub(crate) fn send_back(
     };
     let family = family(masquerade);
     let answers = inport(router_port.name.clone()) & destined_to(masquerade.into());
-    add(Stage::LrInUnsnat, 90, answers, vec![restore_source()]);
+    let restore = vec![restore_source()];
+    add(Stage::LrInUnsnat, priority::UNSNAT, answers, restore);
     let stage = Stage::LrInIpRoutingEcmp;
     let mut back = |priority, which: Expr, last| {
         let actions = way.iter().cloned().chain([last]).collect();
@@ -114,12 +115,13 @@ pub(crate) fn send_back(
         ports: None,
     };
     let is_translated = || Symbol::CtDnat.is(1) | Symbol::CtSnat.is(1);
-    back(130, is_translated() & sent_from(host.into()), to_masquerade);
-    back(120, is_translated(), onwards);
+    let of_host = is_translated() & sent_from(host.into());
+    back(priority::MASQUERADE, of_host, to_masquerade);
+    back(priority::BACK_TO_HOST, is_translated(), onwards);
     // After the translation the packet continues in the next stage, which checks lengths. Packets without a limit usually skip it.
     let on = vec![check_or_skip(None)];
     let outgoing = outport(router_port.name.clone()) & family;
-    add(Stage::LrInChkPktLen, 1, outgoing, on);
+    add(Stage::LrInChkPktLen, priority::MASQUERADED, outgoing, on);
 }
 
 const fn family(address: IpAddr) -> Predicate {

@@ -34,7 +34,9 @@ use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::{Link, Localnet, RouterPort};
 use crate::node::{NodeName, Ofport};
-use crate::pipeline::{DatapathKey, DatapathKind, PortKey, Stage, UNKNOWN, register, table};
+use crate::pipeline::{
+    DatapathKey, DatapathKind, PortKey, Stage, UNKNOWN, priority, register, table,
+};
 use crate::topology::residence;
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
@@ -66,21 +68,22 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     tag(draft, keys, localnet, &everywhere);
     for side in others {
         let mut keep = from_port(port_flow(table::OUTPUT, keys.0, keys.1, Vec::new()), side);
-        keep.priority = 110;
+        keep.priority = priority::EGRESS_BY_SENDER;
         draft.physical(&everywhere, keep);
     }
     let datapath = Datapath::One(DatapathRef::switch(read.switch));
     port_security::compile(draft, datapath, &read, &everywhere);
     let mut flow = draft.flows(datapath, &everywhere);
     let from = inport(read.name.clone());
-    flow(Stage::LsInArpRsp, 100, from, vec![Action::next()]);
+    let (lookup, next) = (Stage::LsInL2Lkup, vec![Action::next()]);
+    flow(Stage::LsInArpRsp, priority::UNANSWERED, from, next);
     let to = |port: &str| vec![Action::outport(port.to_owned()), Action::Output];
     for (mac, _) in &read.addresses {
         let matches = Symbol::EthDst.is(*mac);
-        flow(Stage::LsInL2Lkup, 50, matches, to(&read.name));
+        flow(lookup, priority::KNOWN_MAC, matches, to(&read.name));
     }
     if read.takes_unknown {
-        flow(Stage::LsInL2Lkup, 10, Expr::True, to(UNKNOWN));
+        flow(lookup, priority::UNKNOWN_MAC, Expr::True, to(UNKNOWN));
     }
 }
 
@@ -117,7 +120,7 @@ fn connect(
     let from = || Match::new().exact(Field::InPort, ofport.get());
     let in_vlan = |vlan: u16| from().masked(Field::VlanTci, VLAN_PRESENT | vlan, VLAN_MASK);
     let mut classify = |matches, actions| {
-        let flow = physical_flow(table::CLASSIFY, 100, matches, actions);
+        let flow = physical_flow(table::CLASSIFY, priority::INGRESS_PORT, matches, actions);
         draft.physical(&here, flow);
     };
     match localnet.vlan {
@@ -196,11 +199,11 @@ pub(super) fn reach(
         },
     ];
     let mut through_network = from_inside(port_flow(table::OUTPUT, datapath, port, actions));
-    through_network.priority = 105;
+    through_network.priority = priority::EGRESS_BY_NETWORK;
     draft.physical(&sharers, through_network);
     for (_, _, side) in all_router_sides(reader, switch) {
         let mut routed = from_port(through_tunnel(), side);
-        routed.priority = 110;
+        routed.priority = priority::EGRESS_BY_SENDER;
         draft.physical(&sharers, routed);
     }
 }

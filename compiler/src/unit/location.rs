@@ -12,7 +12,7 @@ use super::draft::{Draft, NewFlow, Target};
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::node::NodeName;
-use crate::pipeline::Stage;
+use crate::pipeline::{Stage, priority};
 
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, node: &NodeName) {
     if !reader.is(cell::Plain(router)) {
@@ -25,7 +25,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, 
     };
     for prefix in reader.members(cell::LocationPrefixes(router, node.clone())) {
         // Takes precedence over every route, because no static route decides about an address of the prefix.
-        let priority = LOCATION_PRIORITY + u16::from(prefix.prefix_len());
+        let priority = priority::LOCATION + u16::from(prefix.prefix_len());
         let datapath = Datapath::One(DatapathRef::router(router));
         draft.add_to(
             NewFlow {
@@ -62,6 +62,3 @@ pub(crate) fn sent_from(network: IpNet) -> Expr {
         (IpNet::V6(_), _) => Symbol::Ip6Src.in_prefix(address, length),
     }
 }
-
-/// Priorities of routes are at most three times their length, plus 3.
-const LOCATION_PRIORITY: u16 = 1000;

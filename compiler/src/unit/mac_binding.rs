@@ -16,6 +16,7 @@ use crate::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::logical_flow::{NodeSet, Scope};
 use crate::model::address;
+use crate::pipeline::priority;
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, binding: Uuid) {
     let row = reader.read(cell::MacBindingRow(binding));
@@ -51,7 +52,10 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, binding: Uuid)
             except: None,
         };
         // The look-up of learned neighbours is between these priorities.
-        let priority = if row.override_dynamic_mac { 60 } else { 15 };
+        let priority = match row.override_dynamic_mac {
+            true => priority::HOP_OVERRIDE,
+            false => priority::HOP_CONFIGURED,
+        };
         resolve_at(draft, priority, &router_port, mac, ip, &scope);
         if !row.override_dynamic_mac {
             neighbour::assume(reader, draft, (port, &router_port), (mac, ip));

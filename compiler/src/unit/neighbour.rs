@@ -38,7 +38,7 @@ use crate::model::address::link_local;
 use crate::model::{Link, RouterPort};
 use crate::node::NodeName;
 use crate::pipeline::{
-    Cookie, DatapathKey, DatapathKind, PortKey, Punt, Stage, TableId, register, table,
+    Cookie, DatapathKey, DatapathKind, PortKey, Punt, Stage, TableId, priority, register, table,
 };
 use crate::punt::{Opcode, Request};
 use crate::topology::residence;
@@ -108,7 +108,12 @@ pub(super) fn assume(
     let keys = datapath_key(reader, router).zip(port_key(reader, router, port));
     if let Some((keys, (scope, _))) = keys.zip(asking(reader, router_port)) {
         let actions = vec![OfAction::set(Field::EthDst, mac.to_bits()), to_egress()];
-        let flow = physical_flow(table::RESOLVED, 105, towards(keys, ip.into()), actions);
+        let flow = physical_flow(
+            table::RESOLVED,
+            priority::ASSUMED,
+            towards(keys, ip.into()),
+            actions,
+        );
         draft.physical(&scope, flow);
     }
 }
@@ -145,6 +150,7 @@ pub(super) fn look_up(
         let flow = physical_flow(table, priority, matches, actions);
         draft.physical(&here, flow);
     };
+    let resolve = Stage::LrInArpResolve.table();
     let asked = Field::Reg(register::NEIGHBOURS);
     let actions = vec![
         OfAction::set(asked, switch.get()),
@@ -152,12 +158,13 @@ pub(super) fn look_up(
         resubmit(table::RESOLVED),
     ];
     // Everything that is known without a request takes precedence.
-    add(Stage::LrInArpResolve.table(), 20, matches(), actions);
+    add(resolve, priority::HOP_LEARNED, matches(), actions);
     // Packets to the router itself that it has not answered are dropped.
     let itself = towards((router, port), own.addr().into());
-    add(Stage::LrInArpResolve.table(), 21, itself, Vec::new());
+    add(resolve, priority::HOP_ITSELF, itself, Vec::new());
     let known = matches().exact(asked, 0u8);
-    add(table::RESOLVED, 110, known, vec![to_egress()]);
+    let leave = vec![to_egress()];
+    add(table::RESOLVED, priority::RESOLVED, known, leave);
     let mut actions = complete_request(router_port, own.addr());
     let registers = [Field::XxReg(0), Field::XxReg(1), Field::XReg(4)];
     actions.extend(registers.map(|register| OfAction::set(register, 0u8)));
@@ -184,7 +191,7 @@ pub(super) fn look_up(
             meter: Some(Punt::Neighbour.meter()),
             ..Controller::default()
         });
-        add(table::RESOLVED, 100, matches(), vec![ask]);
+        add(table::RESOLVED, priority::UNRESOLVED, matches(), vec![ask]);
     }
 }
 
@@ -264,7 +271,8 @@ pub(super) fn learn_from_ports(
     let lookup = Stage::LsInL2Lkup.table();
     for message in messages.clone() {
         let to_all = message.masked(Field::EthDst, GROUP, GROUP);
-        add(lookup, 80, to_all, [&copy[..], &flood].concat());
+        let actions = [&copy[..], &flood].concat();
+        add(lookup, priority::COPY_TO_LEARNERS, to_all, actions);
     }
     let mut learned = BTreeSet::new();
     for port in reader.members(cell::RouterPortsOn(switch)) {
@@ -273,7 +281,7 @@ pub(super) fn learn_from_ports(
         };
         for message in messages.clone() {
             let to_router = message.exact(Field::EthDst, router_port.mac.to_bits());
-            add(lookup, 80, to_router, copy.clone());
+            add(lookup, priority::COPY_TO_LEARNERS, to_router, copy.clone());
         }
         if residence(reader, router_port.router).is_none_or(|home| home == *node) {
             learned.extend(networks(reader, port, &router_port));
@@ -321,7 +329,8 @@ fn learn(
             ..Learn::default()
         };
         let learn = OfAction::Learn(Box::new(learn));
-        add(120, within(matches, address, *network), Some(learn));
+        let matches = within(matches, address, *network);
+        add(priority::LEARN, matches, Some(learn));
     };
     for network in networks {
         match network {
@@ -346,7 +355,7 @@ fn learn(
         nd(ADVERTISEMENT).masked(Field::NdTll, GROUP, GROUP),
         nd(ADVERTISEMENT).exact(Field::NdTll, 0u8),
     ] {
-        add(130, nonsense, None);
+        add(priority::LEARN_NOTHING, nonsense, None);
     }
 }
 

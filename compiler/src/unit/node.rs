@@ -14,7 +14,7 @@ use super::draft::{Draft, physical_flow, tunnel_address};
 use crate::cell::Reader;
 use crate::logical_flow::{NodeSet, Scope};
 use crate::node::NodeName;
-use crate::pipeline::{OPTION_FIELD, TUNNEL_OFPORT, register, table};
+use crate::pipeline::{OPTION_FIELD, TUNNEL_OFPORT, priority, register, table};
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, node: &NodeName) {
     let Some(address) = tunnel_address(reader, node) else {
@@ -24,7 +24,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, node: &NodeNam
         IpAddr::V4(address) => Match::new().exact(Field::TunDst, address.to_bits()),
         IpAddr::V6(address) => Match::new().exact(Field::TunIpv6Dst, address.to_bits()),
     };
-    let skip = physical_flow(table::COPY, 100, to_itself, Vec::new());
+    let skip = physical_flow(table::COPY, priority::ENTRY, to_itself, Vec::new());
     draft.physical(&Scope::At(node.clone()), skip);
     let from_tunnel = Match::new().exact(Field::InPort, TUNNEL_OFPORT);
     let matches = match address {
@@ -51,7 +51,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, node: &NodeNam
         &scope,
         Flow {
             table,
-            priority: 100,
+            priority: priority::INGRESS_PORT,
             cookie: 0,
             matches,
             actions,

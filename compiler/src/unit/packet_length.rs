@@ -43,7 +43,7 @@ use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, NodeSet, Scope};
 use crate::lowering::subfield;
 use crate::model::RouterPort;
-use crate::pipeline::{Stage, table};
+use crate::pipeline::{Stage, priority, table};
 use crate::topology::router_port_diagnostic;
 
 /// Adds the checks for packets that enter or leave by a router port with an MTU.
@@ -65,18 +65,30 @@ pub(crate) fn compile(
         outport(router_port.name.clone()),
     );
     let on = || vec![Action::next()];
-    add(Stage::LrInIpRoutingEcmp, 50, outgoing.clone(), on());
+    let routed = Stage::LrInIpRoutingEcmp;
+    add(routed, priority::LIMITED_PORT, outgoing.clone(), on());
     let check = Action::check_larger(is_larger(), mtu.saturating_add(ETHERNET));
     for (checking, telling, priority, through) in [
-        (Stage::LrInAdmission, Stage::LrInIpInput, 95, incoming),
-        (Stage::LrInChkPktLen, Stage::LrInLargerPkts, 100, outgoing),
+        (
+            Stage::LrInAdmission,
+            Stage::LrInIpInput,
+            priority::TOO_LONG_IN,
+            incoming,
+        ),
+        (
+            Stage::LrInChkPktLen,
+            Stage::LrInLargerPkts,
+            priority::TOO_LONG_OUT,
+            outgoing,
+        ),
     ] {
         let look = vec![check.clone(), Action::next()];
-        add(checking, 50, through.clone(), look);
+        add(checking, priority::LENGTH, through.clone(), look);
         if let Some(bypass) = &bypass {
             // The bit may still be set from the check at the ingress port.
             let pass = vec![is_larger().set(0u8), Action::next()];
-            add(checking, 55, through.clone() & bypass.clone(), pass);
+            let exempt = through.clone() & bypass.clone();
+            add(checking, priority::LENGTH_BYPASS, exempt, pass);
         }
         let errors = reply::router_too_long(mtu, Stage::LrInIpRouting.number());
         for (family, error) in [Predicate::Ip4, Predicate::Ip6].into_iter().zip(errors) {
@@ -84,7 +96,7 @@ pub(crate) fn compile(
             add(telling, priority, matches, vec![error]);
         }
         if telling == Stage::LrInLargerPkts {
-            add(telling, 0, through, on());
+            add(telling, priority::DEFAULT, through, on());
         }
     }
 }
@@ -117,7 +129,8 @@ pub(super) fn of_sender(
     ];
     // Multicast packets must not cause an error, and ports on this node can still receive them.
     let answerable = inport(Arc::clone(port)) & Predicate::Ip & Symbol::EthMcast.is(0);
-    draft.flows(datapath, here)(stage, 110, answerable & is_seen.is(0), look);
+    let unseen = answerable & is_seen.is(0);
+    draft.flows(datapath, here)(stage, priority::SENDER_LENGTH, unseen, look);
     let long = inport(Arc::clone(port)) & is_larger().is(1) & Symbol::EthMcast.is(0);
     let families = [Predicate::Ip4, Predicate::Ip6].into_iter().zip(families());
     let bit = subfield(is_larger());
@@ -125,11 +138,12 @@ pub(super) fn of_sender(
         let copies = ip.masked(bit.field, bit.mask(), bit.mask());
         let copies = copies.iter().chain(from_port.iter()).copied().collect();
         let answer = draft.actions(reader, stage, std::slice::from_ref(&error));
-        draft.physical(here, physical_flow(table::TOO_LONG, 100, copies, answer));
+        let flow = physical_flow(table::TOO_LONG, priority::ENTRY, copies, answer);
+        draft.physical(here, flow);
         draft.describe(LogicalFlow {
             datapath,
             stage,
-            priority: 120,
+            priority: priority::SENDER_TOO_LONG,
             matches: long.clone() & family,
             actions: vec![error, is_larger().set(0u8), again()],
             scope: here.clone(),

@@ -39,7 +39,9 @@ use crate::host_probe;
 use crate::host_route::row::{Reach, reach};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::{Derived, Place, PlainRouter, RouterPort, SubnetPlacement, SwitchPort};
-use crate::pipeline::{DatapathKey, DatapathKind, PortKey, Stage, UNKNOWN, register, table};
+use crate::pipeline::{
+    DatapathKey, DatapathKind, PortKey, Stage, UNKNOWN, priority, register, table,
+};
 use crate::topology::derived_port;
 use crate::{acl, balancer, host_route, identity};
 
@@ -152,13 +154,14 @@ impl PortUnit<'_, '_, '_> {
         };
         let matches = Match::new().exact(Field::InPort, ofport);
         let (priority, matches, mut actions) = match &self.port.nest {
-            None => (100, matches, Vec::new()),
+            None => (priority::INGRESS_PORT, matches, Vec::new()),
             Some(nest) => {
                 let tagged = matches.masked(Field::VlanTci, VLAN_PRESENT | nest.tag, VLAN_MASK);
                 // Clear `in_port`, so that the packet can leave by the same interface to another
                 // nested port or to the parent.
                 let forget = OfAction::set(Field::InPort, NO_PORT);
-                (150, tagged, vec![OfAction::PopVlan, forget])
+                let untag = vec![OfAction::PopVlan, forget];
+                (priority::NESTED_PORT, tagged, untag)
             }
         };
         actions.extend([
@@ -201,7 +204,7 @@ impl PortUnit<'_, '_, '_> {
     /// has to.
     fn nested(&mut self, datapath: DatapathKey, port: PortKey, tag: u16) {
         let mut back = port_flow(table::OUTPUT, datapath, port, Vec::new());
-        back.priority = 110;
+        back.priority = priority::EGRESS_BY_SENDER;
         back.matches = back
             .matches
             .exact(Field::Reg(register::INPORT), port.get())
@@ -260,21 +263,15 @@ impl PortUnit<'_, '_, '_> {
         let (datapath, stage) = (self.datapath, Stage::LsInL2Lkup);
         if self.is_bridged {
             // The output table has the path, which differs between nodes.
-            self.draft.add(NewFlow {
-                datapath,
-                stage,
-                priority: 50,
-                matches,
-                actions,
-                scope: &known,
-            });
+            let mut add = self.draft.flows(datapath, &known);
+            add(stage, priority::KNOWN_MAC, matches, actions);
             return;
         }
         self.draft.add_to(
             NewFlow {
                 datapath,
                 stage,
-                priority: 50,
+                priority: priority::KNOWN_MAC,
                 matches,
                 actions,
                 scope: &known,
@@ -406,14 +403,8 @@ impl PortUnit<'_, '_, '_> {
         ];
         let datapath = Datapath::One(DatapathRef::router(routed.router));
         let matches = outport("") & destination;
-        self.draft.add(NewFlow {
-            datapath,
-            stage: Stage::LrOutLocate,
-            priority: 50,
-            matches,
-            actions,
-            scope: &self.here,
-        });
+        let mut add = self.draft.flows(datapath, &self.here);
+        add(Stage::LrOutLocate, priority::LOCATE_PORT, matches, actions);
     }
 
     fn resolve(&mut self, router_port: &RouterPort, mac: Mac, ip: IpAddr) {
@@ -425,15 +416,9 @@ impl PortUnit<'_, '_, '_> {
     fn unknown(&mut self) {
         let actions = vec![Action::outport(UNKNOWN), Action::Output];
         let scope = self.domain();
-        let datapath = self.datapath;
-        self.draft.add(NewFlow {
-            datapath,
-            stage: Stage::LsInL2Lkup,
-            priority: 10,
-            matches: weft_expr::Expr::True,
-            actions,
-            scope: &scope,
-        });
+        let mut add = self.draft.flows(self.datapath, &scope);
+        let stage = Stage::LsInL2Lkup;
+        add(stage, priority::UNKNOWN_MAC, weft_expr::Expr::True, actions);
     }
 }
 

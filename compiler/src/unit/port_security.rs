@@ -11,12 +11,12 @@ use ipnet::IpNet;
 use weft_expr::{Action, Constant, Expr, Mac, Predicate, Symbol, inport, outport};
 
 use super::defaults::{to_group4, to_group6};
-use super::draft::{Draft, NewFlow};
+use super::draft::Draft;
 use crate::balancer::flow::{ACK, RST};
 use crate::logical_flow::{Datapath, Scope};
 use crate::model::SwitchPort;
 use crate::model::address::{Security, link_local};
-use crate::pipeline::Stage;
+use crate::pipeline::{Stage, priority};
 
 pub(super) fn compile(draft: &mut Draft, datapath: Datapath, port: &SwitchPort, here: &Scope) {
     let mut flows = Flows {
@@ -29,13 +29,18 @@ pub(super) fn compile(draft: &mut Draft, datapath: Datapath, port: &SwitchPort, 
         let behind = Stage::LsInPreAcl;
         let past = Action::next_stage(behind.pipeline(), behind.number());
         let all = inport(port.name.clone()) & flows.to_peers();
-        flows.add(Stage::LsInCheckPortSec, 50, all, vec![past]);
+        flows.add(
+            Stage::LsInCheckPortSec,
+            priority::SOURCE_MAC,
+            all,
+            vec![past],
+        );
     }
     let mut macs: Vec<Mac> = port.security.iter().map(|entry| entry.mac).collect();
     macs.dedup();
     for mac in macs {
         let matches = flows.sent_by(mac) & flows.to_peers();
-        flows.pass(Stage::LsInCheckPortSec, 50, matches);
+        flows.pass(Stage::LsInCheckPortSec, priority::SOURCE_MAC, matches);
     }
     for entry in &port.security {
         match entry.networks.is_empty() {
@@ -56,14 +61,7 @@ struct Flows<'a> {
 
 impl Flows<'_> {
     fn add(&mut self, stage: Stage, priority: u16, matches: Expr, actions: Vec<Action>) {
-        self.draft.add(NewFlow {
-            datapath: self.datapath,
-            stage,
-            priority,
-            matches,
-            actions,
-            scope: self.here,
-        });
+        self.draft.flows(self.datapath, self.here)(stage, priority, matches, actions);
     }
 
     fn pass(&mut self, stage: Stage, priority: u16, matches: Expr) {
@@ -97,8 +95,8 @@ impl Flows<'_> {
         let to = || outport(self.port.name.clone());
         let (heard, others) = (to() & heard, to() & Predicate::Ip);
         let stage = Stage::LsOutCheckPortSec;
-        self.add(stage, 150, heard, vec![Action::Output]);
-        self.add(stage, 140, others, vec![Action::Drop]);
+        self.add(stage, priority::FROM_PEER, heard, vec![Action::Output]);
+        self.add(stage, priority::FROM_STRANGER, others, vec![Action::Drop]);
     }
 
     /// Adds the ingress flows for an entry with only a MAC. It allows any IP address, but ARP and
@@ -106,24 +104,16 @@ impl Flows<'_> {
     fn any_address_of(&mut self, mac: Mac) {
         let from = self.sent_by(mac);
         let stage = Stage::LsInIpPortSec;
-        self.pass(
-            stage,
-            90,
-            from.clone() & Predicate::Arp & Symbol::ArpSha.is(mac),
-        );
-        self.add(stage, 85, from.clone() & Predicate::Arp, vec![Action::Drop]);
-        self.pass(stage, 80, from.clone());
+        let own = from.clone() & Predicate::Arp & Symbol::ArpSha.is(mac);
+        self.pass(stage, priority::SOURCE_IP, own);
+        let foreign = from.clone() & Predicate::Arp;
+        self.add(stage, priority::FOREIGN_ARP, foreign, vec![Action::Drop]);
+        self.pass(stage, priority::ANY_SOURCE, from.clone());
         let stage = Stage::LsInNdPortSec;
-        self.pass(
-            stage,
-            90,
-            from.clone() & Predicate::NdNs & Symbol::NdSll.is(mac),
-        );
-        self.pass(
-            stage,
-            90,
-            from & Predicate::NdNa & Symbol::NdTll.one_of([Mac::default(), mac]),
-        );
+        let own = from.clone() & Predicate::NdNs & Symbol::NdSll.is(mac);
+        self.pass(stage, priority::ND_SENDER, own);
+        let own = from & Predicate::NdNa & Symbol::NdTll.one_of([Mac::default(), mac]);
+        self.pass(stage, priority::ND_SENDER, own);
     }
 
     /// Adds the ingress flows for an entry with a MAC and IP addresses.
@@ -131,31 +121,22 @@ impl Flows<'_> {
         let (mac, from, stage) = (entry.mac, self.sent_by(entry.mac), Stage::LsInIpPortSec);
         let ipv4 = constants(&entry.networks, true);
         if !ipv4.is_empty() {
-            self.pass(
-                stage,
-                90,
-                from.clone() & Symbol::Ip4Src.one_of(ipv4.clone()),
-            );
+            let own = from.clone() & Symbol::Ip4Src.one_of(ipv4.clone());
+            self.pass(stage, priority::SOURCE_IP, own);
             // A probe for duplicates has no sender address (RFC 5227 §2.1.1).
             let senders = ipv4.into_iter().chain([Constant::new(0)]);
             let arp = Symbol::ArpSha.is(mac) & Symbol::ArpSpa.one_of(senders);
-            self.pass(stage, 90, from.clone() & arp);
+            self.pass(stage, priority::SOURCE_IP, from.clone() & arp);
         }
         let ipv6 = with_link_local(entry);
         if !ipv6.is_empty() {
-            self.pass(
-                stage,
-                90,
-                from.clone() & Symbol::Ip6Src.one_of(ipv6.clone()),
-            );
+            let own = from.clone() & Symbol::Ip6Src.one_of(ipv6.clone());
+            self.pass(stage, priority::SOURCE_IP, own);
             let stage = Stage::LsInNdPortSec;
-            self.pass(
-                stage,
-                90,
-                from.clone() & Predicate::NdNs & Symbol::NdSll.is(mac),
-            );
+            let own = from.clone() & Predicate::NdNs & Symbol::NdSll.is(mac);
+            self.pass(stage, priority::ND_SENDER, own);
             let own = Symbol::NdTarget.one_of(ipv6) & Symbol::NdTll.one_of([Mac::default(), mac]);
-            self.pass(stage, 90, from & Predicate::NdNa & own);
+            self.pass(stage, priority::ND_SENDER, from & Predicate::NdNa & own);
         }
     }
 
@@ -176,7 +157,7 @@ impl Flows<'_> {
                     .any(|(mac, _)| !macs.contains(mac)));
         if is_mac_open {
             let foreign = Symbol::EthMcast.is(0) & to.clone();
-            self.add(stage, 120, foreign, vec![Action::Drop]);
+            self.add(stage, priority::TO_FOREIGN_MAC, foreign, vec![Action::Drop]);
         }
         for entry in &self.port.security {
             let to = match is_mac_open {
@@ -186,7 +167,10 @@ impl Flows<'_> {
                 }
                 false => to.clone(),
             };
-            let priority = if is_mac_open { 130 } else { 110 };
+            let priority = match is_mac_open {
+                true => priority::TO_SECURED_MAC,
+                false => priority::TO_PORT,
+            };
             if entry.networks.is_empty() {
                 self.add(stage, priority, to, output());
                 continue;
@@ -220,7 +204,7 @@ impl Flows<'_> {
             }
         }
         if self.port.security.is_empty() {
-            self.add(stage, 110, to, output());
+            self.add(stage, priority::TO_PORT, to, output());
         }
     }
 }

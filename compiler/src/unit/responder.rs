@@ -15,7 +15,7 @@ use crate::balancer::model::{Balancer, Responder};
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::{Link, SwitchPort};
-use crate::pipeline::Stage;
+use crate::pipeline::{Stage, priority};
 use crate::topology::connected_to;
 
 /// Adds the reply for one address of a port, on the nodes of `askers`. `here` is the port's node,
@@ -42,9 +42,9 @@ pub(crate) fn answer(
     if let Some(here) = here {
         // The port's own probes for duplicates must reach other ports with its address.
         let own = inport(port.name.clone()) & request.clone();
-        draft.flows(datapath, here)(stage, 100, own, vec![Action::next()]);
+        draft.flows(datapath, here)(stage, priority::UNANSWERED, own, vec![Action::next()]);
     }
-    draft.flows(datapath, askers)(stage, 50, request, answer);
+    draft.flows(datapath, askers)(stage, priority::ANSWER, request, answer);
 }
 
 /// Adds the replies for a port that is not bound to a node. Pods are left out: they are about to

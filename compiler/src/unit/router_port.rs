@@ -12,16 +12,14 @@ use openflow_rs::Field;
 use uuid::Uuid;
 use weft_expr::{Action, Pipeline, Symbol, inport, outport, reply};
 
-use super::draft::{
-    Draft, NewFlow, cross, datapath_key, port_flow, port_key, tunnel_address, tunnel_to,
-};
+use super::draft::{Draft, cross, datapath_key, port_flow, port_key, tunnel_address, tunnel_to};
 use super::gateway::{neighbours, resolve};
 use super::neighbour;
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::address::link_local;
 use crate::model::{Link, RouterPort};
-use crate::pipeline::{DatapathKind, Stage, register, table};
+use crate::pipeline::{DatapathKind, Stage, priority, register, table};
 use crate::topology::{owns_mac, residence};
 use crate::{host_route, route};
 
@@ -87,35 +85,16 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
                 let past = Action::next_stage(answer.pipeline(), answer.number());
                 let datapath = Datapath::One(DatapathRef::switch(*switch));
                 let (stage, from) = (Stage::LsInCheckPortSec, inport(name.clone()));
-                draft.add(NewFlow {
-                    datapath,
-                    stage,
-                    priority: 50,
-                    matches: from.clone(),
-                    actions: vec![past],
-                    scope: outward,
-                });
+                let mut add = draft.flows(datapath, outward);
+                add(stage, priority::SOURCE_MAC, from.clone(), vec![past]);
                 // Routers resolve next hops to MACs of ports. If the switch does not find such a MAC, no port has it, so the packet does not go
                 // to other nodes.
                 let stage = Stage::LsInL2Lkup;
-                draft.add(NewFlow {
-                    datapath,
-                    stage,
-                    priority: 5,
-                    matches: from.clone(),
-                    actions: vec![Action::Drop],
-                    scope: outward,
-                });
+                let drop = || vec![Action::Drop];
+                add(stage, priority::ROUTED_NOWHERE, from.clone(), drop());
                 // A computed MAC may be the router's own.
                 let back = from & Symbol::EthDst.is(router_port.mac);
-                draft.add(NewFlow {
-                    datapath,
-                    stage,
-                    priority: 60,
-                    matches: back,
-                    actions: vec![Action::Drop],
-                    scope: outward,
-                });
+                add(stage, priority::ROUTER_TO_ITSELF, back, drop());
             }
             if router_port.has_ipv6 {
                 link_local_flows(draft, &router_port, *switch, &on_switch);
@@ -157,14 +136,8 @@ fn into(
 ) {
     let datapath = Datapath::One(DatapathRef::switch(switch));
     let actions = vec![Action::outport(name.clone()), Action::Output];
-    draft.add(NewFlow {
-        datapath,
-        stage: Stage::LsInL2Lkup,
-        priority: 50,
-        matches: Symbol::EthDst.is(router_port.mac),
-        actions,
-        scope,
-    });
+    let matches = Symbol::EthDst.is(router_port.mac);
+    draft.flows(datapath, scope)(Stage::LsInL2Lkup, priority::KNOWN_MAC, matches, actions);
     let keys = (
         datapath_key(reader, switch),
         port_key(reader, switch, side),
@@ -254,14 +227,8 @@ fn own_errors(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPo
             vec![fill, again.clone()],
             on(NodeSet::Domain(router_port.router)),
         );
-        draft.add(NewFlow {
-            datapath: router,
-            stage,
-            priority: 108,
-            matches,
-            actions,
-            scope: &domain,
-        });
+        let mut add = draft.flows(router, &domain);
+        add(stage, priority::ERROR_SOURCE_OTHER, matches, actions);
     }
 }
 
@@ -289,14 +256,9 @@ fn link_local_flows(draft: &mut Draft, router_port: &RouterPort, switch: Uuid, s
     let datapath = Datapath::One(DatapathRef::switch(switch));
     let (reserved, number) = (reply::ND_ROUTER, stage.number());
     let turn = reply::nd_turn(router_port.mac, reserved, Pipeline::Ingress, number);
-    draft.add(NewFlow {
-        datapath,
-        stage,
-        priority: 50,
-        matches: reply::nd_solicitation(address),
-        actions: turn,
-        scope,
-    });
+    let mut add = draft.flows(datapath, scope);
+    let request = reply::nd_solicitation(address);
+    add(stage, priority::ANSWER, request, turn);
     let mut back = reply::ping6_answer();
     back.extend([
         Symbol::EthDst.copy_from(Symbol::EthSrc),
@@ -305,12 +267,5 @@ fn link_local_flows(draft: &mut Draft, router_port: &RouterPort, switch: Uuid, s
         Action::Output,
     ]);
     let matches = Symbol::EthDst.is(router_port.mac) & reply::ping6(address);
-    draft.add(NewFlow {
-        datapath,
-        stage,
-        priority: 50,
-        matches,
-        actions: back,
-        scope,
-    });
+    add(stage, priority::ANSWER, matches, back);
 }

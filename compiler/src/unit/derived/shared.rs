@@ -22,8 +22,8 @@ use weft_expr::{Action, Constant, Expr, Mac, Pipeline, Predicate, Symbol, reply}
 
 use super::{ADDRESS, Asker, IS_IPV4, IS_IPV6, IS_LINK_LOCAL, KEY, WAS_SOUGHT, mac, question};
 use crate::model::DERIVED_MAC_HIGH;
-use crate::pipeline::Stage;
-use crate::unit::defaults::{switch as add, to_group4, to_group6};
+use crate::pipeline::{Stage, priority};
+use crate::unit::defaults::{dhcp, shared, to_group4, to_group6, unreadable, unspecified};
 use crate::unit::draft::Draft;
 
 pub(in crate::unit) fn compile(draft: &mut Draft) {
@@ -85,62 +85,33 @@ fn key_of_link_local(address: Symbol) -> [Action; 2] {
 
 /// Ingress port security: checks that the source MAC and IP address belong to the port.
 fn sender(draft: &mut Draft) {
-    let stage = Stage::LsInCheckPortSec;
-    let mac_and = |more: &[Action]| {
-        let mut actions = vec![mac().copy_from(Symbol::EthSrc)];
-        actions.extend_from_slice(more);
-        actions
-    };
+    let mut stage = shared(draft, Stage::LsInCheckPortSec);
     let mut ask = |priority, matches: Expr, more: &[Action], kind| {
-        let actions = ask_own(mac_and(more), Asker::Sender, kind);
-        add(draft, stage, priority, matches, actions);
+        let what = [&[mac().copy_from(Symbol::EthSrc)], more].concat();
+        let actions = ask_own(what, Asker::Sender, kind);
+        stage.add(priority, matches, actions);
     };
-    let number = KEY.copy_from(Symbol::EthSrc.bits(0, 31));
-    // A port without an address has a MAC.
-    ask(
-        20,
-        super::super::defaults::dhcp(),
-        std::slice::from_ref(&number),
-        0,
-    );
-    ask(
-        20,
-        super::super::defaults::unspecified(),
-        std::slice::from_ref(&number),
-        0,
-    );
+    let number = [KEY.copy_from(Symbol::EthSrc.bits(0, 31))];
     let probe = Symbol::ArpSpa.is(Ipv4Addr::UNSPECIFIED);
-    ask(20, probe, &[number], IS_IPV4);
-    let link_local = key_of_link_local(Symbol::Ip6Src);
-    ask(
-        15,
-        is_link_local(Symbol::Ip6Src),
-        &link_local,
-        IS_LINK_LOCAL,
-    );
-    ask(
-        10,
-        Predicate::Ip4.into(),
-        &[KEY.copy_from(Symbol::Ip4Src)],
-        IS_IPV4,
-    );
-    ask(
-        10,
-        Predicate::Arp.into(),
-        &[KEY.copy_from(Symbol::ArpSpa)],
-        IS_IPV4,
-    );
-    ask(
-        10,
-        Predicate::Ip6.into(),
-        &[ADDRESS.copy_from(Symbol::Ip6Src)],
-        IS_IPV6,
-    );
+    // A port without an address has a MAC.
+    for (matches, kind) in [(dhcp(), 0), (unspecified(), 0), (probe, IS_IPV4)] {
+        ask(priority::DERIVED_NO_SOURCE, matches, &number, kind);
+    }
+    let matches = is_link_local(Symbol::Ip6Src);
+    let key = key_of_link_local(Symbol::Ip6Src);
+    ask(priority::DERIVED_LINK_LOCAL, matches, &key, IS_LINK_LOCAL);
+    for (family, copy, kind) in [
+        (Predicate::Ip4, KEY.copy_from(Symbol::Ip4Src), IS_IPV4),
+        (Predicate::Arp, KEY.copy_from(Symbol::ArpSpa), IS_IPV4),
+        (Predicate::Ip6, ADDRESS.copy_from(Symbol::Ip6Src), IS_IPV6),
+    ] {
+        ask(priority::DERIVED_SOURCE, family.into(), &[copy], kind);
+    }
 }
 
 /// Ingress port security, second step: checks the addresses inside ARP and ND messages.
 fn sender_again(draft: &mut Draft) {
-    let stage = Stage::LsInOwnThen;
+    let mut stage = shared(draft, Stage::LsInOwnThen);
     let again = |what: &[Action], kind| ask_own(what.to_vec(), Asker::SenderAgain, kind);
     let first = || Asker::Sender.asks();
     let number = |of: Symbol| KEY.copy_from(of.bits(0, 31));
@@ -148,43 +119,26 @@ fn sender_again(draft: &mut Draft) {
 
     let sha = says(Symbol::ArpSha);
     let probe = first() & Symbol::ArpSpa.is(Ipv4Addr::UNSPECIFIED);
-    add(
-        draft,
-        stage,
-        90,
-        probe,
-        again(&[sha.clone(), number(Symbol::ArpSha)], IS_IPV4),
-    );
-    add(
-        draft,
-        stage,
-        80,
-        first() & Predicate::Arp,
-        again(&[sha], IS_IPV4),
-    );
+    let check = again(&[sha.clone(), number(Symbol::ArpSha)], IS_IPV4);
+    stage.add(priority::ARP_PROBE, probe, check);
+    let check = again(&[sha], IS_IPV4);
+    stage.add(priority::ARP_SENDER, first() & Predicate::Arp, check);
 
     let on = || vec![behind(Stage::LsInNdPortSec)];
     // The same rule as for other ports, see `defaults`.
-    let unreadable = first() & super::super::defaults::unreadable();
-    add(draft, stage, 110, unreadable, vec![Action::Drop]);
-    add(
-        draft,
-        stage,
-        100,
-        first() & reply::nd_bare_solicitation(),
-        on(),
-    );
+    let unreadable = first() & unreadable();
+    stage.add(priority::ND_UNREADABLE, unreadable, vec![Action::Drop]);
+    let bare = first() & reply::nd_bare_solicitation();
+    stage.add(priority::ND_BARE, bare, on());
     let sll = [says(Symbol::NdSll), number(Symbol::NdSll)];
     // Only ports with IPv6 addresses solicit with their MAC, and these also have a link-local address.
-    add(
-        draft,
-        stage,
-        90,
-        first() & Predicate::NdNs,
-        again(&sll, IS_LINK_LOCAL),
-    );
+    let check = again(&sll, IS_LINK_LOCAL);
+    stage.add(priority::ND_SENDER, first() & Predicate::NdNs, check);
     // Without the option an advertisement only names its target.
-    for (priority, has_option) in [(94, false), (90, true)] {
+    for (has_option, priority, of_link_local) in [
+        (false, priority::NA_BARE, priority::NA_BARE_LINK_LOCAL),
+        (true, priority::ND_SENDER, priority::NA_LINK_LOCAL),
+    ] {
         let (matches, mac) = match has_option {
             true => (first() & Predicate::NdNa, says(Symbol::NdTll)),
             false => (
@@ -193,24 +147,13 @@ fn sender_again(draft: &mut Draft) {
             ),
         };
         let whole = [mac.clone(), ADDRESS.copy_from(Symbol::NdTarget)];
-        add(
-            draft,
-            stage,
-            priority,
-            matches.clone(),
-            again(&whole, IS_IPV6),
-        );
+        stage.add(priority, matches.clone(), again(&whole, IS_IPV6));
         let [high, low] = key_of_link_local(Symbol::NdTarget);
         let matches = matches & is_link_local(Symbol::NdTarget);
-        add(
-            draft,
-            stage,
-            priority + 2,
-            matches,
-            again(&[mac, high, low], IS_LINK_LOCAL),
-        );
+        let check = again(&[mac, high, low], IS_LINK_LOCAL);
+        stage.add(of_link_local, matches, check);
     }
-    add(draft, stage, 0, Expr::True, on());
+    stage.otherwise(on());
 }
 
 /// Replies to ARP and ND requests for the addresses of derived ports.
@@ -222,32 +165,16 @@ fn responder(draft: &mut Draft) {
         ask_own(what, Asker::Responder, kind)
     };
     let asked4 = Symbol::ArpOp.is(1);
-    add(
-        draft,
-        stage,
-        40,
-        asked4,
-        own(Symbol::ArpTpa, Symbol::ArpTpa.whole(), IS_IPV4),
-    );
+    let check = own(Symbol::ArpTpa, Symbol::ArpTpa.whole(), IS_IPV4);
+    shared(draft, stage).add(priority::ANSWER_DERIVED, asked4, check);
     let asked6 = Predicate::NdNs;
-    add(
-        draft,
-        stage,
-        40,
-        asked6,
-        own(Symbol::NdTarget, Symbol::NdTarget.bits(0, 31), IS_IPV6),
-    );
+    let check = own(Symbol::NdTarget, Symbol::NdTarget.bits(0, 31), IS_IPV6);
+    shared(draft, stage).add(priority::ANSWER_DERIVED, asked6, check);
     // A port gets no answer about itself: its probes for duplicates must reach other ports with its address.
     let asks = || Asker::Responder.asks();
-    add(draft, Stage::LsInOwnThen, 120, asks(), vec![behind(stage)]);
-    add(
-        draft,
-        Stage::LsInOwn,
-        0,
-        asks(),
-        vec![call(Stage::LsInPortLkup)],
-    );
-    add(draft, Stage::LsInPortLkup, 0, asks(), vec![behind(stage)]);
+    shared(draft, Stage::LsInOwnThen).add(priority::OWN_ADDRESS, asks(), vec![behind(stage)]);
+    shared(draft, Stage::LsInOwn).add(priority::DEFAULT, asks(), vec![call(Stage::LsInPortLkup)]);
+    shared(draft, Stage::LsInPortLkup).add(priority::DEFAULT, asks(), vec![behind(stage)]);
 
     let stage = Stage::LsInPortThen;
     let eth_src = |low, high| Symbol::EthSrc.bits(low, high);
@@ -264,14 +191,14 @@ fn responder(draft: &mut Draft) {
         Symbol::ArpSpa.copy_from(KEY),
     ]);
     answer.extend(reply::turn_back());
-    add(draft, stage, 50, asks() & Predicate::Arp, answer);
+    shared(draft, stage).add(priority::DERIVED_ENTRY, asks() & Predicate::Arp, answer);
     // The answer is made in the stage of all answers. The MAC is already in the register.
     let mut turn = vec![question().set(reply::ND_HOST >> 16)];
     turn.extend(reply::nd_turn_computed(
         Pipeline::Ingress,
         Stage::LsInArpRsp.number(),
     ));
-    add(draft, stage, 50, asks() & Predicate::NdNs, turn);
+    shared(draft, stage).add(priority::DERIVED_ENTRY, asks() & Predicate::NdNs, turn);
 }
 
 /// Switching: finds the port of a destination MAC that starts with the derived prefix.
@@ -280,17 +207,12 @@ fn switch(draft: &mut Draft) {
     let is_sought = Symbol::EthDst.bits(32, 47).is(DERIVED_MAC_HIGH);
     let is_first = Symbol::XReg4.bit(63).is(0);
     let number = KEY.copy_from(Symbol::EthDst.bits(0, 31));
-    add(
-        draft,
-        stage,
-        30,
-        is_sought & is_first,
-        ask_found(number, Asker::Switch, 0),
-    );
+    let check = ask_found(number, Asker::Switch, 0);
+    shared(draft, stage).add(priority::DERIVED_MAC, is_sought & is_first, check);
     let asks = || Asker::Switch.asks();
     let not_found = vec![question().set(WAS_SOUGHT), call(stage)];
-    add(draft, Stage::LsInPortLkup, 0, asks(), not_found);
-    add(draft, Stage::LsInPortThen, 50, asks(), vec![Action::Output]);
+    shared(draft, Stage::LsInPortLkup).add(priority::DEFAULT, asks(), not_found);
+    shared(draft, Stage::LsInPortThen).add(priority::DERIVED_ENTRY, asks(), vec![Action::Output]);
 }
 
 /// Returns true if the router's address `own` can be rebuilt from its low 32 bits and any other
@@ -320,31 +242,31 @@ fn stored_source() -> weft_expr::Part {
 /// Routing: finds the port of a routed packet that has reached the node of its destination. A
 /// packet with a zero source is an ICMP error of the router, and gets its source here.
 fn router(draft: &mut Draft) {
-    let stage = Stage::LsInLocate;
+    let mut stage = shared(draft, Stage::LsInLocate);
     let by4 = ask_found(KEY.copy_from(Symbol::Ip4Dst), Asker::Router, IS_IPV4);
     let mut error4 = vec![Symbol::Ip4Src.copy_from(stored_source())];
     error4.extend_from_slice(&by4);
-    add(draft, stage, 0, Predicate::Ip4, by4);
+    stage.add(priority::DEFAULT, Predicate::Ip4, by4);
     let has_none = Symbol::Ip4Src.is(Ipv4Addr::UNSPECIFIED);
-    add(draft, stage, 10, has_none, error4);
+    stage.add(priority::LOCATE_ERROR, has_none, error4);
     let by6 = ask_found(ADDRESS.copy_from(Symbol::Ip6Dst), Asker::Router, IS_IPV6);
     let mut error6 = vec![
         Symbol::Ip6Src.copy_from(Symbol::Ip6Dst),
         Symbol::Ip6Src.bits(0, 31).copy_from(stored_source()),
     ];
     error6.extend_from_slice(&by6);
-    add(draft, stage, 0, Predicate::Ip6, by6);
+    stage.add(priority::DEFAULT, Predicate::Ip6, by6);
     let has_none = Symbol::Ip6Src.is(Ipv6Addr::UNSPECIFIED);
-    add(draft, stage, 10, has_none, error6);
+    stage.add(priority::LOCATE_ERROR, has_none, error6);
     let mut out = Vec::from(set_derived(|low, high| Symbol::EthDst.bits(low, high), KEY));
     out.push(Action::Output);
-    add(draft, Stage::LsInPortThen, 50, Asker::Router.asks(), out);
+    shared(draft, Stage::LsInPortThen).add(priority::DERIVED_ENTRY, Asker::Router.asks(), out);
 }
 
 /// Egress port security: checks that the destination address belongs to the port. The *own* entries
 /// match `inport`, so `outport` is copied there first.
 fn receiver(draft: &mut Draft) {
-    let stage = Stage::LsOutCheckPortSec;
+    let mut stage = shared(draft, Stage::LsOutCheckPortSec);
     let mac = |low, high| Symbol::XReg4.bits(low, high);
     let mut ask = |priority, matches: Expr, what: &[Action], kind| {
         let mut actions = vec![Action::MovePort {
@@ -353,40 +275,25 @@ fn receiver(draft: &mut Draft) {
         }];
         actions.extend_from_slice(what);
         actions.extend(set_derived(mac, KEY));
-        add(
-            draft,
-            stage,
-            priority,
-            matches,
-            ask_own(actions, Asker::Receiver, kind),
-        );
+        stage.add(priority, matches, ask_own(actions, Asker::Receiver, kind));
     };
     // A multicast or broadcast IP packet may come in a frame to the port's own MAC. It is accepted
     // if the port has an address of that family.
     let number = [KEY.copy_from(Symbol::EthDst.bits(0, 31))];
-    ask(90, to_group4(), &number, IS_IPV4);
-    ask(90, to_group6(), &number, IS_LINK_LOCAL);
-    let link_local = key_of_link_local(Symbol::Ip6Dst);
-    ask(
-        85,
-        is_link_local(Symbol::Ip6Dst),
-        &link_local,
-        IS_LINK_LOCAL,
-    );
-    ask(
-        80,
-        Predicate::Ip4.into(),
-        &[KEY.copy_from(Symbol::Ip4Dst)],
-        IS_IPV4,
-    );
-    ask(
-        80,
-        Predicate::Ip6.into(),
-        &[ADDRESS.copy_from(Symbol::Ip6Dst)],
-        IS_IPV6,
-    );
+    for (group, kind) in [(to_group4(), IS_IPV4), (to_group6(), IS_LINK_LOCAL)] {
+        ask(priority::TO_DERIVED_GROUP, group, &number, kind);
+    }
+    let matches = is_link_local(Symbol::Ip6Dst);
+    let key = key_of_link_local(Symbol::Ip6Dst);
+    ask(priority::TO_LINK_LOCAL, matches, &key, IS_LINK_LOCAL);
+    for (family, copy, kind) in [
+        (Predicate::Ip4, KEY.copy_from(Symbol::Ip4Dst), IS_IPV4),
+        (Predicate::Ip6, ADDRESS.copy_from(Symbol::Ip6Dst), IS_IPV6),
+    ] {
+        ask(priority::TO_DERIVED, family.into(), &[copy], kind);
+    }
     let apply = Stage::LsOutApplyPortSec;
     let on = vec![Action::next_stage(Pipeline::Egress, apply.number())];
-    add(draft, Stage::LsInOwnThen, 120, Asker::Receiver.asks(), on);
-    add(draft, apply, 0, Expr::True, vec![Action::Output]);
+    shared(draft, Stage::LsInOwnThen).add(priority::OWN_ADDRESS, Asker::Receiver.asks(), on);
+    shared(draft, apply).otherwise(vec![Action::Output]);
 }

@@ -1,0 +1,252 @@
+//! The priorities of flows, by stage or table.
+//!
+//! Many files add flows to the same stage, and the flow with the highest priority wins. So the
+//! order within each stage is written here, highest first. Flows of equal priority never match the
+//! same packet with different actions. A priority that follows from a row, such as that of an ACL
+//! or a route, is computed in the file that writes the flow.
+//!
+//! Must not: change a value without need. An upgrade would replace these flows on every node.
+
+/// Defines a constant for each row. The build fails unless each group is in descending order.
+macro_rules! priorities {
+    ($($place:literal { $($name:ident $value:literal $flow:literal;)+ })+) => {$(
+        $(#[doc = concat!("In ", $place, ": ", $flow, ".")] pub(crate) const $name: u16 = $value;)+
+        const _: () = assert!(descends(&[$($value),+]), $place);
+    )+};
+}
+
+priorities! {
+    "every stage and table" {
+        DEFAULT               0 "handles the packets that no other flow matches";
+    }
+
+    // Switches.
+    "ls_in_check_port_sec and lr_in_admission" {
+        SENDER_TOO_LONG     120 "reports the MTU to a port that sent more than tunnels carry";
+        SENDER_LENGTH       110 "measures the packets of such a port";
+        BAD_FRAME           100 "drops frames with a VLAN tag or a misplaced multicast MAC";
+        SOURCE_MAC           50 "accepts a port's source MAC";
+        DERIVED_NO_SOURCE    20 "checks a derived port that has no address yet";
+        DERIVED_LINK_LOCAL   15 "checks a derived port's link-local source";
+        DERIVED_SOURCE       10 "checks any other source of a derived port";
+    }
+    "ls_in_ip_port_sec" {
+        NO_SOURCE           100 "accepts DHCP and duplicate address detection from any port";
+        SOURCE_IP            90 "accepts a port's source addresses";
+        FOREIGN_ARP          85 "drops ARP with the MAC of another port";
+        ANY_SOURCE           80 "accepts the rest, if port security lists only a MAC";
+    }
+    "ls_in_nd_port_sec and ls_in_own_then" {
+        OWN_ADDRESS         120 "continues after the responder or receiver found the port's address";
+        ND_UNREADABLE       110 "drops ND with a repeated option";
+        ND_BARE             100 "accepts a solicitation without a MAC";
+        NA_BARE_LINK_LOCAL   96 "checks an advertisement without a MAC for a link-local target";
+        NA_BARE              94 "checks any other advertisement without a MAC";
+        NA_LINK_LOCAL        92 "checks an advertisement for a link-local target";
+        ND_SENDER            90 "checks the addresses inside any other ND message";
+        ARP_PROBE            90 "checks ARP without a sender address";
+        ARP_SENDER           80 "checks the addresses inside any other ARP message";
+        ND_FOREIGN           80 "drops the remaining ND messages";
+    }
+    "ls_in_own, ls_in_port_lkup and ls_in_port_then" {
+        DERIVED_ENTRY        50 "finds a derived port, or uses the port that was found";
+    }
+    "ls_in_locate" {
+        LOCATE_ERROR         10 "gives a router's error its source before the look-up";
+    }
+    "ls_in_pre_acl" {
+        HOST_FRAGMENT       120 "reassembles fragments from the host, to see their source port";
+        HOST_FORWARDED      115 "leaves packets unmarked that the host only forwards";
+        HOST_OWN            110 "marks the host's own packets";
+        EARLY_TRACK_AGAIN   105 "tracks a packet that no stateless ACL allowed";
+        EARLY_UNTRACKABLE   105 "sends multicast and ND to the ACLs without tracking";
+        EARLY_IP            100 "sends a port's IP packets to the ACLs before load balancing";
+        EARLY_OTHER          95 "sends its other packets there, such as ARP";
+    }
+    "ls_in_pre_stateful, ls_in_lb_snat and ls_in_hairpin" {
+        HOST_REPLY          110 "turns the host's replies to load-balanced clients back";
+        HOST_KEEPS_SOURCE   110 "leaves the host's own source address as it is";
+        HAIRPIN_TO_ACLS     110 "sends a port's connection to itself through the ACLs";
+        HOST_SNAT           100 "replaces the source of clients beyond the host";
+    }
+    "ls_out_unsnat" {
+        HOST_UNSNAT         100 "restores the address of a client beyond the host";
+        SAVE_NETWORK         10 "saves the upper half of the IPv6 source, for reversed replies";
+    }
+    "ls_in_policed and ls_out_policed" {
+        HOST_TRACKED        125 "tracks those packets from the host that need a known reply";
+        FROM_HOST           120 "lets all other packets from the host skip the ACLs";
+        HAIRPIN_REPLY       115 "sends replies of a port to itself to the ACLs";
+        EXEMPT              110 "lets a port's packets to itself or its host skip the ACLs";
+        STATELESS_EARLY     105 "skips tracking, because an earlier stateless ACL allowed it";
+        POLICED             100 "sends the packets of a port with ACLs to them";
+    }
+    "ls_in_track and ls_out_track" {
+        UNTRACKABLE         110 "skips tracking for multicast and ND";
+        TRACKED_BEFORE      105 "skips tracking, because an earlier stage did it";
+        TRACK               100 "tracks all other IP packets";
+    }
+    "the stages with ACLs, in the step of the connection" {
+        OUTDATED          65535 "compares generations, and reverses a reply with an old one";
+        CT_INVALID        65535 "drops packets that connection tracking finds invalid";
+        CT_BLOCKED        65534 "drops replies of a connection that an ACL has since denied";
+        LOG_RELATED       65534 "logs and passes the replies of an ACL with `log-related`";
+        CT_REPLY          65533 "passes replies and ICMP errors of an allowed connection";
+        ACL_FRAGMENT      65532 "reassembles fragments, so that ACLs see their ports";
+        ACL_NEIGHBOURS    65531 "passes ND and multicast listener messages";
+        HAIRPIN_TIERS         4 "starts at the admin tier, for a port's packets to itself";
+        HOST_TIERS            3 "starts at the admin tier, for a port's packets to its host";
+        SENDER_TIERS          2 "starts with the `to-lport` ACLs that apply to the sender";
+        HOST_PASSES           2 "passes tracked packets from the host";
+        FIRST_TIER            1 "starts at tier 0";
+    }
+    "the stages with ACLs, in the step of a tier" {
+        HAIRPIN_SELECTED  65535 "allows a pod with a NetworkPolicy to reach itself";
+        HOST_TIER_END         1 "skips the namespaced tier and the default drop, towards the host";
+    }
+    "ls_in_stateful and ls_out_stateful" {
+        HAIRPIN_DENIED      220 "takes a denied packet of a port to itself back to ingress";
+        HAIRPIN_ALLOWED     210 "takes an allowed one to the ACLs of the other direction";
+        REVERSED            200 "restores the fields of a reversed reply";
+        STORE_DENIED        121 "like BLOCK, and stores the generation; up to 2 more by protocol";
+        BLOCK               120 "marks an established connection as denied";
+        DENIED              110 "drops any other denied packet";
+        UNKNOWN_REPLY       105 "passes a server's packet without committing its connection";
+        STORE_ALLOWED       101 "like COMMIT, and stores the generation; up to 2 more by protocol";
+        COMMIT              100 "commits an allowed connection";
+        COMMIT_LABEL         90 "commits it with the label of the ACL";
+    }
+    "ls_in_arp_rsp" {
+        HAIRPIN_RESUME      200 "returns a packet of a port to itself to load balancing";
+        ND_UNANSWERED       110 "passes a solicitation without a MAC to its target";
+        ANSWER_NETWORK      105 "answers a physical network, for a router on this node";
+        UNANSWERED          100 "passes requests from a physical network, or for the sender itself";
+        ND_COMPLETE          60 "completes an advertisement";
+        ANSWER               50 "answers for a port or a router";
+        ANSWER_DERIVED       40 "looks the target up among the derived ports";
+    }
+    "ls_in_l2_lkup" {
+        COPY_TO_LEARNERS     80 "copies ARP and ND to the nodes that learn neighbours";
+        MULTICAST            70 "floods multicast frames";
+        ROUTER_TO_ITSELF     60 "drops a router's frames to its own MAC";
+        KNOWN_MAC            50 "finds the port of a MAC";
+        DERIVED_MAC          30 "looks the MAC up among the derived ports";
+        UNKNOWN_MAC          10 "sends the rest to the ports with `unknown`";
+        ROUTED_NOWHERE        5 "drops a router's frames to a MAC that no port has";
+    }
+    "ls_out_check_port_sec" {
+        FROM_PEER           150 "delivers packets from a port's listed peers";
+        FROM_STRANGER       140 "drops all other IP packets to such a port";
+        TO_SECURED_MAC      130 "delivers to a MAC in port security, if the port may have others";
+        TO_FOREIGN_MAC      120 "drops frames to these other MACs";
+        TO_PORT             110 "delivers to the addresses in port security";
+        TO_GROUP            100 "delivers multicast and broadcast";
+        TO_DERIVED_GROUP     90 "checks multicast IP packets to a derived port's MAC";
+        TO_LINK_LOCAL        85 "checks a derived port's link-local destination";
+        TO_DERIVED           80 "checks any other destination of a derived port";
+    }
+
+    // Routers.
+    "lr_in_admission and lr_in_chk_pkt_len" {
+        LENGTH_BYPASS        55 "exempts packets from `gateway_mtu`";
+        LENGTH               50 "measures packets against `gateway_mtu`";
+        MASQUERADED           1 "skips the check for packets that return to the host";
+    }
+    "lr_in_ip_input" {
+        BAD_ADDRESS         100 "drops packets with an impossible source or destination";
+        TOO_LONG_IN          95 "reports the MTU of the ingress port";
+        TO_ROUTER            90 "finds packets to the router itself";
+        LINK_LOCAL           30 "drops link-local packets";
+    }
+    "lr_in_local" {
+        PING                 90 "answers a ping";
+        CLOSED_PORT          80 "rejects TCP and UDP";
+    }
+    "lr_in_unsnat" {
+        UNSNAT               90 "restores the destination of replies; 1 more from a gateway port";
+    }
+    "lr_in_dnat and lr_out_undnat" {
+        DNAT_EXEMPT         105 "leaves the addresses in `exempted_ext_ips` untranslated";
+        DNAT                100 "translates a destination, or restores it; 1 more for a variant";
+    }
+    "lr_in_ip_routing" {
+        UNTRANSLATED      65535 "rejects UDP to the router that no translation took";
+        ROUTE_TABLE        2000 "selects the route table of the ingress port";
+        LOCATION           1000 "forwards to a node; plus the prefix length, and above all routes";
+    }
+    "lr_in_ip_routing_ecmp" {
+        MASQUERADE          130 "masquerades the host's load-balanced packets back to the host";
+        BACK_TO_HOST        120 "sends other load-balanced packets back to the host";
+        HOST_LOOP           110 "drops all other packets from the host that would return to it";
+        CHOSEN_ROUTE        100 "applies the route that was chosen";
+        LIMITED_PORT         50 "continues with the length check of the egress port";
+    }
+    "lr_in_ip_ttl and lr_in_larger_pkts" {
+        EXPIRED             100 "reports an expired TTL";
+        TOO_LONG_OUT        100 "reports the MTU of the egress port";
+    }
+    "lr_in_arp_resolve" {
+        HOP_OF_PORT         100 "resolves a next hop that a port has";
+        HOP_OVERRIDE         60 "uses a configured MAC that overrides learned ones";
+        HOP_COMPUTED         50 "computes the MAC from the address, in a switched subnet";
+        HOP_ITSELF           21 "drops packets to the router's own address";
+        HOP_LEARNED          20 "looks the next hop up among the learned neighbours";
+        HOP_CONFIGURED       15 "uses any other configured MAC";
+    }
+    "lr_out_locate" {
+        ERROR_SOURCE        110 "sets the source of an error to a connected network";
+        ERROR_SOURCE_OTHER  108 "sets the source of any other error that leaves by a port";
+        TO_ROUTER_HERE      100 "finds packets to the router on the only node that answers";
+        EXPIRED_HERE         80 "reports an expired TTL on the destination's node";
+        LOCATE_PORT          50 "delivers to the port with the address";
+        LOCATE_DERIVED       40 "looks the address up among the derived ports";
+        LOCATE_NOTHING       10 "drops packets to an address that no port has";
+        ERROR_NO_SOURCE       5 "drops errors that got no source";
+    }
+    "lr_out_snat" {
+        KEEP_INCOMING         1 "commits a connection from outside that is not translated";
+    }
+
+    // Physical tables.
+    "classify" {
+        NESTED_PORT         150 "finds a nested port by its VLAN";
+        INGRESS_PORT        100 "finds the port or node that a packet comes from";
+    }
+    "tunnel_in" {
+        IDENTITY_IN         200 "takes the sender's identity out of the source MAC";
+        TUNNEL_LOOK_UP      100 "looks up an egress port that the sending node did not know";
+    }
+    "sender" {
+        KEEP_MAC            110 "keeps a source MAC that the receiver could not restore";
+        IDENTITY_SWITCHED   100 "puts the identity into the source MAC of a switched packet";
+        IDENTITY_ROUTED      90 "does the same for a routed packet";
+    }
+    "output, deliver and ls_in_pre_lb" {
+        LEARN_NOTHING       130 "ignores ARP and ND without a usable MAC";
+        LEARN               120 "learns a neighbour from ARP or ND";
+        FAR_PORT            120 "sends into the tunnel that an earlier flow chose";
+        EGRESS_BY_SENDER    110 "makes an exception to the next two, by the packet's origin";
+        EGRESS_BY_NETWORK   105 "reaches a port by the physical network instead of the tunnel";
+        EGRESS_PORT         100 "sends to a port or group";
+    }
+    "resolved" {
+        RESOLVED            110 "continues with a learned MAC";
+        ASSUMED             105 "continues with a configured MAC";
+        UNRESOLVED          100 "asks the controller for an ARP or ND request";
+    }
+    "fragments" {
+        HOLD_LATER          120 "holds the later fragments of the copy";
+        DROP_COPY           110 "drops the rest of the copy";
+        ORIGINAL            100 "keeps only the first fragment of the original";
+    }
+    "announce, copy, generation and too_long" {
+        ENTRY               100 "is the only kind of flow above the default";
+    }
+}
+
+const fn descends(priorities: &[u16]) -> bool {
+    match priorities {
+        [first, second, ..] => *first >= *second && descends(priorities.split_at(1).1),
+        _ => true,
+    }
+}
