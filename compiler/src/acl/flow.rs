@@ -32,15 +32,13 @@ use openflow_rs::{Action as OfAction, Field, Match};
 use weft_expr::{Action, Expr, Predicate, Symbol};
 
 use crate::acl::model::Acl;
-use crate::acl::row::{LAST_TIER, Side, after_sent, begin_tiers, next_tier};
+use crate::acl::step::{Step, Tier, jump};
 use crate::cell::{self, Reader};
 use crate::compilation::MAX_PARTS;
 use crate::logical_flow::{Datapath, NodeSet, Scope};
-use crate::pipeline::register::access::{
-    CONNECTION, DENIED, LABEL, SENT, STEP, UNTRACKED, is_tracked, is_untracked, needs_tracking,
-};
+use crate::pipeline::register::access::{LABEL, is_tracked, is_untracked, needs_tracking};
 use crate::pipeline::register::mode;
-use crate::pipeline::{DatapathKind, Stage, register};
+use crate::pipeline::{DatapathKind, Stage, priority};
 use crate::unit::defaults::shared;
 use crate::unit::draft::{Draft, physical_flow};
 use crate::unit::fragments::{self, Reassembly};
@@ -68,34 +66,37 @@ pub(crate) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
     reassemble(draft, &scope);
     reply::compile(draft, &scope);
     let mut add = draft.flows(datapath, &scope);
-    let own_host = Symbol::OriginHost.is(1);
-    let past = to(Stage::LsOutCheckPortSec);
-    add(Stage::LsOutPoliced, 120, own_host, past);
-    let next = || vec![Action::next()];
-    for stage in [Stage::LsInTrack, Stage::LsOutTrack] {
-        add(stage, 110, Symbol::EthMcast.is(1), next());
-        add(stage, 110, neighbours(), next());
-        let is_known = match stage {
-            Stage::LsInTrack => Expr::from(Predicate::CtTrk),
-            _ => is_tracked().is(1),
-        };
-        add(stage, 105, is_known & Predicate::Ip, next());
-        add(stage, 100, Predicate::Ip.into(), vec![Action::CtLb]);
-        add(stage, 0, Expr::True, next());
-    }
+    let (own_host, past) = (Symbol::OriginHost.is(1), to(Stage::LsOutCheckPortSec));
+    add(Stage::LsOutPoliced, priority::FROM_HOST, own_host, past);
+    track(&mut add, Stage::LsInTrack, Predicate::CtTrk.into());
+    track(&mut add, Stage::LsOutTrack, is_tracked().is(1));
     let stages = [
         (Stage::LsInAcl, Stage::LsInPreLb),
         (Stage::LsInAclAfterLb, Stage::LsInArpRsp),
         (Stage::LsOutAcl, Stage::LsOutCheckPortSec),
     ];
-    for (stage, on) in stages {
-        judge_connections(&mut add, stage, on);
+    for (stage, past) in stages {
+        check_connections(&mut add, stage, past);
         end_tiers(&mut add, stage, is_closed);
     }
-    skip_tracking(&mut add);
+    end_stateless_step(&mut add);
     hairpin::compile_common(&mut add);
-    keep_connections(&mut add, Stage::LsInStateful);
-    keep_connections(&mut add, Stage::LsOutStateful);
+    commit_connections(&mut add, Stage::LsInStateful);
+    commit_connections(&mut add, Stage::LsOutStateful);
+}
+
+fn track(add: &mut impl AddFlow, stage: Stage, is_tracked: Expr) {
+    let mut pass = |priority, matches| add(stage, priority, matches, vec![Action::next()]);
+    pass(priority::UNTRACKABLE, Symbol::EthMcast.is(1));
+    pass(priority::UNTRACKABLE, neighbours());
+    pass(priority::TRACKED_BEFORE, is_tracked & Predicate::Ip);
+    pass(priority::DEFAULT, Expr::True);
+    add(
+        stage,
+        priority::TRACK,
+        Predicate::Ip.into(),
+        vec![Action::CtLb],
+    );
 }
 
 /// Lets ACLs judge a datagram by its first fragment, unless its connection decides. Only the userspace datapath has tracked fragments.
@@ -107,9 +108,10 @@ fn reassemble(draft: &mut Draft, scope: &Scope) {
     ] {
         whole.compile(draft, scope);
         for ip in fragments::families() {
-            let matches =
-                in_step(whole.pending(ip), CONNECTION).masked(Field::CtState, TRACKED, TRACKED);
-            let flow = physical_flow(whole.stage().table(), 65_532, matches, whole.actions());
+            let pending = Step::Connection.limit(whole.pending(ip));
+            let matches = pending.masked(Field::CtState, TRACKED, TRACKED);
+            let table = whole.stage().table();
+            let flow = physical_flow(table, priority::ACL_FRAGMENT, matches, whole.actions());
             draft.physical(scope, flow);
         }
     }
@@ -117,87 +119,95 @@ fn reassemble(draft: &mut Draft, scope: &Scope) {
 
 /// Adds the flows that pass or drop a packet because of its connection, and those that lead from tier to tier. `on`: the stage where allowed packets of known
 /// connections continue.
-fn judge_connections(add: &mut impl FnMut(Stage, u16, Expr, Vec<Action>), stage: Stage, on: Stage) {
+fn check_connections(add: &mut impl AddFlow, stage: Stage, past: Stage) {
     let mut add = |priority, which: Expr, actions| {
-        add(stage, priority, STEP.is(CONNECTION) & which, actions);
+        add(stage, priority, Step::Connection.matches() & which, actions);
     };
-    let answer = || Symbol::CtEst.is(1) & Symbol::CtRpl.is(1);
-    let is_open = || Symbol::CtBlocked.is(0);
-    add(65_535, Symbol::CtInv.is(1), vec![Action::Drop]);
-    let ended = answer() & Symbol::CtBlocked.is(1);
-    add(65_534, ended, vec![Action::Drop]);
-    add(65_533, answer() & is_open(), to(on));
-    // ICMP errors about a connection.
-    add(65_533, Symbol::CtRel.is(1) & is_open(), to(on));
-    add(65_531, neighbours(), to(on));
+    let reply = || Symbol::CtEst.is(1) & Symbol::CtRpl.is(1);
+    let is_allowed = || Symbol::CtBlocked.is(0);
+    let drop = || vec![Action::Drop];
+    add(priority::CT_INVALID, Symbol::CtInv.is(1), drop());
+    add(
+        priority::CT_BLOCKED,
+        reply() & Symbol::CtBlocked.is(1),
+        drop(),
+    );
+    add(priority::CT_REPLY, reply() & is_allowed(), to(past));
+    let icmp_error = Symbol::CtRel.is(1);
+    add(priority::CT_REPLY, icmp_error & is_allowed(), to(past));
+    add(priority::ACL_NEIGHBOURS, neighbours(), to(past));
     if stage == Stage::LsOutAcl {
         // Packets of the host get here only if ACLs apply to the port's packets to that address, so
         // that replies have to be known. No later generation may deny the connection.
         let pass = vec![mode::set(0), Action::next()];
-        add(2, Symbol::OriginHost.is(1), pass);
+        add(priority::HOST_PASSES, Symbol::OriginHost.is(1), pass);
     }
-    add(1, Expr::True, begin_tiers(stage));
+    let first = Step::FIRST_TIER.enter(stage);
+    add(priority::FIRST_TIER, Expr::True, first);
 }
 
 /// Adds the flows for packets that no ACL of a tier applies to.
-fn end_tiers(add: &mut impl FnMut(Stage, u16, Expr, Vec<Action>), stage: Stage, is_closed: bool) {
-    for tier in 0..=LAST_TIER {
-        let actions = match tier {
-            // Later ACLs may still allow the packet.
-            LAST_TIER if is_closed && stage != Stage::LsInAcl => {
-                vec![STEP.set(DENIED), Action::next()]
+fn end_tiers(add: &mut impl AddFlow, stage: Stage, is_closed: bool) {
+    let has_sender_tiers = stage == Stage::LsInAclAfterLb;
+    let sender_tiers = Tier::all().filter(|_| has_sender_tiers);
+    for step in Tier::all()
+        .map(Step::Tier)
+        .chain(sender_tiers.map(Step::SenderTier))
+    {
+        let actions = match step.next_tier() {
+            Some(next) => next.enter(stage),
+            // Before load balancing nothing is dropped by default: a later ACL may allow it.
+            None if is_closed && stage != Stage::LsInAcl => {
+                vec![Step::Denied.set(), Action::next()]
             }
-            LAST_TIER => vec![Action::next()],
-            _ => next_tier(stage, tier),
+            None => vec![Action::next()],
         };
-        add(stage, 0, is_in_tier(tier), actions);
-        if stage == Side::Sent.stage() {
-            let sent = STEP.is(SENT.saturating_add(tier));
-            add(stage, 0, sent, after_sent(tier));
-        }
+        add(stage, priority::DEFAULT, step.matches(), actions);
     }
 }
 
 /// Adds the flows for packets that `allow-stateless` applies to, and for those that were asked about it in vain.
-fn skip_tracking(add: &mut impl FnMut(Stage, u16, Expr, Vec<Action>)) {
-    let asked = || STEP.is(UNTRACKED);
-    let track = |stage| {
-        let track = [STEP.set(CONNECTION)].into_iter();
-        track.chain(to(stage)).collect()
-    };
-    add(Stage::LsInAclAfterLb, 0, asked(), track(Stage::LsInTrack));
-    add(Stage::LsOutAcl, 0, asked(), track(Stage::LsOutTrack));
-    let again = std::iter::once(needs_tracking().set(1)).chain(to(Stage::LsInPreAcl));
-    add(Stage::LsInAcl, 0, asked(), again.collect());
-    let in_vain = needs_tracking().is(1) & Predicate::Ip;
-    let track = vec![STEP.set(CONNECTION), Action::CtNext];
-    add(Stage::LsInPreAcl, 105, in_vain, track);
-    let mut judge = vec![LABEL.set(0), STEP.set(CONNECTION + 1)];
-    judge.extend(to(Stage::LsInAclAfterLb));
-    add(Stage::LsInPoliced, 105, is_untracked().is(1), judge);
+fn end_stateless_step(add: &mut impl AddFlow) {
+    let mut unmatched =
+        |stage, actions| add(stage, priority::DEFAULT, Step::Stateless.matches(), actions);
+    let track = |stage| Step::Connection.enter(stage);
+    unmatched(Stage::LsInAclAfterLb, track(Stage::LsInTrack));
+    unmatched(Stage::LsOutAcl, track(Stage::LsOutTrack));
+    // Before load balancing, ls_in_pre_acl tracks connections.
+    let stage = Stage::LsInPreAcl;
+    unmatched(Stage::LsInAcl, vec![needs_tracking().set(1), jump(stage)]);
+    let returned = needs_tracking().is(1) & Predicate::Ip;
+    let track = vec![Step::Connection.set(), Action::CtNext];
+    add(stage, priority::EARLY_TRACK_AGAIN, returned, track);
+    // A packet that was allowed there without tracking stays untracked after load balancing.
+    let (stage, allowed) = (Stage::LsInPoliced, is_untracked().is(1));
+    let mut evaluate = vec![LABEL.set(0)];
+    evaluate.extend(Step::FIRST_TIER.enter(Stage::LsInAclAfterLb));
+    add(stage, priority::STATELESS_EARLY, allowed, evaluate);
 }
 
-fn keep_connections(add: &mut impl FnMut(Stage, u16, Expr, Vec<Action>), stage: Stage) {
-    let denied = || STEP.is(DENIED);
+fn commit_connections(add: &mut impl AddFlow, stage: Stage) {
+    let denied = || Step::Denied.matches();
     let commit = |is_blocked, label| Action::CtCommit { is_blocked, label };
     let allow = |label| vec![commit(false, label), Action::next()];
     let mut add = |priority, matches, actions| add(stage, priority, matches, actions);
     let established = Symbol::CtEst.is(1) & Symbol::CtBlocked.is(0);
-    add(120, denied() & established, vec![commit(true, None)]);
-    add(110, denied(), vec![Action::Drop]);
-    add(105, unknown_answer(), vec![Action::next()]);
-    let revived = || Symbol::CtEst.is(1) & Symbol::CtBlocked.is(1);
-    let without_label = || LABEL.is(0);
-    for which in [Symbol::CtNew.is(1), revived()] {
-        add(100, which.clone() & without_label(), allow(None));
-        add(90, which, allow(Some(LABEL.whole())));
+    let block = vec![commit(true, None)];
+    add(priority::BLOCK, denied() & established, block);
+    add(priority::DENIED, denied(), vec![Action::Drop]);
+    let next = || vec![Action::next()];
+    add(priority::UNKNOWN_REPLY, unknown_reply(), next());
+    let allowed_again = Symbol::CtEst.is(1) & Symbol::CtBlocked.is(1);
+    for which in [Symbol::CtNew.is(1), allowed_again] {
+        add(priority::COMMIT, which.clone() & LABEL.is(0), allow(None));
+        add(priority::COMMIT_LABEL, which, allow(Some(LABEL.whole())));
     }
-    add(0, Expr::True, vec![Action::next()]);
+    add(priority::DEFAULT, Expr::True, next());
 }
 
 /// TCP packets from the server of a connection that began before it was tracked. If one of them were committed, ACLs would take the client's packets for
 /// answers. Only the ports distinguish the two ends: clients have one from 32768 on.
-fn unknown_answer() -> Expr {
+fn unknown_reply() -> Expr {
     let without_syn = Symbol::TcpFlags.bit(1).is(0);
     Symbol::CtNew.is(1) & without_syn & Symbol::TcpSrc.bit(15).is(0) & Symbol::TcpDst.bit(15).is(1)
 }
@@ -216,16 +226,11 @@ fn neighbours() -> Expr {
 
 /// Actions that prepare a packet for a stage with ACLs. `modes`: bits of [`mode`].
 fn begin(modes: u32) -> Vec<Action> {
-    vec![LABEL.set(0), mode::set(modes), STEP.set(CONNECTION)]
+    vec![LABEL.set(0), mode::set(modes), Step::Connection.set()]
 }
 
 fn to(stage: Stage) -> Vec<Action> {
-    vec![Action::next_stage(stage.pipeline(), stage.number())]
-}
-
-/// A match for packets that the ACLs of a tier are asked about.
-fn is_in_tier(tier: u8) -> Expr {
-    STEP.is(tier.saturating_add(1))
+    vec![jump(stage)]
 }
 
 /// The nodes that need the flows of an ACL.
@@ -235,11 +240,6 @@ pub(crate) fn scope(acl: &Acl) -> Scope {
         nodes: NodeSet::Grouped { groups, switches },
         except: None,
     }
-}
-
-/// A match of a step.
-fn in_step(matches: Match, step: u8) -> Match {
-    matches.exact(STEP_FIELD, step)
 }
 
 /// Adds parts of conjunctive matches. A flow has a maximum size, so these may be several flows with one match; each node combines them.
@@ -256,7 +256,10 @@ fn add_parts(
     }
 }
 
-/// The register of [`STEP`].
-const STEP_FIELD: Field = Field::Reg(register::STEP);
+/// A function that adds a logical flow: stage, priority, match and actions.
+trait AddFlow: FnMut(Stage, u16, Expr, Vec<Action>) {}
+
+impl<F: FnMut(Stage, u16, Expr, Vec<Action>)> AddFlow for F {}
+
 /// The bit of `ct_state` for a tracked packet.
 const TRACKED: u32 = 1 << 5;

@@ -17,8 +17,8 @@ use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::{Action, Expr, Field, Masked, Symbol};
 
+use crate::acl::step::{Step, Tier};
 use crate::pipeline::Stage;
-use crate::pipeline::register::access::UNTRACKED;
 
 /// An access control rule.
 #[derive(Clone, PartialEq, Debug)]
@@ -26,7 +26,7 @@ pub(crate) struct Acl {
     pub(crate) name: String,
     /// The switches and groups that list it.
     pub(crate) owners: Vec<PortSet>,
-    pub(crate) tier: u8,
+    pub(crate) tier: Tier,
     /// True if it is a rule of a Kubernetes policy, and not one that a user wrote.
     pub(crate) is_of_policy: bool,
     /// True if it may recognize senders by identity.
@@ -69,7 +69,7 @@ pub(crate) type Residence = Option<(Arc<str>, bool)>;
 pub(crate) struct Case {
     pub(crate) stage: Stage,
     /// The step in which its tier is asked.
-    pub(crate) step: u8,
+    pub(crate) step: Step,
     pub(crate) residence: Residence,
     pub(crate) matches: Expr,
     /// What happens to packets that it applies to.
@@ -82,7 +82,7 @@ pub(crate) struct Term {
     pub(crate) identity: Uuid,
     pub(crate) stage: Stage,
     /// The step of the stage in which it is asked: see [`access::STEP`](crate::pipeline::register::access::STEP).
-    pub(crate) step: u8,
+    pub(crate) step: Step,
     /// What happens to packets that it applies to.
     pub(crate) verdict: Vec<Action>,
     pub(crate) residence: Residence,
@@ -105,10 +105,10 @@ pub(crate) enum Rest {
 impl Rest {
     /// The conditions in a step. Either all fragments of a datagram skip connection tracking or none, so a test that only the first one can pass
     /// excludes fragments there.
-    pub(crate) fn in_step(&self, step: u8) -> Rest {
+    pub(crate) fn in_step(&self, step: Step) -> Rest {
         let mut rest = self.clone();
         match &mut rest {
-            _ if step != UNTRACKED => {}
+            _ if step != Step::Stateless => {}
             Rest::Plain(fields) => exclude_first_fragments(fields),
             Rest::Clauses(clauses) => {
                 for alternative in clauses.iter_mut().flatten() {

@@ -21,16 +21,16 @@ use weft_expr::{Action, Expr, Operand, PortOperand, PortSymbol, Relation, Symbol
 use weft_schema::{keys, nb};
 
 use crate::acl::model::{Acl, AddressSet, Case, PortSet, Residence, Rest, Term};
+use crate::acl::step::{Step, Tier};
 use crate::cell::{self, Contribution, Reader};
 use crate::compilation::unit::Unit;
 use crate::diagnostic::Diagnostic;
 use crate::pipeline::Stage;
 use terms::{NewTerm, terms};
-use verdict::priority;
+use verdict::{Side, priority};
 
 pub(crate) use groups::{grouped_port, is_placed, set_member};
 pub(crate) use terms::family;
-pub(crate) use verdict::{LAST_TIER, Side, after_sent, begin_tiers, next_tier};
 
 /// Requires the flows of all ports of a switch.
 pub(crate) fn policed_switch(reader: &mut Reader<'_>, switch: Uuid) {
@@ -78,12 +78,12 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_cases: bool) -> Option<Arc<Ac
             false => Vec::new(),
         }
     });
-    let tier = u8::try_from(row.tier).unwrap_or(0).min(LAST_TIER);
+    let tier = Tier::of_row(row.tier);
     let mut read = Acl {
         name: row.name.clone().unwrap_or_default(),
         owners,
         tier,
-        is_of_policy: tier > 0 && row.external_ids.contains_key(keys::POLICY),
+        is_of_policy: tier != Tier::FIRST && row.external_ids.contains_key(keys::POLICY),
         trusts_identities: false,
         priority: priority(row.priority, denies),
         cases: Vec::new(),
@@ -104,8 +104,8 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_cases: bool) -> Option<Arc<Ac
             verdict: verdict.clone(),
         }));
         for term in part.terms {
-            let placed = |(step, verdict): &(u8, Vec<Action>)| Term {
-                identity: Uuid::new_v5(&acl, format!("{step} {number}").as_bytes()),
+            let placed = |(step, verdict): &(Step, Vec<Action>)| Term {
+                identity: Uuid::new_v5(&acl, format!("{} {number}", step.number()).as_bytes()),
                 stage,
                 step: *step,
                 verdict: verdict.clone(),

@@ -23,6 +23,7 @@ const LAYERS: &[(&str, &[&str])] = &[
 const MODELS: &[&str] = &[
     "model",
     "acl::model",
+    "acl::step",
     "balancer::model",
     "identity::model",
     "nat::model",

@@ -15,48 +15,41 @@
 use std::sync::Arc;
 
 use weft_expr::{Action, Expr, Symbol, inport, outport};
-use weft_schema::tier::{ADMIN, BASELINE, NAMESPACED};
 
-use super::{begin, is_in_tier, to};
+use super::{AddFlow, begin, to};
 use crate::acl::model::{Acl, Term};
-use crate::acl::row::next_tier;
+use crate::acl::step::{Step, Tier};
 use crate::model::SwitchPort;
-use crate::pipeline::Stage;
-use crate::pipeline::register::access::{CONNECTION, DENIED, STEP};
 use crate::pipeline::register::{balancing, mode};
+use crate::pipeline::{Stage, priority};
 use crate::unit::location::{destined_to, sent_from};
 
 /// Adds the flows that lead from stage to stage. All ports of a node share them.
-pub(super) fn compile_common(add: &mut impl FnMut(Stage, u16, Expr, Vec<Action>)) {
-    let first_tier = |stage| next_tier(stage, ADMIN - 1);
-    let stage = Stage::LsOutAcl;
-    add(
-        stage,
-        4,
-        STEP.is(CONNECTION) & is_hairpin(1),
-        first_tier(stage),
-    );
-    let stage = Stage::LsOutStateful;
-    let denied = STEP.is(DENIED) & is_hairpin(1);
-    add(stage, 220, denied, to(Stage::LsInStateful));
-    add(stage, 210, is_hairpin(1), first_tier(Stage::LsInAclAfterLb));
-    add(
-        Stage::LsInArpRsp,
-        200,
-        is_hairpin(1),
-        to(Stage::LsInHairpin),
-    );
+pub(super) fn compile_common(add: &mut impl AddFlow) {
+    let mut add = |stage, priority, which: Expr, actions| {
+        add(stage, priority, which & is_hairpin(1), actions)
+    };
+    let admin_tier = |stage| Step::Tier(Tier::ADMIN).enter(stage);
+    let (stage, begun) = (Stage::LsOutAcl, Step::Connection.matches());
+    add(stage, priority::HAIRPIN_TIERS, begun, admin_tier(stage));
+    let (stage, denied) = (Stage::LsOutStateful, Step::Denied.matches());
+    let drop = to(Stage::LsInStateful);
+    add(stage, priority::HAIRPIN_DENIED, denied, drop);
+    let as_sender = admin_tier(Stage::LsInAclAfterLb);
+    add(stage, priority::HAIRPIN_ALLOWED, Expr::True, as_sender);
+    let (stage, resume) = (Stage::LsInArpRsp, to(Stage::LsInHairpin));
+    add(stage, priority::HAIRPIN_RESUME, Expr::True, resume);
 }
 
 /// Adds the flows of a port. `modes`: the bits of [`mode`] that all its packets have.
 pub(super) fn compile_port(
-    add: &mut impl FnMut(Stage, u16, Expr, Vec<Action>),
+    add: &mut impl AddFlow,
     port: &SwitchPort,
     parts: &[(Arc<Acl>, Term)],
     modes: u32,
 ) {
     let mut acls = parts.iter().map(|(acl, _)| acl);
-    if !acls.any(|acl| acl.is_of_policy && [ADMIN, BASELINE].contains(&acl.tier)) {
+    if !acls.any(|acl| acl.is_of_policy && acl.tier.is_of_administrators()) {
         return;
     }
     let from = || inport(Arc::clone(&port.name));
@@ -65,21 +58,19 @@ pub(super) fn compile_port(
         let to_itself = sent_from(ip.into()) & destined_to(ip.into());
         let is_new = balancing::is_balanced().is(1) & is_hairpin(0);
         let actions = [vec![Action::turn_back()], begin(), to(Stage::LsOutAcl)].concat();
-        add(
-            Stage::LsInHairpin,
-            110,
-            from() & is_new & to_itself,
-            actions,
-        );
+        let (stage, matches) = (Stage::LsInHairpin, from() & is_new & to_itself);
+        add(stage, priority::HAIRPIN_TO_ACLS, matches, actions);
     }
     let reply = from() & outport(Arc::clone(&port.name)) & Symbol::CtRpl.is(1);
     let actions = [begin(), vec![Action::next()]].concat();
-    add(Stage::LsOutPoliced, 115, reply, actions);
+    add(Stage::LsOutPoliced, priority::HAIRPIN_REPLY, reply, actions);
+    let namespaced = Step::Tier(Tier::NAMESPACED);
     for stage in [Stage::LsInAclAfterLb, Stage::LsOutAcl] {
         let mut terms = parts.iter().map(|(_, term)| term);
-        if terms.any(|term| term.stage == stage && term.step == NAMESPACED + 1) {
-            let matches = from() & is_in_tier(NAMESPACED) & is_hairpin(1);
-            add(stage, u16::MAX, matches, vec![Action::next()]);
+        if terms.any(|term| term.stage == stage && term.step == namespaced) {
+            let matches = from() & namespaced.matches() & is_hairpin(1);
+            let allow = vec![Action::next()];
+            add(stage, priority::HAIRPIN_SELECTED, matches, allow);
         }
     }
 }

@@ -14,21 +14,18 @@ use uuid::Uuid;
 use weft_expr::{Action, Expr, Pipeline, Predicate, Symbol, inport, outport};
 use weft_schema::internal::MESH_PROBES;
 use weft_schema::service::{FORWARDED, PROBES};
-use weft_schema::tier::{ADMIN, BASELINE};
 
-use super::{add_parts, begin, hairpin, in_step, neighbours, to};
+use super::{AddFlow, add_parts, begin, hairpin, neighbours, to};
 use crate::acl::model::{Acl, PortSet, Rest, Term};
-use crate::acl::row::next_tier;
+use crate::acl::step::{Step, Tier};
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::lowering::condition;
 use crate::model::SwitchPort;
 use crate::node::NodeName;
-use crate::pipeline::register::access::{
-    CONNECTION, DENIED, EARLY_LABEL, LABEL, SENT, STEP, UNTRACKED,
-};
+use crate::pipeline::register::access::{EARLY_LABEL, LABEL};
 use crate::pipeline::register::mode;
-use crate::pipeline::{Stage, register};
+use crate::pipeline::{Stage, priority, register};
 use crate::topology::residence::node_of;
 use crate::unit::draft::{Draft, datapath_key, from_port, physical_flow, port_key};
 use crate::unit::fragments::{self, Reassembly};
@@ -60,7 +57,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     };
     let mut clauses: BTreeMap<(Stage, u16, Match), Vec<OfAction>> = BTreeMap::new();
     for (acl, term) in parts {
-        let mut own = in_step(Match::new(), term.step).exact(Field::Metadata, datapath.get());
+        let on_switch = Match::new().exact(Field::Metadata, datapath.get());
+        let mut own = term.step.limit(on_switch);
         own = match term.stage.pipeline() {
             Pipeline::Ingress => own.exact(Field::Reg(register::INPORT), key.get()),
             Pipeline::Egress => own.exact(Field::Reg(register::OUTPORT), key.get()),
@@ -112,9 +110,9 @@ fn enter(
     let mut add = draft.flows(datapath, here);
     let is_stateless = |stage| {
         let mut parts = parts.iter();
-        parts.any(|(_, term)| term.stage == stage && term.step == UNTRACKED)
+        parts.any(|(_, term)| term.stage == stage && term.step == Step::Stateless)
     };
-    let is_judged_early = parts.iter().any(|(_, term)| term.stage == Stage::LsInAcl);
+    let has_early_acls = parts.iter().any(|(_, term)| term.stage == Stage::LsInAcl);
     let stores = !parts.is_empty() && parts.iter().all(|(acl, _)| acl.is_of_policy);
     let modes = if stores { mode::STORES } else { 0 };
     hairpin::compile_port(&mut add, port, parts, modes);
@@ -125,11 +123,12 @@ fn enter(
             source: Symbol::Ip6Src.bits(64, 127),
         };
         let actions = vec![keep, Action::next()];
-        add(Stage::LsOutUnsnat, 10, to_it() & Predicate::Ip6, actions);
+        let matches = to_it() & Predicate::Ip6;
+        add(Stage::LsOutUnsnat, priority::SAVE_NETWORK, matches, actions);
     }
     let enter = |stage| {
         let mut actions = vec![match stage {
-            Stage::LsInAclAfterLb if is_judged_early => Action::Move {
+            Stage::LsInAclAfterLb if has_early_acls => Action::Move {
                 destination: LABEL.whole(),
                 source: EARLY_LABEL.whole(),
             },
@@ -137,80 +136,79 @@ fn enter(
         }];
         actions.push(mode::set(modes));
         match is_stateless(stage) {
-            true => {
-                actions.push(STEP.set(UNTRACKED));
-                actions.extend(to(stage));
-            }
-            false => actions.extend([STEP.set(CONNECTION), Action::next()]),
+            true => actions.extend(Step::Stateless.enter(stage)),
+            false => actions.extend([Step::Connection.set(), Action::next()]),
         }
         actions
     };
-    add(
-        Stage::LsInPoliced,
-        100,
-        from(),
-        enter(Stage::LsInAclAfterLb),
-    );
-    add(Stage::LsOutPoliced, 100, to_it(), enter(Stage::LsOutAcl));
-    let past = to(Stage::LsOutCheckPortSec);
-    add(Stage::LsOutPoliced, 110, to_it() & from(), past);
+    let (sending, receiving) = (Stage::LsInPoliced, Stage::LsOutPoliced);
     let stage = Stage::LsInAclAfterLb;
-    let is_asked_first = |(_, term): &(Arc<Acl>, Term)| (SENT..DENIED).contains(&term.step);
-    if parts.iter().any(is_asked_first) {
-        let begin = [STEP.set(SENT)].into_iter().chain(to(stage)).collect();
-        add(stage, 2, STEP.is(CONNECTION) & from(), begin);
-    }
-    let of_administrators = |(_, term): &(Arc<Acl>, Term)| {
-        term.stage == stage && [ADMIN + 1, BASELINE + 1].contains(&term.step)
+    add(sending, priority::POLICED, from(), enter(stage));
+    add(
+        receiving,
+        priority::POLICED,
+        to_it(),
+        enter(Stage::LsOutAcl),
+    );
+    let past = to(Stage::LsOutCheckPortSec);
+    add(receiving, priority::EXEMPT, to_it() & from(), past);
+    let steps = || {
+        parts
+            .iter()
+            .filter(|it| it.1.stage == stage)
+            .map(|it| it.1.step)
     };
-    let is_host_judged = parts.iter().any(of_administrators);
+    if steps().any(|step| matches!(step, Step::SenderTier(_))) {
+        let begun = Step::Connection.matches() & from();
+        let first = Step::SenderTier(Tier::FIRST).enter(stage);
+        add(stage, priority::SENDER_TIERS, begun, first);
+    }
+    let is_host_policed =
+        steps().any(|step| matches!(step, Step::Tier(it) if it.is_of_administrators()));
+    let [admin, baseline] = [Tier::ADMIN, Tier::BASELINE].map(Step::Tier);
     for host in hosts.iter().copied() {
         let to_host = || from() & destined_to(host.into());
-        if !is_host_judged {
-            add(Stage::LsInPoliced, 110, to_host(), to(Stage::LsInArpRsp));
+        if !is_host_policed {
+            add(sending, priority::EXEMPT, to_host(), to(Stage::LsInArpRsp));
             continue;
         }
-        let steps = [
-            (3, CONNECTION, next_tier(stage, ADMIN - 1)),
-            (1, ADMIN + 1, next_tier(stage, BASELINE - 1)),
-            (1, BASELINE + 1, vec![Action::next()]),
-        ];
-        for (priority, step, actions) in steps {
-            add(stage, priority, STEP.is(step) & to_host(), actions);
+        // Only the two tiers of administrators are evaluated. If neither decides, the packet passes.
+        for (priority, step, actions) in [
+            (priority::HOST_TIERS, Step::Connection, admin.enter(stage)),
+            (priority::HOST_TIER_END, admin, baseline.enter(stage)),
+            (priority::HOST_TIER_END, baseline, vec![Action::next()]),
+        ] {
+            add(stage, priority, step.matches() & to_host(), actions);
         }
     }
     if !hosts.is_empty() {
         // Only replies may go to the addresses of mesh probes, so these probes are tracked.
-        let tracked = match is_host_judged {
+        let tracked = match is_host_policed {
             true => Expr::True,
             false => Expr::any(MESH_PROBES.map(|it| sent_from(it.into()))),
         };
         let of_host = to_it() & Symbol::OriginHost.is(1) & tracked;
         let track = [begin(modes), vec![Action::next()]].concat();
-        add(Stage::LsOutPoliced, 125, of_host, track);
+        add(receiving, priority::HOST_TRACKED, of_host, track);
     }
-    if is_judged_early {
+    if has_early_acls {
         enter_early(&mut add, &from(), is_stateless(Stage::LsInAcl));
     }
 }
 
 /// Adds the flows by which packets of a port enter the stage of ACLs before load balancing.
-fn enter_early(
-    add: &mut impl FnMut(Stage, u16, Expr, Vec<Action>),
-    from: &Expr,
-    is_stateless: bool,
-) {
+fn enter_early(add: &mut impl AddFlow, from: &Expr, is_stateless: bool) {
+    let mut add = |priority, matches, actions| add(Stage::LsInPreAcl, priority, matches, actions);
     let begin = match is_stateless {
-        true => vec![EARLY_LABEL.set(0), STEP.set(UNTRACKED), Action::next()],
-        false => vec![EARLY_LABEL.set(0), STEP.set(CONNECTION), Action::CtNext],
+        true => vec![EARLY_LABEL.set(0), Step::Stateless.set(), Action::next()],
+        false => vec![EARLY_LABEL.set(0), Step::Connection.set(), Action::CtNext],
     };
-    add(Stage::LsInPreAcl, 100, from.clone() & Predicate::Ip, begin);
+    add(priority::EARLY_IP, from.clone() & Predicate::Ip, begin);
     // Connection tracking considers these messages invalid.
-    let untracked = Symbol::EthMcast.is(1) | neighbours();
-    let judge = || vec![STEP.set(CONNECTION), Action::next()];
-    add(Stage::LsInPreAcl, 105, from.clone() & untracked, judge());
-    // ARP and everything else that has no connections.
-    add(Stage::LsInPreAcl, 95, from.clone(), judge());
+    let untrackable = from.clone() & (Symbol::EthMcast.is(1) | neighbours());
+    let untracked = || vec![Step::Connection.set(), Action::next()];
+    add(priority::EARLY_UNTRACKABLE, untrackable, untracked());
+    add(priority::EARLY_OTHER, from.clone(), untracked());
 }
 
 /// The ACLs that are about a port, with the terms that are.
@@ -307,7 +305,8 @@ pub(crate) fn mark_host(
         for address in &addresses {
             let pending = whole.pending(fragments::from(*address));
             let matches = pending.iter().chain(from_host.iter()).copied().collect();
-            let flow = physical_flow(whole.stage().table(), 120, matches, whole.actions());
+            let table = whole.stage().table();
+            let flow = physical_flow(table, priority::HOST_FRAGMENT, matches, whole.actions());
             draft.physical(&here, flow);
         }
     }
@@ -316,12 +315,13 @@ pub(crate) fn mark_host(
     let forwarded = ports.map(|port| port.at_least(FORWARDED));
     for forwarded in forwarded.into_iter().chain([Symbol::UdpSrc.is(PROBES)]) {
         let forwarded = inport(Arc::clone(&host.name)) & forwarded;
-        add(Stage::LsInPreAcl, 115, forwarded, to(Stage::LsInPreLb));
+        let past = to(Stage::LsInPreLb);
+        add(Stage::LsInPreAcl, priority::HOST_FORWARDED, forwarded, past);
     }
     for address in addresses.into_iter().chain(MESH_PROBES) {
         let from = inport(Arc::clone(&host.name)) & sent_from(address.into());
         let mut actions = vec![Symbol::OriginHost.set(1)];
         actions.extend(to(Stage::LsInPreLb));
-        add(Stage::LsInPreAcl, 110, from, actions);
+        add(Stage::LsInPreAcl, priority::HOST_OWN, from, actions);
     }
 }

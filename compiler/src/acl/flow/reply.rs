@@ -26,12 +26,13 @@
 
 use openflow_rs::{Action as OfAction, Ct, Field, Match, Subfield};
 
-use super::{TRACKED, in_step};
+use super::TRACKED;
+use crate::acl::step::{Step, Tier};
 use crate::logical_flow::Scope;
 use crate::lowering::{port_zone, resubmit};
-use crate::pipeline::register::access::{CONNECTION, DENIED};
+
 use crate::pipeline::register::{self, BLOCKED, NATTED, generation, mode};
-use crate::pipeline::{Stage, TableId, table};
+use crate::pipeline::{Stage, TableId, priority, table};
 use crate::punt::packet::{IP4, IP6};
 use crate::unit::draft::{Draft, physical_flow};
 
@@ -46,12 +47,8 @@ pub(super) fn compile(draft: &mut Draft, scope: &Scope) {
     ] {
         find_outdated(&mut add, acls);
         let reversed = in_mode(Match::new(), mode::REVERSED, 0);
-        add(
-            stateful.table(),
-            200,
-            reversed,
-            vec![resubmit(table::RESTORE)],
-        );
+        let restore = vec![resubmit(table::RESTORE)];
+        add(stateful.table(), priority::REVERSED, reversed, restore);
         for headers in Headers::all() {
             store(&mut add, stateful, &headers);
         }
@@ -64,7 +61,7 @@ pub(super) fn compile(draft: &mut Draft, scope: &Scope) {
 
 /// Compares the generation of each connection, and sends outdated replies to [`table::REVERSE`].
 fn find_outdated(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), stage: Stage) {
-    let begin = || in_step(Match::new(), CONNECTION);
+    let begin = || Step::Connection.limit(Match::new());
     let valid = begin().masked(Field::CtState, TRACKED, TRACKED | INVALID);
     let compare = vec![
         set_mode(mode::COMPARED, 0),
@@ -72,7 +69,7 @@ fn find_outdated(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), stage
         resubmit(stage.table()),
     ];
     let pending = in_mode(valid, mode::STORES, mode::COMPARED);
-    add(stage.table(), u16::MAX, pending, compare);
+    add(stage.table(), priority::OUTDATED, pending, compare);
     for family in [IP4, IP6] {
         // In the userspace datapath, later fragments have no ports.
         let reply = outdated(begin().exact(Field::EthType, family))
@@ -87,7 +84,7 @@ fn find_outdated(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), stage
             set_mode(mode::REVERSED | at_client, 0),
             resubmit(table::REVERSE),
         ];
-        add(stage.table(), u16::MAX, reply, actions);
+        add(stage.table(), priority::OUTDATED, reply, actions);
     }
 }
 
@@ -101,8 +98,7 @@ fn reverse(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), headers: &H
             actions.extend(pair.map(OfAction::Push));
             actions.extend(pair.map(OfAction::Pop));
         }
-        let first_tier = weft_schema::tier::ADMIN + 1;
-        actions.push(OfAction::set(super::STEP_FIELD, first_tier));
+        actions.push(Step::Tier(Tier::ADMIN).load());
         actions
     };
     let from_label = |(field, label)| OfAction::copy(label, field);
@@ -178,22 +174,18 @@ fn store(
         let label = of_client(&mut headers.endpoint());
         case(headers.rank() + 1, balanced, 0, label);
     }
-    let on = stage.following().unwrap_or(stage).table();
+    let (own, on) = (stage.table(), stage.following().unwrap_or(stage).table());
     for (rank, matches, label) in cases {
         let allow = vec![commit(0, &label), resubmit(on)];
-        add(stage.table(), 101 + rank, matches.clone(), allow);
+        add(own, priority::STORE_ALLOWED + rank, matches.clone(), allow);
         let state = matches
             .get(Field::CtState)
             .map_or((0, 0), |it| (it.value, it.mask));
         let established = u128::from(ESTABLISHED);
-        let denied = in_step(matches, DENIED);
+        let denied = Step::Denied.limit(matches);
         let denied = denied.masked(Field::CtState, state.0 | established, state.1 | established);
-        add(
-            stage.table(),
-            121 + rank,
-            denied,
-            vec![commit(BLOCKED, &label)],
-        );
+        let block = vec![commit(BLOCKED, &label)];
+        add(own, priority::STORE_DENIED + rank, denied, block);
     }
 }
 

@@ -12,11 +12,11 @@ use weft_schema::keys;
 use super::{scope, to};
 use crate::acl::model::{Acl, PortSet, Rest};
 use crate::acl::row::switches_of;
+use crate::acl::step::Step;
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner, Scope};
 use crate::lowering::condition;
-use crate::pipeline::register::access::{CONNECTION, STEP};
-use crate::pipeline::{DatapathKind, Stage};
+use crate::pipeline::{DatapathKind, Stage, priority};
 use crate::topology::residence::node_of;
 use crate::unit::draft::{Draft, physical_flow};
 
@@ -71,7 +71,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     }
 }
 
-/// Logs answers and errors of the connections that a rule with `log-related` has allowed. Their label identifies the rule.
+/// Logs replys and errors of the connections that a rule with `log-related` has allowed. Their label identifies the rule.
 fn log_related(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, acl: &Acl) {
     let is_log = |action: &&Action| matches!(action, Action::Log { .. });
     let mut verdicts = acl.terms.iter().flat_map(|term| &term.verdict);
@@ -85,9 +85,9 @@ fn log_related(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, acl: &Acl
     let Some(label @ 1..) = row.and_then(|row| u32::try_from(row.label).ok()) else {
         return;
     };
-    let answer = Symbol::CtEst.is(1) & Symbol::CtRpl.is(1);
-    let matches = STEP.is(CONNECTION)
-        & (answer | Symbol::CtRel.is(1))
+    let reply = Symbol::CtEst.is(1) & Symbol::CtRpl.is(1);
+    let matches = Step::Connection.matches()
+        & (reply | Symbol::CtRel.is(1))
         & Symbol::CtInv.is(0)
         & Symbol::CtBlocked.is(0)
         & Symbol::CtAclLabel.is(label);
@@ -100,7 +100,7 @@ fn log_related(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, acl: &Acl
         let mut terms = acl.terms.iter();
         if terms.any(|term| term.stage.pipeline() != stage.pipeline()) {
             let actions = std::iter::once(log.clone()).chain(to(on)).collect();
-            add(stage, 65_534, matches.clone(), actions);
+            add(stage, priority::LOG_RELATED, matches.clone(), actions);
         }
     }
 }
@@ -130,7 +130,7 @@ pub(crate) fn describe(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, a
                 datapath: *datapath,
                 stage: case.stage,
                 priority: acl.priority,
-                matches: STEP.is(case.step) & case.matches.clone(),
+                matches: case.step.matches() & case.matches.clone(),
                 actions: case.verdict.clone(),
                 scope: scope.clone(),
                 owner: Some(Owner { table: "ACL", uuid }),

@@ -11,9 +11,10 @@ use openflow_rs::{Action as OfAction, Match};
 use uuid::Uuid;
 use weft_expr::{Field, Masked, Symbol};
 
-use super::{STEP_FIELD, add_parts, scope};
+use super::{add_parts, scope};
 use crate::acl::model::{AddressSet, Recognition, Rest};
 use crate::acl::row::family;
+use crate::acl::step::Step;
 use crate::cell::{self, Reader};
 use crate::identity::flow::sent_by;
 use crate::identity::model::Identity;
@@ -116,5 +117,5 @@ fn matches(symbol: Symbol, address: IpNet, fields: &[(Field, Masked)]) -> Match 
     // A set with every address. Sources and destinations must not have the same flow, because it would count for two clauses.
     let is_source = matches!(symbol, Symbol::Ip4Src | Symbol::Ip6Src);
     let always = if is_source { 1u32 << 30 } else { 1 << 31 };
-    condition(&all).masked(STEP_FIELD, 0u32, always)
+    condition(&all).masked(Step::FIELD, 0u32, always)
 }

@@ -7,10 +7,9 @@ use std::sync::Arc;
 use weft_expr::{Action, Pipeline, PortSymbol, Replacement, Severity, Symbol, Verdict};
 use weft_schema::nb;
 
+use crate::acl::step::{Step, Tier, jump};
 use crate::pipeline::Stage;
-use crate::pipeline::register::access::{
-    CONNECTION, DENIED, EARLY_LABEL, LABEL, SENT, STEP, UNTRACKED, is_untracked,
-};
+use crate::pipeline::register::access::{EARLY_LABEL, LABEL, is_untracked};
 
 /// The packets that a rule is asked about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -43,16 +42,19 @@ impl Side {
     }
 
     /// The steps in which a rule is asked, each with the verdict.
-    pub(super) fn steps(self, row: &nb::Acl, tier: u8, drops_rest: bool) -> Vec<(u8, Vec<Action>)> {
-        let first = match self {
-            Side::Sent => SENT,
-            _ => CONNECTION.saturating_add(1),
+    pub(super) fn steps(
+        self,
+        row: &nb::Acl,
+        tier: Tier,
+        drops_rest: bool,
+    ) -> Vec<(Step, Vec<Action>)> {
+        let step = match self {
+            Side::Sent => Step::SenderTier(tier),
+            _ => Step::Tier(tier),
         };
-        let verdict = verdict(row, self, tier, drops_rest);
-        let mut steps = vec![(first.saturating_add(tier), verdict)];
+        let mut steps = vec![(step, verdict(row, self, step, drops_rest))];
         if row.action == "allow-stateless" && self != Side::Sent {
-            // Asked before connection tracking, so that the packet skips it. Then all ACLs are asked.
-            steps.push((UNTRACKED, begin_tiers(self.stage())));
+            steps.push((Step::Stateless, Step::FIRST_TIER.enter(self.stage())));
         }
         steps
     }
@@ -66,28 +68,18 @@ pub(super) fn priority(priority: i64, denies: bool) -> u16 {
 }
 
 /// What happens to a packet that a rule applies to. `drops_rest`: packets that no tier has decided about are dropped.
-fn verdict(row: &nb::Acl, side: Side, tier: u8, drops_rest: bool) -> Vec<Action> {
+fn verdict(row: &nb::Acl, side: Side, step: Step, drops_rest: bool) -> Vec<Action> {
     let stage = side.stage();
-    let denied = || {
-        let judged = match stage.pipeline() {
-            Pipeline::Ingress => Stage::LsInStateful,
-            Pipeline::Egress => Stage::LsOutStateful,
-        };
-        [
-            STEP.set(DENIED),
-            Action::next_stage(judged.pipeline(), judged.number()),
-        ]
-    };
-    let (verdict, actions) = match row.action.as_str() {
-        "drop" => (Verdict::Drop, denied().into()),
-        "reject" => {
-            let actions = std::iter::once(reject(stage)).chain(denied());
-            (Verdict::Reject, actions.collect())
-        }
-        "pass" if side == Side::Sent => (Verdict::Pass, after_sent(tier)),
-        "pass" if tier < LAST_TIER => (Verdict::Pass, next_tier(stage, tier)),
-        "pass" if drops_rest => (Verdict::Pass, denied().into()),
-        "allow-stateless" if side != Side::Sent => (Verdict::Allow, allow_untracked(stage)),
+    let denied = Step::Denied.enter(match stage.pipeline() {
+        Pipeline::Ingress => Stage::LsInStateful,
+        Pipeline::Egress => Stage::LsOutStateful,
+    });
+    let (verdict, actions) = match (row.action.as_str(), step.next_tier()) {
+        ("drop", _) => (Verdict::Drop, denied),
+        ("reject", _) => (Verdict::Reject, [vec![reject(stage)], denied].concat()),
+        ("pass", Some(next)) => (Verdict::Pass, next.enter(stage)),
+        ("pass", None) if drops_rest => (Verdict::Pass, denied),
+        ("allow-stateless", _) if side != Side::Sent => (Verdict::Allow, allow_untracked(stage)),
         _ => {
             let label = u32::try_from(row.label).unwrap_or(0);
             let register = match side {
@@ -96,7 +88,7 @@ fn verdict(row: &nb::Acl, side: Side, tier: u8, drops_rest: bool) -> Vec<Action>
             };
             let label = (label != 0).then(|| register.set(label));
             let on = match side {
-                Side::Sent => begin_tiers(stage),
+                Side::Sent => Step::FIRST_TIER.enter(stage),
                 _ => vec![Action::next()],
             };
             (Verdict::Allow, label.into_iter().chain(on).collect())
@@ -119,32 +111,7 @@ fn allow_untracked(stage: Stage) -> Vec<Action> {
         Stage::LsInAclAfterLb => Stage::LsInStateful.following(),
         _ => Stage::LsOutStateful.following(),
     };
-    let past = past.unwrap_or(stage);
-    vec![Action::next_stage(past.pipeline(), past.number())]
-}
-
-/// Asks the rules of the first tier.
-pub(crate) fn begin_tiers(stage: Stage) -> Vec<Action> {
-    let again = Action::next_stage(stage.pipeline(), stage.number());
-    vec![STEP.set(CONNECTION + 1), again]
-}
-
-/// Continues with the rules of the next tier.
-pub(crate) fn next_tier(stage: Stage, tier: u8) -> Vec<Action> {
-    let again = Action::next_stage(stage.pipeline(), stage.number());
-    vec![STEP.set(tier.saturating_add(2)), again]
-}
-
-/// Continues after a tier of [`Side::Sent`]: with the next one, or with the rules about what ports send.
-pub(crate) fn after_sent(tier: u8) -> Vec<Action> {
-    let stage = Side::Sent.stage();
-    match tier < LAST_TIER {
-        true => {
-            let again = Action::next_stage(stage.pipeline(), stage.number());
-            vec![STEP.set(SENT.saturating_add(tier).saturating_add(1)), again]
-        }
-        false => begin_tiers(stage),
-    }
+    vec![jump(past.unwrap_or(stage))]
 }
 
 /// Answers as if the packet had reached its destination, and that had refused it.
@@ -157,7 +124,6 @@ fn reject(stage: Stage) -> Action {
             Action::Output,
         ],
         Pipeline::Egress => {
-            let lookup = Stage::LsInL2Lkup;
             vec![
                 Action::MovePort {
                     destination: PortSymbol::Inport,
@@ -165,12 +131,9 @@ fn reject(stage: Stage) -> Action {
                 },
                 // Sets loopback, and clears all other flags: the answer comes from this node.
                 Symbol::Flags.set(1),
-                Action::next_stage(lookup.pipeline(), lookup.number()),
+                jump(Stage::LsInL2Lkup),
             ]
         }
     };
     Action::replace(Replacement::Reject, back)
 }
-
-/// Highest tier.
-pub(crate) const LAST_TIER: u8 = 3;
