@@ -58,7 +58,7 @@ pub(crate) fn logical_flows(engine: &mut cell::Engine, unit: &Unit) -> Option<Ve
         return engine.reread(&key, |reader| write(reader, unit).into_logical(reader));
     };
     let acl = engine.reread(&cell::Acl(uuid).into(), |reader| {
-        acl::row::read_with_cases(reader, uuid)
+        acl::row::read_with_logical_forms(reader, uuid)
     })??;
     engine.reread(&key, |reader| {
         let mut draft = draft::Draft::default();

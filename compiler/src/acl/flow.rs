@@ -49,7 +49,7 @@ pub(crate) use set::compile as compile_set;
 
 /// Adds the flows that every switch has: those by which packets skip the stages, and on nodes that have policed ports all others.
 pub(crate) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
-    let is_closed = reader.is(cell::DefaultDrop);
+    let drops_by_default = reader.is(cell::DefaultDrop);
     let skip = [
         (Stage::LsInPreAcl, Stage::LsInPreLb),
         (Stage::LsInPoliced, Stage::LsInArpRsp),
@@ -77,7 +77,7 @@ pub(crate) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
     ];
     for (stage, past) in stages {
         check_connections(&mut add, stage, past);
-        end_tiers(&mut add, stage, is_closed);
+        end_tiers(&mut add, stage, drops_by_default);
     }
     end_stateless_step(&mut add);
     hairpin::compile_common(&mut add);
@@ -147,7 +147,7 @@ fn check_connections(add: &mut impl AddFlow, stage: Stage, past: Stage) {
 }
 
 /// Adds the flows for packets that no ACL of a tier applies to.
-fn end_tiers(add: &mut impl AddFlow, stage: Stage, is_closed: bool) {
+fn end_tiers(add: &mut impl AddFlow, stage: Stage, drops_by_default: bool) {
     let has_sender_tiers = stage == Stage::LsInAclAfterLb;
     let sender_tiers = Tier::all().filter(|_| has_sender_tiers);
     for step in Tier::all()
@@ -157,7 +157,7 @@ fn end_tiers(add: &mut impl AddFlow, stage: Stage, is_closed: bool) {
         let actions = match step.next_tier() {
             Some(next) => next.enter(stage),
             // Before load balancing nothing is dropped by default: a later ACL may allow it.
-            None if is_closed && stage != Stage::LsInAcl => {
+            None if drops_by_default && stage != Stage::LsInAcl => {
                 vec![Step::Denied.set(), Action::next()]
             }
             None => vec![Action::next()],
@@ -235,7 +235,7 @@ fn to(stage: Stage) -> Vec<Action> {
 
 /// The nodes that need the flows of an ACL.
 pub(crate) fn scope(acl: &Acl) -> Scope {
-    let (groups, switches) = acl.nodes.clone();
+    let (groups, switches) = (acl.groups.clone(), acl.switches.clone());
     Scope::On {
         nodes: NodeSet::Grouped { groups, switches },
         except: None,

@@ -34,10 +34,10 @@ pub(crate) struct Acl {
     /// Priority of its flows.
     pub(crate) priority: u16,
     /// The rule as logical flows, if these are kept.
-    pub(crate) cases: Vec<Case>,
+    pub(crate) logical_forms: Vec<LogicalForm>,
     pub(crate) terms: Vec<Term>,
-    /// Nodes with ports that it is about: port groups and switches.
-    pub(crate) nodes: (Vec<Uuid>, Vec<Uuid>),
+    pub(crate) groups: Vec<Uuid>,
+    pub(crate) switches: Vec<Uuid>,
 }
 
 impl Acl {
@@ -66,7 +66,7 @@ pub(crate) type Residence = Option<(Arc<str>, bool)>;
 
 /// A rule in one place of the pipeline.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct Case {
+pub(crate) struct LogicalForm {
     pub(crate) stage: Stage,
     /// The step in which its tier is asked.
     pub(crate) step: Step,
@@ -79,7 +79,7 @@ pub(crate) struct Case {
 /// An alternative of a rule.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Term {
-    pub(crate) identity: Uuid,
+    pub(crate) uuid: Uuid,
     pub(crate) stage: Stage,
     /// The step of the stage in which it is asked: see [`access::STEP`](crate::pipeline::register::access::STEP).
     pub(crate) step: Step,
@@ -90,33 +90,33 @@ pub(crate) struct Term {
     pub(crate) ports: Vec<PortSet>,
     /// The port that has sent the packet, if that matters.
     pub(crate) sender: Option<Arc<str>>,
-    pub(crate) rest: Rest,
+    pub(crate) conditions: Conditions,
 }
 
 /// What a term asks for besides the port.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) enum Rest {
+pub(crate) enum Conditions {
     /// These values of fields. One flow for each port.
     Plain(Vec<(Field, Masked)>),
     /// One alternative of each clause. A conjunctive match.
     Clauses(Vec<Vec<Alternative>>),
 }
 
-impl Rest {
+impl Conditions {
     /// The conditions in a step. Either all fragments of a datagram skip connection tracking or none, so a test that only the first one can pass
     /// excludes fragments there.
-    pub(crate) fn in_step(&self, step: Step) -> Rest {
-        let mut rest = self.clone();
-        match &mut rest {
+    pub(crate) fn in_step(&self, step: Step) -> Conditions {
+        let mut conditions = self.clone();
+        match &mut conditions {
             _ if step != Step::Stateless => {}
-            Rest::Plain(fields) => exclude_first_fragments(fields),
-            Rest::Clauses(clauses) => {
+            Conditions::Plain(fields) => exclude_first_fragments(fields),
+            Conditions::Clauses(clauses) => {
                 for alternative in clauses.iter_mut().flatten() {
                     exclude_first_fragments(&mut alternative.fields);
                 }
             }
         }
-        rest
+        conditions
     }
 }
 

@@ -20,7 +20,7 @@ use uuid::Uuid;
 use weft_expr::{Action, Expr, Operand, PortOperand, PortSymbol, Relation, Symbol, parse_match};
 use weft_schema::{keys, nb};
 
-use crate::acl::model::{Acl, AddressSet, Case, PortSet, Residence, Rest, Term};
+use crate::acl::model::{Acl, AddressSet, Conditions, LogicalForm, PortSet, Residence, Term};
 use crate::acl::step::{Step, Tier};
 use crate::cell::{self, Contribution, Reader};
 use crate::compilation::unit::Unit;
@@ -42,16 +42,16 @@ pub(crate) fn policed_switch(reader: &mut Reader<'_>, switch: Uuid) {
 
 /// Reads a rule.
 pub(crate) fn read(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
-    let has_cases = reader.options().keeps_logical_flows;
-    read_as(reader, acl, has_cases)
+    let has_logical_forms = reader.options().keeps_logical_flows;
+    read_as(reader, acl, has_logical_forms)
 }
 
 /// Reads a rule with the cases for its logical flows, whatever the options are.
-pub(crate) fn read_with_cases(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
+pub(crate) fn read_with_logical_forms(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
     read_as(reader, acl, true)
 }
 
-fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_cases: bool) -> Option<Arc<Acl>> {
+fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Option<Arc<Acl>> {
     let row = reader.read(cell::AclRow(acl)).cloned()?;
     let owners = reader.members(cell::OwnersOfAcl(acl));
     if owners.is_empty() || is_dormant(reader, &row, &owners) {
@@ -66,8 +66,8 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_cases: bool) -> Option<Arc<Ac
     };
     let denies = matches!(row.action.as_str(), "drop" | "reject");
     let parsed = parse_match(&row.match_expression).map_err(|error| error.to_string());
-    let parts = parsed.and_then(|matches| parts(reader, &owners, side, &matches));
-    let parts = parts.unwrap_or_else(|error| {
+    let branches = parsed.and_then(|matches| branches(reader, &owners, side, &matches));
+    let branches = branches.unwrap_or_else(|error| {
         let closed = match denies {
             true => "it denies everything until then",
             false => "it allows nothing until then",
@@ -86,47 +86,51 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_cases: bool) -> Option<Arc<Ac
         is_of_policy: tier != Tier::FIRST && row.external_ids.contains_key(keys::POLICY),
         trusts_identities: false,
         priority: priority(row.priority, denies),
-        cases: Vec::new(),
+        logical_forms: Vec::new(),
         terms: Vec::new(),
-        nodes: (Vec::new(), Vec::new()),
+        groups: Vec::new(),
+        switches: Vec::new(),
     };
     let mut number = 0u32;
-    for part in parts {
-        let stage = part.side.stage();
-        let drops_rest = reader.is(cell::DefaultDrop) && stage != Stage::LsInAcl;
-        let steps = part.side.steps(&row, tier, drops_rest);
-        let described = steps.first().filter(|_| has_cases);
-        read.cases.extend(described.map(|(step, verdict)| Case {
-            stage,
-            step: *step,
-            residence: part.residence.clone(),
-            matches: part.matches,
-            verdict: verdict.clone(),
-        }));
-        for term in part.terms {
+    for branch in branches {
+        let stage = branch.side.stage();
+        let drops_by_default = reader.is(cell::DefaultDrop) && stage != Stage::LsInAcl;
+        let steps = branch.side.steps(&row, tier, drops_by_default);
+        let described = steps.first().filter(|_| has_logical_forms);
+        read.logical_forms
+            .extend(described.map(|(step, verdict)| LogicalForm {
+                stage,
+                step: *step,
+                residence: branch.residence.clone(),
+                matches: branch.matches,
+                verdict: verdict.clone(),
+            }));
+        for term in branch.terms {
             let placed = |(step, verdict): &(Step, Vec<Action>)| Term {
-                identity: Uuid::new_v5(&acl, format!("{} {number}", step.number()).as_bytes()),
+                uuid: Uuid::new_v5(&acl, format!("{} {number}", step.number()).as_bytes()),
                 stage,
                 step: *step,
                 verdict: verdict.clone(),
-                residence: part.residence.clone(),
+                residence: branch.residence.clone(),
                 ports: term.ports.clone(),
                 sender: term.sender.clone(),
-                rest: term.rest.in_step(*step),
+                conditions: term.conditions.in_step(*step),
             };
             read.terms.extend(steps.iter().map(placed));
             number = number.saturating_add(1);
         }
     }
     report_router_ports(reader, &row, &read.terms);
-    read.nodes = announce(reader, acl, &read);
+    (read.groups, read.switches) = register_with_ports(reader, acl, &read);
     // Rules that deny or pass never trust identities, so a packet that has lost its identity gains nothing.
-    let (groups, switches) = &read.nodes;
     read.trusts_identities = row.action.starts_with("allow")
-        && switches.is_empty()
-        && groups.iter().all(|it| reader.is(cell::IsIdentified(*it)));
-    name_sets(reader, acl, &read);
-    read.cases.shrink_to_fit();
+        && read.switches.is_empty()
+        && read
+            .groups
+            .iter()
+            .all(|it| reader.is(cell::IsIdentified(*it)));
+    register_with_sets(reader, acl, &read);
+    read.logical_forms.shrink_to_fit();
     read.terms.shrink_to_fit();
     Some(Arc::new(read))
 }
@@ -163,12 +167,12 @@ fn is_dormant(reader: &mut Reader<'_>, row: &nb::Acl, owners: &[PortSet]) -> boo
 }
 
 /// Puts a rule into the relations by which sets find it, and requests numbers for its conjunctive matches.
-fn name_sets(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) {
+fn register_with_sets(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) {
     for term in &read.terms {
-        let Rest::Clauses(clauses) = &term.rest else {
+        let Conditions::Clauses(clauses) = &term.conditions else {
             continue;
         };
-        reader.contribute(Contribution::Term(term.identity));
+        reader.contribute(Contribution::Term(term.uuid));
         for (symbol, set) in clauses.iter().flatten().filter_map(|it| it.set) {
             reader.put(cell::AclsNaming(set), acl);
             if let AddressSet::Group { group, .. } = set {
@@ -179,7 +183,7 @@ fn name_sets(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) {
 }
 
 /// Puts a rule into the relations by which ports find it. Returns the port groups and switches on which it needs flows.
-fn announce(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) -> (Vec<Uuid>, Vec<Uuid>) {
+fn register_with_ports(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) -> (Vec<Uuid>, Vec<Uuid>) {
     let (mut groups, mut switches) = (BTreeSet::new(), BTreeSet::new());
     if reader.is(cell::DefaultDrop) {
         for switch in switches_of(reader, &read.owners) {
@@ -219,7 +223,7 @@ fn announce(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) -> (Vec<Uuid>, Vec<U
 }
 
 /// A part of a rule: all that is asked in one place of the pipeline.
-struct Part {
+struct Branch {
     side: Side,
     residence: Residence,
     matches: Expr,
@@ -227,20 +231,20 @@ struct Part {
 }
 
 /// Divides a rule by the places where it has to be asked.
-fn parts(
+fn branches(
     reader: &mut Reader<'_>,
     owners: &[PortSet],
     side: Side,
     matches: &Expr,
-) -> Result<Vec<Part>, String> {
-    let mut parts = Vec::new();
+) -> Result<Vec<Branch>, String> {
+    let mut branches = Vec::new();
     for (residence, matches) in by_residence(matches)? {
         let by_side = match side {
             Side::Received => received_and_sent(reader, owners, &matches),
             _ => vec![(side, matches)],
         };
         for (side, matches) in by_side {
-            parts.push(Part {
+            branches.push(Branch {
                 side,
                 residence: residence.clone(),
                 terms: terms(reader, &matches, side.own())?,
@@ -248,7 +252,7 @@ fn parts(
             });
         }
     }
-    Ok(parts)
+    Ok(branches)
 }
 
 /// An expression for the nodes that have the port of its `is_chassis_resident`, and the one for all others.
@@ -335,14 +339,14 @@ fn routers(reader: &mut Reader<'_>, owners: &[PortSet]) -> Vec<Operand> {
 }
 
 /// A rule that matches all packets of its owners' ports.
-fn everything(reader: &mut Reader<'_>, owners: &[PortSet], side: Side) -> Part {
+fn everything(reader: &mut Reader<'_>, owners: &[PortSet], side: Side) -> Branch {
     let term = |owner: &PortSet| NewTerm {
         ports: match owner {
             PortSet::Group(_) => vec![owner.clone()],
             _ => Vec::new(),
         },
         sender: None,
-        rest: Rest::Plain(Vec::new()),
+        conditions: Conditions::Plain(Vec::new()),
     };
     let matches = owners.iter().filter_map(|owner| {
         let PortSet::Group(group) = owner else {
@@ -355,7 +359,7 @@ fn everything(reader: &mut Reader<'_>, owners: &[PortSet], side: Side) -> Part {
             operands: vec![PortOperand::Group(name.into())],
         })
     });
-    Part {
+    Branch {
         side,
         residence: None,
         matches: Expr::any(matches),

@@ -45,10 +45,10 @@ pub(super) fn compile_common(add: &mut impl AddFlow) {
 pub(super) fn compile_port(
     add: &mut impl AddFlow,
     port: &SwitchPort,
-    parts: &[(Arc<Acl>, Term)],
+    terms: &[(Arc<Acl>, Term)],
     modes: u32,
 ) {
-    let mut acls = parts.iter().map(|(acl, _)| acl);
+    let mut acls = terms.iter().map(|(acl, _)| acl);
     if !acls.any(|acl| acl.is_of_policy && acl.tier.is_of_administrators()) {
         return;
     }
@@ -66,8 +66,8 @@ pub(super) fn compile_port(
     add(Stage::LsOutPoliced, priority::HAIRPIN_REPLY, reply, actions);
     let namespaced = Step::Tier(Tier::NAMESPACED);
     for stage in [Stage::LsInAclAfterLb, Stage::LsOutAcl] {
-        let mut terms = parts.iter().map(|(_, term)| term);
-        if terms.any(|term| term.stage == stage && term.step == namespaced) {
+        let mut own = terms.iter().map(|(_, term)| term);
+        if own.any(|term| term.stage == stage && term.step == namespaced) {
             let matches = from() & namespaced.matches() & is_hairpin(1);
             let allow = vec![Action::next()];
             add(stage, priority::HAIRPIN_SELECTED, matches, allow);

@@ -16,7 +16,7 @@ use weft_schema::internal::MESH_PROBES;
 use weft_schema::service::{FORWARDED, PROBES};
 
 use super::{AddFlow, add_parts, begin, hairpin, neighbours, to};
-use crate::acl::model::{Acl, PortSet, Rest, Term};
+use crate::acl::model::{Acl, Conditions, PortSet, Term};
 use crate::acl::step::{Step, Tier};
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, Scope};
@@ -37,12 +37,12 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let (Some(port), Some(place)) = (port, place) else {
         return;
     };
-    let parts = parts(reader, uuid, &port, &place.node);
+    let terms = terms_of(reader, uuid, &port, &place.node);
     // Without ACLs of its own, a port is judged only if packets are dropped by default.
-    let is_closed = |reader: &mut Reader<'_>| {
+    let drops_by_default = |reader: &mut Reader<'_>| {
         reader.is(cell::DefaultDrop) && !reader.is_empty(cell::AclsOn(port.switch))
     };
-    if parts.is_empty() && !is_closed(reader) {
+    if terms.is_empty() && !drops_by_default(reader) {
         return;
     }
     draft.own("Logical_Switch_Port", uuid, &port.name);
@@ -50,13 +50,13 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     reader.put(cell::PolicedAt(place.node.clone()), uuid);
     let here = Scope::At(place.node.clone());
     let hosts = hosts(reader, &port, &place.node);
-    enter(draft, &port, &here, &hosts, &parts);
+    enter(draft, &port, &here, &hosts, &terms);
     let keys = datapath_key(reader, port.switch).zip(port_key(reader, port.switch, uuid));
     let Some((datapath, key)) = keys else {
         return;
     };
     let mut clauses: BTreeMap<(Stage, u16, Match), Vec<OfAction>> = BTreeMap::new();
-    for (acl, term) in parts {
+    for (acl, term) in terms {
         let on_switch = Match::new().exact(Field::Metadata, datapath.get());
         let mut own = term.step.limit(on_switch);
         own = match term.stage.pipeline() {
@@ -69,8 +69,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
             let Some(sender) = sender else { continue };
             own = own.exact(Field::Reg(register::INPORT), sender.get());
         }
-        match &term.rest {
-            Rest::Plain(fields) => {
+        match &term.conditions {
+            Conditions::Plain(fields) => {
                 let verdict = draft.actions(reader, term.stage, &term.verdict);
                 let matches = condition(fields)
                     .iter()
@@ -80,8 +80,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
                 let flow = physical_flow(term.stage.table(), acl.priority, matches, verdict);
                 draft.physical(&here, flow);
             }
-            Rest::Clauses(others) => {
-                let Some(id) = reader.read(cell::TermNumber(term.identity)).copied() else {
+            Conditions::Clauses(others) => {
+                let Some(id) = reader.read(cell::TermNumber(term.uuid)).copied() else {
                     continue;
                 };
                 let n = u8::try_from(others.len() + 1).unwrap_or(u8::MAX);
@@ -91,8 +91,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
             }
         }
     }
-    for ((stage, priority, matches), parts) in clauses {
-        add_parts(draft, &here, (stage, priority), &matches, &parts);
+    for ((stage, priority, matches), actions) in clauses {
+        add_parts(draft, &here, (stage, priority), &matches, &actions);
     }
 }
 
@@ -102,20 +102,20 @@ fn enter(
     port: &SwitchPort,
     here: &Scope,
     hosts: &BTreeSet<IpAddr>,
-    parts: &[(Arc<Acl>, Term)],
+    terms: &[(Arc<Acl>, Term)],
 ) {
     let from = || inport(Arc::clone(&port.name));
     let to_it = || outport(Arc::clone(&port.name));
     let datapath = Datapath::One(DatapathRef::switch(port.switch));
     let mut add = draft.flows(datapath, here);
     let is_stateless = |stage| {
-        let mut parts = parts.iter();
-        parts.any(|(_, term)| term.stage == stage && term.step == Step::Stateless)
+        let mut terms = terms.iter();
+        terms.any(|(_, term)| term.stage == stage && term.step == Step::Stateless)
     };
-    let has_early_acls = parts.iter().any(|(_, term)| term.stage == Stage::LsInAcl);
-    let stores = !parts.is_empty() && parts.iter().all(|(acl, _)| acl.is_of_policy);
+    let has_early_acls = terms.iter().any(|(_, term)| term.stage == Stage::LsInAcl);
+    let stores = !terms.is_empty() && terms.iter().all(|(acl, _)| acl.is_of_policy);
     let modes = if stores { mode::STORES } else { 0 };
-    hairpin::compile_port(&mut add, port, parts, modes);
+    hairpin::compile_port(&mut add, port, terms, modes);
     if stores && port.ips().any(|(_, ip)| ip.is_ipv6()) {
         // A connection's label has no room for the whole address of an endpoint.
         let keep = Action::Move {
@@ -153,7 +153,7 @@ fn enter(
     let past = to(Stage::LsOutCheckPortSec);
     add(receiving, priority::EXEMPT, to_it() & from(), past);
     let steps = || {
-        parts
+        terms
             .iter()
             .filter(|it| it.1.stage == stage)
             .map(|it| it.1.step)
@@ -212,7 +212,7 @@ fn enter_early(add: &mut impl AddFlow, from: &Expr, is_stateless: bool) {
 }
 
 /// The ACLs that are about a port, with the terms that are.
-fn parts(
+fn terms_of(
     reader: &mut Reader<'_>,
     uuid: Uuid,
     port: &SwitchPort,
@@ -231,7 +231,7 @@ fn parts(
     for set in sets {
         acls.extend(reader.members(cell::AclsAbout(set)));
     }
-    let mut parts = Vec::new();
+    let mut terms = Vec::new();
     for acl in acls {
         let Some(acl) = reader.read(cell::Acl(acl)).cloned() else {
             continue;
@@ -258,11 +258,11 @@ fn parts(
                 (node_of(reader, port).as_ref() == Some(node)) == *is_resident
             })
         };
-        let terms = acl.terms.iter().filter(|term| term.ports.iter().all(is_in));
-        let terms = terms.filter(&mut is_here);
-        parts.extend(terms.map(|term| (Arc::clone(&acl), term.clone())));
+        let own = acl.terms.iter().filter(|term| term.ports.iter().all(is_in));
+        let own = own.filter(&mut is_here);
+        terms.extend(own.map(|term| (Arc::clone(&acl), term.clone())));
     }
-    parts
+    terms
 }
 
 /// The addresses of the host on a port's node, if it is in the port's domain.

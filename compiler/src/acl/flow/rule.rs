@@ -10,7 +10,7 @@ use weft_expr::{Action, Symbol};
 use weft_schema::keys;
 
 use super::{scope, to};
-use crate::acl::model::{Acl, PortSet, Rest};
+use crate::acl::model::{Acl, Conditions, PortSet};
 use crate::acl::row::switches_of;
 use crate::acl::step::Step;
 use crate::cell::{self, Reader};
@@ -48,10 +48,10 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let scope = scope(&acl);
     describe(reader, draft, uuid, &acl);
     for term in &acl.terms {
-        let Rest::Clauses(clauses) = &term.rest else {
+        let Conditions::Clauses(clauses) = &term.conditions else {
             continue;
         };
-        let Some(id) = reader.read(cell::TermNumber(term.identity)).copied() else {
+        let Some(id) = reader.read(cell::TermNumber(term.uuid)).copied() else {
             continue;
         };
         let is_met = openflow_rs::Match::new().exact(Field::ConjId, id);
@@ -109,11 +109,11 @@ fn log_related(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, acl: &Acl
 pub(crate) fn describe(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, acl: &Acl) {
     log_related(reader, draft, uuid, acl);
     let scope = scope(acl);
-    let is_about_group = |owner: &PortSet| {
+    let is_limited_to_group = |owner: &PortSet| {
         let mut terms = acl.terms.iter();
         matches!(owner, PortSet::Group(_)) && terms.all(|term| term.ports.contains(owner))
     };
-    let datapaths = match acl.owners.iter().any(is_about_group) {
+    let datapaths = match acl.owners.iter().any(is_limited_to_group) {
         true => vec![Datapath::Every(DatapathKind::Switch)],
         false => {
             let switches = switches_of(reader, &acl.owners).into_iter();
@@ -121,17 +121,17 @@ pub(crate) fn describe(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, a
             switches.collect()
         }
     };
-    for case in &acl.cases {
-        let Some(scope) = limited(reader, &scope, case.residence.as_ref()) else {
+    for form in &acl.logical_forms {
+        let Some(scope) = limited(reader, &scope, form.residence.as_ref()) else {
             continue;
         };
         for datapath in &datapaths {
             draft.describe(LogicalFlow {
                 datapath: *datapath,
-                stage: case.stage,
+                stage: form.stage,
                 priority: acl.priority,
-                matches: case.step.matches() & case.matches.clone(),
-                actions: case.verdict.clone(),
+                matches: form.step.matches() & form.matches.clone(),
+                actions: form.verdict.clone(),
                 scope: scope.clone(),
                 owner: Some(Owner { table: "ACL", uuid }),
             });

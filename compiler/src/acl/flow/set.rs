@@ -12,7 +12,7 @@ use uuid::Uuid;
 use weft_expr::{Field, Masked, Symbol};
 
 use super::{add_parts, scope};
-use crate::acl::model::{AddressSet, Recognition, Rest};
+use crate::acl::model::{AddressSet, Conditions, Recognition};
 use crate::acl::row::family;
 use crate::acl::step::Step;
 use crate::cell::{self, Reader};
@@ -69,10 +69,10 @@ fn uses(reader: &mut Reader<'_>, set: AddressSet, acls: Vec<Uuid>) -> BTreeMap<U
             continue;
         };
         for term in &acl.terms {
-            let Rest::Clauses(clauses) = &term.rest else {
+            let Conditions::Clauses(clauses) = &term.conditions else {
                 continue;
             };
-            let Some(id) = reader.read(cell::TermNumber(term.identity)).copied() else {
+            let Some(id) = reader.read(cell::TermNumber(term.uuid)).copied() else {
                 continue;
             };
             let n = u8::try_from(clauses.len() + 1).unwrap_or(u8::MAX);

@@ -12,7 +12,7 @@ use weft_expr::{
     Symbol, factor_both,
 };
 
-use crate::acl::model::{AddressSet, Alternative, IPV4, IPV6, PortSet, Rest};
+use crate::acl::model::{AddressSet, Alternative, Conditions, IPV4, IPV6, PortSet};
 use crate::cell::{self, Reader};
 use crate::topology::named_sets::constant;
 
@@ -23,7 +23,7 @@ pub(super) struct NewTerm {
     pub(super) ports: Vec<PortSet>,
     /// The port that has sent the packet, if the rule is about the port that receives it.
     pub(super) sender: Option<Arc<str>>,
-    pub(super) rest: Rest,
+    pub(super) conditions: Conditions,
 }
 
 /// The terms of an expression, or why it has none. `own`: the port that the rule is about.
@@ -37,12 +37,12 @@ pub(super) fn terms(
         let kept = of_alternative(reader, alternative, own, true);
         let listed = match kept {
             // A conjunctive match needs a field for each set, so here the members take the place of the sets.
-            Err(Unfit::Overlap) => of_alternative(reader, alternative, own, false),
+            Err(TermError::Overlap) => of_alternative(reader, alternative, own, false),
             other => other,
         };
-        terms.extend(listed.map_err(|unfit| match unfit {
-            Unfit::Overlap => "the match compares one field with too many sets".to_owned(),
-            Unfit::Other(message) => message,
+        terms.extend(listed.map_err(|error| match error {
+            TermError::Overlap => "the match compares one field with too many sets".to_owned(),
+            TermError::Other(message) => message,
         })?);
         if terms.len() > MAX_TERMS {
             return Err(too_many_terms());
@@ -56,7 +56,7 @@ fn too_many_terms() -> String {
 }
 
 /// Why an expression does not fit a conjunctive match.
-enum Unfit {
+enum TermError {
     /// Two clauses test the same field.
     Overlap,
     Other(String),
@@ -67,14 +67,14 @@ fn of_alternative(
     matches: &Expr,
     own: PortSymbol,
     keeps_sets: bool,
-) -> Result<Vec<NewTerm>, Unfit> {
+) -> Result<Vec<NewTerm>, TermError> {
     let sets = AclSets {
         reader: RefCell::new(reader),
         own,
         keeps_sets,
     };
     let factor = |family: &Expr| {
-        factor_both(matches, family, &sets).map_err(|error| Unfit::Other(error.to_string()))
+        factor_both(matches, family, &sets).map_err(|error| TermError::Other(error.to_string()))
     };
     let is_ip_only = needs_ip_address(matches);
     let mut form = match is_ip_only {
@@ -102,26 +102,26 @@ fn of_alternative(
     let mut terms = Vec::new();
     while let Some((common, mut clauses)) = open.pop() {
         // A clause can name neither a port nor two sets, so each of its alternatives becomes a term.
-        let is_unfit = |member: &Conjunct| {
+        let needs_own_term = |member: &Conjunct| {
             member.ports().count() > common.ports().count()
                 || beyond(member, &common).any(|it| matches!(it, Reference::Ports(..)))
                 || beyond(member, &common).count() > 1
         };
         if let Some(at) = clauses
             .iter()
-            .position(|clause| clause.iter().any(is_unfit))
+            .position(|clause| clause.iter().any(needs_own_term))
         {
             for member in clauses.swap_remove(at) {
                 open.extend(common.and(&member).map(|common| (common, clauses.clone())));
             }
             if open.len().saturating_add(terms.len()) > MAX_TERMS {
-                return Err(Unfit::Other(too_many_terms()));
+                return Err(TermError::Other(too_many_terms()));
             }
             continue;
         }
         match (term(reader, &common, &clauses, own), &clauses[..]) {
             // A single clause only saves flows.
-            (Err(Unfit::Overlap), [only]) if !keeps_sets => {
+            (Err(TermError::Overlap), [only]) if !keeps_sets => {
                 open.extend(
                     only.iter()
                         .filter_map(|it| Some((common.and(it)?, Vec::new()))),
@@ -178,7 +178,7 @@ fn term(
     common: &Conjunct,
     clauses: &[Vec<Conjunct>],
     own: PortSymbol,
-) -> Result<NewTerm, Unfit> {
+) -> Result<NewTerm, TermError> {
     let (mut ports, mut sender) = (Vec::new(), None);
     for (symbol, name) in common.ports() {
         match symbol {
@@ -187,7 +187,7 @@ fn term(
             PortSymbol::Outport => {
                 let message =
                     "outport is known only in to-lport ACLs; compare inport, or addresses";
-                return Err(Unfit::Other(message.to_owned()));
+                return Err(TermError::Other(message.to_owned()));
             }
         }
     }
@@ -218,13 +218,13 @@ fn term(
         read.push(alternatives.collect());
     }
     let common: Vec<(Field, Masked)> = common.fields().collect();
-    let term = |rest| NewTerm {
+    let term = |conditions| NewTerm {
         ports,
         sender,
-        rest,
+        conditions,
     };
     if read.is_empty() {
-        return Ok(term(Rest::Plain(common)));
+        return Ok(term(Conditions::Plain(common)));
     }
     let is_implied = |field: &(Field, Masked)| {
         let implies = |alternative: &Alternative| {
@@ -244,8 +244,8 @@ fn term(
         read.push(vec![Alternative { fields, set }]);
     }
     match overlaps(&read) {
-        true => Err(Unfit::Overlap),
-        false => Ok(term(Rest::Clauses(read))),
+        true => Err(TermError::Overlap),
+        false => Ok(term(Conditions::Clauses(read))),
     }
 }
 

@@ -46,13 +46,13 @@ impl Side {
         self,
         row: &nb::Acl,
         tier: Tier,
-        drops_rest: bool,
+        drops_by_default: bool,
     ) -> Vec<(Step, Vec<Action>)> {
         let step = match self {
             Side::Sent => Step::SenderTier(tier),
             _ => Step::Tier(tier),
         };
-        let mut steps = vec![(step, verdict(row, self, step, drops_rest))];
+        let mut steps = vec![(step, verdict(row, self, step, drops_by_default))];
         if row.action == "allow-stateless" && self != Side::Sent {
             steps.push((Step::Stateless, Step::FIRST_TIER.enter(self.stage())));
         }
@@ -67,8 +67,8 @@ pub(super) fn priority(priority: i64, denies: bool) -> u16 {
     doubled.saturating_add(u16::from(denies)).max(1)
 }
 
-/// What happens to a packet that a rule applies to. `drops_rest`: packets that no tier has decided about are dropped.
-fn verdict(row: &nb::Acl, side: Side, step: Step, drops_rest: bool) -> Vec<Action> {
+/// What happens to a packet that a rule applies to. `drops_by_default`: packets that no tier has decided about are dropped.
+fn verdict(row: &nb::Acl, side: Side, step: Step, drops_by_default: bool) -> Vec<Action> {
     let stage = side.stage();
     let denied = Step::Denied.enter(match stage.pipeline() {
         Pipeline::Ingress => Stage::LsInStateful,
@@ -78,7 +78,7 @@ fn verdict(row: &nb::Acl, side: Side, step: Step, drops_rest: bool) -> Vec<Actio
         ("drop", _) => (Verdict::Drop, denied),
         ("reject", _) => (Verdict::Reject, [vec![reject(stage)], denied].concat()),
         ("pass", Some(next)) => (Verdict::Pass, next.enter(stage)),
-        ("pass", None) if drops_rest => (Verdict::Pass, denied),
+        ("pass", None) if drops_by_default => (Verdict::Pass, denied),
         ("allow-stateless", _) if side != Side::Sent => (Verdict::Allow, allow_untracked(stage)),
         _ => {
             let label = u32::try_from(row.label).unwrap_or(0);
