@@ -1,4 +1,8 @@
-//! Identities: numbers by which ACLs recognize all senders with the same labels in one flow.
+//! Identities, by which an ACL recognizes all pods with the same labels in one flow.
+//!
+//! northd gives the pods of a namespace that start with the same labels the same number, their
+//! *identity*. Packets carry the identity of their sender to the node of the receiver. An ACL that
+//! allows a thousand such pods then needs one flow there, and not one for each address.
 //!
 //! | file | job |
 //! | --- | --- |

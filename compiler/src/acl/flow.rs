@@ -1,26 +1,32 @@
-//! Access control: the flows of ACLs.
+//! The flows of ACLs. This file has those that do not depend on any one ACL, port or set.
 //!
-//! ```text
-//!   ls_in_pre_acl ─▶ ls_in_acl ─▶ load balancing ─▶ ls_in_policed ─▶ ls_in_track ─▶ ls_in_acl_after_lb ─▶ ls_in_stateful
-//!                                                   ls_out_policed ─▶ ls_out_track ─▶ ls_out_acl ─▶ ls_out_stateful
-//! ```
+//! A port is *policed* if at least one ACL applies to it. Its packets pass these stages, and the
+//! packets of all other ports skip them:
 //!
-//! A port that an ACL is about has a flow in the stages `policed`. Packets of all other ports skip the rest, and their datapath flows stay as they are.
-//! Connections are tracked in both directions, because an answer has to be recognized by the port that has asked.
+//! | job | sent, before load balancing | sent, after it | received |
+//! | --- | --- | --- | --- |
+//! | select policed ports | `ls_in_pre_acl` | `ls_in_policed` | `ls_out_policed` |
+//! | track the connection | `ls_in_pre_acl` | `ls_in_track` | `ls_out_track` |
+//! | evaluate ACLs, in [steps](Step) | `ls_in_acl` | `ls_in_acl_after_lb` | `ls_out_acl` |
+//! | commit the connection, or drop | | `ls_in_stateful` | `ls_out_stateful` |
 //!
-//! A stage with ACLs looks at each packet several times. `reg8` counts the steps: first the state of the connection, then each tier.
+//! Both directions are tracked even if only one has ACLs, because replies must be recognized.
 //!
-//! | flows | unit |
-//! | --- | --- |
-//! | what every switch has | [`Unit::Common`](crate::compilation::unit::Unit::Common) |
-//! | the verdict of an ACL, and its clauses without sets | `Unit::Acl` |
-//! | that a packet comes from a port, or goes to it | `Unit::PolicedPort` |
-//! | that it has an address of a set | `Unit::AddressSet` |
+//! An ACL such as `outport == @db && ip4.src == $web && tcp.dst == 5432` is a *conjunctive match*
+//! (ovs-fields(7)): each condition is a *clause* with flows of its own, and one more flow has the
+//! verdict for packets that meet all clauses. Different units write these flows, so that a new
+//! member of `@db` or `$web` does not compile the ACL again:
 //!
-//! The last three meet in conjunctive matches (ovs-fields(7)). Open vSwitch loses matches if these overlap carelessly. So a flow for `conj_id` matches nothing
-//! else, and is on every node that has a clause. No flow counts for two clauses of a match.
+//! | flows | file | unit |
+//! | --- | --- | --- |
+//! | clause 1: a port, as sender or receiver | `port.rs` | `Unit::PolicedPort` |
+//! | clauses with an address set | `set.rs` | `Unit::AddressSet` |
+//! | all other clauses, and the verdict | `rule.rs` | `Unit::Acl` |
 //!
-//! Must not: list the members of a set in the flows of an ACL.
+//! Invariants, without which Open vSwitch misses matches: the flow with the verdict matches only
+//! `conj_id`, it is on every node that has a clause, and no flow serves two clauses of one match.
+//!
+//! Must not: list the members of a set in the flows of an ACL's own unit.
 
 mod hairpin;
 mod port;
@@ -47,7 +53,8 @@ pub(crate) use port::{compile as compile_port, mark_host};
 pub(crate) use rule::{compile as compile_acl, describe as describe_acl};
 pub(crate) use set::compile as compile_set;
 
-/// Adds the flows that every switch has: those by which packets skip the stages, and on nodes that have policed ports all others.
+/// Adds the flows that all switches share. Every node gets those that skip the stages of ACLs. Only
+/// nodes with a policed port get the others.
 pub(crate) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
     let drops_by_default = reader.is(cell::DefaultDrop);
     let skip = [
@@ -85,6 +92,8 @@ pub(crate) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
     commit_connections(&mut add, Stage::LsOutStateful);
 }
 
+/// Adds the flows that send IP packets through connection tracking. `is_tracked` matches packets
+/// that load balancing has tracked already.
 fn track(add: &mut impl AddFlow, stage: Stage, is_tracked: Expr) {
     let mut pass = |priority, matches| add(stage, priority, matches, vec![Action::next()]);
     pass(priority::UNTRACKABLE, Symbol::EthMcast.is(1));
@@ -99,7 +108,9 @@ fn track(add: &mut impl AddFlow, stage: Stage, is_tracked: Expr) {
     );
 }
 
-/// Lets ACLs judge a datagram by its first fragment, unless its connection decides. Only the userspace datapath has tracked fragments.
+/// Adds the flows that make the first fragment, which has the ports, decide for its whole datagram.
+/// They match tracked fragments, which only the userspace datapath has: the kernel's connection
+/// tracking reassembles them.
 fn reassemble(draft: &mut Draft, scope: &Scope) {
     for whole in [
         Reassembly::AclBeforeLb,
@@ -117,8 +128,9 @@ fn reassemble(draft: &mut Draft, scope: &Scope) {
     }
 }
 
-/// Adds the flows that pass or drop a packet because of its connection, and those that lead from tier to tier. `on`: the stage where allowed packets of known
-/// connections continue.
+/// Adds the flows of [`Step::Connection`]. Replies and related ICMP errors of allowed connections
+/// skip the ACLs, and continue in the stage `past`. All other valid packets start the tiers, also
+/// those of established connections, so that a changed ACL applies at once.
 fn check_connections(add: &mut impl AddFlow, stage: Stage, past: Stage) {
     let mut add = |priority, which: Expr, actions| {
         add(stage, priority, Step::Connection.matches() & which, actions);
@@ -137,8 +149,9 @@ fn check_connections(add: &mut impl AddFlow, stage: Stage, past: Stage) {
     add(priority::CT_REPLY, icmp_error & is_allowed(), to(past));
     add(priority::ACL_NEIGHBOURS, neighbours(), to(past));
     if stage == Stage::LsOutAcl {
-        // Packets of the host get here only if ACLs apply to the port's packets to that address, so
-        // that replies have to be known. No later generation may deny the connection.
+        // The host may always reach the ports of its node. Its packets only get here if the port's
+        // replies to it must be recognized. Without `mode::STORES`, the connection is never
+        // evaluated again after a change of ACLs.
         let pass = vec![mode::set(0), Action::next()];
         add(priority::HOST_PASSES, Symbol::OriginHost.is(1), pass);
     }
@@ -146,7 +159,9 @@ fn check_connections(add: &mut impl AddFlow, stage: Stage, past: Stage) {
     add(priority::FIRST_TIER, Expr::True, first);
 }
 
-/// Adds the flows for packets that no ACL of a tier applies to.
+/// Adds the flows for packets that match no ACL of a tier. They continue with the next tier. After
+/// the last one they are allowed, unless `drops_by_default` (`default_acl_drop` in `NB_Global`) is
+/// set.
 fn end_tiers(add: &mut impl AddFlow, stage: Stage, drops_by_default: bool) {
     let has_sender_tiers = stage == Stage::LsInAclAfterLb;
     let sender_tiers = Tier::all().filter(|_| has_sender_tiers);
@@ -166,7 +181,8 @@ fn end_tiers(add: &mut impl AddFlow, stage: Stage, drops_by_default: bool) {
     }
 }
 
-/// Adds the flows for packets that `allow-stateless` applies to, and for those that were asked about it in vain.
+/// Adds the flows that follow [`Step::Stateless`]. A packet that no `allow-stateless` ACL has
+/// matched goes back to be tracked.
 fn end_stateless_step(add: &mut impl AddFlow) {
     let mut unmatched =
         |stage, actions| add(stage, priority::DEFAULT, Step::Stateless.matches(), actions);
@@ -186,6 +202,9 @@ fn end_stateless_step(add: &mut impl AddFlow) {
     add(stage, priority::STATELESS_EARLY, allowed, evaluate);
 }
 
+/// Adds the flows that act on the verdict. An allowed connection is committed, so that its replies
+/// pass. A denied packet is dropped. If its connection was established, that is marked as blocked,
+/// so that replies are dropped too until an ACL allows it again.
 fn commit_connections(add: &mut impl AddFlow, stage: Stage) {
     let denied = || Step::Denied.matches();
     let commit = |is_blocked, label| Action::CtCommit { is_blocked, label };
@@ -205,14 +224,17 @@ fn commit_connections(add: &mut impl AddFlow, stage: Stage) {
     add(priority::DEFAULT, Expr::True, next());
 }
 
-/// TCP packets from the server of a connection that began before it was tracked. If one of them were committed, ACLs would take the client's packets for
-/// answers. Only the ports distinguish the two ends: clients have one from 32768 on.
+/// Matches TCP packets that look new to connection tracking, but come from the server of a
+/// connection that began before the port was policed. If such a packet were committed, the client's
+/// packets would count as replies and skip the ACLs. The packet has no SYN, and goes from a port
+/// below 32768 to one of the higher ports that clients use.
 fn unknown_reply() -> Expr {
     let without_syn = Symbol::TcpFlags.bit(1).is(0);
     Symbol::CtNew.is(1) & without_syn & Symbol::TcpSrc.bit(15).is(0) & Symbol::TcpDst.bit(15).is(1)
 }
 
-/// Messages without which a port reaches nothing. No ACL applies to them, as in OVN.
+/// Matches neighbour discovery and multicast listener messages, without which IPv6 does not work.
+/// No ACL applies to them, as in OVN.
 fn neighbours() -> Expr {
     let messages = [
         Predicate::Nd,
@@ -224,7 +246,7 @@ fn neighbours() -> Expr {
     Expr::any(messages)
 }
 
-/// Actions that prepare a packet for a stage with ACLs. `modes`: bits of [`mode`].
+/// Returns actions that reset the registers for a stage with ACLs. `modes` has bits of [`mode`].
 fn begin(modes: u32) -> Vec<Action> {
     vec![LABEL.set(0), mode::set(modes), Step::Connection.set()]
 }
@@ -233,7 +255,7 @@ fn to(stage: Stage) -> Vec<Action> {
     vec![jump(stage)]
 }
 
-/// The nodes that need the flows of an ACL.
+/// Returns the nodes that need the flows of an ACL.
 pub(crate) fn scope(acl: &Acl) -> Scope {
     let (groups, switches) = (acl.groups.clone(), acl.switches.clone());
     Scope::On {
@@ -242,7 +264,9 @@ pub(crate) fn scope(acl: &Acl) -> Scope {
     }
 }
 
-/// Adds parts of conjunctive matches. A flow has a maximum size, so these may be several flows with one match; each node combines them.
+/// Adds a flow with `conjunction` actions (`parts`), one for each conjunctive match that has a
+/// clause with this match. A flow has a maximum size, so a long list becomes several flows here.
+/// The flows of all units with the same match are combined later, for each node.
 fn add_parts(
     draft: &mut Draft,
     scope: &Scope,

@@ -1,15 +1,19 @@
-//! Access control rules, ready to become flows.
+//! A parsed ACL, in the form from which its flows are written.
 //!
-//! A rule consists of *terms*, and applies if one of them does. A term is about some ports, and has further conditions:
+//! The match of an ACL is split into *terms*, and the ACL matches a packet if any term does. A
+//! term names the ports that it applies to, and has further conditions. These are *clauses*, and
+//! each clause has *alternatives*. A packet must meet one alternative of every clause:
 //!
 //! ```text
-//!   outport == @web && ip4.src == $office && tcp.dst == {80, 443}
-//!   ports              clause                clause                 a packet meets the term if it meets every clause
+//!   outport == @web  &&  ip4.src == $office  &&  tcp.dst == {80, 443}
+//!   the ports            a clause with one       a clause with two
+//!                        alternative, a set      alternatives
 //! ```
 //!
-//! Sets stay sets, so a new member changes no rule.
+//! Open vSwitch evaluates such a term as a *conjunctive match* (ovs-fields(7)). It needs one flow
+//! for each port, address and alternative, instead of one for each combination of them.
 //!
-//! Must not: know who is in a set.
+//! Must not: contain the members of a port group or address set. A new member then changes no ACL.
 
 use std::sync::Arc;
 
@@ -20,28 +24,32 @@ use weft_expr::{Action, Expr, Field, Masked, Symbol};
 use crate::acl::step::{Step, Tier};
 use crate::pipeline::Stage;
 
-/// An access control rule.
+/// One row of the table `ACL`, parsed.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Acl {
     pub(crate) name: String,
-    /// The switches and groups that list it.
+    /// The switches and port groups whose column `acls` lists it.
     pub(crate) owners: Vec<PortSet>,
     pub(crate) tier: Tier,
-    /// True if it is a rule of a Kubernetes policy, and not one that a user wrote.
+    /// True if northd made it from a Kubernetes policy, and false if a user wrote the row.
     pub(crate) is_of_policy: bool,
-    /// True if it may recognize senders by identity.
+    /// True if its flows may recognize a sender by its [identity](crate::identity) instead of its
+    /// address.
     pub(crate) trusts_identities: bool,
-    /// Priority of its flows.
+    /// The OpenFlow priority of its flows, which is not that of the row.
     pub(crate) priority: u16,
-    /// The rule as logical flows, if these are kept.
+    /// Empty unless logical flows are needed, for a trace or a test.
     pub(crate) logical_forms: Vec<LogicalForm>,
     pub(crate) terms: Vec<Term>,
+    /// Its flows go to the nodes that have a port of these groups, or of `switches`.
     pub(crate) groups: Vec<Uuid>,
     pub(crate) switches: Vec<Uuid>,
 }
 
 impl Acl {
-    /// How a term recognizes the members of a set that it compares with a field.
+    /// Returns how the flows of `term` recognize the members of `set` in the field `symbol`. An
+    /// identity only stands for the source address of a port group's member, and only at the
+    /// receiving port.
     pub(crate) fn recognition(&self, term: &Term, symbol: Symbol, set: AddressSet) -> Recognition {
         let names_senders = term.stage == Stage::LsOutAcl
             && matches!(symbol, Symbol::Ip4Src | Symbol::Ip6Src)
@@ -53,58 +61,66 @@ impl Acl {
     }
 }
 
-/// How flows recognize the members of a set.
+/// The way in which flows recognize the members of a set.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Recognition {
     Address,
-    /// By identity where one stands for them, and by address otherwise.
+    /// By one flow for all members with the same identity where that is safe, and by address
+    /// otherwise.
     Identity,
 }
 
-/// A port that a node has to have (`true`) or must not have. `None`: all nodes.
+/// The condition `is_chassis_resident("PORT")`: the port's name, and whether the term applies on
+/// the node of that port (`true`) or on all other nodes. `None` if the match has no such condition.
 pub(crate) type Residence = Option<(Arc<str>, bool)>;
 
-/// A rule in one place of the pipeline.
+/// The match and the actions of an ACL in one stage, as a trace shows them. Switches get the flows
+/// of the [`Term`]s instead.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct LogicalForm {
     pub(crate) stage: Stage,
-    /// The step in which its tier is asked.
     pub(crate) step: Step,
     pub(crate) residence: Residence,
     pub(crate) matches: Expr,
-    /// What happens to packets that it applies to.
+    /// The actions for a packet that matches.
     pub(crate) verdict: Vec<Action>,
 }
 
-/// An alternative of a rule.
+/// One alternative of an ACL's match, in one step of one stage.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Term {
+    /// Derived from the ACL's UUID. The ID of the conjunctive match is allocated under it.
     pub(crate) uuid: Uuid,
     pub(crate) stage: Stage,
-    /// The step of the stage in which it is asked: see [`access::STEP`](crate::pipeline::register::access::STEP).
     pub(crate) step: Step,
-    /// What happens to packets that it applies to.
+    /// The actions for a packet that matches.
     pub(crate) verdict: Vec<Action>,
     pub(crate) residence: Residence,
-    /// The ports that it is about have to be in all of these sets. Empty: all ports of the owners' switches.
+    /// The term applies to the ports that are in all of these sets: as senders in ingress, and as
+    /// receivers in egress. If this is empty, it applies to all ports of the owners' switches.
     pub(crate) ports: Vec<PortSet>,
-    /// The port that has sent the packet, if that matters.
+    /// The name of the port that must have sent the packet, if a term at the receiver also compares
+    /// `inport`.
     pub(crate) sender: Option<Arc<str>>,
     pub(crate) conditions: Conditions,
 }
 
-/// What a term asks for besides the port.
+/// The conditions of a term other than its ports.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Conditions {
-    /// These values of fields. One flow for each port.
+    /// The fields must have these values. Each port gets one ordinary flow.
     Plain(Vec<(Field, Masked)>),
-    /// One alternative of each clause. A conjunctive match.
+    /// One alternative of each clause must hold. This becomes a conjunctive match.
     Clauses(Vec<Vec<Alternative>>),
 }
 
 impl Conditions {
-    /// The conditions in a step. Either all fragments of a datagram skip connection tracking or none, so a test that only the first one can pass
-    /// excludes fragments there.
+    /// Returns the conditions as they are evaluated in `step`. They only differ in the stateless
+    /// step.
+    ///
+    /// Either all fragments of a datagram must skip connection tracking, or none. Only the first
+    /// fragment has TCP or UDP ports, so a condition on ports would separate it from the others. In
+    /// the stateless step, such a condition therefore matches no fragment at all.
     pub(crate) fn in_step(&self, step: Step) -> Conditions {
         let mut conditions = self.clone();
         match &mut conditions {
@@ -120,6 +136,8 @@ impl Conditions {
     }
 }
 
+/// Adds "is not a fragment" to conditions that later fragments cannot meet. In the order of
+/// `Field`, the fields of transport headers start at `Icmp4Type`.
 fn exclude_first_fragments(fields: &mut Vec<(Field, Masked)>) {
     let value = |field| fields.iter().find(|it| it.0 == field).map(|it| it.1.value);
     // Later fragments of IPv6 do not show their protocol either.
@@ -130,15 +148,16 @@ fn exclude_first_fragments(fields: &mut Vec<(Field, Masked)>) {
     }
 }
 
-/// An alternative of a clause.
+/// One way to meet a clause. Both parts must hold.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct Alternative {
+    /// The fields must have these values.
     pub(crate) fields: Vec<(Field, Masked)>,
-    /// The field with this symbol has an address of the set.
+    /// This address field must be in this set.
     pub(crate) set: Option<(Symbol, AddressSet)>,
 }
 
-/// Switch ports that an access control rule is about.
+/// Switch ports that an ACL applies to, or that own it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum PortSet {
     /// The port with this name.
@@ -149,12 +168,12 @@ pub(crate) enum PortSet {
     Switch(Uuid),
 }
 
-/// A set of addresses that rules name.
+/// A set of addresses that a match names with `$`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum AddressSet {
     /// A row of `Address_Set`.
     Named(Uuid),
-    /// The addresses of the ports in a group.
+    /// The addresses of the ports in a group: `$GROUP_ip4` or `$GROUP_ip6`.
     Group {
         /// The group.
         group: Uuid,
@@ -164,7 +183,8 @@ pub enum AddressSet {
 }
 
 impl AddressSet {
-    /// The part of a set that holds an address. A part is compiled as a whole.
+    /// Returns the part of a set that an address belongs to. A set is hashed into 256 parts, and
+    /// each part is a unit of compilation. So a new member recompiles only the members of its part.
     pub(crate) fn part(address: IpNet) -> u8 {
         let octets: u8 = match address {
             IpNet::V4(address) => fold(&address.network().octets()),

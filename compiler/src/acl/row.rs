@@ -1,13 +1,21 @@
-//! Access control: reading rules, and what the groups of a port stand for.
+//! Parses a row of the table `ACL` into an [`Acl`], and registers it with its ports and sets.
 //!
 //! ```text
-//!   ACL row ─▶ expression ─▶ terms (ports, clauses) ─▶ AclsAbout(ports), AclsNaming(set)
-//!   port in a group ─▶ nodes and switches of the group, addresses of `$group_ip4` and `$group_ip6`
+//!   match ─▶ branches, by the place that evaluates them ─▶ terms (terms.rs), each with the
+//!                                                          actions of its step (verdict.rs)
 //! ```
 //!
-//! A rule that cannot be read fails closed: one that allows matches nothing, and one that denies matches everything that its owners have.
+//! The flows of an ACL are written by several units: the ACL's own, that of each port, and those
+//! of each address set. So this file puts the ACL into the relations `AclsAbout(ports)` and
+//! `AclsNaming(set)`, in which the other units find it. `groups.rs` finds the members of groups.
 //!
-//! Must not: list the members of a set, unless a rule uses the set in a way that needs them.
+//! The *owners* of an ACL are the switches and port groups that list it. As in OVN, the ACL of a
+//! port group holds on every switch with a port of the group, unless its match names the group.
+//!
+//! An ACL with an invalid match fails closed. If it allows, it matches nothing. If it denies, it
+//! matches all packets of its owners' ports.
+//!
+//! Must not: read the members of a set, unless the match needs them (`!=`, for example).
 
 mod groups;
 mod terms;
@@ -32,7 +40,8 @@ use verdict::{Side, priority};
 pub(crate) use groups::{grouped_port, is_placed, set_member};
 pub(crate) use terms::family;
 
-/// Requires the flows of all ports of a switch.
+/// Requests the ACL flows of every port of a switch. This is needed if an ACL of the switch names
+/// no port, or if unmatched packets are dropped by default.
 pub(crate) fn policed_switch(reader: &mut Reader<'_>, switch: Uuid) {
     let ports = reader.read(cell::SwitchRow(switch));
     for port in ports.map_or_else(Vec::new, |row| row.ports.clone()) {
@@ -40,13 +49,13 @@ pub(crate) fn policed_switch(reader: &mut Reader<'_>, switch: Uuid) {
     }
 }
 
-/// Reads a rule.
+/// Parses an ACL. Returns `None` if it has no owner, or if it is [dormant](is_dormant).
 pub(crate) fn read(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
     let has_logical_forms = reader.options().keeps_logical_flows;
     read_as(reader, acl, has_logical_forms)
 }
 
-/// Reads a rule with the cases for its logical flows, whatever the options are.
+/// Like [`read`], but always fills [`Acl::logical_forms`]. A trace calls this.
 pub(crate) fn read_with_logical_forms(reader: &mut Reader<'_>, acl: Uuid) -> Option<Arc<Acl>> {
     read_as(reader, acl, true)
 }
@@ -91,6 +100,7 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
         groups: Vec::new(),
         switches: Vec::new(),
     };
+    // Numbers the terms, so that each gets a UUID of its own.
     let mut number = 0u32;
     for branch in branches {
         let stage = branch.side.stage();
@@ -122,7 +132,9 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
     }
     report_router_ports(reader, &row, &read.terms);
     (read.groups, read.switches) = register_with_ports(reader, acl, &read);
-    // Rules that deny or pass never trust identities, so a packet that has lost its identity gains nothing.
+    // A packet can lose its identity on the way. If only ACLs that allow depend on it, such a
+    // packet may be dropped, but it never gets past a denial. The receivers must have identities
+    // too, because only packets to such ports are sure to carry one.
     read.trusts_identities = row.action.starts_with("allow")
         && read.switches.is_empty()
         && read
@@ -135,7 +147,8 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
     Some(Arc::new(read))
 }
 
-/// Reports a rule that names the port to a router. Routed packets may skip that port.
+/// Reports an ACL that names the switch port of a router. Routed packets may bypass that port, so
+/// the ACL would miss them.
 fn report_router_ports(reader: &mut Reader<'_>, row: &nb::Acl, terms: &[Term]) {
     let own = terms
         .iter()
@@ -156,7 +169,9 @@ fn report_router_ports(reader: &mut Reader<'_>, row: &nb::Acl, terms: &[Term]) {
     }
 }
 
-/// Returns true for a rule of a policy without a pod on any node. Rules written by hand are always read, so that their errors are reported.
+/// Returns true for an ACL of a Kubernetes policy that selects no pod on any node. It needs no
+/// flows, so it is not even parsed. ACLs that users wrote are always parsed, so that their errors
+/// are reported.
 fn is_dormant(reader: &mut Reader<'_>, row: &nb::Acl, owners: &[PortSet]) -> bool {
     let [PortSet::Group(group)] = owners else {
         return false;
@@ -166,7 +181,8 @@ fn is_dormant(reader: &mut Reader<'_>, row: &nb::Acl, owners: &[PortSet]) -> boo
         && !reader.is(cell::IsPlaced(*group))
 }
 
-/// Puts a rule into the relations by which sets find it, and requests numbers for its conjunctive matches.
+/// Registers an ACL with the address sets that it names, and requests an ID for each of its
+/// conjunctive matches.
 fn register_with_sets(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) {
     for term in &read.terms {
         let Conditions::Clauses(clauses) = &term.conditions else {
@@ -182,7 +198,9 @@ fn register_with_sets(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) {
     }
 }
 
-/// Puts a rule into the relations by which ports find it. Returns the port groups and switches on which it needs flows.
+/// Registers an ACL with the ports that it applies to. Each term is registered under one set of
+/// ports: a group if it names one, else a single port, else the owners' switches. Returns the port
+/// groups and the switches whose nodes need its flows.
 fn register_with_ports(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) -> (Vec<Uuid>, Vec<Uuid>) {
     let (mut groups, mut switches) = (BTreeSet::new(), BTreeSet::new());
     if reader.is(cell::DefaultDrop) {
@@ -222,7 +240,8 @@ fn register_with_ports(reader: &mut Reader<'_>, acl: Uuid, read: &Acl) -> (Vec<U
     (groups.into_iter().collect(), switches.into_iter().collect())
 }
 
-/// A part of a rule: all that is asked in one place of the pipeline.
+/// The share of an ACL's match that is evaluated on one side of the switch, and on one set of
+/// nodes. Most ACLs have a single branch.
 struct Branch {
     side: Side,
     residence: Residence,
@@ -230,7 +249,7 @@ struct Branch {
     terms: Vec<NewTerm>,
 }
 
-/// Divides a rule by the places where it has to be asked.
+/// Splits a match into branches. Returns a message for the user if the match is not supported.
 fn branches(
     reader: &mut Reader<'_>,
     owners: &[PortSet],
@@ -255,7 +274,8 @@ fn branches(
     Ok(branches)
 }
 
-/// An expression for the nodes that have the port of its `is_chassis_resident`, and the one for all others.
+/// Replaces `is_chassis_resident("PORT")` with a constant. Returns one match for the node of that
+/// port and one for all other nodes, or the match itself if it has no such condition.
 fn by_residence(matches: &Expr) -> Result<Vec<(Residence, Expr)>, String> {
     let mut ports = matches.residents().into_iter();
     let Some(port) = ports.next() else {
@@ -273,8 +293,15 @@ fn by_residence(matches: &Expr) -> Result<Vec<(Residence, Expr)>, String> {
     Ok(vec![case(true), case(false)])
 }
 
-/// Divides the match of a `to-lport` rule. What it says about the sender alone is asked there, and so is what it says about no port, if the packet leaves by
-/// a router. Everything else is asked where a port receives the packet.
+/// Splits the match of a `to-lport` ACL between the receiver and the sender.
+///
+/// Such an ACL is normally evaluated at the port that receives the packet. If the packet leaves the
+/// switch through a router, no such port exists, and the sender's node has to evaluate the ACL. So
+/// each alternative of the match goes:
+///
+/// - to the receiver, if it compares `outport`;
+/// - to the sender, if it compares only `inport`;
+/// - to both, if it compares neither. At the sender it is limited to frames to a router.
 fn received_and_sent(
     reader: &mut Reader<'_>,
     owners: &[PortSet],
@@ -309,7 +336,7 @@ fn received_and_sent(
         .collect()
 }
 
-/// The switches that rules of these owners apply to.
+/// Returns the switches on which the ACLs of these owners hold.
 pub(crate) fn switches_of<'a>(
     reader: &mut Reader<'_>,
     owners: impl IntoIterator<Item = &'a PortSet>,
@@ -327,7 +354,7 @@ pub(crate) fn switches_of<'a>(
     switches
 }
 
-/// The MACs by which packets leave the owners' switches to routers.
+/// Returns the MACs of the routers on the owners' switches.
 fn routers(reader: &mut Reader<'_>, owners: &[PortSet]) -> Vec<Operand> {
     let mut macs = BTreeSet::new();
     for switch in switches_of(reader, owners) {
@@ -338,7 +365,8 @@ fn routers(reader: &mut Reader<'_>, owners: &[PortSet]) -> Vec<Operand> {
     macs.into_iter().map(Operand::from).collect()
 }
 
-/// A rule that matches all packets of its owners' ports.
+/// Returns a branch that matches all packets of the owners' ports. It replaces an invalid match in
+/// an ACL that denies.
 fn everything(reader: &mut Reader<'_>, owners: &[PortSet], side: Side) -> Branch {
     let term = |owner: &PortSet| NewTerm {
         ports: match owner {

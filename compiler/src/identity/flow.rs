@@ -1,13 +1,17 @@
-//! The way of a sender's identity to the ACLs of the receiver.
+//! The flows that carry the [identity](crate::identity) of a sender to the ACLs of the receiver.
 //!
 //! ```text
-//!   port ─▶ reg11[0..15], reg12 ─▶ tunnel: source MAC of the inner frame ─▶ reg11[0..15], reg12 ─▶ ls_out_acl
+//!   sender's port ─▶ registers ─▶ tunnel: source MAC of the inner frame ─▶ registers ─▶ ls_out_acl
 //! ```
 //!
-//! The MAC of a port with an identity follows from its IP address. So the tunnel carries the identity in its place, and the receiving node
-//! restores the MAC. Packets get no longer. Switches drop frames from multicast MACs, so no port can write an identity itself.
+//! On a node, the 48 bits of the identity are in `reg11[0..15]` and `reg12`. In a tunnel they
+//! replace the source MAC, so packets get no longer. The receiving node recognizes an identity by
+//! its multicast bit, and computes the original MAC from the source IP address. Only ports whose
+//! MAC follows from their address have an identity.
 //!
-//! Must not: decide which ports have an identity.
+//! A port cannot forge an identity, because switches drop frames from multicast MACs.
+//!
+//! Must not: replace a source MAC that the receiver needs and cannot compute.
 
 use openflow_rs::{Action as OfAction, Field, Match, Subfield};
 
@@ -52,13 +56,15 @@ pub(crate) fn compile_common(draft: &mut Draft) {
     }
     let link_local = switched(IPV6.0).masked(IPV6.1, 0xfe80u128 << 112, 0xffc0u128 << 112);
     add(table::SENDER, priority::KEEP_MAC, link_local, Vec::new());
+    // A routed packet has no egress port yet. The receiver's router sets its source MAC anyway.
     let routed = Match::new().exact(Field::Reg(OUTPORT), 0u8);
     let routed = routed.masked(Field::Reg(ORIGIN), HAS_IDENTITY, HAS_IDENTITY);
     add(table::SENDER, priority::IDENTITY_ROUTED, routed, send());
     add(table::SENDER, priority::DEFAULT, Match::new(), Vec::new());
 }
 
-/// Actions for packets that enter by a port with an identity.
+/// Returns the actions that load the identity of a port into the registers, when a packet enters by
+/// that port.
 pub(crate) fn enter(identity: Identity) -> [OfAction; 3] {
     let (high, low) = identity.halves();
     [

@@ -1,18 +1,21 @@
 //! The identity of a port: a number that the pods of a namespace with the same labels share.
 //!
-//! Must not: decide which ports are in a set. Pods with different labels may have the same identity by accident.
+//! Must not: decide which ports are in a set. Pods with different labels may have the same identity
+//! by accident.
 
 use ipnet::IpNet;
 
-/// An identity, as the 48 bits of a multicast MAC. No port can send from such a MAC.
+/// An identity, stored as a multicast MAC, because it crosses tunnels in the place of the source
+/// MAC. Switches drop frames from such a MAC, so no port can forge one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) struct Identity([u8; 6]);
 
 impl Identity {
-    /// The bit that every identity has.
+    /// The multicast bit of a MAC. Every identity has it.
     pub(crate) const MARK: u64 = 1 << 40;
 
-    /// Reads the value of [`IDENTITY`](weft_schema::keys::IDENTITY). `None` unless it is a hexadecimal number of at most 48 bits.
+    /// Reads the value of [`IDENTITY`](weft_schema::keys::IDENTITY). `None` unless it is a
+    /// hexadecimal number of at most 48 bits.
     pub(crate) fn parse(text: &str) -> Option<Identity> {
         let number = u64::from_str_radix(text, 16).ok()? | Self::MARK;
         match number.to_be_bytes() {
@@ -27,7 +30,8 @@ impl Identity {
         (u16::from_be_bytes([a, b]), u32::from_be_bytes(low))
     }
 
-    /// The part of a set that holds the identity. A part is compiled as a whole.
+    /// Returns the part of an address set that the identity's flow belongs to. A set has 256 parts,
+    /// which are compiled separately.
     pub(crate) const fn part(self) -> u8 {
         self.0[5]
     }
@@ -41,7 +45,7 @@ pub(crate) struct Identified {
     pub(crate) is_current: bool,
 }
 
-/// Members of a set, as a receiver recognizes their packets.
+/// The match by which a receiver recognizes one or more members of an address set.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Sender {
     /// The source is in this network.

@@ -1,14 +1,18 @@
-//! Identities: which ports have one, and where it can stand for their addresses.
+//! Decides which ports have an [identity](crate::identity), and where it replaces their addresses.
+//!
+//! An ACL with `ip4.src == $GROUP_ip4` may match an identity instead of addresses only if every
+//! port with that identity is in the group. [`stands_for`] checks this by counting:
 //!
 //! ```text
-//!   ports with an identity ─┐
-//!                           ├─ equal: one flow for the identity in `$group_ip4`
-//!   those in a group ───────┘  else:  one flow for each address
+//!   ports with the identity ───┐
+//!                              ├─ equal numbers: one flow for the identity
+//!   those of them in the group ┘  otherwise:     one flow for each address
 //! ```
 //!
-//! Both are counted, so an identity that different pods share by accident allows nothing that their addresses would not.
+//! An identity is a hash, so pods with different labels may share one by accident. Because of the
+//! count, they are then allowed nothing that their addresses would not allow.
 //!
-//! Must not: make flows.
+//! Must not: conclude from equal identities that two pods have equal labels.
 
 use std::net::IpAddr;
 
@@ -22,7 +26,8 @@ use crate::identity::model::{Identified, Identity, Sender};
 use crate::model::SwitchPort;
 use crate::topology::derived_port;
 
-/// The identity of a port. `None` if its row has none, or if some of its packets could not carry one.
+/// Returns the identity of a port, and registers the port under it. `None` if its row has none, or
+/// if some of its packets could not carry one.
 pub(crate) fn read(reader: &mut Reader<'_>, port: Uuid) -> Option<Identified> {
     let ids = &reader.read(cell::SwitchPortRow(port))?.external_ids;
     let identity = Identity::parse(ids.get(keys::IDENTITY)?)?;
@@ -39,9 +44,13 @@ pub(crate) fn read(reader: &mut Reader<'_>, port: Uuid) -> Option<Identified> {
     })
 }
 
-/// Returns true if tunnels can replace the source MAC of all packets from a port, and of all routed packets to it.
+/// Returns true if all packets from a port, and all routed packets to it, can carry an identity
+/// through tunnels. The identity takes the place of the source MAC there. So the port needs port
+/// security, a MAC that follows from its address, and a router on the plain path, which sets the
+/// MACs only on the receiver's node.
 fn carries_identities(reader: &mut Reader<'_>, port: &SwitchPort) -> bool {
-    // Routers reach a subnet on several nodes by switching. The source MAC is the router's then, and the receiver could not restore it.
+    // Routers reach a subnet on several nodes by switching. The source MAC is the router's then,
+    // and the receiver could not restore it.
     let is_on_one_node = |reader: &mut Reader<'_>, ip| match reach(reader, port.switch, ip) {
         Reach::Subnet(it) => reader.count(cell::NodesOfSubnet(port.switch, it.network)) <= 1,
         Reach::HostRoute(..) => true,
@@ -53,13 +62,16 @@ fn carries_identities(reader: &mut Reader<'_>, port: &SwitchPort) -> bool {
         && port.ips().all(|(_, ip)| is_on_one_node(reader, ip))
 }
 
-/// The identity that packets of a port carry. An identity belongs to its first switch, so labels that collide on purpose gain nothing.
+/// Returns the identity that the packets of a port carry. If several switches have the same
+/// identity, only the first of them sends it. So a pod in another namespace gains nothing from
+/// labels that collide on purpose.
 pub(crate) fn sent(reader: &mut Reader<'_>, port: Uuid, switch: Uuid) -> Option<Identity> {
     let identity = reader.read(cell::Identified(port))?.identity;
     (reader.first(cell::SwitchesWith(identity)) == Some(switch)).then_some(identity)
 }
 
-/// Returns true if labels alone decide about the members of a group.
+/// Returns true if northd selects the members of a group by labels alone, and not also by a named
+/// port.
 pub(crate) fn is_by_label(reader: &mut Reader<'_>, group: Uuid) -> bool {
     let ids = reader
         .read(cell::PortGroupRow(group))
@@ -67,7 +79,8 @@ pub(crate) fn is_by_label(reader: &mut Reader<'_>, group: Uuid) -> bool {
     ids.is_some_and(|it| it.contains_key(keys::SELECTOR) && !it.contains_key(keys::PORT))
 }
 
-/// Returns true if all ports with an identity are in a group, and future ones will be too.
+/// Returns true if an identity can replace the addresses of its ports in a group: all ports with
+/// the identity are in the group, and future ones will be too.
 pub(crate) fn stands_for(reader: &mut Reader<'_>, group: Uuid, identity: Identity) -> bool {
     reader.is(cell::SelectedByLabel(group))
         && reader.count(cell::SwitchesWith(identity)) == 1
@@ -75,12 +88,13 @@ pub(crate) fn stands_for(reader: &mut Reader<'_>, group: Uuid, identity: Identit
             == reader.count(cell::PortsWith(identity))
 }
 
-/// Returns true if all ports of a group have an identity, so that packets to them carry that of their senders.
+/// Returns true if all ports of a group have an identity. Only then are packets to them sure to
+/// arrive with the identity of their sender.
 pub(crate) fn covers(reader: &mut Reader<'_>, group: Uuid) -> bool {
     reader.is_empty(cell::UnidentifiedOf(group))
 }
 
-/// How receivers recognize packets from an address of a group's port.
+/// Returns the match by which receivers recognize packets from the address `ip` of a group's port.
 pub(crate) fn sender(reader: &mut Reader<'_>, group: Uuid, port: Uuid, ip: IpAddr) -> Sender {
     // After a change of labels, a pod's membership says nothing about new pods with its identity.
     let current = reader
@@ -88,7 +102,8 @@ pub(crate) fn sender(reader: &mut Reader<'_>, group: Uuid, port: Uuid, ip: IpAdd
         .filter(|it| it.is_current);
     let identity = current.map(|it| it.identity);
     let identity = identity.filter(|it| reader.is(cell::StandsFor(group, *it)));
-    // A port may also send from link-local and unspecified addresses, which are in no set. Their first byte differs.
+    // A port may also send from link-local and unspecified addresses. These carry its identity but
+    // are in no set, so the flow also compares the first byte of the address.
     let source = match identity {
         Some(_) => IpNet::new_assert(ip, 8).trunc(),
         None => IpNet::from(ip),

@@ -64,7 +64,7 @@ pub(crate) const NETWORK: u8 = 2;
 pub(crate) mod mode {
     use weft_expr::{Action, Part, Symbol};
 
-    /// The port's connections store a [generation](super::generation).
+    /// The port's connections store the [generation](super::generation) of the ACLs.
     pub(crate) const STORES: u32 = 1 << 6;
     /// The packet's connection leads from its port to the same port.
     pub(crate) const HAIRPIN: u32 = 1 << 7;
@@ -74,7 +74,7 @@ pub(crate) mod mode {
     pub(crate) const CURRENT: u32 = 1 << 9;
     /// The packet is a reply with the fields of the client's packets.
     pub(crate) const REVERSED: u32 = 1 << 10;
-    /// That reply is at the client's port, and not at the server's.
+    /// The reversed reply is at the client's port, and not at the server's.
     pub(crate) const AT_CLIENT: u32 = 1 << 11;
 
     /// Returns one of these bits as a part of its register.
@@ -104,30 +104,35 @@ pub(crate) mod generation {
 pub mod access {
     use weft_expr::{Part, Symbol};
 
-    /// In egress: load balancing has sent the packet through connection tracking.
+    /// Set in egress if load balancing has sent the packet through connection tracking.
+    /// `ls_out_track` then does not track it again.
     #[must_use]
     pub fn is_tracked() -> Part {
         Symbol::Reg0.bit(3)
     }
 
-    /// What a stage with ACLs looks at: [`CONNECTION`], or a tier and 1. After such a stage it may be [`DENIED`].
+    /// The decision that a stage with ACLs makes next: [`CONNECTION`], [`UNTRACKED`], a tier plus
+    /// 1, or a tier plus [`SENT`]. After such a stage it may be [`DENIED`].
     pub const STEP: Symbol = Symbol::Reg8;
-    /// The state of the packet's connection.
+    /// The step that looks at the state of the packet's connection.
     pub const CONNECTION: u8 = 0;
-    /// The ACLs that need no connection tracking (`allow-stateless`).
+    /// The step that evaluates `allow-stateless` ACLs, before connection tracking.
     pub const UNTRACKED: u8 = 5;
-    /// The first tier of the `to-lport` ACLs that are about the sender. Its node asks them before the others.
+    /// The step for tier 0 of the `to-lport` ACLs that apply to the sender. The sender's node
+    /// evaluates them before the sender's own ACLs.
     pub const SENT: u8 = 6;
     /// An ACL has denied the packet.
     pub const DENIED: u8 = 15;
 
-    /// No ACL before load balancing applies to the packet that needs no connection tracking.
+    /// Set if no `allow-stateless` ACL before load balancing has matched the packet.
+    /// `ls_in_pre_acl` then sends it through connection tracking.
     #[must_use]
     pub fn needs_tracking() -> Part {
         Symbol::Reg0.bit(4)
     }
 
-    /// An ACL before load balancing has allowed the packet without connection tracking.
+    /// Set if an `allow-stateless` ACL before load balancing has allowed the packet.
+    /// `ls_in_policed` then skips connection tracking.
     #[must_use]
     pub fn is_untracked() -> Part {
         Symbol::Reg0.bit(5)
@@ -135,7 +140,8 @@ pub mod access {
 
     /// The label of the ACL that has allowed the packet.
     pub const LABEL: Symbol = Symbol::Reg3;
-    /// The same for an ACL before load balancing, which uses the register of [`LABEL`].
+    /// The same for an ACL before load balancing. It needs a register of its own, because load
+    /// balancing overwrites that of [`LABEL`].
     pub const EARLY_LABEL: Symbol = Symbol::Reg9;
 }
 
@@ -327,7 +333,7 @@ uses! {
     "reg3"         "switch, ls_in_pre_lb to ls_in_hairpin"        "number of the switch's set of load balancers; 0 if it has none";
     "xxreg1"       "switch, ls_in_own and ls_in_port_lkup"        "the address that is looked up";
     "xreg4"        "switch, ls_in_own and ls_in_port_lkup"        "the MAC that is looked up (bits 0 to 47), and above it the kind of look-up and the stage that needs the result";
-    "reg0[4]"      "switch, ls_in_pre_acl and ls_in_acl"          "no ACL applies that needs no connection tracking";
+    "reg0[4]"      "switch, ls_in_pre_acl and ls_in_acl"          "no `allow-stateless` ACL has matched, so the packet has to be tracked";
     "reg0[5]"      "switch, ls_in_acl to ls_in_policed"           "an ACL has allowed the packet without connection tracking";
     "reg0[6]"      "switch, stages with ACLs"                     "the port's connections store the generation of the ACLs that were evaluated for them";
     "reg0[7]"      "switch, ls_in_hairpin and stages with ACLs"   "the packet's connection leads from its port to the same port";
@@ -336,7 +342,7 @@ uses! {
     "reg2"         "switch, stages with ACLs"                     "current generation of the node's ACLs";
     "xreg2"        "switch, ls_out_unsnat to ls_out_acl"          "upper half of the IPv6 source, before translation";
     "reg3"         "switch, ls_in_policed to ls_in_stateful"      "label of the ACL that has allowed the packet; also in ls_out_policed to ls_out_stateful";
-    "reg8"         "switch, stages with ACLs"                     "0: the state of the connection is judged; 1 to 4: the ACLs of tier 0 to 3 are; 5: ACLs that need no connection tracking are; 6 to 9: `to-lport` ACLs about the sender are; 15: the packet is denied";
+    "reg8"         "switch, stages with ACLs"                     "the step. 0: check the connection; 1 to 4: evaluate tier 0 to 3; 5: evaluate `allow-stateless` ACLs; 6 to 9: evaluate the tiers of `to-lport` ACLs at the sender; 15: the packet is denied";
     "reg9"         "switch, ls_in_pre_acl to ls_in_policed"       "label of the ACL that has allowed the packet before load balancing";
     "reg9[0]"      "switch, ls_in_check_port_sec"                 "the packet's length has been checked";
     "reg9[1]"      "switch, ls_in_check_port_sec"                 "the packet is longer than tunnels carry";

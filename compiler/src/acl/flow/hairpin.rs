@@ -1,14 +1,17 @@
-//! Packets of a port to itself through a load balancer, under the policies of administrators.
+//! ACLs for *hairpin* packets: a pod connects to a Service, and is itself the chosen endpoint.
 //!
-//! ClusterNetworkPolicy applies to such a connection as if it were between two pods. Both
-//! directions are evaluated while the packet still has the port's own address as source:
+//! Such packets normally skip the ACLs. But the policies of administrators (ClusterNetworkPolicy)
+//! apply to them as if they were between two pods. The stage `ls_in_hairpin` replaces their source
+//! address, after which no ACL would recognize the pod. So the packet first takes a detour through
+//! the ACLs of both directions, with the bit [`mode::HAIRPIN`] set:
 //!
 //! ```text
 //!   ls_in_hairpin ─▶ ls_out_acl ─▶ ls_in_acl_after_lb ─▶ ls_in_stateful ─▶ ls_in_hairpin again
+//!                    as receiver   as sender             commit, or drop
 //! ```
 //!
-//! A NetworkPolicy never denies the connection. If one selects the pod, it allows the connection,
-//! so baseline policies are not evaluated.
+//! A NetworkPolicy never denies the connection. If one selects the pod, its tier allows the
+//! connection, so baseline policies are not evaluated.
 //!
 //! Must not: add flows for a port that no administrator's policy applies to.
 
@@ -24,7 +27,8 @@ use crate::pipeline::register::{balancing, mode};
 use crate::pipeline::{Stage, priority};
 use crate::unit::location::{destined_to, sent_from};
 
-/// Adds the flows that lead from stage to stage. All ports of a node share them.
+/// Adds the flows that lead a hairpin packet from each stage of the detour to the next. All ports
+/// of a node share them.
 pub(super) fn compile_common(add: &mut impl AddFlow) {
     let mut add = |stage, priority, which: Expr, actions| {
         add(stage, priority, which & is_hairpin(1), actions)
@@ -41,7 +45,9 @@ pub(super) fn compile_common(add: &mut impl AddFlow) {
     add(stage, priority::HAIRPIN_RESUME, Expr::True, resume);
 }
 
-/// Adds the flows of a port. `modes`: the bits of [`mode`] that all its packets have.
+/// Adds the flows of one port. They start the detour, send replies through connection tracking, and
+/// allow the connection in the tier of NetworkPolicies. `terms` are those that apply to the port,
+/// and `modes` has the bits of [`mode`] that all its packets get.
 pub(super) fn compile_port(
     add: &mut impl AddFlow,
     port: &SwitchPort,
@@ -75,6 +81,7 @@ pub(super) fn compile_port(
     }
 }
 
+/// Matches packets that are on the detour or have completed it (1), or all others (0).
 fn is_hairpin(value: u8) -> Expr {
     mode::bit(mode::HAIRPIN).is(value)
 }

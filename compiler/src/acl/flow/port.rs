@@ -1,9 +1,21 @@
-//! A port in ACLs: packets of ports that ACLs are about do not skip them, and the port is a clause of each.
+//! The ACL flows of one switch port, which are only on the port's node.
 //!
-//! Packets between a port and the host of its node pass, as Kubernetes demands: the kubelet has to reach every pod. Only ACLs in the tiers of administrators
-//! judge what a port sends to its host. Packets of a port to itself pass too, with the same [exception](super::hairpin).
+//! A port to which ACLs apply is *policed*, and has two kinds of flows:
 //!
-//! Must not: add flows for a port without ACLs.
+//! - Flows that send its packets into the stages with ACLs, which other packets skip ([`enter`]).
+//! - A flow for each term of these ACLs. If the term is a conjunctive match, the flow is its first
+//!   clause: "sent by this port" or "sent to this port". Otherwise it has the whole match and the
+//!   verdict.
+//!
+//! Kubernetes exempts some packets from policies:
+//!
+//! | packets | ACLs that are evaluated |
+//! | --- | --- |
+//! | from the host of the port's node, such as the kubelet's probes ([`mark_host`]) | none |
+//! | to that host | those in the tiers of administrators |
+//! | from the port to itself, through a load balancer | see [`hairpin`] |
+//!
+//! Must not: add flows for a port that is not policed. Its packets would be tracked without need.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -31,6 +43,7 @@ use crate::unit::draft::{Draft, datapath_key, from_port, physical_flow, port_key
 use crate::unit::fragments::{self, Reassembly};
 use crate::unit::location::{destined_to, sent_from};
 
+/// Adds the flows of the port with this UUID, if it is policed and on a node.
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let port = reader.read(cell::SwitchPort(uuid)).cloned();
     let place = reader.read(cell::Place(uuid)).cloned();
@@ -38,7 +51,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
         return;
     };
     let terms = terms_of(reader, uuid, &port, &place.node);
-    // Without ACLs of its own, a port is judged only if packets are dropped by default.
+    // If unmatched packets are dropped, one ACL on the switch makes all its ports policed.
     let drops_by_default = |reader: &mut Reader<'_>| {
         reader.is(cell::DefaultDrop) && !reader.is_empty(cell::AclsOn(port.switch))
     };
@@ -96,7 +109,9 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     }
 }
 
-/// Adds the flows by which packets of a port do not skip the stages with ACLs. `hosts`: addresses of the host on its node.
+/// Adds the flows that send the packets of a port into the stages with ACLs, and those for the
+/// exempt packets. `hosts` has the addresses of the host on the port's node, and `terms` is the
+/// result of [`terms_of`].
 fn enter(
     draft: &mut Draft,
     port: &SwitchPort,
@@ -113,11 +128,15 @@ fn enter(
         terms.any(|(_, term)| term.stage == stage && term.step == Step::Stateless)
     };
     let has_early_acls = terms.iter().any(|(_, term)| term.stage == Stage::LsInAcl);
+    // If all ACLs of the port come from policies, its connections store the generation of the ACLs,
+    // so that replies are evaluated after a change (`reply.rs`).
     let stores = !terms.is_empty() && terms.iter().all(|(acl, _)| acl.is_of_policy);
     let modes = if stores { mode::STORES } else { 0 };
     hairpin::compile_port(&mut add, port, terms, modes);
     if stores && port.ips().any(|(_, ip)| ip.is_ipv6()) {
-        // A connection's label has no room for the whole address of an endpoint.
+        // To evaluate a reply, `reply.rs` needs the address of the load balancer's endpoint. The
+        // connection stores only its lower half, so the upper half is saved from the reply before
+        // its source is translated.
         let keep = Action::Move {
             destination: Symbol::XReg2.whole(),
             source: Symbol::Ip6Src.bits(64, 127),
@@ -126,6 +145,8 @@ fn enter(
         let matches = to_it() & Predicate::Ip6;
         add(Stage::LsOutUnsnat, priority::SAVE_NETWORK, matches, actions);
     }
+    // Initializes the registers for the ACLs of `stage`. A label from an ACL before load balancing
+    // is kept.
     let enter = |stage| {
         let mut actions = vec![match stage {
             Stage::LsInAclAfterLb if has_early_acls => Action::Move {
@@ -182,7 +203,9 @@ fn enter(
         }
     }
     if !hosts.is_empty() {
-        // Only replies may go to the addresses of mesh probes, so these probes are tracked.
+        // Packets from the host are tracked if the port's replies would otherwise meet ACLs: always
+        // if administrators' ACLs apply to packets to the host, and else for the probes of a
+        // service mesh, whose addresses are not exempt as destinations.
         let tracked = match is_host_policed {
             true => Expr::True,
             false => Expr::any(MESH_PROBES.map(|it| sent_from(it.into()))),
@@ -196,7 +219,8 @@ fn enter(
     }
 }
 
-/// Adds the flows by which packets of a port enter the stage of ACLs before load balancing.
+/// Adds the flows that send the packets of a port (`from`) to its ACLs before load balancing. If
+/// one of these is `allow-stateless`, IP packets are not tracked yet.
 fn enter_early(add: &mut impl AddFlow, from: &Expr, is_stateless: bool) {
     let mut add = |priority, matches, actions| add(Stage::LsInPreAcl, priority, matches, actions);
     let begin = match is_stateless {
@@ -211,7 +235,7 @@ fn enter_early(add: &mut impl AddFlow, from: &Expr, is_stateless: bool) {
     add(priority::EARLY_OTHER, from.clone(), untracked());
 }
 
-/// The ACLs that are about a port, with the terms that are.
+/// Returns the terms that apply to this port on its node, each with its ACL.
 fn terms_of(
     reader: &mut Reader<'_>,
     uuid: Uuid,
@@ -265,7 +289,8 @@ fn terms_of(
     terms
 }
 
-/// The addresses of the host on a port's node, if it is in the port's domain.
+/// Returns the addresses of the host on a port's node. The result is empty unless switches and
+/// routers connect the host's port to this port.
 fn hosts(reader: &mut Reader<'_>, port: &SwitchPort, node: &NodeName) -> BTreeSet<IpAddr> {
     let mut hosts = BTreeSet::new();
     for host in reader.members(cell::HostsAt(node.clone())) {
@@ -281,14 +306,20 @@ fn hosts(reader: &mut Reader<'_>, port: &SwitchPort, node: &NodeName) -> BTreeSe
     hosts
 }
 
-/// The addresses that a host uses itself: those of its port, and the node's address.
+/// Returns the source addresses of a host's own packets: those of its switch port, and the node's
+/// tunnel address.
 fn addresses(reader: &mut Reader<'_>, host: &SwitchPort, node: &NodeName) -> Vec<IpAddr> {
     let own = host.ips().map(|(_, ip)| ip);
     let node = reader.read(cell::Node(node.clone()));
     own.chain(node.map(|node| node.encap_ip)).collect()
 }
 
-/// Marks packets that a host itself sends. The host's port also has packets from elsewhere, some of them under the host's address.
+/// Adds the flows that set `origin.host` on packets that a host itself sends, which exempts them
+/// from ACLs.
+///
+/// The host also forwards packets from elsewhere through its port, and gives some of them its own
+/// source address. These must not be exempt. They differ only in the source port: it is at least
+/// [`FORWARDED`], or it is that of the controller's [`PROBES`].
 pub(crate) fn mark_host(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -298,7 +329,7 @@ pub(crate) fn mark_host(
     let here = Scope::At(node.clone());
     let datapath = Datapath::One(DatapathRef::switch(host.switch));
     let addresses = addresses(reader, host, node);
-    // Only the source port distinguishes the two kinds of packets.
+    // Only the first fragment has the source port, so it has to decide for the whole datagram.
     if let Some(from_host) = from_port(reader, host.switch, uuid) {
         let whole = Reassembly::Host;
         whole.compile(draft, &here);

@@ -1,14 +1,22 @@
-//! Replies after a change of policies, for connections on which only the server sends.
+//! Applies a change of policies to open connections on which only the server sends.
 //!
-//! ACLs are evaluated for a client's packets, and a reply passes if its connection does. So a
-//! connection also stores the [generation](crate::compilation::generation) of the ACLs that were
-//! last evaluated for it. The first reply under another generation stands in for the client:
+//! ACLs are evaluated for the client's packets, and replies pass as long as their connection is
+//! allowed. If the client is silent, a new denial would never take effect. So each connection
+//! stores the [generation](crate::compilation::generation) of the ACLs that were last evaluated for
+//! it, which is a hash of the node's ACL flows. A connection with another generation is *outdated*.
+//!
+//! The first reply of an outdated connection is evaluated in place of a packet from the client:
 //!
 //! ```text
-//!   stage with ACLs ─▶ generation ─▶ reverse: make it look like the client's packet
-//!                                       ─▶ ACLs of the opposite pipeline
-//!                                       ─▶ restore ─▶ own stage `stateful`: store the verdict
+//!   find_outdated   compares the connection's generation with the node's
+//!   reverse         saves the reply's fields on the stack, and exchanges source and destination
+//!   (the ACLs)      of the opposite direction evaluate it like a packet from the client
+//!   restore         takes the reply's own fields from the stack
+//!   store           commits the verdict and the current generation, and passes or drops the reply
 //! ```
+//!
+//! This happens at both ends, because the server's port and the client's port each track the
+//! connection in a conntrack zone of their own. Bits of [`mode`] record how far a packet has come.
 //!
 //! A reply lacks some fields of the client's packets, so the connection keeps them in `ct_label`:
 //!
@@ -17,9 +25,9 @@
 //! | the server's | 0 to 47 | the client's identity |
 //! | the client's, through a load balancer | 0 to 63, and 64 to 79 | the endpoint's address (the lower half for IPv6), and its port |
 //!
-//! A reversed packet needs a datapath flow of its own, because its ports were rewritten. That
-//! happens at most once for each connection and generation. The flows are physical: a trace sees
-//! one generation only.
+//! A reversed packet takes the slow path of Open vSwitch, because its ports were rewritten. That
+//! happens at most once for each connection and generation. These flows have no logical form,
+//! because a trace never sees a change of generation.
 //!
 //! Must not: apply to a port with ACLs that users wrote. Those may match fields that a reply does
 //! not show, and may use the label.
@@ -59,7 +67,8 @@ pub(super) fn compile(draft: &mut Draft, scope: &Scope) {
     }
 }
 
-/// Compares the generation of each connection, and sends outdated replies to [`table::REVERSE`].
+/// Adds the flows that compare the generation of a packet's connection, once for each packet, and
+/// that send outdated replies to [`table::REVERSE`].
 fn find_outdated(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), stage: Stage) {
     let begin = || Step::Connection.limit(Match::new());
     let valid = begin().masked(Field::CtState, TRACKED, TRACKED | INVALID);
@@ -88,7 +97,9 @@ fn find_outdated(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), stage
     }
 }
 
-/// Gives a reply the fields of the client's packets, and evaluates the ACLs for those.
+/// Adds the flows that give a reply the fields of the client's packets, and evaluate the ACLs for
+/// those. At the server these are the ACLs for received packets. At the client they are those for
+/// sent packets, which must see the endpoint instead of a load balancer's virtual address.
 fn reverse(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), headers: &Headers) {
     let [inport, outport] = [register::INPORT, register::OUTPORT].map(Field::Reg);
     let exchanged = || {
@@ -128,7 +139,8 @@ fn reverse(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), headers: &H
     }
 }
 
-/// Gives a reply its own fields again. The verdict stays in the register of the step.
+/// Adds the flows that give a reversed reply its own fields again, and continue in the stage
+/// `stateful` of its own direction. The step still shows whether it was denied.
 fn restore(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), headers: &Headers) {
     for (at_client, stage) in [
         (0, Stage::LsInStateful),
@@ -142,8 +154,9 @@ fn restore(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), headers: &H
     }
 }
 
-/// Commits outdated connections with the verdict and the current generation. Each flow is just
-/// above the logical flow that commits the same verdict.
+/// Adds the flows that commit an outdated connection with its verdict and the current generation. A
+/// packet from the client also stores the fields that replies lack. Each flow has a priority just
+/// above the logical flow that commits the same verdict without a generation.
 fn store(
     add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>),
     stage: Stage,
@@ -189,6 +202,8 @@ fn store(
     }
 }
 
+/// Returns the action that commits a connection with the current generation. `blocked` is
+/// [`BLOCKED`] or 0, and `label` has the actions that fill `ct_label`.
 fn commit(blocked: u32, label: &[OfAction]) -> OfAction {
     let mark = OfAction::SetField {
         field: Field::CtMark,
@@ -207,7 +222,7 @@ fn commit(blocked: u32, label: &[OfAction]) -> OfAction {
     })
 }
 
-/// The fields of one kind of packet.
+/// The address and port fields of one combination of IP version and transport protocol.
 struct Headers {
     family: u16,
     /// Source and destination.
@@ -245,17 +260,19 @@ impl Headers {
         }
     }
 
-    /// Priority among the kinds of a family: those with ports come first.
+    /// Returns a priority among the flows of one IP version: 1 for a protocol with ports, and 0 for
+    /// the flow that takes all other protocols.
     fn rank(&self) -> u16 {
         self.ports.is_some().into()
     }
 
+    /// Returns the fields to exchange, each as source and destination.
     fn pairs(&self) -> impl DoubleEndedIterator<Item = [Field; 2]> {
         let ports = self.ports.map(|(_, ports)| ports);
         [self.addresses].into_iter().chain(ports)
     }
 
-    /// All fields that [`reverse`] may change.
+    /// Returns all fields that [`reverse`] may change, in the order in which it saves them.
     fn changed(&self) -> impl DoubleEndedIterator<Item = Subfield> {
         use register::{INPORT, ORIGIN, OUTPORT, SENDER};
         let registers = [INPORT, OUTPORT, ORIGIN, SENDER].map(Field::Reg);
@@ -277,7 +294,7 @@ fn identity() -> impl Iterator<Item = (Subfield, Subfield)> {
     [low, stored(Field::Reg(register::ORIGIN), 16, 32)].into_iter()
 }
 
-/// The lowest bits of a field, and as many bits of the label from `offset` on.
+/// Pairs the lowest `bits` of a field with their place in `ct_label`, which starts at `offset`.
 fn stored(field: Field, bits: u16, offset: u16) -> (Subfield, Subfield) {
     let label = Subfield::new(Field::CtLabel, offset, bits);
     (Subfield::new(field, 0, bits), label)
@@ -288,6 +305,7 @@ fn outdated(matches: Match) -> Match {
     in_mode(matches, mode::STORES | mode::COMPARED, mode::CURRENT)
 }
 
+/// Limits a match to packets that have the [`mode`] bits `set`, and lack the bits `clear`.
 fn in_mode(matches: Match, set: u32, clear: u32) -> Match {
     matches.masked(Field::Reg(0), set, set | clear)
 }

@@ -1,6 +1,19 @@
-//! The flows of an ACL itself: its verdict, and the clauses that name no set.
+//! The flows that belong to an ACL itself, and not to one of its ports or address sets.
 //!
-//! Must not: depend on the members of its groups and sets.
+//! A term of the ACL with several conditions is a conjunctive match. For the term
+//! `outport == @db && ip4.src == $web && tcp.dst == 5432`, this file writes two flows:
+//!
+//! ```text
+//!   tcp, tcp_dst=5432   conjunction(ID, 3/3)    a clause that names no set
+//!   conj_id=ID          the ACL's actions       the verdict, if all clauses match
+//! ```
+//!
+//! `port.rs` writes clause 1, and `set.rs` the clauses with sets. A term without clauses has no
+//! flows here, because each port has a complete flow for it.
+//!
+//! The file also describes the ACL as logical flows, which only traces use.
+//!
+//! Must not: depend on the members of the ACL's groups and sets.
 
 use std::sync::Arc;
 
@@ -20,7 +33,8 @@ use crate::pipeline::{DatapathKind, Stage, priority};
 use crate::topology::residence::node_of;
 use crate::unit::draft::{Draft, physical_flow};
 
-/// The part of a scope whose nodes have a port, or have it not. `None` if there is no such node.
+/// Narrows a scope by `is_chassis_resident`: to the node of the named port, or to all other nodes.
+/// Returns `None` if the port must be resident and is on no node.
 fn limited(
     reader: &mut Reader<'_>,
     scope: &Scope,
@@ -40,6 +54,7 @@ fn limited(
     }
 }
 
+/// Adds the flows of the ACL with this UUID.
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let Some(acl) = reader.read(cell::Acl(uuid)).cloned() else {
         return;
@@ -61,6 +76,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
         };
         let verdict = draft.actions(reader, term.stage, &term.verdict);
         add(draft, is_met, verdict);
+        // Clause 1 is the port, so the term's own clauses are numbered from 2.
         let n = u8::try_from(clauses.len() + 1).unwrap_or(u8::MAX);
         for (clause, alternatives) in (2u8..).zip(clauses) {
             for alternative in alternatives.iter().filter(|it| it.set.is_none()) {
@@ -71,7 +87,9 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     }
 }
 
-/// Logs replys and errors of the connections that a rule with `log-related` has allowed. Their label identifies the rule.
+/// Adds the flows for `options:log-related`, which log the replies and ICMP errors of connections
+/// that the ACL has allowed. These packets are not evaluated, so the flows recognize the connection
+/// by the ACL's `label`. Without a label nothing is logged.
 fn log_related(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, acl: &Acl) {
     let is_log = |action: &&Action| matches!(action, Action::Log { .. });
     let mut verdicts = acl.terms.iter().flat_map(|term| &term.verdict);
@@ -98,6 +116,7 @@ fn log_related(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, acl: &Acl
         (Stage::LsOutAcl, Stage::LsOutCheckPortSec),
     ] {
         let mut terms = acl.terms.iter();
+        // Replies pass the pipeline opposite to that of the ACL.
         if terms.any(|term| term.stage.pipeline() != stage.pipeline()) {
             let actions = std::iter::once(log.clone()).chain(to(on)).collect();
             add(stage, priority::LOG_RELATED, matches.clone(), actions);
@@ -105,7 +124,8 @@ fn log_related(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, acl: &Acl
     }
 }
 
-/// Adds the logical flows of a rule.
+/// Adds the logical flows of an ACL. Except for those of `log-related`, they are only shown in
+/// traces, and are not lowered to OpenFlow.
 pub(crate) fn describe(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, acl: &Acl) {
     log_related(reader, draft, uuid, acl);
     let scope = scope(acl);
@@ -113,6 +133,8 @@ pub(crate) fn describe(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, a
         let mut terms = acl.terms.iter();
         matches!(owner, PortSet::Group(_)) && terms.all(|term| term.ports.contains(owner))
     };
+    // If every term is limited to the ports of an owning group, the match alone selects the
+    // packets, and one flow serves all switches.
     let datapaths = match acl.owners.iter().any(is_limited_to_group) {
         true => vec![Datapath::Every(DatapathKind::Switch)],
         false => {

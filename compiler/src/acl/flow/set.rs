@@ -1,6 +1,14 @@
-//! A set of addresses in ACLs: a flow for each address, whatever the number of ACLs that name the set.
+//! The flows by which ACLs recognize the members of an address set.
 //!
-//! Where an [identity](crate::identity::row) stands for several senders, they share one flow.
+//! A condition such as `ip4.src == $web` is one clause of a conjunctive match. Each member of the
+//! set gets a flow, with one `conjunction` action for each ACL that uses the set in the same way:
+//!
+//! ```text
+//!   ip, nw_src=10.128.0.7   conjunction(ID of one ACL, 2/3), conjunction(ID of another, 2/2)
+//! ```
+//!
+//! Senders with the same [identity](crate::identity) may share one flow, which matches the identity
+//! instead of an address. A set is hashed into 256 parts, each of which is compiled alone.
 //!
 //! Must not: read an ACL that does not name the set.
 
@@ -23,7 +31,7 @@ use crate::lowering::condition;
 use crate::pipeline::Stage;
 use crate::unit::draft::Draft;
 
-/// Where a set is used.
+/// One way in which ACLs use a set. ACLs with an equal `Use` share the flow of each member.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Use {
     scope: Scope,
@@ -31,11 +39,12 @@ struct Use {
     priority: u16,
     /// The field with the address.
     symbol: Symbol,
-    /// Other tests of the same clause.
+    /// Other field tests in the same alternative of the clause.
     fields: Vec<(Field, Masked)>,
     recognition: Recognition,
 }
 
+/// Adds the flows for the members in one part of a set.
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, set: AddressSet, part: u8) {
     let acls = reader.members(cell::AclsNaming(set));
     if acls.is_empty() {
@@ -62,6 +71,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, set: AddressSe
     }
 }
 
+/// Returns the uses of a set in these ACLs, each with the `conjunction` actions of its flows.
 fn uses(reader: &mut Reader<'_>, set: AddressSet, acls: Vec<Uuid>) -> BTreeMap<Use, Vec<OfAction>> {
     let mut uses: BTreeMap<Use, Vec<OfAction>> = BTreeMap::new();
     for acl in acls {
@@ -75,6 +85,7 @@ fn uses(reader: &mut Reader<'_>, set: AddressSet, acls: Vec<Uuid>) -> BTreeMap<U
             let Some(id) = reader.read(cell::TermNumber(term.uuid)).copied() else {
                 continue;
             };
+            // Clause 1 is the port, so the term's own clauses are numbered from 2.
             let n = u8::try_from(clauses.len() + 1).unwrap_or(u8::MAX);
             for (clause, alternatives) in (2u8..).zip(clauses) {
                 for alternative in alternatives {
@@ -100,6 +111,8 @@ fn uses(reader: &mut Reader<'_>, set: AddressSet, acls: Vec<Uuid>) -> BTreeMap<U
     uses
 }
 
+/// Returns the match for one member: the field `symbol` is in the network `address`, and the other
+/// `fields` hold.
 fn matches(symbol: Symbol, address: IpNet, fields: &[(Field, Masked)]) -> Match {
     let (value, width) = match address {
         IpNet::V4(address) => (u128::from(address.network().to_bits()), 32u8),
@@ -114,7 +127,9 @@ fn matches(symbol: Symbol, address: IpNet, fields: &[(Field, Masked)]) -> Match 
         all.push((symbol.info().field, Masked { value, mask }));
         return condition(&all);
     }
-    // A set with every address. Sources and destinations must not have the same flow, because it would count for two clauses.
+    // The member is a /0, so no address is tested. If an ACL has such a set as source and as
+    // destination, both clauses would have the same flow, which Open vSwitch does not support. To
+    // keep them apart, each tests another bit of the step's register that is always 0.
     let is_source = matches!(symbol, Symbol::Ip4Src | Symbol::Ip6Src);
     let always = if is_source { 1u32 << 30 } else { 1 << 31 };
     condition(&all).masked(Step::FIELD, 0u32, always)

@@ -1,6 +1,13 @@
-//! The ports of groups: their nodes, their switches, and their addresses in `$group_ip4` and `$group_ip6`.
+//! Derives from the ports of each port group what ACLs need to know about the group.
 //!
-//! Must not: fill a set that no rule names.
+//! - Its nodes and switches, which get the flows of the group's ACLs.
+//! - The identities of its ports.
+//! - The members of the address sets `$GROUP_ip4` and `$GROUP_ip6`.
+//!
+//! Each function handles one port, and adds it to the relations of all its groups. So a new port
+//! costs the same in a group of ten ports as in a group of ten thousand.
+//!
+//! Must not: fill an address set that no ACL names.
 
 use ipnet::IpNet;
 use uuid::Uuid;
@@ -11,7 +18,8 @@ use crate::compilation::unit::Unit;
 use crate::identity;
 use crate::identity::model::Identity;
 
-/// Adds the switch, the node and the identity of a port to its groups.
+/// Adds the switch, the node and the identity of a port to each of its groups. If the port is on a
+/// node, this also requests its ACL flows.
 pub(crate) fn grouped_port(reader: &mut Reader<'_>, port: Uuid) {
     let Some(switch) = reader.first(cell::SwitchesOf(port)) else {
         return;
@@ -20,7 +28,8 @@ pub(crate) fn grouped_port(reader: &mut Reader<'_>, port: Uuid) {
     let identity = reader.read(cell::Identified(port)).map(|it| it.identity);
     reader.demand(cell::SetMember(port));
     for group in reader.members(cell::GroupsOfPort(port)) {
-        // The port may be that of a router: the rules of its group apply to the whole switch, like all others.
+        // This includes a port without a node, such as that of a router: the ACLs of a group hold
+        // on every switch with one of its ports.
         reader.put(cell::SwitchesOfGroup(group), switch);
         match identity {
             Some(identity) => reader.put(cell::PortsOfGroupWith(group, identity), port),
@@ -33,12 +42,14 @@ pub(crate) fn grouped_port(reader: &mut Reader<'_>, port: Uuid) {
     }
 }
 
-/// Returns true if a port of a group is on a node.
+/// Returns true if at least one port of a group is on a node.
 pub(crate) fn is_placed(reader: &mut Reader<'_>, group: Uuid) -> bool {
     !reader.is_empty(cell::NodesOfGroup(group))
 }
 
-/// Adds the addresses of a port to the sets of its groups.
+/// Adds the addresses of a port to the address sets of its groups, and requests the flows of these
+/// sets. Some ACLs recognize members by address and others by identity, so a set is filled once for
+/// each way that is in use.
 pub(crate) fn set_member(reader: &mut Reader<'_>, port: Uuid) {
     for group in reader.members(cell::GroupsOfPort(port)) {
         for recognition in reader.members(cell::UsesOf(group)) {

@@ -1,6 +1,23 @@
-//! The terms of a rule: its match in a form that becomes few flows, whatever the number of members of a set.
+//! Splits the match of an ACL into terms, each of which needs few flows however large its sets are.
 //!
-//! Must not: list the members of a set, unless the match uses the set in a way that needs them.
+//! `weft_expr` first brings the match into a normal form: an "or" of *conjuncts* and *products*. A
+//! conjunct is an "and" of field tests and references to sets. A product is a common conjunct and
+//! several *clauses*, each of which is an "or" of conjuncts. Each of these becomes a term:
+//!
+//! ```text
+//!   outport == @db && ip4.src == $web && tcp.dst == {80, 443}
+//!
+//!   ports: @db     clause: ip4.src in $web     clause: tcp.dst == 80, or tcp.dst == 443
+//! ```
+//!
+//! A term with clauses becomes a conjunctive match of Open vSwitch, which has two limits. Where a
+//! match exceeds them, it is expanded into more terms or more flows:
+//!
+//! - An alternative of a clause can name no port, and at most one set.
+//! - No two clauses may test the same field. If they would, sets are replaced by their members.
+//!
+//! Must not: read the members of a set in any other case. The ACL would then be compiled again for
+//! each new member.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -16,17 +33,18 @@ use crate::acl::model::{AddressSet, Alternative, Conditions, IPV4, IPV6, PortSet
 use crate::cell::{self, Reader};
 use crate::topology::named_sets::constant;
 
-/// An alternative of a match.
+/// A [`Term`](crate::acl::model::Term) that has no stage, step and actions yet.
 #[derive(Debug)]
 pub(super) struct NewTerm {
-    /// The ports that it is about have to be in all of these sets.
+    /// The term applies to the ports that are in all of these sets.
     pub(super) ports: Vec<PortSet>,
-    /// The port that has sent the packet, if the rule is about the port that receives it.
+    /// The port that must have sent the packet, if the term applies to the receiving port.
     pub(super) sender: Option<Arc<str>>,
     pub(super) conditions: Conditions,
 }
 
-/// The terms of an expression, or why it has none. `own`: the port that the rule is about.
+/// Returns the terms of a match, or a message for the user. `own` is the field with the port that
+/// the ACL applies to: `inport` at the sender, and `outport` at the receiver.
 pub(super) fn terms(
     reader: &mut Reader<'_>,
     matches: &Expr,
@@ -36,7 +54,8 @@ pub(super) fn terms(
     for alternative in matches.alternatives() {
         let kept = of_alternative(reader, alternative, own, true);
         let listed = match kept {
-            // A conjunctive match needs a field for each set, so here the members take the place of the sets.
+            // Two clauses would test the same field. With members in place of sets, the normal form
+            // can merge these tests.
             Err(TermError::Overlap) => of_alternative(reader, alternative, own, false),
             other => other,
         };
@@ -55,13 +74,16 @@ fn too_many_terms() -> String {
     format!("the match has more than {MAX_TERMS} alternatives; use port groups and address sets")
 }
 
-/// Why an expression does not fit a conjunctive match.
+/// The reason why a match cannot become terms.
 enum TermError {
     /// Two clauses test the same field.
     Overlap,
+    /// A message for the user.
     Other(String),
 }
 
+/// Returns the terms of one top-level alternative of a match. If `keeps_sets` is false, address
+/// sets are replaced by their members.
 fn of_alternative(
     reader: &mut Reader<'_>,
     matches: &Expr,
@@ -81,7 +103,8 @@ fn of_alternative(
         true => NormalForm::default(),
         false => factor(&Expr::True)?,
     };
-    // Alternatives of several families make large products. Each family alone makes small ones.
+    // A product that mixes IPv4 and IPv6 is much larger than one product for each family. So the IP
+    // packets are taken out of the normal form, and factored again by family.
     if is_ip_only || !form.products.is_empty() || form.conjuncts.iter().any(names_addresses) {
         let is_ip = |conjunct: &Conjunct| {
             let kind = conjunct.field(Field::EthType);
@@ -101,7 +124,8 @@ fn of_alternative(
     let mut open = open_terms(form);
     let mut terms = Vec::new();
     while let Some((common, mut clauses)) = open.pop() {
-        // A clause can name neither a port nor two sets, so each of its alternatives becomes a term.
+        // If an alternative names a port or two sets, its clause is multiplied out: each
+        // alternative of that clause becomes a term of its own.
         let needs_own_term = |member: &Conjunct| {
             member.ports().count() > common.ports().count()
                 || beyond(member, &common).any(|it| matches!(it, Reference::Ports(..)))
@@ -120,7 +144,7 @@ fn of_alternative(
             continue;
         }
         match (term(reader, &common, &clauses, own), &clauses[..]) {
-            // A single clause only saves flows.
+            // A single clause only saves flows, so it can be multiplied out as a last resort.
             (Err(TermError::Overlap), [only]) if !keeps_sets => {
                 open.extend(
                     only.iter()
@@ -130,6 +154,7 @@ fn of_alternative(
             (term, _) => terms.push(term?),
         }
     }
+    // The position of a term determines its UUID, so the order must be reproducible.
     terms.sort_by_cached_key(|term| format!("{term:?}"));
     Ok(terms)
 }
@@ -151,6 +176,7 @@ const fn is_ip_address(symbol: Symbol) -> bool {
     )
 }
 
+/// Lists the candidates for terms, each as its common conjunct and its clauses.
 fn open_terms(form: NormalForm) -> Vec<(Conjunct, Vec<Vec<Conjunct>>)> {
     let conjuncts = form.conjuncts.into_iter();
     let products = form.products.into_iter();
@@ -165,7 +191,7 @@ fn names_addresses(conjunct: &Conjunct) -> bool {
     references.any(|reference| matches!(reference, Reference::Addresses(..)))
 }
 
-/// The sets that a member of a clause names, and the whole term does not.
+/// Returns the sets that an alternative of a clause names in addition to those of `common`.
 fn beyond<'a>(member: &'a Conjunct, common: &'a Conjunct) -> impl Iterator<Item = &'a Reference> {
     let is_common = |reference: &&Reference| common.references().any(|known| known == *reference);
     member
@@ -173,6 +199,7 @@ fn beyond<'a>(member: &'a Conjunct, common: &'a Conjunct) -> impl Iterator<Item 
         .filter(move |reference| !is_common(reference))
 }
 
+/// Builds one term from the conditions that are `common` to all its packets, and its clauses.
 fn term(
     reader: &mut Reader<'_>,
     common: &Conjunct,
@@ -226,6 +253,7 @@ fn term(
     if read.is_empty() {
         return Ok(term(Conditions::Plain(common)));
     }
+    // The common field tests become one more clause, unless the other clauses already imply them.
     let is_implied = |field: &(Field, Masked)| {
         let implies = |alternative: &Alternative| {
             let mut tested = alternative.fields.iter();
@@ -237,7 +265,8 @@ fn term(
         read.iter().any(|clause| clause.iter().all(implies))
     };
     if !common.iter().all(is_implied) {
-        // A network or range that a clause divides further would make both test its field.
+        // If a clause narrows a common network or range, the common test is left out. Otherwise two
+        // clauses would test that field.
         let is_divided = |it: &(Field, Masked)| it.1.mask != it.0.mask() && is_implied(it);
         let fields = common.iter().copied().filter(|it| !is_divided(it));
         let (fields, set) = (fields.collect(), None);
@@ -249,14 +278,16 @@ fn term(
     }
 }
 
-/// Returns whether a test implies another one.
+/// Returns true if every packet that passes the first test also passes the second.
 fn is_narrower((field, one): &(Field, Masked), (other_field, other): &(Field, Masked)) -> bool {
     field == other_field
         && one.mask & other.mask == other.mask
         && one.value & other.mask == other.value
 }
 
-/// The tests of a member that concern the fields `own` of its clause, and what these need.
+/// Returns the tests that one alternative of a clause keeps: those of the clause's `own` fields,
+/// and their prerequisites in OpenFlow. For example, a flow can only test `tcp.dst` together with
+/// the IP protocol and the Ethernet type.
 fn own_fields(member: &Conjunct, own: &BTreeSet<Field>) -> Vec<(Field, Masked)> {
     let own: Vec<Field> = member
         .fields()
@@ -268,7 +299,7 @@ fn own_fields(member: &Conjunct, own: &BTreeSet<Field>) -> Vec<(Field, Masked)> 
     let is_needed = |field: Field| match field {
         Field::EthType => needs_family,
         Field::IpProto => needs_protocol,
-        // Neighbour discovery is recognized by these.
+        // These are the prerequisites of the fields of neighbour discovery.
         Field::IpTtl | Field::Icmp6Type | Field::Icmp6Code => own
             .iter()
             .any(|own| (Field::NdTarget..=Field::NdOptionsType).contains(own)),
@@ -280,7 +311,8 @@ fn own_fields(member: &Conjunct, own: &BTreeSet<Field>) -> Vec<(Field, Masked)> 
         .collect()
 }
 
-/// Returns whether two clauses test the same field. What a test needs does not count.
+/// Returns true if two clauses test the same field. The Ethernet type and the IP protocol do not
+/// count, because they are prerequisites of other tests.
 fn overlaps(clauses: &[Vec<Alternative>]) -> bool {
     let tested = |clause: &Vec<Alternative>| -> BTreeSet<Field> {
         let fields = clause.iter().flat_map(|it| &it.fields).map(|it| it.0);
@@ -299,7 +331,7 @@ fn overlaps(clauses: &[Vec<Alternative>]) -> bool {
     })
 }
 
-/// The Ethernet type of packets with this address.
+/// Returns the test of the Ethernet type that an address field requires.
 pub(crate) fn family(symbol: Symbol) -> (Field, Masked) {
     let value = match symbol.width() {
         32 => IPV4,
@@ -309,7 +341,8 @@ pub(crate) fn family(symbol: Symbol) -> (Field, Masked) {
     (Field::EthType, Masked { value, mask })
 }
 
-/// The set of addresses with this name: an address set, or the addresses of a port group.
+/// Finds the set that `$name` stands for: a row of `Address_Set`, or else the addresses of a port
+/// group.
 fn find_set(reader: &mut Reader<'_>, name: &str) -> Option<AddressSet> {
     if let Some(set) = reader.first(cell::AddressSetsNamed(Arc::from(name))) {
         return Some(AddressSet::Named(set));
@@ -322,11 +355,12 @@ fn find_set(reader: &mut Reader<'_>, name: &str) -> Option<AddressSet> {
     Some(AddressSet::Group { group, is_ipv4 })
 }
 
-/// The sets that a rule names.
+/// Resolves the names of sets for `weft_expr`. It decides which sets stay references (`is_kept`),
+/// and lists the members of all others.
 struct AclSets<'a, 'e> {
     reader: RefCell<&'a mut Reader<'e>>,
     own: PortSymbol,
-    /// Keeps sets of addresses by name.
+    /// False if address sets have to be replaced by their members.
     keeps_sets: bool,
 }
 
@@ -357,7 +391,7 @@ impl Sets for AclSets<'_, '_> {
     fn port_group(&self, name: &str) -> Option<Vec<Arc<str>>> {
         let mut reader = self.reader.borrow_mut();
         let group = reader.first(cell::PortGroupsNamed(Arc::from(name)))?;
-        // The rule is not about these ports, so each is listed.
+        // Only groups that `is_kept` refused get here, such as one in `inport` at the receiver.
         let ports = reader.read(cell::PortGroupRow(group))?.ports.clone();
         let mut name = |port| {
             Some(Arc::from(
@@ -370,7 +404,8 @@ impl Sets for AclSets<'_, '_> {
     fn is_kept(&self, reference: &Reference) -> bool {
         let mut reader = self.reader.borrow_mut();
         match reference {
-            // An unknown set is not kept, so it is reported.
+            // An unknown group is not kept. The look-up of its members then fails, which reports
+            // it.
             Reference::Ports(symbol, name) => {
                 let name = Arc::clone(name);
                 *symbol == self.own && reader.first(cell::PortGroupsNamed(name)).is_some()
@@ -382,5 +417,5 @@ impl Sets for AclSets<'_, '_> {
     }
 }
 
-/// Limit for the terms of one rule.
+/// Maximum number of terms of one ACL. With more, the ACL fails closed.
 const MAX_TERMS: usize = 1_024;

@@ -1,6 +1,15 @@
-//! When a rule is asked, and what it does then.
+//! Translates the columns of an ACL other than its match: where it is evaluated, at which priority,
+//! and with which actions.
 //!
-//! Must not: read a match.
+//! | `action` | a matching packet |
+//! | --- | --- |
+//! | `allow`, `allow-related` | continues in the next stage, which commits its connection |
+//! | `allow-stateless` | continues, and its connection is not committed |
+//! | `pass` | continues with the next tier |
+//! | `drop` | is marked as denied. The stage `stateful` drops it and blocks its connection |
+//! | `reject` | the same, and the sender gets a TCP reset or an ICMP error |
+//!
+//! Must not: drop a packet itself. Its established connection would stay open for replies.
 
 use std::sync::Arc;
 
@@ -11,16 +20,18 @@ use crate::acl::step::{Step, Tier, jump};
 use crate::pipeline::Stage;
 use crate::pipeline::register::access::{EARLY_LABEL, LABEL, is_untracked};
 
-/// The packets that a rule is asked about.
+/// The place in a switch where an ACL is evaluated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Side {
-    /// `from-lport`: packets of a port, before load balancing.
+    /// A `from-lport` ACL: at the sending port, before load balancing.
     BeforeLb,
-    /// `from-lport` with `apply-after-lb`.
+    /// A `from-lport` ACL with `apply-after-lb`: at the sending port, which sees the chosen
+    /// endpoint.
     AfterLb,
-    /// `to-lport`, by the port that has sent the packet. It is asked on the sender's node, because the packet may leave to a router, and then no port receives it.
+    /// A `to-lport` ACL that is evaluated at the sending port. The packet may leave through a
+    /// router, and then no port of this switch receives it.
     Sent,
-    /// `to-lport`: packets to a port.
+    /// A `to-lport` ACL: at the receiving port.
     Received,
 }
 
@@ -33,7 +44,7 @@ impl Side {
         }
     }
 
-    /// The port that the rule is about.
+    /// Returns the field with the port that the ACL applies to.
     pub(super) const fn own(self) -> PortSymbol {
         match self {
             Side::Received => PortSymbol::Outport,
@@ -41,7 +52,9 @@ impl Side {
         }
     }
 
-    /// The steps in which a rule is asked, each with the verdict.
+    /// Returns the steps in which an ACL is evaluated, each with the actions for a matching packet.
+    /// The first is the step of its tier. An `allow-stateless` ACL is also evaluated before
+    /// connection tracking, where a match skips tracking and starts the tiers.
     pub(super) fn steps(
         self,
         row: &nb::Acl,
@@ -60,14 +73,17 @@ impl Side {
     }
 }
 
-/// The priority of a rule's flows. At the same priority, rules that deny take precedence. OVN leaves that open. Only at priority 0 there is no room for that.
+/// Converts the priority of a row (0 to 32,767) into that of its flows. It is doubled, and one is
+/// added if the ACL denies. So a denial wins among ACLs of equal priority, which OVN leaves
+/// undefined. The exception is priority 0, where both kinds get 1.
 pub(super) fn priority(priority: i64, denies: bool) -> u16 {
     let doubled = u16::try_from(priority).unwrap_or(0).saturating_mul(2);
-    // The flow with priority 0 handles packets that no rule of the tier matches.
+    // Priority 0 is taken by the flow for packets that match no ACL of the tier.
     doubled.saturating_add(u16::from(denies)).max(1)
 }
 
-/// What happens to a packet that a rule applies to. `drops_by_default`: packets that no tier has decided about are dropped.
+/// Returns the actions for a packet that matches the ACL in `step`. `drops_by_default` is true if
+/// packets that pass the last tier are dropped. Otherwise `pass` in that tier acts like `allow`.
 fn verdict(row: &nb::Acl, side: Side, step: Step, drops_by_default: bool) -> Vec<Action> {
     let stage = side.stage();
     let denied = Step::Denied.enter(match stage.pipeline() {
@@ -87,6 +103,7 @@ fn verdict(row: &nb::Acl, side: Side, step: Step, drops_by_default: bool) -> Vec
                 _ => LABEL,
             };
             let label = (label != 0).then(|| register.set(label));
+            // After the `to-lport` ACLs, the sender's own ACLs still have to allow the packet.
             let on = match side {
                 Side::Sent => Step::FIRST_TIER.enter(stage),
                 _ => vec![Action::next()],
@@ -104,7 +121,8 @@ fn verdict(row: &nb::Acl, side: Side, step: Step, drops_by_default: bool) -> Vec
     log.into_iter().chain(actions).collect()
 }
 
-/// Passes a packet without keeping its connection.
+/// Returns actions that allow a packet without committing its connection. Before load balancing
+/// they set a flag for the later stages. Elsewhere they skip the stage that commits.
 fn allow_untracked(stage: Stage) -> Vec<Action> {
     let past = match stage {
         Stage::LsInAcl => return vec![is_untracked().set(1), Action::next()],
@@ -114,22 +132,25 @@ fn allow_untracked(stage: Stage) -> Vec<Action> {
     vec![jump(past.unwrap_or(stage))]
 }
 
-/// Answers as if the packet had reached its destination, and that had refused it.
+/// Returns the action that sends a TCP reset or an ICMP error, as if the destination had refused
+/// the packet.
 fn reject(stage: Stage) -> Action {
     let back = match stage.pipeline() {
-        // To the port that has sent the packet.
+        // The reply leaves by the port that sent the packet.
         Pipeline::Ingress => vec![
             Action::turn_back(),
             Symbol::FlagsLoopback.set(1),
             Action::Output,
         ],
+        // The sender may be on another node, so the reply enters the switch by the receiving port.
         Pipeline::Egress => {
             vec![
                 Action::MovePort {
                     destination: PortSymbol::Inport,
                     source: PortSymbol::Outport,
                 },
-                // Sets loopback, and clears all other flags: the answer comes from this node.
+                // Sets the loopback flag and clears all others, because the reply starts on this
+                // node.
                 Symbol::Flags.set(1),
                 jump(Stage::LsInL2Lkup),
             ]
