@@ -10,7 +10,12 @@
 //!
 //! Must not: contain bytes that this crate did not encode. Decoding relies on that.
 
+use std::cmp::Ordering;
+use std::fmt;
+use std::hash::{BuildHasher as _, Hash, Hasher};
+
 use bytes::Bytes;
+use rustc_hash::FxBuildHasher;
 
 use crate::error::EncodeError;
 use crate::flow::{Flow, FlowKey};
@@ -20,17 +25,22 @@ use crate::matches::Match;
 use crate::wire::Reader;
 
 /// A canonical flow as the OFPT_FLOW_MOD message that adds or replaces it, with transaction ID 0.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct EncodedFlow {
-    add: Bytes,
-    key: EncodedKey,
-}
+#[derive(Clone)]
+pub struct EncodedFlow(EncodedKey);
 
 /// Encoded table, priority and match, which identify a flow within a switch. Sorts by table first.
 ///
 /// The bytes also contain the members between these three. Their values are the same for all flows.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct EncodedKey(Bytes);
+#[derive(Clone)]
+pub struct EncodedKey {
+    /// The whole message that the key is a part of.
+    add: Bytes,
+    /// Offset of the key's end in the message.
+    end: u16,
+    /// Hash of the key's bytes. With it, hash tables seldom read the message, which is usually not
+    /// in the processor's cache.
+    hash: u32,
+}
 
 impl EncodedFlow {
     /// Encodes the flow in its canonical form.
@@ -45,36 +55,39 @@ impl EncodedFlow {
         .message(0)?;
         // Copied, because the encoder's buffer has spare capacity that would stay allocated.
         let add = Bytes::copy_from_slice(&encoded);
-        let key = add.slice(KEY_START..key_end(&add).unwrap_or(add.len()));
-        Ok(EncodedFlow {
+        let end = key_end(&add).unwrap_or(add.len());
+        let hash = FxBuildHasher.hash_one(add.get(KEY_START..end));
+        let [a, b, c, d, ..] = hash.to_le_bytes();
+        Ok(EncodedFlow(EncodedKey {
             add,
-            key: EncodedKey(key),
-        })
+            end: u16::try_from(end).unwrap_or(u16::MAX),
+            hash: u32::from_le_bytes([a, b, c, d]),
+        }))
     }
 
     /// Returns the message that adds the flow.
     #[must_use]
     pub fn add(&self) -> &Bytes {
-        &self.add
+        &self.0.add
     }
 
     /// Returns the flow's key.
     #[must_use]
     pub fn key(&self) -> &EncodedKey {
-        &self.key
+        &self.0
     }
 
     /// Returns the flow's cookie.
     #[must_use]
     pub fn cookie(&self) -> u64 {
-        let bytes = self.add.get(HEADER_LENGTH..).unwrap_or_default();
+        let bytes = self.add().get(HEADER_LENGTH..).unwrap_or_default();
         Reader::new("cookie", bytes).u64().unwrap_or_default()
     }
 
     /// Decodes the flow. It is in canonical form.
     #[must_use]
     pub fn flow(&self) -> Flow {
-        let body = self.add.get(HEADER_LENGTH..).unwrap_or_default();
+        let body = self.add().get(HEADER_LENGTH..).unwrap_or_default();
         FlowMod::decode(Reader::new("flow mod", body))
             .expect("this crate encoded the bytes")
             .flow
@@ -92,20 +105,20 @@ impl EncodedKey {
             actions: Vec::new(),
             ..flow.clone()
         };
-        Ok(EncodedFlow::new(only_key)?.key)
+        Ok(EncodedFlow::new(only_key)?.0)
     }
 
     /// Returns the number of the flow's table.
     #[must_use]
     pub fn table(&self) -> u8 {
-        self.0.first().copied().unwrap_or_default()
+        self.bytes().first().copied().unwrap_or_default()
     }
 
     /// Decodes table, priority and match.
     #[must_use]
     pub fn decode(&self) -> FlowKey {
         let read = || {
-            let mut reader = Reader::new("flow key", &self.0);
+            let mut reader = Reader::new("flow key", self.bytes());
             let (table, _command) = (reader.u8()?, reader.u8()?);
             let (_idle, _hard, priority) = (reader.u16()?, reader.u16()?, reader.u16()?);
             let (_buffer, _port, _group) = (reader.u32()?, reader.u32()?, reader.u32()?);
@@ -126,6 +139,65 @@ impl EncodedKey {
     /// See [`Flow::add`].
     pub fn delete_strict(&self) -> Result<Bytes, EncodeError> {
         self.decode().delete_strict()
+    }
+
+    fn bytes(&self) -> &[u8] {
+        let bytes = self.add.get(KEY_START..usize::from(self.end));
+        bytes.unwrap_or_default()
+    }
+}
+
+impl PartialEq for EncodedKey {
+    fn eq(&self, other: &EncodedKey) -> bool {
+        self.hash == other.hash
+            && (self.add.as_ptr() == other.add.as_ptr() || self.bytes() == other.bytes())
+    }
+}
+
+impl PartialEq for EncodedFlow {
+    fn eq(&self, other: &EncodedFlow) -> bool {
+        self.0.hash == other.0.hash && self.add() == other.add()
+    }
+}
+
+/// Implements order and debugging output by the bytes that a method returns.
+macro_rules! by_bytes {
+    ($type:ident, $bytes:ident) => {
+        impl Eq for $type {}
+
+        impl Ord for $type {
+            fn cmp(&self, other: &$type) -> Ordering {
+                self.$bytes().cmp(other.$bytes())
+            }
+        }
+
+        impl PartialOrd for $type {
+            fn partial_cmp(&self, other: &$type) -> Option<Ordering> {
+                Some(self.cmp(other))
+            }
+        }
+
+        impl fmt::Debug for $type {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                let bytes: &[u8] = self.$bytes();
+                write!(f, "{}({bytes:02x?})", stringify!($type))
+            }
+        }
+    };
+}
+
+by_bytes!(EncodedKey, bytes);
+by_bytes!(EncodedFlow, add);
+
+impl Hash for EncodedKey {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_u32(self.hash);
+    }
+}
+
+impl Hash for EncodedFlow {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.add().hash(state);
     }
 }
 
