@@ -53,21 +53,15 @@ impl<K: Clone + Ord + Hash, V> Layer<K, V> {
         entries.filter_map(|(key, entry)| self.shows(key).then_some(entry))
     }
 
-    /// Returns for each shard its number of entries, and the sorted positions of the hidden ones.
+    /// Returns for each shard the sorted positions of its hidden entries.
     #[must_use]
-    pub fn shards(&self) -> Vec<(usize, Vec<usize>)> {
-        let shard = |number| (self.entries.shard(number).len(), Vec::new());
-        let mut shards: Vec<_> = (0..SHARDS).map(shard).collect();
-        let hidden = self
-            .hidden
-            .iter()
-            .filter_map(|key| self.entries.position(key));
-        for (shard, position) in hidden {
-            shards[shard].1.push(position);
+    pub fn hidden_positions(&self) -> Vec<Vec<usize>> {
+        let mut shards = vec![Vec::new(); SHARDS];
+        let hidden = self.hidden.iter();
+        for (shard, position) in hidden.filter_map(|key| self.entries.position(key)) {
+            shards[shard].push(position);
         }
-        shards
-            .iter_mut()
-            .for_each(|(_, hidden)| hidden.sort_unstable());
+        shards.iter_mut().for_each(|hidden| hidden.sort_unstable());
         shards
     }
 

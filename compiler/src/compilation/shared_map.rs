@@ -9,6 +9,7 @@ use std::cmp::Ordering;
 use std::hash::{BuildHasher, Hash};
 use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use rustc_hash::FxBuildHasher;
 
 /// Number of shards. With 10,000 Services, the messages of one shard fill about one write.
@@ -28,31 +29,53 @@ type Shared<K, V> = Option<Arc<Shard<K, V>>>;
 struct Shard<K, V> {
     /// In the order of hash and key.
     slots: Vec<Slot<K, V>>,
+    filter: Filter,
     /// See [`SharedMap::packed`].
     packed: OnceLock<Packed>,
+}
+
+/// A Bloom filter of a shard's hashes. Most look-ups are for a node's own flows, which no layer
+/// has, and the filter ends these without a search.
+#[derive(Clone, Copy, Default, Debug)]
+struct Filter([u64; 16]);
+
+impl Filter {
+    fn insert(&mut self, hash: u64) {
+        let (word, bits) = Filter::place(hash);
+        self.0[word] |= bits;
+    }
+
+    fn may_contain(&self, hash: u64) -> bool {
+        let (word, bits) = Filter::place(hash);
+        self.0[word] & bits == bits
+    }
+
+    /// Returns a word, and two bits in it. The lowest byte of the hash is the same in a shard.
+    fn place(hash: u64) -> (usize, u64) {
+        let [_, word, one, other, ..] = hash.to_le_bytes();
+        (usize::from(word % 16), 1 << (one % 64) | 1 << (other % 64))
+    }
 }
 
 /// The bytes of a shard's values, one after the other.
 #[derive(Default, Debug)]
 pub struct Packed {
-    bytes: Box<[u8]>,
+    bytes: Bytes,
     /// Offset of the end of each value.
     ends: Box<[usize]>,
 }
 
 impl Packed {
-    /// Returns the bytes of each value, in the order of [`SharedMap::shard`].
-    pub fn values(&self) -> impl Iterator<Item = &[u8]> {
-        let starts = [0].into_iter().chain(self.ends.iter().copied());
-        starts
-            .zip(&self.ends)
-            .map(|(start, end)| &self.bytes[start..*end])
-    }
-
-    /// Returns the number of bytes.
+    /// Returns the bytes of all values except those at the sorted positions `left_out`, in as few
+    /// pieces as possible. Nothing is copied.
     #[must_use]
-    pub fn size(&self) -> usize {
-        self.bytes.len()
+    pub fn without(&self, left_out: &[usize]) -> Vec<Bytes> {
+        let start_of = |position: usize| position.checked_sub(1).map_or(0, |it| self.ends[it]);
+        let starts = [0].into_iter().chain(left_out.iter().map(|it| it + 1));
+        let ends = left_out.iter().copied().chain([self.ends.len()]);
+        let runs = starts.zip(ends).filter(|(start, end)| start < end);
+        runs.map(|(start, end)| self.bytes.slice(start_of(start)..start_of(end)))
+            .collect()
     }
 }
 
@@ -100,17 +123,17 @@ impl<K, V> SharedMap<K, V> {
     ///
     /// The values themselves are scattered over the heap, so reading them for each node would
     /// mostly wait for memory. The block is built once for all versions that share the shard, so
-    /// all callers must pass the same `bytes_of`.
-    pub fn packed(&self, number: usize, bytes_of: impl Fn(&V) -> &[u8]) -> Option<&Packed> {
+    /// all callers must pass the same `append`, which adds the bytes of one value to the block.
+    pub fn packed(&self, number: usize, append: impl Fn(&mut Vec<u8>, &V)) -> Option<&Packed> {
         let shard = self.shards.get(number)?.as_ref()?;
         Some(shard.packed.get_or_init(|| {
             let mut bytes = Vec::new();
             let ends = shard.slots.iter().map(|slot| {
-                bytes.extend_from_slice(bytes_of(&slot.value));
+                append(&mut bytes, &slot.value);
                 bytes.len()
             });
             let ends = ends.collect();
-            let bytes = bytes.into();
+            let bytes = bytes.into_boxed_slice().into();
             Packed { bytes, ends }
         }))
     }
@@ -120,24 +143,29 @@ impl<K: Clone + Ord + Hash, V> SharedMap<K, V> {
     /// Returns the value of a key.
     #[must_use]
     pub fn get(&self, key: &K) -> Option<&Arc<V>> {
-        let hash = FxBuildHasher.hash_one(key);
-        let slots = slots(&self.shards[shard_of(hash)]);
-        Some(&slots[find(slots, hash, key).ok()?].value)
+        let (shard, position) = self.position(key)?;
+        Some(&slots(&self.shards[shard])[position].value)
     }
 
     /// Returns the shard of a key, and its position there.
     #[must_use]
     pub fn position(&self, key: &K) -> Option<(usize, usize)> {
         let hash = FxBuildHasher.hash_one(key);
-        let shard = shard_of(hash);
-        Some((shard, find(slots(&self.shards[shard]), hash, key).ok()?))
+        let number = shard_of(hash);
+        let shard = self.shards[number].as_ref();
+        let shard = shard.filter(|shard| shard.filter.may_contain(hash))?;
+        Some((number, find(&shard.slots, hash, key).ok()?))
     }
 
     /// Sets the value of a key. `None` removes it.
     pub fn set(&mut self, key: &K, value: Option<Arc<V>>) {
         let hash = FxBuildHasher.hash_one(key);
         let shard = &mut Arc::make_mut(&mut self.shards)[shard_of(hash)];
-        let Shard { slots, packed } = Arc::make_mut(shard.get_or_insert_default());
+        let Shard {
+            slots,
+            filter,
+            packed,
+        } = Arc::make_mut(shard.get_or_insert_default());
         packed.take();
         match (find(slots, hash, key), value) {
             (Ok(at), Some(value)) => {
@@ -147,11 +175,14 @@ impl<K: Clone + Ord + Hash, V> SharedMap<K, V> {
             }
             (Ok(at), None) => {
                 slots.remove(at);
+                *filter = Filter::default();
+                slots.iter().for_each(|slot| filter.insert(slot.hash));
                 self.len -= 1;
             }
             (Err(at), Some(value)) => {
                 let key = key.clone();
                 slots.insert(at, Slot { hash, key, value });
+                filter.insert(hash);
                 self.len += 1;
             }
             (Err(_), None) => {}
@@ -239,6 +270,7 @@ impl<K, V> Default for Shard<K, V> {
     fn default() -> Self {
         Shard {
             slots: Vec::new(),
+            filter: Filter::default(),
             packed: OnceLock::new(),
         }
     }
@@ -249,6 +281,7 @@ impl<K: Clone, V> Clone for Shard<K, V> {
     fn clone(&self) -> Self {
         Shard {
             slots: self.slots.clone(),
+            filter: self.filter,
             packed: OnceLock::new(),
         }
     }
@@ -312,6 +345,18 @@ mod tests {
                 prop_assert_eq!(map.get(&key).map(|it| &**it), model.get(&key));
             }
         }
+    }
+
+    #[test]
+    fn values_that_are_left_out_divide_a_packed_shard() {
+        let packed = Packed {
+            bytes: Bytes::from_static(b"aabccc"),
+            ends: [2, 3, 6].into(),
+        };
+        assert_eq!(packed.without(&[]), ["aabccc"]);
+        assert_eq!(packed.without(&[1]), ["aa", "ccc"]);
+        assert_eq!(packed.without(&[0, 2]), ["b"]);
+        assert!(packed.without(&[0, 1, 2]).is_empty());
     }
 
     #[test]

@@ -14,7 +14,7 @@
 //! A switch can refuse a message when it is added, which does not affect the others, or at the commit. Then nothing is applied, and Open vSwitch names only
 //! the first message that it refuses. If a table is full, the later flows that are new in it count as refused too. Otherwise each would need a bundle.
 //!
-//! Whole layers come before the single groups and flows. Their messages are not listed, so after
+//! Whole layers come before the single groups and flows. Their messages share one ID, so after
 //! any error in such a bundle the switch is read again, and gets its entries one by one.
 
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use weft_compiler::internal::{FlowLayer, GroupLayer, uses_groups};
 use weft_compiler::{CompiledFlow, CompiledGroup, CompiledMeter};
 
 use super::ledger::{Change, Held};
-use super::outgoing::{Outgoing, WholeLayer};
+use super::outgoing::{LAYER_BUNDLE, LAYER_XID, Outgoing, WholeLayer};
 use super::{after, group, request};
 
 /// A bundle in flight.
@@ -141,6 +141,7 @@ impl Bundle {
                 .map(GroupLayer::visible_count)
                 .sum(),
         );
+        let id = if whole == (0, 0) { id } else { LAYER_BUNDLE };
         if start == Start::Blank {
             writer.send(request::delete_all_meters);
         }
@@ -169,9 +170,9 @@ impl Bundle {
                 Change::Put { entry, .. } => uses_groups(entry),
                 Change::Remove(_) => false,
             });
-            writer.add_layers(id, plan.group_layers.into_iter().map(WholeLayer::Groups));
+            writer.add_layers(plan.group_layers.into_iter().map(WholeLayer::Groups));
             writer.add_items(id, puts.into_iter().map(What::Group))?;
-            writer.add_layers(id, plan.flow_layers.into_iter().map(WholeLayer::Flows));
+            writer.add_layers(plan.flow_layers.into_iter().map(WholeLayer::Flows));
             writer.add_items(id, plan.flows.into_iter().map(What::Flow))?;
             writer.add_items(id, removals.into_iter().map(What::Group))?;
             commit = Some(writer.xid);
@@ -201,10 +202,9 @@ impl Bundle {
 
     /// Handles an error, and returns its subject.
     pub(super) fn fail(&mut self, xid: u32, error: &ErrorMessage) -> Fault {
-        if self.whole != (0, 0)
-            && position(self.first, xid) <= position(self.first, self.barrier)
-            && xid != 0
-        {
+        let is_in_sequence =
+            xid != 0 && position(self.first, xid) <= position(self.first, self.barrier);
+        if self.whole != (0, 0) && (is_in_sequence || xid == LAYER_XID) {
             self.refused_any = true;
             return Fault::Bundle;
         }
@@ -399,10 +399,8 @@ impl Writing {
         self.xid = after(self.xid);
     }
 
-    fn add_layers(&mut self, bundle: u32, layers: impl Iterator<Item = WholeLayer>) {
-        for layer in layers {
-            self.xid = self.outgoing.push_layer(bundle, self.xid, &layer);
-        }
+    fn add_layers(&mut self, layers: impl Iterator<Item = WholeLayer>) {
+        layers.for_each(|layer| self.outgoing.push_layer(layer));
     }
 
     fn add_items(

@@ -9,14 +9,19 @@
 //! a layer is decoded for the first switch that lists it. For all others it costs one look-up and one
 //! bit. At the end of a read, the bits are compared with those of the layers, 64 at a time.
 //!
+//! Switches list the same entries in nearly the same order. So the table keeps the listed bytes in
+//! that order, and a look-up first tries the entry after the last match, which is in the cache.
+//!
 //! Invariant: a switch gets the same entries with any contents of the table.
 //! Must not: grow without limit, whatever switches list.
 
+use std::hash::BuildHasher as _;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockWriteGuard};
 
 use bytes::Bytes;
 use openflow_rs::internal::Listed;
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use weft_compiler::internal::{Layer, LayerId, SharedMap};
 use weft_compiler::{CompiledFlow, CompiledGroup};
 
@@ -51,7 +56,12 @@ pub(super) struct Seen<V: Encoded> {
 
 #[derive(Debug)]
 struct Table<V: Encoded> {
-    by_listing: FxHashMap<Box<[u8]>, usize>,
+    /// The listed bytes of all entries, one after the other.
+    listed: Vec<u8>,
+    /// For each listing, its place in `listed` and the number of its entry.
+    listings: Vec<(Range<usize>, usize)>,
+    /// Positions in `listings`, by the hash of the bytes. After a collision, one entry stays unknown.
+    by_hash: FxHashMap<u64, usize>,
     by_message: FxHashMap<Bytes, usize>,
     /// By number.
     entries: Vec<Arc<V>>,
@@ -80,14 +90,14 @@ impl<V: Encoded> Seen<V> {
     /// Notes the listed entries that are known. Returns the others.
     pub(super) fn recognize<'a>(&mut self, listed: &[Listed<'a>]) -> Vec<Listed<'a>> {
         let table = self.table.read().unwrap_or_else(PoisonError::into_inner);
-        let (mut key, mut unknown) = (Vec::new(), Vec::new());
+        let (mut next, mut unknown) = (0, Vec::new());
         for listed in listed {
-            key.clear();
-            for part in listed.lasting {
-                key.extend_from_slice(part);
-            }
-            match table.by_listing.get(key.as_slice()) {
-                Some(number) => self.numbers.insert(*number),
+            let at = |position| Some((position, table.number_at(position, listed)?));
+            match at(next).or_else(|| at(*table.by_hash.get(&hash_of(listed))?)) {
+                Some((position, number)) => {
+                    self.numbers.insert(number);
+                    next = position + 1;
+                }
                 None => unknown.push(*listed),
             }
         }
@@ -97,11 +107,18 @@ impl<V: Encoded> Seen<V> {
     /// Adds an entry of a layer that the listed bytes were found to equal.
     pub(super) fn learn(&self, listed: &Listed<'_>, entry: &Arc<V>) {
         let mut table = write(&self.table);
-        if table.bytes <= BYTES_MAX {
-            let (key, number) = (listed.lasting.concat(), table.number_of(entry));
-            table.bytes += key.len() + SLOT;
-            table.by_listing.insert(key.into(), number);
+        let hash = hash_of(listed);
+        if table.bytes > BYTES_MAX || table.by_hash.contains_key(&hash) {
+            return;
         }
+        let (start, number) = (table.listed.len(), table.number_of(entry));
+        for part in listed.lasting {
+            table.listed.extend_from_slice(part);
+        }
+        let (place, position) = (start..table.listed.len(), table.listings.len());
+        table.bytes += place.len() + SLOT;
+        table.by_hash.insert(hash, position);
+        table.listings.push((place, number));
     }
 
     /// Removes the visible entries of a layer. Returns the keys of its other entries, or `None` if
@@ -135,6 +152,13 @@ impl<V: Encoded> Seen<V> {
 }
 
 impl<V: Encoded> Table<V> {
+    /// Returns the number of the entry at a position of `listings`, if it has these bytes.
+    fn number_at(&self, position: usize, listed: &Listed<'_>) -> Option<usize> {
+        let (place, number) = self.listings.get(position)?;
+        let [head, tail] = listed.lasting;
+        (self.listed.get(place.clone())?.strip_prefix(head)? == tail).then_some(*number)
+    }
+
     fn number_of(&mut self, entry: &Arc<V>) -> usize {
         visit();
         let number = self.by_message.entry(entry.message().clone());
@@ -165,6 +189,10 @@ impl<V: Encoded> Table<V> {
     }
 }
 
+fn hash_of(listed: &Listed<'_>) -> u64 {
+    FxBuildHasher.hash_one(listed.lasting)
+}
+
 fn write<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
     // A panic cannot leave an entry incomplete, so a poisoned lock is safe to use.
     lock.write().unwrap_or_else(PoisonError::into_inner)
@@ -191,7 +219,9 @@ impl<V: Encoded> Default for Known<V> {
 impl<V: Encoded> Default for Table<V> {
     fn default() -> Self {
         Table {
-            by_listing: FxHashMap::default(),
+            listed: Vec::new(),
+            listings: Vec::new(),
+            by_hash: FxHashMap::default(),
             by_message: FxHashMap::default(),
             entries: Vec::new(),
             layers: FxHashMap::default(),

@@ -231,9 +231,9 @@ where
 
     /// Returns the differences, ordered by key, and marks them as planned.
     pub fn plan(&mut self) -> Vec<Change<V>> {
-        let mut keys: BTreeSet<V::Key> = BTreeSet::new();
+        let mut keys: Vec<V::Key> = Vec::new();
         match std::mem::replace(&mut self.dirty, Dirty::Some(BTreeSet::new())) {
-            Dirty::Some(dirty) => keys = dirty,
+            Dirty::Some(dirty) => keys.extend(dirty),
             Dirty::All => {
                 keys.extend(self.foreign.iter().chain(self.layers.differing()).cloned());
                 let is_there = |entry: &ByKey<V>| {
@@ -248,6 +248,8 @@ where
                     .iter()
                     .filter(|entry| !self.desired.contains(entry.0.key()));
                 keys.extend(excess.map(|entry| entry.0.key().clone()));
+                keys.sort_unstable();
+                keys.dedup();
             }
         }
         keys.iter().for_each(|key| self.move_to_layer(key));

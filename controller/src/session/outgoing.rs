@@ -2,14 +2,20 @@
 //!
 //! Until then, messages refer to shared flows. So large bundles to many switches at once need the memory of their flows only once.
 //!
+//! A whole layer is not even encoded again: all switches get the same bytes, because these always
+//! name the bundle [`LAYER_BUNDLE`] and have the transaction ID [`LAYER_XID`].
+//!
 //! Must not: change the order.
 
 use bytes::Bytes;
 use openflow_rs::internal::append_bundled;
 use openflow_rs::{BundleAdd, EncodeError};
-use weft_compiler::internal::{FlowLayer, GroupLayer, Packed};
+use weft_compiler::internal::{FlowLayer, GroupLayer};
 
-use super::after;
+/// ID of each bundle with whole layers. A session has one bundle at a time, so it can reuse the ID.
+pub(super) const LAYER_BUNDLE: u32 = 0;
+/// Transaction ID of all messages of a whole layer.
+pub(super) const LAYER_XID: u32 = u32::MAX;
 
 /// See the [module](self).
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -20,16 +26,12 @@ enum Piece {
     /// Encoded messages.
     Ready(Bytes),
     /// A message to add to a bundle. Its length is valid.
-    Bundled { bundle: u32, xid: u32, inner: Bytes },
-    /// The messages that add one shard of a layer to a bundle, with transaction IDs from `xid` on.
-    Shard {
+    Bundled {
         bundle: u32,
         xid: u32,
-        layer: WholeLayer,
-        shard: usize,
-        /// Positions of the entries that are left out, sorted.
-        hidden: Vec<usize>,
+        inner: Bytes,
     },
+    Layer(WholeLayer),
 }
 
 /// A layer that is sent as a whole.
@@ -40,19 +42,24 @@ pub(super) enum WholeLayer {
 }
 
 impl WholeLayer {
-    fn shards(&self) -> Vec<(usize, Vec<usize>)> {
-        match self {
-            WholeLayer::Flows(it) => it.shards(),
-            WholeLayer::Groups(it) => it.shards(),
-        }
-    }
-
-    /// Returns the messages of all entries in a shard.
-    fn messages(&self, shard: usize) -> Option<&Packed> {
-        match self {
-            WholeLayer::Flows(it) => it.entries.packed(shard, |flow| flow.add()),
-            WholeLayer::Groups(it) => it.entries.packed(shard, |group| group.add()),
-        }
+    /// Returns the messages that add the visible entries to a bundle, shard by shard.
+    fn into_messages(self) -> impl Iterator<Item = Bytes> + Send {
+        let hidden = match &self {
+            WholeLayer::Flows(it) => it.hidden_positions(),
+            WholeLayer::Groups(it) => it.hidden_positions(),
+        };
+        let append = |messages: &mut Vec<u8>, inner: &Bytes| {
+            append_bundled(messages, LAYER_BUNDLE, LAYER_XID, inner)
+                .expect("a layer's entries fit");
+        };
+        let shards = hidden.into_iter().enumerate();
+        shards.flat_map(move |(shard, hidden)| {
+            let packed = match &self {
+                WholeLayer::Flows(it) => it.entries.packed(shard, |all, it| append(all, it.add())),
+                WholeLayer::Groups(it) => it.entries.packed(shard, |all, it| append(all, it.add())),
+            };
+            packed.map_or_else(Vec::new, |packed| packed.without(&hidden))
+        })
     }
 }
 
@@ -77,50 +84,26 @@ impl Outgoing {
         Ok(())
     }
 
-    /// Appends a layer as part of a bundle. Its transaction IDs start at `xid`. Returns the next one.
-    pub(super) fn push_layer(&mut self, bundle: u32, mut xid: u32, layer: &WholeLayer) -> u32 {
-        for (shard, (entries, hidden)) in layer.shards().into_iter().enumerate() {
-            let first = xid;
-            xid = (hidden.len()..entries).fold(xid, |xid, _| after(xid));
-            if xid != first {
-                self.0.push(Piece::Shard {
-                    bundle,
-                    xid: first,
-                    layer: layer.clone(),
-                    shard,
-                    hidden,
-                });
-            }
-        }
-        xid
+    /// Appends a layer as part of the bundle [`LAYER_BUNDLE`].
+    pub(super) fn push_layer(&mut self, layer: WholeLayer) {
+        self.0.push(Piece::Layer(layer));
     }
 
     /// Returns the messages, encoded on demand. Those of a layer come several at a time.
     pub fn into_messages(self) -> impl Iterator<Item = Bytes> + Send {
-        self.0.into_iter().map(|piece| match piece {
-            Piece::Ready(messages) => messages,
-            Piece::Bundled { bundle, xid, inner } => {
-                BundleAdd::wrap(bundle, xid, &inner).expect("push_bundled has checked the length")
-            }
-            Piece::Shard {
-                bundle,
-                mut xid,
-                layer,
-                shard,
-                hidden,
-            } => {
-                let packed = layer.messages(shard).expect("the shard has entries");
-                // Each message gets a header of 16 bytes, and few are shorter than 64.
-                let mut messages = Vec::with_capacity(packed.size() + packed.size() / 4);
-                for (position, inner) in packed.values().enumerate() {
-                    if hidden.binary_search(&position).is_err() {
-                        append_bundled(&mut messages, bundle, xid, inner)
-                            .expect("a layer's entries fit");
-                        xid = after(xid);
-                    }
+        self.0.into_iter().flat_map(|piece| {
+            let (messages, layer) = match piece {
+                Piece::Ready(messages) => (Some(messages), None),
+                Piece::Bundled { bundle, xid, inner } => {
+                    let mut message = Vec::with_capacity(inner.len() + BUNDLE_HEADER);
+                    append_bundled(&mut message, bundle, xid, &inner)
+                        .expect("push_bundled has checked the length");
+                    (Some(message.into()), None)
                 }
-                messages.into()
-            }
+                Piece::Layer(layer) => (None, Some(layer)),
+            };
+            let of_layer = layer.into_iter().flat_map(WholeLayer::into_messages);
+            messages.into_iter().chain(of_layer)
         })
     }
 
@@ -137,3 +120,6 @@ impl From<Bytes> for Outgoing {
         Outgoing(vec![Piece::Ready(messages)])
     }
 }
+
+/// Bytes by which a message grows in a bundle.
+const BUNDLE_HEADER: usize = 16;

@@ -9,7 +9,7 @@ use openflow_rs::{
 impl super::Session {
     /// Returns a transaction ID that is far from those of the session's requests.
     pub(crate) fn unused_xid(&self) -> u32 {
-        (self.next_xid ^ (1 << 31)).max(1)
+        (self.next_xid ^ (1 << 31)).clamp(1, super::outgoing::LAYER_XID - 1)
     }
 }
 
