@@ -107,6 +107,8 @@ macro_rules! table {
 
     /// A known node.
     input Node(node: NodeName) -> node::Node;
+    /// True if another controller owns a node. Flows for that node alone are not encoded here.
+    input IsRemote(node: NodeName) -> bool;
     /// The `system-id` of a node.
     input SystemId(node: NodeName) -> Arc<str>;
     /// The interface of a switch port, by the port's name.

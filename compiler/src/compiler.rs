@@ -90,7 +90,10 @@ impl Compiler {
                 self.engine
                     .set_input(key, id, |old, new| (emissions(new), emissions(old)));
             }
-            Input::Kept(name, is_kept) => self.nodes.set_owned(name, is_kept),
+            Input::Kept(name, is_kept) => {
+                self.nodes.observe(&name);
+                self.set(cell::IsRemote(name), (!is_kept).then_some(true), Vec::new());
+            }
             Input::Binding(port, binding) => {
                 self.set(cell::Binding(port), binding, Vec::new());
             }
@@ -128,9 +131,10 @@ impl Compiler {
         self.engine.run();
         self.reuse.compare(&self.engine);
         let engine = &mut self.engine;
-        let changes = self.nodes.update(engine).into_iter();
-        let changed = changes.filter_map(|(node, it)| delta(&node, it).map(|delta| (node, delta)));
-        let changed = changed.collect();
+        let mut changed = BTreeMap::new();
+        self.nodes.update(engine, |node, change| {
+            changed.extend(delta(&node, change).map(|delta| (node, delta)));
+        });
         let (diagnostics_added, diagnostics_removed) = engine.take_diagnostics();
         let cells_computed = engine.take_computed();
         let context = engine.program_mut();
@@ -181,8 +185,9 @@ pub fn take_inherited(compiler: &mut Compiler) -> BTreeMap<NodeName, Vec<CtFlush
     flushes
 }
 
-/// Like [`Compiler::compile`], but the deltas have only the nodes' own flows and groups. Also
-/// returns all layers of each node on which one has changed. Such a node always has a delta.
+/// Like [`Compiler::compile`], but the deltas have only the nodes' own flows and groups, in no
+/// particular order. Also returns all layers of each node on which one has changed. Such a node
+/// always has a delta.
 pub fn compile_layered(
     compiler: &mut Compiler,
 ) -> (Compilation, BTreeMap<NodeName, Arc<NodeLayers>>) {

@@ -50,14 +50,18 @@ impl States {
         self.changed.extend(other.changed);
     }
 
-    /// Returns the changes since the last call.
-    pub(super) fn take_changes(&mut self, layers: &Layers) -> BTreeMap<NodeName, NodeChange> {
-        let changed = std::mem::take(&mut self.changed).into_iter();
-        let changes = changed.filter_map(|node| {
-            let change = self.all.get_mut(&node)?.take_change(&node, layers);
-            Some((node, change))
-        });
-        changes.collect()
+    /// Passes the changes since the last call to `take`, node by node.
+    pub(super) fn take_changes(
+        &mut self,
+        layers: &Layers,
+        mut take: impl FnMut(NodeName, NodeChange),
+    ) {
+        for node in std::mem::take(&mut self.changed) {
+            if let Some(state) = self.all.get_mut(&node) {
+                let change = state.take_change(&node, layers);
+                take(node, change);
+            }
+        }
     }
 }
 

@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use openflow_rs::EncodedKey;
+use rustc_hash::FxHashMap;
 
 use super::layer::{self, Layer, NodeLayers};
 use super::layers::Encoded;
 use super::{CompiledFlow, CompiledGroup, FlowChange, GroupChange, MeterChange, NodeDelta};
 
 /// By key, the entry before and after a compilation.
-pub(super) type Versions<K, V> = BTreeMap<K, [Option<Arc<V>>; 2]>;
+pub(super) type Versions<K, V> = FxHashMap<K, [Option<Arc<V>>; 2]>;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -31,17 +32,10 @@ impl NodeChange {
         (!Arc::ptr_eq(before, after)).then_some(after)
     }
 
-    /// Returns the changes of the node's own flows and groups, and of all its meters.
+    /// Returns the changes of the node's own flows and groups in no particular order, and those of
+    /// all its meters.
     pub(crate) fn own(self) -> NodeDelta {
-        let flows = changed(self.flows);
-        let flows = flows.map(|(key, new)| new.map_or(FlowChange::Remove(key), FlowChange::Put));
-        let groups = changed(self.groups);
-        let groups = groups.map(|(id, new)| new.map_or(GroupChange::Remove(id), GroupChange::Put));
-        NodeDelta {
-            flows: flows.collect(),
-            groups: groups.collect(),
-            meters: self.meters,
-        }
+        delta(changed(self.flows), changed(self.groups), self.meters)
     }
 
     /// Returns the changes of all flows, groups and meters. Lists those of layers for this node.
@@ -49,7 +43,26 @@ impl NodeChange {
         let [before, after] = &self.layers;
         add_layers(&mut self.flows, &before.flows, &after.flows);
         add_layers(&mut self.groups, &before.groups, &after.groups);
-        self.own()
+        let sorted_flows = BTreeMap::from_iter(changed(self.flows)).into_iter();
+        let sorted_groups = BTreeMap::from_iter(changed(self.groups)).into_iter();
+        delta(sorted_flows, sorted_groups, self.meters)
+    }
+}
+
+fn delta(
+    flows: impl Iterator<Item = (EncodedKey, Option<Arc<CompiledFlow>>)>,
+    groups: impl Iterator<Item = (u32, Option<Arc<CompiledGroup>>)>,
+    meters: Vec<MeterChange>,
+) -> NodeDelta {
+    let flows = flows.map(|(key, new)| new.map_or(FlowChange::Remove(key), FlowChange::Put));
+    let groups = groups.map(|(id, new)| new.map_or(GroupChange::Remove(id), GroupChange::Put));
+    let mut flows = Vec::from_iter(flows);
+    // After a start, the deltas of all nodes exist at once.
+    flows.shrink_to_fit();
+    NodeDelta {
+        flows,
+        groups: groups.collect(),
+        meters,
     }
 }
 

@@ -57,6 +57,9 @@ pub struct NodeState {
     layer_meters: BTreeSet<u32>,
     /// Effective flows before this compilation, for the keys that it has touched.
     touched_flows: TouchedFlows,
+    /// False until the node's first compilation ends. All its keys count as touched until then, and
+    /// are not listed: at a start, the lists of all nodes would take more memory than the flows.
+    is_compiled: bool,
     touched_groups: BTreeMap<u32, Option<Arc<CompiledGroup>>>,
     /// As of the last compilation.
     generation: Generation,
@@ -158,12 +161,18 @@ impl NodeState {
     /// Returns the changes since the last call.
     pub(super) fn take_change(&mut self, node: &NodeName, layers: &Layers) -> NodeChange {
         let before = Arc::clone(&self.layers);
+        if !std::mem::replace(&mut self.is_compiled, true) {
+            self.touched_flows.reserve(self.flows.len());
+            let keys = self.flows.iter().map(|slot| slot.key().clone());
+            self.touched_flows.extend(keys.map(|key| (key, Vec::new())));
+        }
         self.update_generation();
         self.follow(node, layers);
         self.all_groups.take();
         let touched = std::mem::take(&mut self.touched_flows);
         let meters = self.count_meters(&touched, layers);
-        let mut flows = Versions::new();
+        let mut flows = Versions::default();
+        flows.reserve(touched.len());
         for (key, old) in touched {
             self.compare(&key, old, &mut flows);
         }
@@ -237,8 +246,10 @@ impl NodeState {
     }
 
     fn touch(&mut self, key: &EncodedKey) {
-        let old = || self.flows.effective(key).to_vec();
-        self.touched_flows.entry(key.clone()).or_insert_with(old);
+        if self.is_compiled {
+            let old = || self.flows.effective(key).to_vec();
+            self.touched_flows.entry(key.clone()).or_insert_with(old);
+        }
     }
 
     /// Returns the slot with a flow of this key.

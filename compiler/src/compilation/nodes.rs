@@ -3,7 +3,7 @@
 //!
 //! Must not: visit a node that the run has not affected.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use openflow_rs::EncodedKey;
 use rustc_hash::FxHashSet;
@@ -23,25 +23,14 @@ pub(crate) struct Nodes {
     layers: Layers,
     /// All nodes of the last compilation, including those of other controllers.
     known: FxHashSet<NodeName>,
-    /// Nodes that other controllers own. They get no flows here.
-    others: FxHashSet<NodeName>,
     /// Nodes that may have come, gone or changed their owner since the last compilation.
     dirty: BTreeSet<NodeName>,
 }
 
 impl Nodes {
-    /// Notes that a node may have come or gone.
+    /// Notes that a node may have come, gone or changed its owner.
     pub(crate) fn observe(&mut self, node: &NodeName) {
         self.dirty.insert(node.clone());
-    }
-
-    /// Sets whether this controller owns a node.
-    pub(crate) fn set_owned(&mut self, node: NodeName, is_owned: bool) {
-        self.observe(&node);
-        match is_owned {
-            true => self.others.remove(&node),
-            false => self.others.insert(node),
-        };
     }
 
     pub(crate) fn get(&self, node: &NodeName) -> Option<&NodeState> {
@@ -58,8 +47,8 @@ impl Nodes {
         })
     }
 
-    /// Applies the last run of the engine. Returns the nodes that it may have changed.
-    pub(crate) fn update(&mut self, engine: &mut Engine) -> BTreeMap<NodeName, NodeChange> {
+    /// Applies the last run of the engine. Passes each node that it may have changed to `take`.
+    pub(crate) fn update(&mut self, engine: &mut Engine, take: impl FnMut(NodeName, NodeChange)) {
         let taken_over = self.add_and_remove(engine);
         for Replaced { unit, old, new } in std::mem::take(&mut engine.program_mut().replaced) {
             let (old, new) = (old.as_deref(), new.as_deref());
@@ -80,9 +69,8 @@ impl Nodes {
         for node in self.layers.publish() {
             self.states.change(node);
         }
-        let changes = self.states.take_changes(&self.layers);
+        self.states.take_changes(&self.layers, take);
         self.layers.forget_dirty();
-        changes
     }
 
     /// Adds new nodes, and removes those that are gone or belong to another controller now.
@@ -95,7 +83,7 @@ impl Nodes {
                 true => !self.known.insert(node.clone()),
                 false => self.known.remove(&node),
             };
-            if !is_known || self.others.contains(&node) {
+            if !is_known || engine.get(cell::IsRemote(node.clone())).is_some() {
                 self.states.remove(&node);
             } else if !was_known {
                 // Units are placed on known nodes only, so this run has placed all of the node's.

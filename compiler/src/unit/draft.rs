@@ -190,6 +190,7 @@ impl Draft {
             owner: self.owner,
             name: self.name,
             unit: CompiledUnit::default(),
+            has_remote_flows: false,
         };
         let index = &mut reader.program_mut().units;
         let mut keys = Vec::from_iter(self.flows.iter().map(|(flow, _)| index.key_of(flow)));
@@ -213,7 +214,8 @@ impl Draft {
         finish.unit.groups.shrink_to_fit();
         let unit = &finish.unit;
         let is_empty = unit.flows.is_empty() && unit.groups.is_empty() && unit.logical.is_empty();
-        (!is_empty).then(|| Arc::new(finish.unit))
+        // Traces follow packets to remote nodes too, and find only units that exist.
+        (!is_empty || finish.has_remote_flows).then(|| Arc::new(finish.unit))
     }
 }
 
@@ -237,12 +239,24 @@ struct Finish<'a> {
     owner: Option<Owner>,
     name: String,
     unit: CompiledUnit,
+    /// True if flows were left out, because only a node of another controller needs them.
+    has_remote_flows: bool,
 }
 
 impl Finish<'_> {
     /// Lowers a logical flow, and adds its variants for the target node and for the other nodes.
     fn logical(&mut self, reader: &mut Reader<'_>, mut flow: LogicalFlow, target: &Target) {
         confine(reader, &mut flow);
+        let stays_in_scope = match target {
+            Target::Any | Target::Group(_) => true,
+            Target::OutputTo(node) | Target::ForwardTo(node) | Target::FoundOn(node) => {
+                matches!(&flow.scope, Scope::At(only) if only == node)
+            }
+        };
+        let is_shown = reader.options().keeps_logical_flows;
+        if stays_in_scope && !is_shown && self.skips(reader, &flow.scope) {
+            return;
+        }
         let lowered = lowering::lower(&flow, &mut ReaderNames(reader, target), &weft_expr::NoSets);
         let lowered = match lowered {
             Ok(lowered) => lowered,
@@ -300,7 +314,17 @@ impl Finish<'_> {
         }
     }
 
+    /// Returns whether a scope is one node of another controller, and notes that.
+    fn skips(&mut self, reader: &mut Reader<'_>, scope: &Scope) -> bool {
+        let is_remote = matches!(scope, Scope::At(node) if reader.is(cell::IsRemote(node.clone())));
+        self.has_remote_flows |= is_remote;
+        is_remote
+    }
+
     fn flow(&mut self, reader: &mut Reader<'_>, scope: Scope, flow: Flow) {
+        if self.skips(reader, &scope) {
+            return;
+        }
         match CompiledFlow::new(flow) {
             Ok(flow) => {
                 let known = self.known.entry(flow.add().clone());
@@ -324,6 +348,9 @@ impl Finish<'_> {
         group: Group,
         connections: Option<CtFlush>,
     ) {
+        if self.skips(reader, &scope) {
+            return;
+        }
         let group = match CompiledGroup::new(group) {
             Ok(group) => group.with_connections(connections),
             Err(error) => return self.report(reader, error.to_string()),

@@ -1,6 +1,6 @@
 //! Nodes that another controller keeps. This compiler only needs to know where their ports are.
 
-use weft_compiler::Input;
+use weft_compiler::{Input, Statistics};
 
 use crate::network::{Network, dump, node_name};
 
@@ -25,6 +25,29 @@ fn a_node_of_another_controller_has_no_flows_here_until_this_one_keeps_it() {
     compiler.apply(Input::Kept(n2.clone(), true));
     let compilation = compiler.compile();
     assert!(compilation.changed.keys().eq([&n2]));
-    assert_eq!(compilation.statistics.units_compiled, 0);
     assert_eq!(dump(&compiler, &n2), both[1]);
+}
+
+/// Returns the work of taking over the last node, which has one port like all others.
+fn takeover_among(nodes: u8) -> Statistics {
+    let mut network = Network::default();
+    let lan = network.switch("lan");
+    for node in 1..=nodes {
+        network.node(node.into());
+        let addresses = format!("0a:58:0a:00:00:{node:02x} 10.0.0.{node}");
+        network.port(lan, &format!("p{node}"), &addresses, node.into(), 5);
+    }
+    let (mut compiler, last) = (network.compile(), node_name(nodes.into()));
+    compiler.apply(Input::Kept(last.clone(), false));
+    compiler.compile();
+    compiler.apply(Input::Kept(last, true));
+    compiler.compile().statistics
+}
+
+#[test]
+fn the_flows_of_a_node_are_encoded_only_by_its_owner() {
+    let (few, many) = (takeover_among(3), takeover_among(30));
+    assert!(few.flows_encoded > 0, "they were kept for a remote node");
+    assert_eq!(few.units_compiled, 3, "the node, its port and its groups");
+    assert_eq!(few, many);
 }
