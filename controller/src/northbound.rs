@@ -12,12 +12,13 @@
 //! Invariants: an invalid row is reported once and ignored, without effect on others. Columns that the controller writes itself (`up`, `sb_cfg`, …)
 //! are not passed to the compiler, since each acknowledgement would cause a compilation.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Instant;
 
 use uuid::Uuid;
-use weft_ovsdb::{Event, Operation, Row, RowChange};
+use weft_ovsdb::{Datum, Event, Operation, Row, RowChange};
+use weft_schema::column::Value;
 use weft_schema::health_check::Endpoint;
 use weft_schema::nb::{
     Change, Connection, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort, NbGlobal, Ssl,
@@ -76,15 +77,12 @@ struct InvalidRow(Uuid, String);
 /// The rows, with indexes for the controller.
 #[derive(Debug, Default)]
 pub struct Northbound {
-    known: BTreeMap<RowKey, Arc<Row>>,
+    known: HashMap<RowKey, Arc<Row>>,
     /// Invalid rows, each with the reason.
     bad: BTreeMap<Uuid, String>,
     complaints: ProblemQueue<InvalidRow>,
-    /// Rows of ports, shared with the compiler. Their `up` may be outdated.
-    ports: BTreeMap<Uuid, Arc<LogicalSwitchPort>>,
-    /// Current value of `up` in the database, by port.
-    stored_up: BTreeMap<Uuid, Option<bool>>,
-    port_names: BTreeMap<Arc<str>, Uuid>,
+    ports: HashMap<Uuid, Port>,
+    port_names: HashMap<Arc<str>, Uuid>,
     router_ports: BTreeMap<Uuid, Arc<LogicalRouterPort>>,
     router_port_names: BTreeMap<String, Uuid>,
     switches: BTreeMap<Uuid, Arc<LogicalSwitch>>,
@@ -96,13 +94,22 @@ pub struct Northbound {
     global: Option<Arc<NbGlobal>>,
     /// The latest `nb_cfg`, and when it was first seen.
     seen: Option<Stamp>,
-    /// Value that `up` should have, by port.
-    up: BTreeMap<Uuid, bool>,
     /// Ports with another value of `up` in the database.
     up_pending: BTreeSet<Uuid>,
     /// Rows that were missing when the database came back without a network. They stay in use until a client writes a new network.
     remembered: BTreeSet<RowKey>,
     health_checks: health_check::Results,
+}
+
+/// A logical switch port.
+#[derive(Debug)]
+struct Port {
+    /// Shared with the compiler. Its `up` may be outdated.
+    row: Arc<LogicalSwitchPort>,
+    /// Current value of `up` in the database.
+    stored_up: Option<bool>,
+    /// Value that `up` should have. `None` until the controller has decided.
+    up: Option<bool>,
 }
 
 impl Northbound {
@@ -219,7 +226,7 @@ impl Northbound {
     /// Returns MAC, addresses and gateways of a logical switch port.
     #[must_use]
     pub fn addressing(&self, port: &str) -> Option<Addressing> {
-        let port = self.ports.get(self.port_names.get(port)?)?;
+        let port = self.port(self.port_names.get(port)?)?;
         let given = |key| port.external_ids.get(key).cloned();
         let switch = self.switch_of(port.uuid);
         let switch = switch.and_then(|switch| self.switches.get(switch));
@@ -240,8 +247,10 @@ impl Northbound {
 
     /// Sets whether a port is up. [`Northbound::write_back`] writes it.
     pub fn set_up(&mut self, port: &str, up: bool) {
-        if let Some(uuid) = self.port_names.get(port) {
-            self.up.insert(*uuid, up);
+        if let Some(uuid) = self.port_names.get(port)
+            && let Some(known) = self.ports.get_mut(uuid)
+        {
+            known.up = Some(up);
             self.up_pending.insert(*uuid);
             self.health_checks.touch(port);
         }
@@ -256,7 +265,7 @@ impl Northbound {
     /// Returns the current value of `Logical_Switch_Port.up` in the database.
     #[must_use]
     pub fn is_up(&self, port: &str) -> Option<bool> {
-        *self.stored_up.get(self.port_names.get(port)?)?
+        self.ports.get(self.port_names.get(port)?)?.stored_up
     }
 
     /// Returns the transaction that updates `up`, offline endpoints, `sb_cfg` and `hv_cfg`. Empty if they are correct.
@@ -264,14 +273,13 @@ impl Northbound {
     pub fn write_back(&mut self, progress: &Progress) -> Vec<Operation> {
         let mut operations = Vec::new();
         for uuid in &self.up_pending {
-            if let (true, Some(up)) = (self.ports.contains_key(uuid), self.up.get(uuid)) {
+            if let Some(port) = self.ports.get(uuid).filter(|port| port.up.is_some()) {
                 let with = |up| LogicalSwitchPort {
                     uuid: *uuid,
                     up,
                     ..LogicalSwitchPort::default()
                 };
-                let stored = with(self.stored_up.get(uuid).copied().flatten());
-                operations.extend(with(Some(*up)).update_from(&stored));
+                operations.extend(with(port.up).update_from(&with(port.stored_up)));
             }
         }
         if let Some(global) = &self.global {
@@ -288,10 +296,9 @@ impl Northbound {
             }
             operations.extend(wanted.update_from(global));
         }
-        let (names, up) = (&self.port_names, &self.up);
         let is_down = |port: &str| {
-            let port = names.get(port);
-            port.is_none_or(|uuid| up.get(uuid) == Some(&false))
+            let port = self.port_names.get(port).and_then(|it| self.ports.get(it));
+            port.is_none_or(|port| port.up == Some(false))
         };
         operations.extend(self.health_checks.write_back(is_down));
         operations
@@ -303,12 +310,14 @@ impl Northbound {
             Some(row) => self.known.insert(key, row.clone()),
             None => self.known.remove(&key),
         };
-        if let (Some(old), Some(new), true) =
-            (old, &change.row, self.ports.contains_key(&change.uuid))
+        // The controller's own write returns in this way for every port, and needs no typed row.
+        if let (Some(old), Some(new)) = (old, &change.row)
             && *change.table == *LogicalSwitchPort::NAME
-            && let Some(up) = new_up(&old, new)
+            && self.ports.contains_key(&change.uuid)
+            && without_up(&old).eq(without_up(new))
+            && let Some(up) = new.get("up").map_or(Some(None), Value::from_datum)
         {
-            return self.store_up(change.uuid, Some(up));
+            return self.store_up(change.uuid, up);
         }
         let typed = match Change::from_row_change(&change) {
             None => return,
@@ -355,12 +364,7 @@ impl Northbound {
                     return;
                 }
             }
-            Change::LogicalSwitchPort(uuid, row) => {
-                let relevance = self.apply_port(*uuid, row.as_ref(), update);
-                if relevance == Relevance::WrittenByUs {
-                    return;
-                }
-            }
+            Change::LogicalSwitchPort(uuid, row) => self.apply_port(*uuid, row.as_ref(), update),
             Change::LogicalRouterPort(uuid, row) => {
                 self.apply_router_port(*uuid, row.as_ref(), update)
             }
@@ -379,8 +383,10 @@ impl Northbound {
         uuid: Uuid,
         row: Option<&Arc<LogicalSwitchPort>>,
         update: &mut Update,
-    ) -> Relevance {
+    ) {
         let old = self.ports.remove(&uuid);
+        let mut up = old.as_ref().and_then(|old| old.up);
+        let old = old.map(|old| old.row);
         if let Some(peer) = old
             .as_ref()
             .and_then(|old| old.options.get(keys::ROUTER_PORT))
@@ -395,7 +401,6 @@ impl Northbound {
             self.peers.entry(peer.clone()).or_default().insert(uuid);
         }
         self.apply_localnet(uuid, old.as_deref(), row.map(Arc::as_ref));
-        let mut relevance = Relevance::ForTheCompiler;
         if let Some(old) = &old {
             let renamed = row.is_none_or(|row| row.name != old.name);
             if renamed && self.port_names.get(old.name.as_str()) == Some(&uuid) {
@@ -405,54 +410,45 @@ impl Northbound {
                 update.terms.push((name.clone(), None));
                 update.nested.push((name.clone(), None));
                 update.answers.insert(name);
-                self.up.remove(&uuid);
+                up = None;
             }
         }
         if let Some(row) = row {
-            let same = old
-                .as_ref()
-                .filter(|old| without_up(old) == without_up(row));
-            self.ports.insert(uuid, same.unwrap_or(row).clone());
-            if same.is_some() {
-                relevance = Relevance::WrittenByUs;
-            } else {
-                let name: Arc<str> = row.name.as_str().into();
-                self.port_names.insert(name.clone(), uuid);
-                self.health_checks.touch(&name);
-                update.terms.push((name.clone(), terms(row)));
-                update.nested.push((name.clone(), parent(row)));
-                update.answers.insert(name);
-            }
-            if row.kind == ROUTER {
+            let name: Arc<str> = row.name.as_str().into();
+            self.port_names.insert(name.clone(), uuid);
+            self.health_checks.touch(&name);
+            update.terms.push((name.clone(), terms(row)));
+            update.nested.push((name.clone(), parent(row)));
+            update.answers.insert(name);
+            let port = Port {
+                row: Arc::clone(row),
+                stored_up: None,
                 // Always up, as in OVN: a router port is on no node.
-                self.up.insert(uuid, true);
-            }
+                up: (row.kind == ROUTER).then_some(true).or(up),
+            };
+            self.ports.insert(uuid, port);
         }
-        let routes = |row: &Arc<LogicalSwitchPort>| row.kind == ROUTER;
-        if relevance == Relevance::ForTheCompiler
-            && (old.as_ref().is_some_and(routes) || row.is_some_and(routes))
-        {
+        if old.iter().chain(row).any(|row| row.kind == ROUTER) {
             self.answers_of_switch_of(uuid, update);
         }
-        match row {
-            Some(row) => self.store_up(uuid, row.up),
-            None => {
-                self.stored_up.remove(&uuid);
-                self.up_pending.remove(&uuid);
-            }
-        }
-        relevance
+        self.store_up(uuid, row.and_then(|row| row.up));
     }
 
     /// Records the value of `up` that the database has for a port.
     fn store_up(&mut self, uuid: Uuid, stored: Option<bool>) {
-        self.stored_up.insert(uuid, stored);
-        let wanted = self.up.get(&uuid).copied();
+        let wanted = self.ports.get_mut(&uuid).and_then(|port| {
+            port.stored_up = stored;
+            port.up
+        });
         if wanted.is_some() && stored != wanted {
             self.up_pending.insert(uuid);
         } else {
             self.up_pending.remove(&uuid);
         }
+    }
+
+    fn port(&self, uuid: &Uuid) -> Option<&LogicalSwitchPort> {
+        self.ports.get(uuid).map(|port| &*port.row)
     }
 
     fn apply_localnet(
@@ -516,7 +512,7 @@ impl Northbound {
         let added = || after.difference(&before);
         self.listings.extend(added().map(|port| (*port, uuid)));
         // Most changes of a switch add or remove a pod, which changes no answer of another port.
-        let is_router = |port| self.ports.get(port).is_some_and(|port| port.kind == ROUTER);
+        let is_router = |port| self.port(port).is_some_and(|port| port.kind == ROUTER);
         let has_other_networks = old
             .zip(row)
             .is_none_or(|(old, new)| old.other_config != new.other_config)
@@ -552,11 +548,9 @@ impl Northbound {
     }
 
     fn answers_of_ports<'a>(&self, ports: impl Iterator<Item = &'a Uuid>, update: &mut Update) {
-        let derived = ports
-            .filter_map(|port| self.ports.get(port))
-            .filter(|port| {
-                port.kind.is_empty() && !port.external_ids.contains_key(keys::ADDRESSES)
-            });
+        let derived = ports.filter_map(|port| self.port(port)).filter(|port| {
+            port.kind.is_empty() && !port.external_ids.contains_key(keys::ADDRESSES)
+        });
         update
             .answers
             .extend(derived.map(|port| Arc::from(port.name.as_str())));
@@ -569,7 +563,7 @@ impl Northbound {
         let siblings = switch
             .into_iter()
             .flat_map(|switch| &switch.ports)
-            .filter_map(|port| self.ports.get(port));
+            .filter_map(|port| self.port(port));
         siblings
             .filter(|sibling| sibling.kind == ROUTER)
             .filter_map(|sibling| sibling.options.get(keys::ROUTER_PORT))
@@ -589,12 +583,6 @@ fn key_of(row: &RowChange) -> RowKey {
 /// Returns whether one of these tables describes a network. The excluded ones configure the database itself.
 fn has_network<'a>(mut tables: impl Iterator<Item = &'a Arc<str>>) -> bool {
     tables.any(|table| ![NbGlobal::NAME, Connection::NAME, Ssl::NAME].contains(&&**table))
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Relevance {
-    ForTheCompiler,
-    WrittenByUs,
 }
 
 /// Returns the port that this one is nested in.
@@ -625,19 +613,10 @@ fn terms(port: &LogicalSwitchPort) -> Option<Terms> {
     })
 }
 
-/// Returns the value of `up`, if no other column of a port has changed. The controller's own write
-/// returns in this way for every port, and needs no typed row.
-fn new_up(old: &Row, new: &Row) -> Option<bool> {
-    let is_other = |(column, _): &(&Arc<str>, _)| !matches!(&***column, "up" | "_version");
-    let is_same = old.iter().filter(is_other).eq(new.iter().filter(is_other));
-    new.get("up").filter(|_| is_same)?.as_bool()
-}
-
-fn without_up(port: &LogicalSwitchPort) -> LogicalSwitchPort {
-    LogicalSwitchPort {
-        up: None,
-        ..port.clone()
-    }
+/// Returns the columns of a port that the controller does not write.
+fn without_up(port: &Row) -> impl Iterator<Item = (&Arc<str>, &Datum)> {
+    let columns = port.iter();
+    columns.filter(|(column, _)| !matches!(&***column, "up" | "_version"))
 }
 
 fn without_progress(global: &NbGlobal) -> NbGlobal {

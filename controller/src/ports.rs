@@ -13,7 +13,7 @@
 //! - `options:requested-chassis` limits a port to one node, and `options:iface-id-ver` to one incarnation.
 //! - Work is proportional to the number of changed claims and terms.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::sync::Arc;
 
@@ -159,8 +159,8 @@ pub struct Ports {
     /// Claims by port, sorted. A vector, because nearly all ports have one claim, and a tree would allocate space for eleven.
     claims: CountedMap<Arc<str>, Rivals>,
     /// The port that each interface of a node claims.
-    nodes: BTreeMap<NodeName, CountedMap<Uuid, Arc<str>>>,
-    bound: BTreeMap<Arc<str>, Bound>,
+    nodes: HashMap<NodeName, CountedMap<Uuid, Arc<str>>>,
+    bound: HashMap<Arc<str>, Bound>,
     refused: BTreeMap<Arc<str>, BTreeSet<Refusal>>,
     changed: BTreeSet<Arc<str>>,
 }
@@ -289,13 +289,8 @@ impl Ports {
     /// Returns the ports that only this node may have, each with its requested incarnation.
     #[must_use]
     pub fn requested_by(&self, node: &NodeName) -> Vec<(Arc<str>, Option<Arc<str>>)> {
-        let terms = self.terms.iter();
-        let its = terms.filter(|(_, terms)| {
-            let wanted = terms.requested_chassis.as_deref();
-            wanted == Some(node.as_str())
-        });
-        its.map(|(port, terms)| (port.clone(), terms.version.clone()))
-            .collect()
+        let mut found = self.requested_by_each(&BTreeSet::from([node.clone()]));
+        found.pop().map(|(_, ports)| ports).unwrap_or_default()
     }
 
     /// Like [`Ports::requested_by`] for each of these nodes, but reads all terms only once.
@@ -310,6 +305,7 @@ impl Ports {
                 ports.push((port.clone(), terms.version.clone()));
             }
         }
+        found.values_mut().for_each(|ports| ports.sort_unstable());
         let found = found.into_iter();
         found.map(|(node, ports)| (node.into(), ports)).collect()
     }
@@ -322,7 +318,7 @@ impl Ports {
 
     /// Returns all holders after the last [`Ports::settle`].
     pub fn bindings(&self) -> impl Iterator<Item = (&Arc<str>, &Bound)> {
-        self.bound.iter()
+        BTreeMap::from_iter(&self.bound).into_iter()
     }
 
     /// Returns the refused claims of a port.

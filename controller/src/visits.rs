@@ -1,14 +1,18 @@
 //! Counts the ports, nodes and flows that an event visits, for tests that bound the work of an event.
 
 use std::borrow::Borrow;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+use std::hash::Hash;
 
 /// A map of ports or nodes. Each entry that is looked up or passed counts as a visit.
+///
+/// It is a hash table, because a search in a tree of all ports mostly waits for memory. The order of
+/// its entries differs between runs.
 #[derive(Debug)]
-pub(crate) struct CountedMap<K, V>(BTreeMap<K, V>);
+pub(crate) struct CountedMap<K, V>(HashMap<K, V>);
 
-impl<K: Ord, V> CountedMap<K, V> {
-    pub(crate) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
+impl<K: Eq + Hash, V> CountedMap<K, V> {
+    pub(crate) fn get<Q: Eq + Hash + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
@@ -54,7 +58,7 @@ impl<K: Ord, V> CountedMap<K, V> {
 
 impl<K, V> Default for CountedMap<K, V> {
     fn default() -> Self {
-        CountedMap(BTreeMap::new())
+        CountedMap(HashMap::new())
     }
 }
 

@@ -9,7 +9,7 @@
 //!
 //! Invariant: the indexes agree with the stages. So each event visits only the ports that it changes, and numbers are kept instead of counted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use weft_compiler::NodeName;
@@ -20,9 +20,9 @@ use crate::visits::visit;
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct BoundPorts {
-    ports: BTreeMap<Arc<str>, BoundPort>,
+    ports: HashMap<Arc<str>, BoundPort>,
     /// Only nodes with ports.
-    nodes: BTreeMap<NodeName, NodePorts>,
+    nodes: HashMap<NodeName, NodePorts>,
     /// Nodes that have had a port in [`Stage::Bound`] since [`BoundPorts::take_uncompiled`].
     uncompiled: BTreeSet<NodeName>,
     compiling: BTreeSet<Arc<str>>,
