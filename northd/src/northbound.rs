@@ -6,7 +6,8 @@
 //!
 //! Invariant: after the operations of [`Northbound::plan`], the next plan has none.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::hash::{Hash, Hasher};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -23,15 +24,39 @@ use crate::index::{NbRow, Record, host_record_of};
 /// The rows of the tables that northd writes.
 #[derive(Debug, Default)]
 pub(crate) struct Northbound {
-    rows: BTreeMap<Uuid, NbRow>,
+    rows: HashMap<Uuid, NbRow>,
     /// Rows by table and name, for tables with unique names. A clash is noticed before the database refuses the transaction.
-    port_names: BTreeMap<(&'static str, String), Uuid>,
+    named: HashSet<ByName>,
     /// Rows that may differ from the index.
     dirty: BTreeSet<Uuid>,
     /// True after the first snapshot.
     is_known: bool,
     /// True if the last plan found a row of another program with the name of one of northd's.
     has_clashes: bool,
+}
+
+/// A row that is compared and hashed by its table and name.
+#[derive(Debug)]
+struct ByName(NbRow);
+
+impl ByName {
+    fn key(&self) -> (&'static str, &str) {
+        (self.0.table(), self.0.name())
+    }
+}
+
+impl PartialEq for ByName {
+    fn eq(&self, other: &ByName) -> bool {
+        self.key() == other.key()
+    }
+}
+
+impl Eq for ByName {}
+
+impl Hash for ByName {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.key().hash(state);
+    }
 }
 
 /// Operations, and the rows of the database after them.
@@ -68,7 +93,7 @@ impl Northbound {
             Event::Snapshot(changes) => {
                 self.mark_all_dirty(desired);
                 self.rows.clear();
-                self.port_names.clear();
+                self.named.clear();
                 self.is_known = true;
                 changes
             }
@@ -100,11 +125,11 @@ impl Northbound {
 
     /// The addresses of pods, from the rows that northd wrote.
     pub(crate) fn records(&self) -> Vec<Record> {
-        let router_ports: BTreeMap<&str, &LogicalRouterPort> = self
-            .rows
-            .values()
+        let rows = self.own_rows();
+        let router_ports: BTreeMap<&str, &LogicalRouterPort> = rows
+            .iter()
             .filter_map(|row| match row {
-                NbRow::LogicalRouterPort(port) if is_owned(row) => port
+                NbRow::LogicalRouterPort(port) => port
                     .external_ids
                     .get(keys::NAMESPACE)
                     .map(|namespace| (namespace.as_str(), &**port)),
@@ -112,24 +137,23 @@ impl Northbound {
             })
             .collect();
         let record = |row: &NbRow| match row {
-            NbRow::LogicalSwitchPort(port) if is_owned(row) => {
+            NbRow::LogicalSwitchPort(port) => {
                 let namespace = port.external_ids.get(keys::NAMESPACE)?;
                 Record::from_rows(port, router_ports.get(namespace.as_str()).copied())
             }
             _ => None,
         };
-        self.rows.values().filter_map(record).collect()
+        rows.into_iter().filter_map(record).collect()
     }
 
     /// The identities of pods by UUID of the port, from the rows that northd wrote.
     pub(crate) fn identities(&self) -> impl Iterator<Item = (Uuid, String)> {
-        let rows = self.rows.values().filter(|row| is_owned(row));
-        rows.filter_map(NbRow::identity)
+        self.own_rows().into_iter().filter_map(NbRow::identity)
     }
 
     /// The addresses of nodes' hosts, from the rows that northd wrote.
     pub(crate) fn hosts(&self) -> Vec<(Arc<str>, IpAddr)> {
-        let rows = self.rows.values().filter(|row| is_owned(row));
+        let rows = self.own_rows().into_iter();
         rows.filter_map(|row| match row {
             NbRow::LogicalSwitchPort(port) => host_record_of(port),
             _ => None,
@@ -153,14 +177,10 @@ impl Northbound {
         let mut plan = Plan::default();
         let mut clashing = BTreeSet::new();
         for row in self.dirty.iter().filter_map(|uuid| desired.get(uuid)) {
-            let name = (row.table(), row.name().to_owned());
-            let holder = self
-                .port_names
-                .get(&name)
-                .and_then(|uuid| self.rows.get(uuid));
+            let holder = self.named.get(&ByName(row.clone())).map(|it| &it.0);
             if holder.is_some_and(|holder| holder.uuid() != row.uuid() && !is_owned(holder)) {
                 clashing.insert(row.uuid());
-                plan.clashes.push(name);
+                plan.clashes.push((row.table(), row.name().to_owned()));
             }
         }
         for uuid in &self.dirty {
@@ -211,19 +231,25 @@ impl Northbound {
     }
 
     fn put(&mut self, uuid: Uuid, row: Option<NbRow>) {
-        if let Some(old) = self.rows.remove(&uuid) {
-            let name = (old.table(), old.name().to_owned());
-            if self.port_names.get(&name) == Some(&uuid) {
-                self.port_names.remove(&name);
-            }
+        let old = match &row {
+            Some(row) => self.rows.insert(uuid, row.clone()),
+            None => self.rows.remove(&uuid),
+        };
+        if let Some(old) = old.map(ByName)
+            && self.named.get(&old).is_some_and(|it| it.0.uuid() == uuid)
+        {
+            self.named.remove(&old);
         }
-        if let Some(row) = row {
-            if row.has_unique_name() {
-                self.port_names
-                    .insert((row.table(), row.name().to_owned()), uuid);
-            }
-            self.rows.insert(uuid, row);
+        if let Some(row) = row.filter(NbRow::has_unique_name) {
+            self.named.replace(ByName(row));
         }
+    }
+
+    /// Returns the rows that northd wrote, in the order of their UUIDs.
+    fn own_rows(&self) -> Vec<&NbRow> {
+        let mut rows = Vec::from_iter(self.rows.values().filter(|row| is_owned(row)));
+        rows.sort_by_cached_key(|row| row.uuid());
+        rows
     }
 
     /// Returns the desired row, with everything that other programs have added to the actual one.
