@@ -147,6 +147,9 @@ pub struct Cluster {
     members: CountedMap<NodeName, Member>,
     /// Nodes of this controller that have not acknowledged their last generation, or have got none.
     behind: BTreeSet<NodeName>,
+    /// Those of them that have got none. Each compilation looks at these, but not at the others,
+    /// which may be thousands while switches are filled.
+    unserved: BTreeSet<NodeName>,
     /// Nodes that have never reported.
     unreported: BTreeSet<NodeName>,
     /// The `expected_by` of all members.
@@ -210,6 +213,7 @@ impl Default for Cluster {
             ports: Ports::default(),
             members: CountedMap::default(),
             behind: BTreeSet::new(),
+            unserved: BTreeSet::new(),
             unreported: BTreeSet::new(),
             expected: Tally::default(),
             underlays: Tally::default(),

@@ -38,8 +38,8 @@ impl Cluster {
         self.zones.begin();
         self.recompile = false;
         self.compiling_cfg = goal;
-        // A node that is not released is behind.
-        for name in self.bound.take_uncompiled().union(&self.behind) {
+        // A node that is not released is unserved.
+        for name in self.bound.take_uncompiled().union(&self.unserved) {
             let Some(member) = self.members.get_mut(name) else {
                 continue;
             };
@@ -62,7 +62,10 @@ impl Cluster {
         self.compiling = false;
         self.generation += 1;
         let mut stale_zones = self.zones.take_stale();
-        let affected = deltas.keys().chain(stale_zones.keys()).chain(&self.behind);
+        let affected = deltas
+            .keys()
+            .chain(stale_zones.keys())
+            .chain(&self.unserved);
         for name in &BTreeSet::from_iter(affected.cloned()) {
             let member = self.members.get_mut(name);
             let Some(member) = member.filter(|member| member.spec.charge.is_ours()) else {
@@ -77,6 +80,7 @@ impl Cluster {
             if member.released {
                 member.wanted = self.generation;
                 self.behind.insert(name.clone());
+                self.unserved.remove(name);
             }
             let generation = member.released.then_some(self.generation);
             effects.push(Effect::Deliver(
@@ -126,6 +130,10 @@ impl Cluster {
         match member.is_some_and(|member| lacks(member.wanted)) {
             true => self.behind.insert(name.clone()),
             false => self.behind.remove(name),
+        };
+        match member.is_some_and(|member| member.wanted == 0) {
+            true => self.unserved.insert(name.clone()),
+            false => self.unserved.remove(name),
         };
         for goal in [&mut self.reaching, &mut self.next_goal]
             .into_iter()

@@ -450,7 +450,7 @@ fn an_event_visits_only_the_ports_that_it_changes() {
 
 #[test]
 fn a_new_pod_visits_no_other_node_and_no_other_port_of_its_node() {
-    let visits_among = |others: u8, charge: Keeper| {
+    let visits_among = |others: u8, charge: Keeper, filled: usize| {
         let names = Vec::from_iter((1..=others).map(|node| format!("n{node}")));
         let mut nodes = nodes_at(&Vec::from_iter(names.iter().map(String::as_str)), "192.0.2");
         let node = NodeName::from("n1");
@@ -465,7 +465,8 @@ fn a_new_pod_visits_no_other_node_and_no_other_port_of_its_node() {
             bench.reports(name, Some(&format!("192.0.2.{host}")));
         }
         bench.compiled();
-        for name in &names {
+        // The switches of the other nodes are still being filled.
+        for name in names.iter().take(filled) {
             bench.handle(Event::Acknowledged(name.as_str().into(), 1));
         }
         let member = bench.cluster.members.get(&node).expect("a member");
@@ -496,7 +497,12 @@ fn a_new_pod_visits_no_other_node_and_no_other_port_of_its_node() {
         VISITS.get() - before
     };
     for charge in [Keeper::Since(1), Keeper::Others] {
-        assert_eq!(visits_among(200, charge), visits_among(3, charge));
+        for filled in [usize::MAX, 1] {
+            assert_eq!(
+                visits_among(200, charge, filled),
+                visits_among(3, charge, filled)
+            );
+        }
     }
 }
 
