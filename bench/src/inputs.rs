@@ -6,16 +6,16 @@ use anyhow::{Context, Result};
 use weft_compiler::pipeline::TUNNEL_OFPORT;
 use weft_compiler::{Binding, Input, Node, NodeName, Ofport};
 use weft_northd::index::{Config, Index, NbRow, RowDelta};
-use weft_schema::internal::layout::{Layout, PodBlocks};
+use weft_schema::internal::settings::{Features, PodBlocks};
 use weft_schema::{keys, nb::Change};
 
 /// Returns an index with the layout of a new Kubernetes cluster.
 pub(crate) fn index(config: Config) -> Result<Index> {
-    let layout = Layout {
+    let features = Features {
         pod_blocks: PodBlocks::OfNode,
         has_multicast: false,
     };
-    Ok(weft_northd::internal::index_with(config, layout)?)
+    Ok(weft_northd::internal::index_with(config, features)?)
 }
 
 /// Nodes on which every port that requests them is attached at once.

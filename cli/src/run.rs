@@ -12,7 +12,7 @@ use weft_ovsdb::{Passive, Remote};
 use weft_replica::internal::{run_alone, run_northd_alone};
 use weft_replica::{ClusterConfig, Config, NorthboundConfig};
 use weft_schema::host_ports;
-use weft_schema::internal::layout::{Layout, PodBlocks};
+use weft_schema::internal::settings::{Features, PodBlocks};
 
 use crate::{
     arguments::{Controller, Network, Northd, Run, Sessions, Source},
@@ -32,7 +32,7 @@ pub(crate) async fn run(mut arguments: Run) -> Result<()> {
     if arguments.source.kubernetes && certificates.private_key.is_none() {
         return Ok(weft_replica::run_in_cluster(cluster_config(arguments)?, cancel).await?);
     }
-    let layout = layout(&arguments.network, &arguments.source);
+    let features = features(&arguments.network, &arguments.source);
     let config = Config {
         northbound: NorthboundConfig {
             file: arguments.nb_db,
@@ -44,17 +44,17 @@ pub(crate) async fn run(mut arguments: Run) -> Result<()> {
         source: source(arguments.source),
         sessions: sessions(arguments.sessions),
     };
-    Ok(run_alone(config, layout, cancel).await?)
+    Ok(run_alone(config, features, cancel).await?)
 }
 
 /// `weft northd`.
 pub(crate) async fn northd(arguments: Northd) -> Result<()> {
     let cancel = shutdown::on_signal()?;
     let northbound = nb::connect(arguments.nb, &arguments.certificates)?;
-    let layout = layout(&arguments.network, &arguments.source);
+    let features = features(&arguments.network, &arguments.source);
     let index = index_config(arguments.network, &arguments.source);
     let source = source(arguments.source);
-    Ok(run_northd_alone(source, index, layout, northbound, cancel).await?)
+    Ok(run_northd_alone(source, index, features, northbound, cancel).await?)
 }
 
 /// `weft controller`.
@@ -120,14 +120,14 @@ fn sessions(sessions: Sessions) -> weft_replica::Sessions {
 }
 
 /// Without its ConfigMap, weft cannot tell a new cluster from an upgraded one that may be rolled back.
-fn layout(network: &Network, source: &Source) -> Layout {
+fn features(network: &Network, source: &Source) -> Features {
     let pod_blocks = match (network.pod_blocks.as_deref(), source.kubernetes) {
         (Some("node"), _) | (None, false) => PodBlocks::OfNode,
         _ => PodBlocks::OfNamespace,
     };
-    Layout {
+    Features {
         pod_blocks,
-        ..Layout::default()
+        ..Features::default()
     }
 }
 

@@ -67,7 +67,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
 use uuid::Uuid;
-use weft_schema::internal::layout::Layout;
+use weft_schema::internal::settings::Features;
 
 use self::addresses::Addresses;
 use self::hosts::Hosts;
@@ -141,17 +141,17 @@ impl Index {
     /// # Errors
     /// The networks of the configuration cannot be used.
     pub fn new(config: Config) -> Result<Self, ConfigError> {
-        Self::with(config, Layout::default(), Vec::new())
+        Self::with(config, Features::default(), Vec::new())
     }
 
-    /// Like [`Index::new`], with a layout, and beside another pod network with the addresses
+    /// Like [`Index::new`], with features, and beside another pod network with the addresses
     /// `old_cidrs`. An empty list means that there is none.
     pub(crate) fn with(
         config: Config,
-        layout: Layout,
+        features: Features,
         old_cidrs: Vec<IpNet>,
     ) -> Result<Self, ConfigError> {
-        let settings = Arc::new(Settings::new(config, layout)?);
+        let settings = Arc::new(Settings::new(config, features)?);
         Ok(Self {
             labels: Labels::default(),
             hosts: Hosts::new(Arc::clone(&settings)),

@@ -38,15 +38,15 @@ pub mod internal {
     pub use crate::kubernetes::run::{Replica, run_replica};
     pub use crate::standalone::run::run_from_files;
 
-    /// Like [`Index::new`](crate::index::Index::new), with a layout.
+    /// Like [`Index::new`](crate::index::Index::new), with features.
     ///
     /// # Errors
     /// The networks of the configuration cannot be used.
     pub fn index_with(
         config: crate::index::Config,
-        layout: weft_schema::internal::layout::Layout,
+        features: weft_schema::internal::settings::Features,
     ) -> Result<crate::index::Index, crate::index::ConfigError> {
-        crate::index::Index::with(config, layout, Vec::new())
+        crate::index::Index::with(config, features, Vec::new())
     }
 
     /// Returns how far a migration from another network is, and its next step. `None` without one.

@@ -27,7 +27,7 @@ use kube::{Api, Client, Resource as _};
 use serde_json::json;
 use tokio::sync::watch;
 use tracing::{info, warn};
-use weft_schema::internal::layout::Layout;
+use weft_schema::internal::settings::Features;
 use weft_stream::internal::LastingProblems;
 
 use crate::events::{warn_about, warn_of_retry, warn_of_watch};
@@ -67,8 +67,8 @@ pub struct InForce {
     pub configuration: Configuration,
     /// Networks of the pods of another pod network that weft replaces; empty without a migration.
     pub migrate_from: Vec<IpNet>,
-    /// How namespaces share the nodes.
-    pub layout: Layout,
+    /// The settings that northd reads as they are.
+    pub features: Features,
 }
 
 /// Reads and watches the ConfigMap.
@@ -259,7 +259,7 @@ impl Settings {
             Ok(InForce {
                 configuration,
                 migrate_from,
-                layout: layout::read(data)?,
+                features: layout::read(data)?,
             })
         }))
     }

@@ -4,20 +4,20 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use weft_northd::{index, kubernetes};
 use weft_ovsdb::{Access, Connection};
-use weft_schema::internal::layout::Layout;
+use weft_schema::internal::settings::Features;
 
 use crate::inspection::{Inspection, Parts};
 use crate::parts::{self, Northd};
 use crate::tasks::Tasks;
 use crate::{Config, Error, Northbound, Source};
 
-/// Like [`run`](crate::run), with this layout.
+/// Like [`run`](crate::run), with these features.
 ///
 /// # Errors
 /// A part cannot start, or failed.
 pub async fn run_alone(
     config: Config,
-    layout: Layout,
+    features: Features,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
     let has_rows_by_hand = matches!(config.source, Source::Files { .. });
@@ -46,7 +46,7 @@ pub async fn run_alone(
         problems: Some(problems),
         inquiries: inspected.inquiries(),
     };
-    let nodes = northd.start(&mut tasks, config.source, layout).await?;
+    let nodes = northd.start(&mut tasks, config.source, features).await?;
     let mut controller = config.sessions.controller(nodes, config.nodes_tls);
     controller.problems = Some(known_problems);
     controller.northbound_ready = Some(is_synchronized);
@@ -60,14 +60,14 @@ pub async fn run_alone(
     outcome
 }
 
-/// Like [`run_northd`](crate::run_northd), with this layout.
+/// Like [`run_northd`](crate::run_northd), with these features.
 ///
 /// # Errors
 /// The source or the database cannot be used.
 pub async fn run_northd_alone(
     source: Source,
     index: index::Config,
-    layout: Layout,
+    features: Features,
     northbound: Connection,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
@@ -79,6 +79,6 @@ pub async fn run_northd_alone(
         problems: None,
         inquiries: Parts::default().inquiries(),
     };
-    northd.start(&mut tasks, source, layout).await?;
+    northd.start(&mut tasks, source, features).await?;
     tasks.join().await
 }

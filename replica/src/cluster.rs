@@ -173,7 +173,7 @@ async fn run_parts(
     let replica = Replica {
         pod: Some((config.namespace.clone(), config.replica.clone())),
         migrate_from: in_force.migrate_from,
-        layout: in_force.layout,
+        features: in_force.features,
     };
     let nodes = northd
         .start_from_kubernetes(&mut tasks, &way, replica, leads)

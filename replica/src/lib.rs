@@ -49,7 +49,7 @@ use std::path::PathBuf;
 use tokio_util::sync::CancellationToken;
 use weft_northd::{index, kubernetes};
 use weft_ovsdb::Connection;
-use weft_schema::internal::layout::Layout;
+use weft_schema::internal::settings::Features;
 use weft_stream::Tls;
 
 pub use cluster::{ClusterConfig, run_in_cluster};
@@ -102,7 +102,7 @@ pub struct Config {
 /// # Errors
 /// A part cannot start, or failed.
 pub async fn run(config: Config, cancel: CancellationToken) -> Result<(), Error> {
-    alone::run_alone(config, Layout::default(), cancel).await
+    alone::run_alone(config, Features::default(), cancel).await
 }
 
 /// Runs northd alone until cancelled: it writes the rows of `source` to a northbound database.
@@ -115,7 +115,7 @@ pub async fn run_northd(
     northbound: Connection,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
-    alone::run_northd_alone(source, index, Layout::default(), northbound, cancel).await
+    alone::run_northd_alone(source, index, Features::default(), northbound, cancel).await
 }
 
 /// Runs the controller alone until cancelled: it installs the flows of a northbound database on the nodes of a nodes file.

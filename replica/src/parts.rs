@@ -17,7 +17,7 @@ use weft_controller::{
 use weft_northd::internal::{Replica, run_replica};
 use weft_northd::{allocation, index, inquiry::Inquiries, kubernetes};
 use weft_ovsdb::{Connection, Remote};
-use weft_schema::internal::layout::Layout;
+use weft_schema::internal::settings::Features;
 use weft_stream::{OVSDB_PORT, Tls};
 
 use crate::{Error, Source, inspection::Parts, tasks::Tasks};
@@ -68,16 +68,16 @@ impl Northd {
         self,
         tasks: &mut Tasks,
         source: Source,
-        layout: Layout,
+        features: Features,
     ) -> Result<watch::Receiver<Nodes>, Error> {
         match source {
             Source::Files { manifests, nodes } => {
-                self.start_from_files(tasks, (manifests, nodes), layout)
+                self.start_from_files(tasks, (manifests, nodes), features)
             }
             Source::Kubernetes(way) => {
                 let leads = watch::channel(true).1;
                 let replica = Replica {
-                    layout,
+                    features,
                     ..Replica::default()
                 };
                 self.start_from_kubernetes(tasks, &way, replica, leads)
@@ -90,7 +90,7 @@ impl Northd {
         self,
         tasks: &mut Tasks,
         (manifests, nodes): (PathBuf, PathBuf),
-        layout: Layout,
+        features: Features,
     ) -> Result<watch::Receiver<Nodes>, Error> {
         let nodes = nodes::watch(&nodes)?;
         let names = |nodes: &Nodes| nodes.keys().map(ToString::to_string).collect::<Vec<_>>();
@@ -103,7 +103,7 @@ impl Northd {
         };
         let northd = weft_northd::internal::run_from_files(
             config,
-            layout,
+            features,
             self.northbound,
             names,
             self.inquiries,

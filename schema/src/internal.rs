@@ -2,8 +2,8 @@
 //!
 //! Must not: be used by other programs.
 
-pub mod layout;
 pub mod migration;
+pub mod settings;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -157,7 +157,7 @@ impl Addresses {
         let space = Space::new(
             network.clone(),
             spec.clone(),
-            self.settings.layout.pod_blocks,
+            self.settings.features.pod_blocks,
         );
         self.networks.insert(network.clone(), space);
         Ok(())

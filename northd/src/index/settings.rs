@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use ipnet::{IpNet, Ipv4Net};
-use weft_schema::internal::layout::Layout;
+use weft_schema::internal::settings::Features;
 
 use super::addressing::Addressing;
 use super::config::{Config, ConfigError, HostConfig, Records};
@@ -27,7 +27,7 @@ pub(crate) struct Settings {
     pub(crate) node_ports: RangeInclusive<u16>,
     pub(crate) derives_endpoints: bool,
     pub(crate) records: Records,
-    pub(crate) layout: Layout,
+    pub(crate) features: Features,
     pub(crate) addressing: Addressing,
     /// Indices of pods on the cluster's router.
     pub(crate) space: Span,
@@ -40,7 +40,7 @@ impl Settings {
     ///
     /// # Errors
     /// Its networks cannot be used.
-    pub(crate) fn new(config: Config, layout: Layout) -> Result<Self, ConfigError> {
+    pub(crate) fn new(config: Config, features: Features) -> Result<Self, ConfigError> {
         let space = space(&config.cluster_cidrs)?;
         let cluster_cidrs: Vec<IpNet> = config.cluster_cidrs.iter().map(IpNet::trunc).collect();
         let join_cidrs = join_cidrs(config.hosts)?;
@@ -73,7 +73,7 @@ impl Settings {
             node_ports: config.node_ports,
             derives_endpoints: config.derive_endpoints,
             records: config.records,
-            layout,
+            features,
             join_cidrs,
             addressing: Addressing::of(&cluster_cidrs),
             cluster_cidrs,

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use weft_schema::nb::{LogicalRouterPort, LogicalSwitch, LogicalSwitchPort};
 
 use weft_schema::RowId;
-use weft_schema::internal::layout::PodBlocks;
+use weft_schema::internal::settings::PodBlocks;
 
 use super::*;
 

@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 use weft_ovsdb::Connection;
-use weft_schema::internal::layout::Layout;
+use weft_schema::internal::settings::Features;
 use weft_untrusted::ProblemQueue;
 
 use super::catch_up::{CatchUp, Progress};
@@ -99,8 +99,8 @@ pub struct Replica {
     /// Networks of the pods of another pod network that weft replaces; empty without a migration.
     /// They overlap no network of weft's pods and hosts.
     pub migrate_from: Vec<IpNet>,
-    /// How namespaces share the nodes.
-    pub layout: Layout,
+    /// The settings that northd reads as they are.
+    pub features: Features,
 }
 
 /// Like [`run_kubernetes_with`], as a part of this replica.
@@ -139,7 +139,7 @@ pub async fn run_replica(
     let mut task = Task {
         index: Index::with(
             index::Config { records, ..index },
-            replica.layout,
+            replica.features,
             replica.migrate_from,
         )?,
         is_leader,

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use weft_files::{FolderWatch, Writers};
 use weft_ovsdb::Connection;
-use weft_schema::internal::layout::Layout;
+use weft_schema::internal::settings::Features;
 use weft_stream::LogLimit;
 use weft_stream::internal::LastingProblems;
 use weft_untrusted::ProblemQueue;
@@ -80,16 +80,16 @@ pub async fn run_standalone_with(
     inquiries: Inquiries,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
-    run_from_files(config, Layout::default(), nb, nodes, inquiries, cancel).await
+    run_from_files(config, Features::default(), nb, nodes, inquiries, cancel).await
 }
 
-/// Like [`run_standalone_with`], with this layout.
+/// Like [`run_standalone_with`], with these features.
 ///
 /// # Errors
 /// See [`run_standalone`].
 pub async fn run_from_files(
     config: Config,
-    layout: Layout,
+    features: Features,
     nb: Connection,
     nodes: watch::Receiver<Vec<String>>,
     inquiries: Inquiries,
@@ -97,7 +97,7 @@ pub async fn run_from_files(
 ) -> Result<(), Error> {
     // Watch before reading, so that a change in between is noticed.
     let watch = files::watch(&config.manifests)?;
-    let index = Index::with(config.index, layout, Vec::new())?;
+    let index = Index::with(config.index, features, Vec::new())?;
     let mut manifests = Manifests::default();
     manifests.update(&files::read(&config.manifests, &watch.writers())?);
     let keeper = tokio::select! {

@@ -8,7 +8,7 @@
 //! refuses a saved configuration with unknown keys.
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use weft_schema::internal::layout::{Layout, PodBlocks};
+use weft_schema::internal::settings::{Features, PodBlocks};
 
 use super::{Data, saved};
 
@@ -30,20 +30,20 @@ pub(super) fn data_of(map: &ConfigMap) -> Data {
 }
 
 /// Parses the keys. The error is a text for the user.
-pub(super) fn read(data: &Data) -> Result<Layout, String> {
+pub(super) fn read(data: &Data) -> Result<Features, String> {
     let refuse = |key, text, valid| format!("{key}: \"{text}\" is not valid; write {valid}");
-    let mut layout = Layout::default();
+    let mut features = Features::default();
     match value(data, POD_BLOCKS) {
         None => {}
-        Some("node") => layout.pod_blocks = PodBlocks::OfNode,
-        Some("namespace") => layout.pod_blocks = PodBlocks::OfNamespace,
+        Some("node") => features.pod_blocks = PodBlocks::OfNode,
+        Some("namespace") => features.pod_blocks = PodBlocks::OfNamespace,
         Some(text) => return Err(refuse(POD_BLOCKS, text, "node or namespace")),
     }
     if let Some(text) = value(data, MULTICAST) {
         let parsed = text.parse();
-        layout.has_multicast = parsed.map_err(|_| refuse(MULTICAST, text, "true or false"))?;
+        features.has_multicast = parsed.map_err(|_| refuse(MULTICAST, text, "true or false"))?;
     }
-    Ok(layout)
+    Ok(features)
 }
 
 fn value<'a>(data: &'a Data, key: &str) -> Option<&'a str> {
@@ -66,9 +66,9 @@ mod tests {
         let annotations = before.map(|before| json!({IN_FORCE: json!(before).to_string()}));
         let map = json!({"metadata": {"annotations": annotations}, "data": data});
         let data = data_of(&serde_json::from_value(map).unwrap());
-        let layout = read(&data).unwrap();
+        let features = read(&data).unwrap();
         let saved = Configuration::default().with_networks(data);
-        ((layout.pod_blocks, layout.has_multicast), saved)
+        ((features.pod_blocks, features.has_multicast), saved)
     }
 
     #[test]

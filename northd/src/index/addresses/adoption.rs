@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use weft_schema::internal::layout::PodBlocks;
+use weft_schema::internal::settings::PodBlocks;
 
 use super::Addresses;
 use super::domain::BLOCK_LENGTH;
@@ -33,7 +33,7 @@ impl Addresses {
     /// Returns the nodes on which these running pods have single addresses.
     pub(super) fn nodes_with_singles(&self, running: &[PortId], pods: &Pods) -> BTreeSet<Arc<str>> {
         let mut nodes = BTreeSet::new();
-        if self.settings.layout.pod_blocks == PodBlocks::OfNamespace {
+        if self.settings.features.pod_blocks == PodBlocks::OfNamespace {
             return nodes;
         }
         let mut blocks = BTreeMap::new();

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_schema::internal::layout::PodBlocks;
+use weft_schema::internal::settings::PodBlocks;
 
 use super::domain::{BlockAddress, Domain, DomainError, GATEWAY, SINGLE};
 use super::subnet::{SubnetError, SubnetPool};

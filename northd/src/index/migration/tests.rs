@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use serde_json::json;
-use weft_schema::internal::layout::Layout;
+use weft_schema::internal::settings::Features;
 
 use super::*;
 use crate::diagnostic::ObjectRef;
@@ -19,7 +19,7 @@ fn config() -> Config {
 /// An index with the old networks `10.244.0.0/16` and `fd00:10:244::/56`.
 fn index(objects: impl IntoIterator<Item = Object>) -> Index {
     let old = ["10.244.0.0/16", "fd00:10:244::/56"].map(|it| it.parse().unwrap());
-    let mut index = Index::with(config(), Layout::default(), old.into()).unwrap();
+    let mut index = Index::with(config(), Features::default(), old.into()).unwrap();
     objects.into_iter().for_each(|it| index.apply(it));
     index.translate();
     index

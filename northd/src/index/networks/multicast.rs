@@ -47,7 +47,7 @@ impl Networks {
                     Some("false") => true,
                     _ => {
                         let has_subnets = |spec: &NetworkSpec| !spec.subnets.is_empty();
-                        !self.settings.layout.has_multicast
+                        !self.settings.features.has_multicast
                             && !self.spec(network).is_some_and(has_subnets)
                     }
                 }

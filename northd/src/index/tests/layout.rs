@@ -8,11 +8,11 @@ fn shared(cidr: &str, records: Records) -> Index {
         records,
         ..Config::default()
     };
-    let layout = Layout {
+    let features = Features {
         pod_blocks: PodBlocks::OfNode,
         has_multicast: false,
     };
-    let mut index = Index::with(config, layout, Vec::new()).unwrap();
+    let mut index = Index::with(config, features, Vec::new()).unwrap();
     index.set_nodes(["n1", "n2"]);
     index
 }

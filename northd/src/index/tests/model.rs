@@ -162,8 +162,8 @@ proptest! {
         pod_blocks in prop::sample::select(vec![PodBlocks::OfNode, PodBlocks::OfNamespace]),
     ) {
         let dual = || {
-            let layout = Layout { pod_blocks, ..Layout::default() };
-            let mut index = Index::with(Config::default(), layout, Vec::new()).unwrap();
+            let features = Features { pod_blocks, ..Features::default() };
+            let mut index = Index::with(Config::default(), features, Vec::new()).unwrap();
             index.set_nodes(["n1", "n2", "n3"]);
             index
         };

@@ -111,7 +111,7 @@ impl Bench {
         };
         let replica = Replica {
             migrate_from: Vec::new(),
-            layout: Layout::default(),
+            features: Features::default(),
             pod: own_pod.map(|name| ("shop".to_owned(), name.to_owned())),
         };
         let nb = Connection::local(&database, nb::DATABASE);

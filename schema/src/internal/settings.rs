@@ -6,7 +6,7 @@
 ///
 /// The default is the only layout that earlier versions of weft can serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Layout {
+pub struct Features {
     /// The blocks from which new pods get their addresses. Running pods keep theirs.
     pub pod_blocks: PodBlocks,
     /// True if broadcast and multicast reach other nodes, unless a namespace is annotated.
@@ -22,7 +22,7 @@ pub enum PodBlocks {
     OfNamespace,
 }
 
-impl Default for Layout {
+impl Default for Features {
     fn default() -> Self {
         Self {
             pod_blocks: PodBlocks::OfNamespace,
