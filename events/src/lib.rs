@@ -2,17 +2,14 @@
 //!
 //! Must not: fail or retry. If the API server does not accept an Event, it is lost.
 
-use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use k8s_openapi::api::core::v1::{Namespace, Node, ObjectReference, Pod, Service};
-use k8s_openapi::api::discovery::v1::EndpointSlice;
-use k8s_openapi::api::networking::v1::NetworkPolicy;
-use k8s_openapi::serde::de::DeserializeOwned;
+use k8s_openapi::api::core::v1::ObjectReference;
 use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
-use kube::{Api, Client, Resource};
+use kube::{Api, Client};
 use tracing::debug;
+use weft_schema::internal::kinds::{Kind, Scope};
 use weft_untrusted::printable;
 
 /// Publishes Events as controller `weft`. A repeated Event increases the count of the first one.
@@ -64,33 +61,17 @@ impl Events {
         reason: &str,
         note: &str,
     ) {
-        let client = self.client.clone();
-        let found = match kind {
-            "Pod" => find(Api::<Pod>::namespaced(client, namespace), &(), name).await,
-            "Service" => find(Api::<Service>::namespaced(client, namespace), &(), name).await,
-            "Namespace" => find(Api::<Namespace>::all(client), &(), name).await,
-            "Node" => find(Api::<Node>::all(client), &(), name).await,
-            "EndpointSlice" => {
-                let slices = Api::<EndpointSlice>::namespaced(client, namespace);
-                find(slices, &(), name).await
-            }
-            "NetworkPolicy" => {
-                let policies = Api::<NetworkPolicy>::namespaced(client, namespace);
-                find(policies, &(), name).await
-            }
-            "ClusterNetworkPolicy" | "AdminNetworkPolicy" | "BaselineAdminNetworkPolicy" => {
-                find_policy(&client, kind, name).await
-            }
-            "NetworkAttachmentDefinition" => {
-                let network = GroupVersionKind::gvk("k8s.cni.cncf.io", "v1", kind);
-                let network =
-                    ApiResource::from_gvk_with_plural(&network, "network-attachment-definitions");
-                let networks = Api::<DynamicObject>::namespaced_with(client, namespace, &network);
-                find(networks, &network, name).await
-            }
-            _ => Ok(None),
+        let Some(kind) = Kind::named(kind) else {
+            return;
         };
-        self.warn_found(found, reason, note).await;
+        let namespace = (kind.scope == Scope::Namespaced).then_some(namespace);
+        let versions = kind.api.versions.iter().map(|version| {
+            let name = GroupVersionKind::gvk(kind.api.group, version, kind.name);
+            ApiResource::from_gvk_with_plural(&name, kind.plural)
+        });
+        let versions: Vec<_> = versions.collect();
+        self.warn_first(&versions, (namespace, name), reason, note)
+            .await;
     }
 
     /// Reports a problem of an object of another project. `api_version` is `GROUP/VERSION`. The namespace is empty for a kind
@@ -104,25 +85,39 @@ impl Events {
     ) {
         let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
         let kind = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
-        let client = self.client.clone();
-        let objects = match namespace {
-            "" => Api::<DynamicObject>::all_with(client, &kind),
-            namespace => Api::namespaced_with(client, namespace, &kind),
-        };
-        let found = find(objects, &kind, name).await;
-        self.warn_found(found, reason, note).await;
+        let namespace = Some(namespace).filter(|it| !it.is_empty());
+        self.warn_first(&[kind], (namespace, name), reason, note)
+            .await;
     }
 
-    async fn warn_found(
+    /// Reports a problem of an object, in the first of these versions of its kind that has it.
+    async fn warn_first(
         &self,
-        found: Result<Option<ObjectReference>, kube::Error>,
+        versions: &[ApiResource],
+        (namespace, name): (Option<&str>, &str),
         reason: &str,
         note: &str,
     ) {
-        match found {
-            Ok(Some(object)) => self.warn(&object, reason, note).await,
-            Ok(None) => {}
-            Err(error) => debug!(%error, note, "cannot publish Event"),
+        for kind in versions {
+            let client = self.client.clone();
+            let objects = match namespace {
+                None => Api::<DynamicObject>::all_with(client, kind),
+                Some(namespace) => Api::namespaced_with(client, namespace, kind),
+            };
+            let found = match objects.get_metadata_opt(name).await {
+                Ok(Some(found)) => found.metadata,
+                Ok(None) => continue,
+                Err(error) => return debug!(%error, note, "cannot publish Event"),
+            };
+            let object = ObjectReference {
+                api_version: Some(kind.api_version.clone()),
+                kind: Some(kind.kind.clone()),
+                name: found.name,
+                namespace: found.namespace,
+                uid: found.uid,
+                ..ObjectReference::default()
+            };
+            return self.warn(&object, reason, note).await;
         }
     }
 }
@@ -133,46 +128,6 @@ fn action(note: &str) -> String {
     let mut hasher = DefaultHasher::new();
     note.hash(&mut hasher);
     format!("Configure{:016x}", hasher.finish())
-}
-
-/// Finds a policy of an administrator, in the first version that the cluster has.
-async fn find_policy(
-    client: &Client,
-    kind: &str,
-    name: &str,
-) -> Result<Option<ObjectReference>, kube::Error> {
-    let versions: &[&str] = match kind {
-        "ClusterNetworkPolicy" => &["v1beta1", "v1alpha2"],
-        _ => &["v1alpha1"],
-    };
-    for version in versions {
-        let kind = GroupVersionKind::gvk("policy.networking.k8s.io", version, kind);
-        let kind = ApiResource::from_gvk(&kind);
-        let policies = Api::<DynamicObject>::all_with(client.clone(), &kind);
-        if let Some(found) = find(policies, &kind, name).await? {
-            return Ok(Some(found));
-        }
-    }
-    Ok(None)
-}
-
-async fn find<K>(
-    objects: Api<K>,
-    kind: &K::DynamicType,
-    name: &str,
-) -> Result<Option<ObjectReference>, kube::Error>
-where
-    K: Resource + Clone + DeserializeOwned + Debug,
-{
-    let found = objects.get_metadata_opt(name).await?;
-    Ok(found.map(|found| ObjectReference {
-        api_version: Some(K::api_version(kind).into_owned()),
-        kind: Some(K::kind(kind).into_owned()),
-        name: found.metadata.name,
-        namespace: found.metadata.namespace,
-        uid: found.metadata.uid,
-        ..ObjectReference::default()
-    }))
 }
 
 /// Maximum length of a note in characters. The API server accepts 1,024 bytes, and a character has up to four.

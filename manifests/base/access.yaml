@@ -8,38 +8,35 @@ kind: ClusterRole
 metadata:
   name: weft
 rules:
+  # generated: kinds, from schema/src/internal/kinds.rs by make manifests
   - apiGroups: [""]
     resources: [namespaces, nodes, pods, services]
     verbs: [get, list, watch]
-  - apiGroups: [discovery.k8s.io]
+  - apiGroups: ["discovery.k8s.io"]
     resources: [endpointslices]
     verbs: [get, list, watch]
-  - apiGroups: [networking.k8s.io]
+  - apiGroups: ["networking.k8s.io"]
     resources: [networkpolicies]
     verbs: [get, list, watch]
-  # Policies of administrators, if the cluster has these kinds.
-  - apiGroups: [policy.networking.k8s.io]
+  - apiGroups: ["policy.networking.k8s.io"]
     resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
     verbs: [get, list, watch]
-  # Policies of other networks, if the cluster has some. weft reports that it does not enforce them.
-  - apiGroups: [cilium.io]
-    resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies]
-    verbs: [get, list, watch]
-  - apiGroups: [crd.projectcalico.org, projectcalico.org]
-    resources:
-      - networkpolicies
-      - globalnetworkpolicies
-      - stagednetworkpolicies
-      - stagedglobalnetworkpolicies
-      - stagedkubernetesnetworkpolicies
-    verbs: [get, list, watch]
-  - apiGroups: [k8s.ovn.org]
-    resources: [egressfirewalls]
-    verbs: [get, list, watch]
-  # Secondary networks of pods, if the cluster has this kind.
-  - apiGroups: [k8s.cni.cncf.io]
+  - apiGroups: ["k8s.cni.cncf.io"]
     resources: [network-attachment-definitions]
     verbs: [get, list, watch]
+  - apiGroups: ["cilium.io"]
+    resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies]
+    verbs: [get, list, watch]
+  - apiGroups: ["crd.projectcalico.org"]
+    resources: [networkpolicies, globalnetworkpolicies, stagednetworkpolicies, stagedglobalnetworkpolicies, stagedkubernetesnetworkpolicies]
+    verbs: [get, list, watch]
+  - apiGroups: ["projectcalico.org"]
+    resources: [networkpolicies, globalnetworkpolicies, stagednetworkpolicies, stagedglobalnetworkpolicies, stagedkubernetesnetworkpolicies]
+    verbs: [get, list, watch]
+  - apiGroups: ["k8s.ovn.org"]
+    resources: [egressfirewalls]
+    verbs: [get, list, watch]
+  # end of generated
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]

@@ -67,7 +67,7 @@ impl ObjectRef {
         Self::new("Node", "", name)
     }
 
-    fn new(kind: &str, namespace: &str, name: &str) -> Self {
+    pub(crate) fn new(kind: &str, namespace: &str, name: &str) -> Self {
         Self {
             kind: kind.into(),
             namespace: namespace.into(),

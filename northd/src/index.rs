@@ -42,6 +42,7 @@ mod foreign;
 mod hosts;
 mod id;
 mod identity;
+mod input;
 mod labels;
 mod migration;
 mod names;
@@ -90,9 +91,9 @@ pub use annotations::{
 };
 pub(crate) use annotations::{HEALTH_CHECKS, MULTICAST, NETWORK_STATUS};
 pub use config::{Config, ConfigError, HostConfig, Records};
-pub(crate) use foreign::FOREIGN_KINDS;
 pub use foreign::{ForeignKind, ForeignPolicy};
 pub(crate) use hosts::record_of as host_record_of;
+pub(crate) use input::Input;
 pub use names::{is_label, is_subdomain};
 pub use object::{
     ClusterPolicy, ContainerPort, NetworkConfig, NetworkDefinition, Object, Pod, PolicyKind,
@@ -192,6 +193,14 @@ impl Index {
         }
     }
 
+    /// Like [`Index::apply`], for any kind in the table. A kind that has no variant of [`Object`]
+    /// gets an arm here, and one in [`Index::delete`] and in `references`.
+    pub(crate) fn apply_input(&mut self, input: Input) {
+        if let Some(object) = input.into_object() {
+            self.apply(object);
+        }
+    }
+
     /// Removes an object. Does nothing if it does not exist.
     pub fn delete(&mut self, object: &ObjectRef) {
         if !object.api_version.is_empty() {
@@ -231,8 +240,13 @@ impl Index {
     /// Replaces all objects; those that did not change are not affected. Without a Node among the objects, the nodes stay.
     /// `records` are the addresses that pods had before a restart. They count for pods that have none.
     pub fn reset(&mut self, objects: Vec<Object>, records: Vec<Record>) {
-        let keep: BTreeSet<ObjectRef> = objects.iter().map(Object::reference).collect();
-        let has_nodes = objects.iter().any(|it| matches!(it, Object::Node(_)));
+        self.reset_inputs(objects.into_iter().map(Input::Typed).collect(), records);
+    }
+
+    /// Like [`Index::reset`], for any kind in the table.
+    pub(crate) fn reset_inputs(&mut self, objects: Vec<Input>, records: Vec<Record>) {
+        let keep: BTreeSet<ObjectRef> = objects.iter().map(Input::reference).collect();
+        let has_nodes = keep.iter().any(|it| it.kind == "Node");
         for reference in self.references() {
             if !keep.contains(&reference) && (has_nodes || reference.kind != "Node") {
                 self.delete(&reference);
@@ -242,9 +256,9 @@ impl Index {
         // The interfaces of pods follow from their namespaces.
         let (namespaces, others): (Vec<_>, Vec<_>) = objects
             .into_iter()
-            .partition(|object| matches!(object, Object::Namespace(_)));
+            .partition(|object| matches!(object, Input::Typed(Object::Namespace(_))));
         for object in namespaces.into_iter().chain(others) {
-            self.apply(object);
+            self.apply_input(object);
         }
     }
 

@@ -1,8 +1,8 @@
 //! Stand-alone mode: objects come from a directory of YAML instead of an API server.
 //!
-//! The directory may contain Namespaces, Pods, Deployments, Services, EndpointSlices, Nodes and NetworkAttachmentDefinitions. Other kinds are reported once and
-//! ignored. This module also does the work of a cluster's controllers: it makes the pods of Deployments ([`Manifests`]), and gives pods
-//! a node ([`Placement`]) and a UID.
+//! The directory may contain Deployments and the enforced kinds of the table of kinds. Other kinds
+//! are reported once and ignored. This module also does the work of a cluster's controllers: it
+//! makes the pods of Deployments ([`Manifests`]), and gives pods a node ([`Placement`]) and a UID.
 //!
 //! ```text
 //!                       ┌───────────────── run_standalone: one task owns it all ──────────────────┐

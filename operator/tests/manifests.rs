@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
+use weft_schema::internal::kinds::KINDS;
 
 fn manifests() -> Vec<Value> {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../manifests/weft.yaml");
@@ -49,6 +50,23 @@ fn only_containers_that_change_the_node_have_privileges() {
         r#""setup": privileged"#,
     ];
     assert_eq!(Vec::from_iter(found), expected);
+}
+
+#[test]
+fn the_controller_can_watch_every_kind_in_the_table() {
+    let is_role = |it: &Value| it["kind"] == "ClusterRole" && it["metadata"]["name"] == "weft";
+    let role = manifests().into_iter().find(is_role).unwrap();
+    for kind in KINDS {
+        let is_granted = role["rules"].as_array().unwrap().iter().any(|rule| {
+            rule["apiGroups"] == json!([kind.api.group])
+                && rule["resources"]
+                    .as_array()
+                    .unwrap()
+                    .contains(&json!(kind.plural))
+                && rule["verbs"] == json!(["get", "list", "watch"])
+        });
+        assert!(is_granted, "{kind:?}: run make manifests");
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //!
 //! Must not: be used by other programs.
 
+pub mod kinds;
 pub mod migration;
 pub mod settings;
 

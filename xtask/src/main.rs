@@ -15,6 +15,8 @@ mod cargo;
 mod debian;
 mod e2e;
 mod fuzz;
+#[cfg(feature = "libraries")]
+mod generated;
 mod images;
 mod install;
 mod machines;
@@ -35,6 +37,8 @@ mod vm;
 use std::{ffi::OsString, path::PathBuf, process::ExitCode};
 
 use clap::{Parser, Subcommand};
+#[cfg(not(feature = "libraries"))]
+use newest as generated;
 
 /// Tasks of weft's repository
 #[derive(Parser)]
@@ -185,7 +189,7 @@ fn main() -> ExitCode {
             let values = manifests::render::parse(&values);
             values.and_then(|values| manifests::render::write(&root, &values, &folder))
         }
-        Task::Manifests => manifests::write(&root),
+        Task::Manifests => tasks::write_generated(&root).and_then(|()| manifests::write(&root)),
         Task::Release(settings) => release::build(&root, &settings),
         Task::Newest { suite, cases } => newest::check(&root, suite.as_deref(), &cases),
         Task::WithOvn { suite, command } => debian::with_ovn(&root, suite.as_deref(), &command),

@@ -9,7 +9,7 @@ pub(crate) fn check(_root: &Path, _suite: Option<&str>, _cases: &[OsString]) -> 
     bail!(MISSING)
 }
 
-pub(crate) fn generated_documents() -> Result<Vec<(&'static str, String)>> {
+pub(crate) fn files(_root: &Path) -> Result<Vec<(&'static str, String)>> {
     bail!(MISSING)
 }
 

@@ -8,7 +8,9 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 
-use crate::{api, cargo, e2e, fuzz, images, machines, newest, old_programs, release, tidy, vm};
+use crate::{
+    api, cargo, e2e, fuzz, generated, images, machines, newest, old_programs, release, tidy, vm,
+};
 
 /// Checks formatting, tidy rules, clippy, documentation, the public API and dependencies; the
 /// cheapest first.
@@ -59,7 +61,13 @@ fn cargo_deny(root: &Path) -> Result<PathBuf> {
 
 /// Writes the generated documents, then builds the API documentation.
 pub(crate) fn docs(root: &Path) -> Result<()> {
-    for (path, text) in tidy::generated_documents()? {
+    write_generated(root)?;
+    api_documentation(root)
+}
+
+/// Writes the files that are generated from tables in weft's crates.
+pub(crate) fn write_generated(root: &Path) -> Result<()> {
+    for (path, text) in generated::files(root)? {
         let path = root.join(path);
         if std::fs::read_to_string(&path).is_ok_and(|present| present == text) {
             continue;
@@ -67,7 +75,7 @@ pub(crate) fn docs(root: &Path) -> Result<()> {
         std::fs::write(&path, text).with_context(|| format!("writing {}", path.display()))?;
         println!("wrote {}", path.display());
     }
-    api_documentation(root)
+    Ok(())
 }
 
 /// Builds the API documentation, and beside it the JSON of each library.

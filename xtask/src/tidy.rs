@@ -14,7 +14,7 @@ use std::{collections::BTreeSet, fmt, path::Path, process::Command};
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
-use crate::{cargo, manifests};
+use crate::{cargo, generated, manifests};
 
 /// A violation of a rule.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,11 +50,11 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     findings.extend(purity::check(root, &files)?);
     findings.extend(layers::check(root, &files)?);
     findings.extend(prose::check(root, &files)?);
-    for (verb, generated) in [
-        ("docs", generated_documents()?),
+    for (verb, files) in [
+        ("docs", generated::files(root)?),
         ("manifests", manifests::chart(root)?.into()),
     ] {
-        for (path, text) in generated {
+        for (path, text) in files {
             if std::fs::read_to_string(root.join(path)).ok() != Some(text) {
                 let message = format!("differs from what the code generates: run make {verb}");
                 findings.push(Finding::new(path, message));
@@ -71,23 +71,6 @@ pub(crate) fn run(root: &Path) -> Result<()> {
         count => bail!("tidy: {count} findings"),
     }
 }
-
-/// Path and text of each document that is generated from code.
-#[cfg(feature = "libraries")]
-pub(crate) fn generated_documents() -> Result<Vec<(&'static str, String)>> {
-    Ok(vec![
-        (
-            "docs/reference/columns.md",
-            weft_schema::nb::support::markdown(),
-        ),
-        (
-            "docs/design/pipeline.md",
-            weft_compiler::pipeline::markdown(),
-        ),
-    ])
-}
-#[cfg(not(feature = "libraries"))]
-pub(crate) use crate::newest::generated_documents;
 
 /// The names of the workspace's crates.
 pub(crate) fn workspace_packages(root: &Path) -> Result<Vec<String>> {

@@ -206,6 +206,14 @@ rules:
   - list
   - watch
 - apiGroups:
+  - k8s.cni.cncf.io
+  resources:
+  - network-attachment-definitions
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - cilium.io
   resources:
   - ciliumnetworkpolicies
@@ -216,6 +224,17 @@ rules:
   - watch
 - apiGroups:
   - crd.projectcalico.org
+  resources:
+  - networkpolicies
+  - globalnetworkpolicies
+  - stagednetworkpolicies
+  - stagedglobalnetworkpolicies
+  - stagedkubernetesnetworkpolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - projectcalico.org
   resources:
   - networkpolicies
@@ -231,14 +250,6 @@ rules:
   - k8s.ovn.org
   resources:
   - egressfirewalls
-  verbs:
-  - get
-  - list
-  - watch
-- apiGroups:
-  - k8s.cni.cncf.io
-  resources:
-  - network-attachment-definitions
   verbs:
   - get
   - list

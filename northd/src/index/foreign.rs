@@ -2,7 +2,10 @@
 //!
 //! A cluster that had another network may still have them, and its users may rely on them.
 
+use std::sync::LazyLock;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use weft_schema::internal::kinds::{KINDS, Kind, Role};
 
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
@@ -40,7 +43,10 @@ impl ForeignKind {
     /// The kind with this `GROUP/VERSION` and name, if it is a policy of another network. The version may be any.
     #[must_use]
     pub fn find(api_version: &str, name: &str) -> Option<&'static Self> {
-        let (group, _) = api_version.split_once('/')?;
+        Self::in_group(api_version.split_once('/')?.0, name)
+    }
+
+    pub(crate) fn in_group(group: &str, name: &str) -> Option<&'static Self> {
         let mut kinds = FOREIGN_KINDS.iter();
         kinds.find(|kind| kind.group == group && kind.name == name)
     }
@@ -73,49 +79,19 @@ impl ForeignPolicy {
     }
 }
 
-macro_rules! kinds {
-    ($($group:literal $version:literal copy_of $original:literal { $($name:literal $plural:literal $message:expr;)* })*) => {
-        &[$($(ForeignKind {
-            group: $group,
-            version: $version,
-            name: $name,
-            plural: $plural,
-            original: $original,
-            full_name: concat!($name, ".", $group),
-            message: $message,
-        },)*)*]
+/// The public view of the reported kinds of the table.
+static FOREIGN_KINDS: LazyLock<Vec<ForeignKind>> = LazyLock::new(|| {
+    let view = |kind: &Kind| match kind.role {
+        Role::Enforced => None,
+        Role::Reported(message) => Some(ForeignKind {
+            group: kind.api.group,
+            version: kind.api.versions.first()?,
+            name: kind.name,
+            plural: kind.plural,
+            original: kind.api.original,
+            full_name: format!("{}.{}", kind.name, kind.api.group).leak(),
+            message,
+        }),
     };
-}
-
-/// All kinds of policies that weft reports.
-pub(crate) const FOREIGN_KINDS: &[ForeignKind] = kinds! {
-    "cilium.io" "v2" copy_of "" {
-        "CiliumNetworkPolicy" "ciliumnetworkpolicies" OF_NAMESPACE;
-        "CiliumClusterwideNetworkPolicy" "ciliumclusterwidenetworkpolicies" OF_CLUSTER;
-    }
-    "crd.projectcalico.org" "v1" copy_of "" {
-        "NetworkPolicy" "networkpolicies" OF_NAMESPACE;
-        "GlobalNetworkPolicy" "globalnetworkpolicies" OF_CLUSTER;
-        "StagedNetworkPolicy" "stagednetworkpolicies" STAGED;
-        "StagedGlobalNetworkPolicy" "stagedglobalnetworkpolicies" STAGED;
-        "StagedKubernetesNetworkPolicy" "stagedkubernetesnetworkpolicies" STAGED;
-    }
-    // Calico's own API server shows the objects of the group above here, and copies of Kubernetes' policies. Newer clusters have only this group.
-    "projectcalico.org" "v3" copy_of "crd.projectcalico.org/v1" {
-        "NetworkPolicy" "networkpolicies" OF_NAMESPACE;
-        "GlobalNetworkPolicy" "globalnetworkpolicies" OF_CLUSTER;
-        "StagedNetworkPolicy" "stagednetworkpolicies" STAGED;
-        "StagedGlobalNetworkPolicy" "stagedglobalnetworkpolicies" STAGED;
-        "StagedKubernetesNetworkPolicy" "stagedkubernetesnetworkpolicies" STAGED;
-    }
-    "k8s.ovn.org" "v1" copy_of "" {
-        "EgressFirewall" "egressfirewalls" EGRESS;
-    }
-};
-
-const OF_NAMESPACE: &str =
-    "is not enforced by weft; write a NetworkPolicy, or a ClusterNetworkPolicy for rules that deny";
-const OF_CLUSTER: &str = "is not enforced by weft; write a ClusterNetworkPolicy";
-const STAGED: &str = "has no effect, because weft does not preview policies; remove it";
-const EGRESS: &str =
-    "is not enforced by weft; write a ClusterNetworkPolicy with egress to networks";
+    KINDS.iter().filter_map(view).collect()
+});

@@ -113,6 +113,17 @@ mod tests {
         };
         for (object, path, expected) in [
             (
+                ObjectRef::pod("shop", "one"),
+                "/api/v1/namespaces/shop/pods/one",
+                "v1",
+            ),
+            (ObjectRef::node("one"), "/api/v1/nodes/one", "v1"),
+            (
+                ObjectRef::network("shop", "one"),
+                "/apis/k8s.cni.cncf.io/v1/namespaces/shop/network-attachment-definitions/one",
+                "k8s.cni.cncf.io/v1",
+            ),
+            (
                 ObjectRef::cluster_policy("ClusterNetworkPolicy", "one"),
                 "/apis/policy.networking.k8s.io/v1alpha2/clusternetworkpolicies/one",
                 "policy.networking.k8s.io/v1alpha2",

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnostic::ObjectRef;
-use crate::index::{Index, Object};
+use crate::index::{Index, Input, Object};
 
 /// An event of a watch, for one kind of objects. The kind is its [`ObjectRef::full_kind`].
 #[derive(Clone, Debug, PartialEq)]
@@ -13,11 +13,11 @@ pub(super) enum Change {
     /// A list starts.
     Listing(&'static str),
     /// An object of the list.
-    Listed(Object),
+    Listed(Input),
     /// The list is complete.
     Complete(&'static str),
     /// An object was created or changed.
-    Applied(Object),
+    Applied(Input),
     /// An object was deleted.
     Deleted(ObjectRef),
 }
@@ -26,7 +26,9 @@ impl Change {
     /// Returns whether a pod was listed, changed or deleted.
     pub(super) fn is_of_pod(&self) -> bool {
         match self {
-            Self::Listed(object) | Self::Applied(object) => matches!(object, Object::Pod(_)),
+            Self::Listed(object) | Self::Applied(object) => {
+                matches!(object, Input::Typed(Object::Pod(_)))
+            }
             Self::Deleted(object) => object.kind == "Pod",
             Self::Listing(_) | Self::Complete(_) => false,
         }
@@ -71,7 +73,7 @@ impl Listing {
                 if let Some(seen) = self.seen.get_mut(&*reference.full_kind()) {
                     seen.insert(reference);
                 }
-                index.apply(object);
+                index.apply_input(object);
             }
             Change::Complete(kind) => {
                 if let Some(seen) = self.seen.remove(kind) {
@@ -79,7 +81,7 @@ impl Listing {
                     self.unknown.remove(kind);
                 }
             }
-            Change::Applied(object) => index.apply(object),
+            Change::Applied(object) => index.apply_input(object),
             Change::Deleted(object) => index.delete(&object),
         }
     }

@@ -17,33 +17,15 @@ use kube::runtime::watcher::{self, Event};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::debug;
+use weft_schema::internal::kinds::{Kind, Role};
 
 use super::catalog::Catalog;
 use super::listing::Change;
 use super::watch::Revised;
-use crate::index::ForeignKind;
 
-/// An optional kind.
+/// A kind that the API server may not serve.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Optional {
-    pub(super) kind: &'static str,
-    pub(super) plural: &'static str,
-    pub(super) group: &'static str,
-    /// Versions that weft reads, the preferred one first.
-    pub(super) versions: &'static [&'static str],
-    pub(super) role: Role,
-    /// `GROUP/VERSION` that replaces all versions if it has the kind too. Empty if there is none.
-    pub(super) original: &'static str,
-}
-
-/// What objects of a kind are for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
-    /// weft enforces them. If it took them for deleted while the API server starts, it would open what they close. So it asks for the kind itself.
-    Enforced,
-    /// weft reports them. The catalog is enough.
-    Reported,
-}
+pub(super) struct Optional(pub(super) &'static Kind);
 
 enum Step {
     Ask,
@@ -52,18 +34,6 @@ enum Step {
 }
 
 impl Optional {
-    /// The objects of another network.
-    pub(super) const fn foreign(kind: &'static ForeignKind) -> Self {
-        Self {
-            kind: kind.name,
-            plural: kind.plural,
-            group: kind.group,
-            versions: std::slice::from_ref(&kind.version),
-            role: Role::Reported,
-            original: kind.original,
-        }
-    }
-
     /// Changes of all objects. Never ends. While the kind is not served, there is an empty list with the name `listed_as`. `watch` ends when the
     /// kind is no longer served.
     pub(super) fn changes(
@@ -95,8 +65,8 @@ impl Optional {
         });
         let changes = steps.flat_map(move |version| match version {
             Some(version) => {
-                let resource = GroupVersionKind::gvk(self.group, version, self.kind);
-                let resource = ApiResource::from_gvk_with_plural(&resource, self.plural);
+                let resource = GroupVersionKind::gvk(self.0.api.group, version, self.0.name);
+                let resource = ApiResource::from_gvk_with_plural(&resource, self.0.plural);
                 watch(client.clone(), resource)
             }
             None => {
@@ -112,22 +82,25 @@ impl Optional {
         client: &Client,
         catalog: &watch::Receiver<Catalog>,
     ) -> Option<&'static str> {
-        match self.role {
+        match self.0.role {
+            _ if !self.0.api.is_optional => self.0.api.versions.first().copied(),
+            // While an API server starts, its catalog may lack the kind. If weft then took the
+            // policies for deleted, it would allow the traffic that they deny.
             Role::Enforced => self.served(client).await,
-            Role::Reported => self.version_in(&catalog.borrow()),
+            Role::Reported(_) => self.version_in(&catalog.borrow()),
         }
     }
 
     /// The version in which the API server serves the kind. Retries until it answers. Until an API server knows all of its kinds, it answers with
     /// status 503 rather than 404.
     async fn served(&self, client: &Client) -> Option<&'static str> {
-        for version in self.versions {
-            let group = format!("{}/{version}", self.group);
+        for version in self.0.api.versions {
+            let group = format!("{}/{version}", self.0.api.group);
             loop {
                 match client.list_api_group_resources(&group).await {
                     Ok(list) => {
                         let mut resources = list.resources.iter();
-                        match resources.any(|resource| resource.name == self.plural) {
+                        match resources.any(|resource| resource.name == self.0.plural) {
                             true => return Some(version),
                             false => break,
                         }
@@ -155,11 +128,12 @@ impl Optional {
     }
 
     fn version_in(&self, catalog: &Catalog) -> Option<&'static str> {
-        if catalog.has(self.original, self.plural) {
+        if catalog.has(self.0.api.original, self.0.plural) {
             return None;
         }
-        let mut versions = self.versions.iter().copied();
-        versions.find(|version| catalog.has(&format!("{}/{version}", self.group), self.plural))
+        let mut versions = self.0.api.versions.iter().copied();
+        versions
+            .find(|version| catalog.has(&format!("{}/{version}", self.0.api.group), self.0.plural))
     }
 }
 

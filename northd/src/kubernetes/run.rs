@@ -19,6 +19,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 use weft_ovsdb::Connection;
+use weft_schema::internal::kinds::Kind;
 use weft_schema::internal::settings::Features;
 use weft_untrusted::ProblemQueue;
 
@@ -27,7 +28,7 @@ use super::events::{self, Change};
 use super::listing::Listing;
 use super::notes::Notes;
 use super::revision::Revision;
-use super::watch::{KINDS, Revised, changes};
+use super::watch::{Revised, changes};
 use crate::diagnostic::Diagnostic;
 use crate::index::{self, ConfigError, Index};
 use crate::inquiry::{self, Inquiries, Inquiry};
@@ -144,7 +145,7 @@ pub async fn run_replica(
         )?,
         is_leader,
         catch_up: CatchUp::new(client.clone(), replica.pod),
-        listing: Listing::new(KINDS),
+        listing: Listing::new(Kind::enforced().map(|kind| kind.name)),
         notes: Notes::new(client.clone(), events.clone()),
         keeper,
         nodes: config.nodes,
@@ -226,7 +227,7 @@ impl Task {
                 Wake::CatchUp(Progress::Marked) => {}
                 Wake::CatchUp(Progress::Failed) => {
                     changes = super::watch::changes(&client).ready_chunks(TOGETHER);
-                    self.listing = Listing::new(KINDS);
+                    self.listing = Listing::new(Kind::enforced().map(|kind| kind.name));
                     self.start_leading();
                 }
                 Wake::Database(wake) => self.keeper.observe(wake, self.index.rows()),

@@ -14,13 +14,14 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use weft_files::Writers;
+use weft_schema::internal::kinds::{Kind, Scope};
 
 use self::parse::parse;
 use super::files::{self, Files, FilesError};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::{
-    ADDRESSES, HEALTH_CHECKS, LOAD_BALANCER_IP, MAC, MULTICAST, Object, PREFIX, Pod, PolicyKind,
-    ROUTER, SUBNETS, is_label, is_subdomain,
+    ADDRESSES, HEALTH_CHECKS, Input, LOAD_BALANCER_IP, MAC, MULTICAST, Object, PREFIX, Pod, ROUTER,
+    SUBNETS, is_label, is_subdomain,
 };
 
 /// A value with the file that it came from.
@@ -77,7 +78,7 @@ struct Parsed {
 
 #[derive(Clone, Debug)]
 enum Manifest {
-    Object(Object),
+    Object(Input),
     Deployment(Box<Deployment>),
 }
 
@@ -138,6 +139,16 @@ impl Manifests {
     /// The objects, in the order of files and documents, and the problems.
     #[must_use]
     pub fn objects(&self) -> (Vec<Sourced<Object>>, Vec<Diagnostic>) {
+        let (inputs, problems) = self.inputs();
+        let objects = inputs.into_iter().filter_map(|Sourced { file, value }| {
+            let value = value.into_object()?;
+            Some(Sourced { file, value })
+        });
+        (objects.collect(), problems)
+    }
+
+    /// Like [`Manifests::objects`], for any kind in the table.
+    pub(crate) fn inputs(&self) -> (Vec<Sourced<Input>>, Vec<Diagnostic>) {
         let mut collected = Collected::default();
         for (file, parsed) in &self.files {
             collected.problems.extend(parsed.problems.iter().cloned());
@@ -163,7 +174,7 @@ impl Manifests {
 
 #[derive(Default)]
 struct Collected {
-    objects: Vec<Sourced<Object>>,
+    objects: Vec<Sourced<Input>>,
     problems: Vec<Diagnostic>,
     seen: BTreeMap<ObjectRef, Arc<Path>>,
     ignored_kinds: BTreeSet<String>,
@@ -180,7 +191,16 @@ impl Collected {
     /// Reports annotations that have weft's prefix and no effect. A typing error in `weft.dev/router` would put a tenant's pods on the cluster's router.
     fn check_annotations<'a>(&mut self, file: &Arc<Path>, manifest: &'a Manifest) {
         let (kind, annotations, field, known): (_, _, _, &[&str]) = match manifest {
-            Manifest::Object(object) => {
+            Manifest::Object(Input::Untyped(object)) => {
+                let annotations = object.metadata.annotations.as_ref();
+                (
+                    object.kind.name.to_owned(),
+                    annotations,
+                    "metadata.annotations",
+                    &[],
+                )
+            }
+            Manifest::Object(Input::Typed(object)) => {
                 let of = |metadata: &'a ObjectMeta| metadata.annotations.as_ref();
                 let (annotations, known): (_, &[&str]) = match object {
                     Object::Namespace(object) => {
@@ -231,7 +251,7 @@ impl Collected {
     }
 
     /// Adds an object, unless its name is invalid or already in use.
-    fn add(&mut self, file: &Arc<Path>, object: Object) {
+    fn add(&mut self, file: &Arc<Path>, object: Input) {
         let reference = object.reference();
         if !self.has_good_name(file, &reference) || !self.is_first(file, &reference) {
             return;
@@ -272,15 +292,14 @@ impl Collected {
                 name: format!("{name}-{number}").into(),
                 ..template.clone()
             };
-            self.add(file, Object::Pod(Box::new(pod)));
+            self.add(file, Input::Typed(Object::Pod(Box::new(pod))));
         }
     }
 
     fn has_good_name(&mut self, file: &Arc<Path>, reference: &ObjectRef) -> bool {
         let rule = "lower case letters, digits and '-', a letter or digit at either end";
-        let kind = reference.kind.as_str();
-        let of_cluster = PolicyKind::OF_CLUSTER.map(PolicyKind::name);
-        let is_namespaced = !matches!(kind, "Namespace" | "Node") && !of_cluster.contains(&kind);
+        let is_namespaced =
+            Kind::named(&reference.kind).is_none_or(|it| it.scope == Scope::Namespaced);
         let is_short = matches!(reference.kind.as_str(), "Namespace" | "Service");
         let (field, name, is_good, rule) = if is_namespaced && !is_label(&reference.namespace) {
             (

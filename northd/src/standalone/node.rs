@@ -10,17 +10,17 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::Sourced;
 use crate::diagnostic::Diagnostic;
-use crate::index::Object;
+use crate::index::{Input, Object};
 
 /// Removes Nodes that are not in the nodes file. Returns a Node for each entry of the file without a manifest, and the problems.
 pub(super) fn settle(
-    objects: &mut Vec<Sourced<Object>>,
+    objects: &mut Vec<Sourced<Input>>,
     nodes: &BTreeSet<Arc<str>>,
-) -> (Vec<Object>, Vec<Diagnostic>) {
+) -> (Vec<Input>, Vec<Diagnostic>) {
     let mut missing = nodes.clone();
     let mut problems = Vec::new();
     objects.retain(|object| {
-        let Object::Node(node) = &object.value else {
+        let Input::Typed(Object::Node(node)) = &object.value else {
             return true;
         };
         let name = node.metadata.name.as_deref().unwrap_or_default();
@@ -45,5 +45,5 @@ pub(super) fn settle(
             ..Node::default()
         }))
     });
-    (bare.collect(), problems)
+    (bare.map(Input::Typed).collect(), problems)
 }

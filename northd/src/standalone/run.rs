@@ -22,7 +22,7 @@ use weft_untrusted::ProblemQueue;
 use super::files::{self, FilesError};
 use super::{Manifests, Placement, Sourced, node};
 use crate::diagnostic::{Diagnostic, ObjectRef};
-use crate::index::{self, ConfigError, Index};
+use crate::index::{self, ConfigError, Index, Input};
 use crate::inquiry::{self, Inquiries};
 use crate::keeper::{DatabaseError, Keeper};
 use crate::problem_log::{held_back, log, publish};
@@ -213,9 +213,12 @@ impl Task {
             .iter()
             .map(|node| Arc::from(node.as_str()))
             .collect();
-        let (mut sourced, mut problems) = self.manifests.objects();
-        self.placement
-            .place(sourced.iter_mut().map(|sourced| &mut sourced.value), &nodes);
+        let (mut sourced, mut problems) = self.manifests.inputs();
+        let typed = sourced.iter_mut().filter_map(|it| match &mut it.value {
+            Input::Typed(object) => Some(object),
+            Input::Untyped(_) => None,
+        });
+        self.placement.place(typed, &nodes);
         let (mut objects, unknown) = node::settle(&mut sourced, &nodes);
         problems.extend(unknown);
         let mut files: BTreeMap<ObjectRef, Arc<Path>> = BTreeMap::new();
@@ -224,7 +227,7 @@ impl Task {
             objects.push(value);
         }
         self.index.set_nodes(nodes.iter().map(|node| &**node));
-        self.index.reset(objects, records);
+        self.index.reset_inputs(objects, records);
         let translation = self.index.translate();
         if !translation.changes.is_empty() {
             info!(

@@ -10,9 +10,10 @@ use kube::client::Body;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
+use weft_schema::internal::kinds::KINDS;
 
 use super::*;
-use crate::index::{self, FOREIGN_KINDS, Index};
+use crate::index::{self, Index};
 use crate::kubernetes::listing::Listing;
 use crate::kubernetes::watch::changes;
 
@@ -229,8 +230,8 @@ async fn a_removed_kind_takes_its_objects_along_and_is_not_watched_any_more() {
 
 #[test]
 fn events_find_the_plural_of_each_foreign_kind() {
-    for kind in FOREIGN_KINDS {
-        let guessed = GroupVersionKind::gvk(kind.group, kind.version, kind.name);
+    for kind in KINDS.iter().filter(|kind| kind.role != Role::Enforced) {
+        let guessed = GroupVersionKind::gvk(kind.api.group, kind.api.versions[0], kind.name);
         assert_eq!(ApiResource::from_gvk(&guessed).plural, kind.plural);
     }
 }

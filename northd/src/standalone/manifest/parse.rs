@@ -6,13 +6,16 @@ use std::path::Path;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::Value;
+use weft_schema::internal::kinds::Kind;
 
 use super::policy::{self, Written};
 use super::{Manifest, Parsed};
 use crate::diagnostic::{Diagnostic, ObjectRef};
-use crate::index::{ClusterPolicy, ForeignKind, Object, PolicyKind};
+use crate::index::{ForeignKind, Input, Object, PolicyKind};
 use crate::standalone::yaml::{self, Fault, Json};
 
 pub(super) fn parse(path: &Arc<Path>, contents: Result<String, String>) -> Parsed {
@@ -122,20 +125,8 @@ fn add_object(
                 policy::closed(written.metadata, &written.spec)
             })))
         }
-        "ClusterNetworkPolicy" | "AdminNetworkPolicy" | "BaselineAdminNetworkPolicy" => {
-            let mut written = Written::read(json).map_err(|fault| diagnostic(path, at, fault))?;
-            if let Err(fault) = written.check_places(json, "only its rules with Deny apply") {
-                parsed.problems.push(*diagnostic(path, at, fault));
-                policy::keep_denials(&mut written.spec);
-            }
-            Object::ClusterPolicy(Box::new(ClusterPolicy {
-                kind: PolicyKind::from_name(&reference.kind).unwrap_or(PolicyKind::Cluster),
-                metadata: written.metadata,
-                spec: written.spec,
-            }))
-        }
         "NetworkAttachmentDefinition" => Object::Network(read(path, at, json)?),
-        "Deployment" => {
+        DEPLOYMENT => {
             let deployment = read(path, at, json)?;
             parsed.manifests.push(Manifest::Deployment(deployment));
             return Ok(());
@@ -149,7 +140,13 @@ fn add_object(
             }));
         }
         kind => {
-            let Some(known) = KINDS.iter().find(|it| it.eq_ignore_ascii_case(kind)) else {
+            if let Some(kind) = Kind::named(kind) {
+                let input = read_untyped(path, at, json, kind, parsed)?;
+                parsed.manifests.push(Manifest::Object(input));
+                return Ok(());
+            }
+            let mut known = Kind::enforced().map(|it| it.name).chain([DEPLOYMENT]);
+            let Some(known) = known.find(|it| it.eq_ignore_ascii_case(kind)) else {
                 parsed.ignored.push(reference);
                 return Ok(());
             };
@@ -161,8 +158,30 @@ fn add_object(
             return Err(diagnostic(path, at, fault));
         }
     };
-    parsed.manifests.push(Manifest::Object(object));
+    parsed
+        .manifests
+        .push(Manifest::Object(Input::Typed(object)));
     Ok(())
+}
+
+/// Reads an object of a kind that has no Rust type of its own.
+fn read_untyped(
+    path: &Path,
+    at: Option<&ObjectRef>,
+    json: &Json,
+    kind: &'static Kind,
+    parsed: &mut Parsed,
+) -> Result<Input, Box<Diagnostic>> {
+    if PolicyKind::from_name(kind.name).is_none() {
+        let Body { metadata, spec } = read(path, at, json)?;
+        return Ok(Input::untyped(kind, metadata, spec));
+    }
+    let mut written = Written::read(json).map_err(|fault| diagnostic(path, at, fault))?;
+    if let Err(fault) = written.check_places(json, "only its rules with Deny apply") {
+        parsed.problems.push(*diagnostic(path, at, fault));
+        policy::keep_denials(&mut written.spec);
+    }
+    Ok(Input::untyped(kind, written.metadata, written.spec))
 }
 
 /// Reads a document as one kind of object.
@@ -211,19 +230,14 @@ struct HeadMetadata {
     namespace: Option<String>,
 }
 
-/// The kinds that stand-alone mode uses.
-const KINDS: [&str; 11] = [
-    "Namespace",
-    "Pod",
-    "Node",
-    "Service",
-    "EndpointSlice",
-    "NetworkPolicy",
-    "ClusterNetworkPolicy",
-    "AdminNetworkPolicy",
-    "BaselineAdminNetworkPolicy",
-    "NetworkAttachmentDefinition",
-    "Deployment",
-];
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Body {
+    metadata: ObjectMeta,
+    spec: Value,
+}
+
+/// The only kind that files may contain although northd does not watch it. It becomes its pods.
+const DEPLOYMENT: &str = "Deployment";
 /// Field of a list with its objects.
 const ITEMS: &str = "items";

@@ -1,0 +1,77 @@
+//! Objects as the watches and the files deliver them to the index.
+//!
+//! [`Object`] is public, so it gains no variant. An object of a kind without a Rust type of its own
+//! therefore travels as [`Untyped`], and the index reads its `spec`.
+//!
+//! Must not: be needed by a user of the public API.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::Value;
+use weft_schema::internal::kinds::{Kind, Scope};
+
+use super::object::{ClusterPolicy, NetworkDefinition, Object, PolicyKind, namespace_of};
+use crate::diagnostic::ObjectRef;
+
+/// An object of any kind in the table of kinds.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Input {
+    Typed(Object),
+    Untyped(Box<Untyped>),
+}
+
+/// An object whose `spec` is still JSON.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Untyped {
+    pub(crate) kind: &'static Kind,
+    pub(crate) metadata: ObjectMeta,
+    pub(crate) spec: Value,
+}
+
+impl Input {
+    pub(crate) fn untyped(kind: &'static Kind, metadata: ObjectMeta, spec: Value) -> Self {
+        Self::Untyped(Box::new(Untyped {
+            kind,
+            metadata,
+            spec,
+        }))
+    }
+
+    pub(crate) fn reference(&self) -> ObjectRef {
+        let object = match self {
+            Self::Typed(object) => return object.reference(),
+            Self::Untyped(object) => object,
+        };
+        let namespace = match object.kind.scope {
+            Scope::Namespaced => namespace_of(&object.metadata),
+            Scope::Cluster => "",
+        };
+        let name = object.metadata.name.as_deref().unwrap_or_default();
+        ObjectRef::new(object.kind.name, namespace, name)
+    }
+
+    /// Returns the object as the public API has it. `None` if that has no variant for its kind.
+    pub(crate) fn into_object(self) -> Option<Object> {
+        let Untyped {
+            kind,
+            metadata,
+            spec,
+        } = match self {
+            Self::Typed(object) => return Some(object),
+            Self::Untyped(object) => *object,
+        };
+        Some(match kind.name {
+            "NetworkAttachmentDefinition" => {
+                let spec = serde_json::from_value(spec).unwrap_or_default();
+                Object::Network(Box::new(NetworkDefinition { metadata, spec }))
+            }
+            name => {
+                let kind = PolicyKind::from_name(name)?;
+                Object::ClusterPolicy(Box::new(ClusterPolicy {
+                    kind,
+                    metadata,
+                    spec,
+                }))
+            }
+        })
+    }
+}

@@ -1,0 +1,153 @@
+//! The table of the Kubernetes kinds that northd reads.
+//!
+//! The watches, the parser of files and the references of Events read this table. `make manifests`
+//! writes the permission to watch each kind and the list in docs/reference/configuration.md from
+//! it.
+//!
+//! Must not: read the fields of an object. northd's index does.
+
+/// A kind of Kubernetes objects.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Kind {
+    /// The API that serves the kind.
+    pub api: Api,
+    /// The field `kind` of its objects. Only enforced kinds have unique names.
+    pub name: &'static str,
+    /// The name of its resource, as in paths of the API server and in RBAC rules.
+    pub plural: &'static str,
+    /// Whether its objects are in a namespace.
+    pub scope: Scope,
+    /// The use that weft makes of its objects.
+    pub role: Role,
+}
+
+/// An API group with its versions.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Api {
+    /// Name of the group; empty for the core group.
+    pub group: &'static str,
+    /// The versions that weft reads, the preferred one first.
+    pub versions: &'static [&'static str],
+    /// True if a cluster serves its kinds only while their CustomResourceDefinitions exist.
+    pub is_optional: bool,
+    /// `GROUP/VERSION` that may serve the same objects. If it does, this API is not read. Empty if
+    /// there is none.
+    pub original: &'static str,
+}
+
+/// The place of a kind's objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Each object is in a namespace.
+    Namespaced,
+    /// The objects belong to the whole cluster.
+    Cluster,
+}
+
+/// The use that weft makes of a kind's objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// They configure the network. northd translates nothing before it has listed all such kinds.
+    Enforced,
+    /// They are policies of another network. weft reads only their names, and reports each with
+    /// this message.
+    Reported(&'static str),
+}
+
+impl Kind {
+    /// Returns the kinds that configure the network.
+    pub fn enforced() -> impl Iterator<Item = &'static Self> {
+        KINDS.iter().filter(|kind| kind.role == Role::Enforced)
+    }
+
+    /// Returns the enforced kind with this name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<&'static Self> {
+        Self::enforced().find(|kind| kind.name == name)
+    }
+}
+
+macro_rules! kinds {
+    ($($api:expr => { $($name:ident $plural:literal $scope:ident $role:expr;)* })*) => {{
+        use Role::{Enforced, Reported};
+        &[$($(Kind {
+            api: $api,
+            name: stringify!($name),
+            plural: $plural,
+            scope: Scope::$scope,
+            role: $role,
+        },)*)*]
+    }};
+}
+
+/// All kinds, by API.
+pub const KINDS: &[Kind] = kinds! {
+    built_in("", &["v1"]) => {
+        Namespace "namespaces" Cluster Enforced;
+        Node "nodes" Cluster Enforced;
+        Pod "pods" Namespaced Enforced;
+        Service "services" Namespaced Enforced;
+    }
+    built_in("discovery.k8s.io", &["v1"]) => {
+        EndpointSlice "endpointslices" Namespaced Enforced;
+    }
+    built_in("networking.k8s.io", &["v1"]) => {
+        NetworkPolicy "networkpolicies" Namespaced Enforced;
+    }
+    optional("policy.networking.k8s.io", &["v1beta1", "v1alpha2"]) => {
+        ClusterNetworkPolicy "clusternetworkpolicies" Cluster Enforced;
+    }
+    optional("policy.networking.k8s.io", &["v1alpha1"]) => {
+        AdminNetworkPolicy "adminnetworkpolicies" Cluster Enforced;
+        BaselineAdminNetworkPolicy "baselineadminnetworkpolicies" Cluster Enforced;
+    }
+    optional("k8s.cni.cncf.io", &["v1"]) => {
+        NetworkAttachmentDefinition "network-attachment-definitions" Namespaced Enforced;
+    }
+    optional("cilium.io", &["v2"]) => {
+        CiliumNetworkPolicy "ciliumnetworkpolicies" Namespaced Reported(LOCAL);
+        CiliumClusterwideNetworkPolicy "ciliumclusterwidenetworkpolicies" Cluster Reported(GLOBAL);
+    }
+    optional("crd.projectcalico.org", &["v1"]) => {
+        NetworkPolicy "networkpolicies" Namespaced Reported(LOCAL);
+        GlobalNetworkPolicy "globalnetworkpolicies" Cluster Reported(GLOBAL);
+        StagedNetworkPolicy "stagednetworkpolicies" Namespaced Reported(STAGED);
+        StagedGlobalNetworkPolicy "stagedglobalnetworkpolicies" Cluster Reported(STAGED);
+        StagedKubernetesNetworkPolicy "stagedkubernetesnetworkpolicies" Namespaced Reported(STAGED);
+    }
+    // Calico's own API server shows the objects of the group above here, and copies of Kubernetes'
+    // policies. Newer clusters have only this group.
+    Api { original: "crd.projectcalico.org/v1", ..optional("projectcalico.org", &["v3"]) } => {
+        NetworkPolicy "networkpolicies" Namespaced Reported(LOCAL);
+        GlobalNetworkPolicy "globalnetworkpolicies" Cluster Reported(GLOBAL);
+        StagedNetworkPolicy "stagednetworkpolicies" Namespaced Reported(STAGED);
+        StagedGlobalNetworkPolicy "stagedglobalnetworkpolicies" Cluster Reported(STAGED);
+        StagedKubernetesNetworkPolicy "stagedkubernetesnetworkpolicies" Namespaced Reported(STAGED);
+    }
+    optional("k8s.ovn.org", &["v1"]) => {
+        EgressFirewall "egressfirewalls" Namespaced Reported(EGRESS);
+    }
+};
+
+const fn built_in(group: &'static str, versions: &'static [&'static str]) -> Api {
+    Api {
+        group,
+        versions,
+        is_optional: false,
+        original: "",
+    }
+}
+
+const fn optional(group: &'static str, versions: &'static [&'static str]) -> Api {
+    Api {
+        is_optional: true,
+        ..built_in(group, versions)
+    }
+}
+
+const LOCAL: &str =
+    "is not enforced by weft; write a NetworkPolicy, or a ClusterNetworkPolicy for rules that deny";
+const GLOBAL: &str = "is not enforced by weft; write a ClusterNetworkPolicy";
+const STAGED: &str = "has no effect, because weft does not preview policies; remove it";
+const EGRESS: &str =
+    "is not enforced by weft; write a ClusterNetworkPolicy with egress to networks";
