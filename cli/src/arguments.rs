@@ -5,13 +5,12 @@
 mod certificates;
 pub(crate) mod exam;
 pub(crate) mod inspect;
+mod network;
 
 use std::net::SocketAddr;
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
-use ipnet::IpNet;
 use weft_compiler::interpret::Probe;
 use weft_ovsdb::{Passive, Remote};
 
@@ -20,6 +19,7 @@ use crate::logging::LogFormat;
 pub(crate) use certificates::{
     Certificate, Certificates, ForController, Init, Node, NodesCertificates, Pki, Request,
 };
+pub(crate) use network::Network;
 
 /// weft: logical networks for Kubernetes on stock Open vSwitch, controlled centrally.
 #[derive(Debug, Parser)]
@@ -239,7 +239,7 @@ pub(crate) struct Sessions {
 /// Options for the source of objects and nodes: a directory and a nodes file, or an API server.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Source {
-    /// Directory of YAML files with Namespaces, Pods, Deployments, Services, EndpointSlices and Nodes (watched)
+    /// Directory of YAML files with Kubernetes objects, such as Pods, Services and policies (watched)
     #[arg(
         long,
         value_name = "DIR",
@@ -316,72 +316,6 @@ pub(crate) struct Cluster {
     pub(crate) certificates: PathBuf,
 }
 
-/// Options for the networks and ports of a cluster.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct Network {
-    /// Network of the pods' addresses; at most one of each address family
-    /// [default: 10.128.0.0/14 and fd77:6566:7400::/64]
-    #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = cidr)]
-    pub(crate) cluster_cidr: Vec<IpNet>,
-
-    /// Whether all namespaces share the addresses of a node, or each has its own blocks, as in earlier versions
-    /// [default: node; with --kubernetes, namespace]
-    #[arg(long, value_name = "OWNER", value_parser = ["node", "namespace"])]
-    pub(crate) pod_blocks: Option<String>,
-
-    /// Network from which Services without a clusterIP get one; at most one of each address family
-    /// [default: 10.96.0.0/16 and fd77:6566:7400:3::/112]
-    #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = cidr)]
-    pub(crate) service_cidr: Vec<IpNet>,
-
-    /// Network from which LoadBalancer Services without an address get one; at most one of each address family
-    /// [default: none: each Service must name its address]
-    #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = cidr)]
-    pub(crate) load_balancer_pool: Vec<IpNet>,
-
-    /// Networks of addresses that Services name themselves, such as externalIPs; hosts route them to the Services
-    #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = cidr, requires = "hosts")]
-    pub(crate) external_cidr: Vec<IpNet>,
-
-    /// Networks that may contain a namespace's own subnets (weft.dev/subnets), if it uses the cluster's router; must also be in --cluster-cidr of
-    /// weft-cni setup
-    #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = cidr, requires = "hosts")]
-    pub(crate) namespace_cidr: Vec<IpNet>,
-
-    /// Range of node ports; must equal --node-ports of weft-cni setup
-    /// [default: 30000-32767]
-    #[arg(long, value_name = "FIRST-LAST", value_parser = weft_cni::parse_ports, requires = "hosts")]
-    pub(crate) node_ports: Option<RangeInclusive<u16>>,
-
-    /// Connect every node's host to the network: hosts reach pods and Services, node ports work, and pods reach the outside.
-    /// Always on with --kubernetes
-    #[arg(long)]
-    pub(crate) hosts: bool,
-
-    /// Network of the hosts' addresses; at most one of each address family
-    /// [default: 100.64.0.0/16 and fd77:6566:7400:1::/64]
-    #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = cidr, requires = "hosts")]
-    pub(crate) join_cidr: Vec<IpNet>,
-}
-
-impl Network {
-    /// Returns whether none of these options was given.
-    pub(crate) fn is_default(&self) -> bool {
-        let lists = [
-            &self.cluster_cidr,
-            &self.service_cidr,
-            &self.load_balancer_pool,
-            &self.external_cidr,
-            &self.namespace_cidr,
-            &self.join_cidr,
-        ];
-        !self.hosts
-            && self.node_ports.is_none()
-            && self.pod_blocks.is_none()
-            && lists.into_iter().all(Vec::is_empty)
-    }
-}
-
 /// Options for the northbound database that a command reads.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
@@ -454,19 +388,6 @@ pub(crate) struct Demo {
     /// Keep the cluster running until Ctrl-C, and serve its page
     #[arg(long)]
     pub(crate) keep: bool,
-}
-
-fn cidr(text: &str) -> Result<IpNet, String> {
-    let network: IpNet = text.parse().map_err(|_| {
-        "not a network; write an address and a prefix length, such as 10.128.0.0/14".to_owned()
-    })?;
-    if network.trunc() != network {
-        return Err(format!(
-            "has bits set after the prefix; write {}",
-            network.trunc()
-        ));
-    }
-    Ok(network)
 }
 
 fn node_count(text: &str) -> Result<u8, String> {

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Error, Result, ensure};
 use weft_northd::{
     index::{self, HostConfig},
     kubernetes,
@@ -12,7 +12,7 @@ use weft_ovsdb::{Passive, Remote};
 use weft_replica::internal::{run_alone, run_northd_alone};
 use weft_replica::{ClusterConfig, Config, NorthboundConfig};
 use weft_schema::host_ports;
-use weft_schema::internal::settings::{Features, PodBlocks};
+use weft_schema::internal::settings::{Features, PodBlocks, Values, port_range};
 
 use crate::{
     arguments::{Controller, Network, Northd, Run, Sessions, Source},
@@ -32,7 +32,7 @@ pub(crate) async fn run(mut arguments: Run) -> Result<()> {
     if arguments.source.kubernetes && certificates.private_key.is_none() {
         return Ok(weft_replica::run_in_cluster(cluster_config(arguments)?, cancel).await?);
     }
-    let features = features(&arguments.network, &arguments.source);
+    let (index, features) = northd_config(&arguments.network, &arguments.source)?;
     let config = Config {
         northbound: NorthboundConfig {
             file: arguments.nb_db,
@@ -40,7 +40,7 @@ pub(crate) async fn run(mut arguments: Run) -> Result<()> {
             tls: certificates::northbound(certificates)?,
         },
         nodes_tls: certificates::nodes(certificates, &arguments.sessions.nodes_certificates)?,
-        index: index_config(arguments.network, &arguments.source),
+        index,
         source: source(arguments.source),
         sessions: sessions(arguments.sessions),
     };
@@ -51,8 +51,7 @@ pub(crate) async fn run(mut arguments: Run) -> Result<()> {
 pub(crate) async fn northd(arguments: Northd) -> Result<()> {
     let cancel = shutdown::on_signal()?;
     let northbound = nb::connect(arguments.nb, &arguments.certificates)?;
-    let features = features(&arguments.network, &arguments.source);
-    let index = index_config(arguments.network, &arguments.source);
+    let (index, features) = northd_config(&arguments.network, &arguments.source)?;
     let source = source(arguments.source);
     Ok(run_northd_alone(source, index, features, northbound, cancel).await?)
 }
@@ -119,43 +118,94 @@ fn sessions(sessions: Sessions) -> weft_replica::Sessions {
     }
 }
 
-/// Without its ConfigMap, weft cannot tell a new cluster from an upgraded one that may be rolled back.
-fn features(network: &Network, source: &Source) -> Features {
-    let pod_blocks = match (network.pod_blocks.as_deref(), source.kubernetes) {
-        (Some("node"), _) | (None, false) => PodBlocks::OfNode,
-        _ => PodBlocks::OfNamespace,
-    };
-    Features {
-        pod_blocks,
-        ..Features::default()
+/// Returns northd's configuration. Options that were not given keep its defaults.
+fn northd_config(network: &Network, source: &Source) -> Result<(index::Config, Features)> {
+    let mut values = Values::default();
+    // Without its ConfigMap, weft cannot tell a new cluster from an upgraded one that may be rolled
+    // back.
+    if !source.kubernetes {
+        values.features.pod_blocks = PodBlocks::OfNode;
     }
-}
-
-/// northd's configuration. Options that were not given keep its defaults.
-fn index_config(network: Network, source: &Source) -> index::Config {
+    network.read(&mut values).map_err(Error::msg)?;
     let mut index = index::Config {
-        load_balancer_pool: network.load_balancer_pool,
-        external_cidrs: network.external_cidr,
-        namespace_cidrs: network.namespace_cidr,
+        load_balancer_pool: values.load_balancer_pools,
+        external_cidrs: values.external_cidrs,
+        namespace_cidrs: values.namespace_cidrs,
         ..index::Config::default()
     };
-    if !network.cluster_cidr.is_empty() {
-        index.cluster_cidrs = network.cluster_cidr;
+    if !values.cluster_cidrs.is_empty() {
+        index.cluster_cidrs = values.cluster_cidrs;
     }
-    if !network.service_cidr.is_empty() {
-        index.service_cidrs = network.service_cidr;
+    if !values.service_cidrs.is_empty() {
+        index.service_cidrs = values.service_cidrs;
     }
-    if let Some(node_ports) = network.node_ports {
-        if let Some(notice) = host_ports::notice(&node_ports) {
+    if let Some(text) = values.node_ports {
+        index.node_ports = port_range(&text).map_err(Error::msg)?;
+        if let Some(notice) = host_ports::notice(&index.node_ports) {
             tracing::warn!("{notice}");
         }
-        index.node_ports = node_ports;
     }
     // In a Kubernetes cluster, kubelets probe their pods from the node's host, so hosts must have a port in the network.
     let has_hosts = network.hosts || source.kubernetes;
-    index.hosts = has_hosts.then(|| match network.join_cidr {
+    index.hosts = has_hosts.then(|| match values.join_cidrs {
         join_cidrs if join_cidrs.is_empty() => HostConfig::default(),
         join_cidrs => HostConfig { join_cidrs },
     });
-    index
+    Ok((index, values.features))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args as _, FromArgMatches as _};
+    use weft_schema::internal::settings::networks;
+
+    use super::*;
+
+    fn config(words: &str) -> Result<(index::Config, Features)> {
+        let parser = Northd::augment_args(clap::Command::new("northd")).no_binary_name(true);
+        let northd = Northd::from_arg_matches(&parser.try_get_matches_from(words.split(' '))?)?;
+        northd_config(&northd.network, &northd.source)
+    }
+
+    #[test]
+    fn the_options_of_the_table_reach_northd() {
+        let (index, _) = config(
+            "--kubernetes --hosts --node-ports=2000-2100 --join-cidr=100.70.0.0/16 \
+             --external-cidr=192.0.2.0/25,192.0.2.128/25 --external-cidr=2001:db8::/64",
+        )
+        .unwrap();
+        assert_eq!(index.node_ports, 2000..=2100);
+        assert_eq!(
+            Ok(index.hosts.unwrap().join_cidrs),
+            networks("100.70.0.0/16")
+        );
+        assert_eq!(
+            Ok(index.external_cidrs),
+            networks("192.0.2.0/25,192.0.2.128/25,2001:db8::/64")
+        );
+        assert_eq!(index.cluster_cidrs, index::Config::default().cluster_cidrs);
+        for wrong in [
+            "--node-ports=1-2",
+            "--hosts --node-ports=80",
+            "--hosts --node-ports=",
+            "--pod-blocks=pod",
+        ] {
+            assert!(config(&format!("--kubernetes {wrong}")).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn the_default_of_pod_blocks_depends_on_the_source() {
+        for (words, expected) in [
+            ("--manifests=m --nodes=n", PodBlocks::OfNode),
+            (
+                "--manifests=m --nodes=n --pod-blocks=namespace",
+                PodBlocks::OfNamespace,
+            ),
+            ("--kubernetes", PodBlocks::OfNamespace),
+            ("--kubernetes --pod-blocks=node", PodBlocks::OfNode),
+        ] {
+            assert_eq!(config(words).unwrap().1.pod_blocks, expected, "{words}");
+        }
+    }
 }

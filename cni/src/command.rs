@@ -294,13 +294,7 @@ async fn run_health(arguments: HealthArguments) -> Result<(), String> {
 /// # Errors
 /// If the text is not such a range. The message describes the format.
 pub fn parse_ports(text: &str) -> Result<RangeInclusive<u16>, String> {
-    let wrong = || "expected a first and a last port, such as 30000-32767".to_owned();
-    let (first, last) = text.split_once('-').ok_or_else(wrong)?;
-    let port = |text: &str| text.parse::<u16>().ok().filter(|port| *port != 0);
-    match (port(first), port(last)) {
-        (Some(first), Some(last)) if first <= last => Ok(first..=last),
-        _ => Err(wrong()),
-    }
+    weft_schema::internal::settings::port_range(text)
 }
 
 /// Exit status for an invalid command line, as is common.

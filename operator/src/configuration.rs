@@ -10,9 +10,9 @@
 //! restarts with it.
 
 pub(crate) mod defaults;
-mod layout;
 mod migration;
 pub(crate) mod node;
+mod remembered;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,7 +27,7 @@ use kube::{Api, Client, Resource as _};
 use serde_json::json;
 use tokio::sync::watch;
 use tracing::{info, warn};
-use weft_schema::internal::settings::Features;
+use weft_schema::internal::settings::{self, Features, SETTINGS, Setting, Values};
 use weft_stream::internal::LastingProblems;
 
 use crate::events::{warn_about, warn_of_retry, warn_of_watch};
@@ -137,7 +137,7 @@ impl Settings {
             *reported = None;
             return Ok(None);
         };
-        let data = layout::data_of(&map);
+        let data = remembered::data_of(&map);
         let problem = match self.complete_and_check(&data).await? {
             Ok(all) => {
                 // The networks that the cluster supplied are saved too. Otherwise a change in the cluster could make the
@@ -202,7 +202,7 @@ impl Settings {
                 _ = polls.tick() => if known.metadata.name.is_none() { continue },
                 Ok(()) = leads.changed() => if known.metadata.name.is_none() { continue },
             }
-            let data = layout::data_of(&known);
+            let data = remembered::data_of(&known);
             let unknown = unknown_keys(&data);
             of_keys.set(&unknown);
             if *leads.borrow() && unknown != reported_keys {
@@ -247,20 +247,19 @@ impl Settings {
         &self,
         data: &Data,
     ) -> Result<Result<InForce, String>, kube::Error> {
-        let mut configuration = match parse(data) {
-            Ok(configuration) => configuration,
+        let values = match parse(data) {
+            Ok(values) => values,
             Err(problem) => return Ok(Err(problem)),
         };
+        let mut configuration = Configuration::of(values.clone());
         self.fill_from_cluster(&mut configuration).await?;
         fill_join_cidrs(&mut configuration);
         let checked = (self.check)(&configuration);
-        let migrate_from = checked.and_then(|()| migration::read(data, &configuration));
-        Ok(migrate_from.and_then(|migrate_from| {
-            Ok(InForce {
-                configuration,
-                migrate_from,
-                features: layout::read(data)?,
-            })
+        let checked = checked.and_then(|()| migration::check(&values.migrate_from, &configuration));
+        Ok(checked.map(|migrate_from| InForce {
+            configuration,
+            migrate_from,
+            features: values.features,
         }))
     }
 
@@ -285,7 +284,8 @@ impl Settings {
                 all => all?.items,
             };
             let all = all.into_iter().filter_map(|range| range.spec?.cidrs);
-            ranges = list(&Vec::from_iter(all.flatten()).join(",")).unwrap_or_default();
+            ranges =
+                settings::networks(&Vec::from_iter(all.flatten()).join(",")).unwrap_or_default();
         }
         defaults::fill(configuration, &kubeadm.unwrap_or_default(), &ranges);
         Ok(())
@@ -312,9 +312,25 @@ impl Settings {
 }
 
 impl Configuration {
+    fn of(values: Values) -> Self {
+        Self {
+            cluster_cidrs: values.cluster_cidrs,
+            service_cidrs: values.service_cidrs,
+            join_cidrs: values.join_cidrs,
+            load_balancer_pools: values.load_balancer_pools,
+            external_cidrs: values.external_cidrs,
+            namespace_cidrs: values.namespace_cidrs,
+            node_ports: values.node_ports,
+            mtu: values.mtu,
+            datapath: values.datapath.unwrap_or_else(|| "auto".to_owned()),
+            api_server: values.api_server,
+            authorities: values.authorities,
+        }
+    }
+
     /// Returns the ConfigMap's content with the networks that were filled in, and without unknown keys.
     fn with_networks(&self, mut data: Data) -> Data {
-        data.retain(|key, _| KEYS.contains(&&**key));
+        data.retain(|key, _| Setting::find(key).is_some());
         for (key, networks) in [
             ("clusterCIDRs", &self.cluster_cidrs),
             ("serviceCIDRs", &self.service_cidrs),
@@ -358,65 +374,27 @@ fn saved(map: &ConfigMap) -> Option<Data> {
     serde_json::from_str(annotations.get(IN_FORCE)?).ok()
 }
 
-fn parse(data: &Data) -> Result<Configuration, String> {
-    let mut configuration = Configuration {
-        datapath: "auto".to_owned(),
-        ..Configuration::default()
-    };
+/// Parses the known keys. The error is a text for the user.
+fn parse(data: &Data) -> Result<Values, String> {
+    let mut values = Values::default();
     for (key, text) in data {
-        let networks = || list(text).map_err(|problem| format!("{key}: {problem}"));
-        match key.as_str() {
-            "clusterCIDRs" => configuration.cluster_cidrs = networks()?,
-            "serviceCIDRs" => configuration.service_cidrs = networks()?,
-            "joinCIDRs" => configuration.join_cidrs = networks()?,
-            "externalCIDRs" => configuration.external_cidrs = networks()?,
-            "namespaceCIDRs" => configuration.namespace_cidrs = networks()?,
-            "loadBalancerPools" => configuration.load_balancer_pools = networks()?,
-            "certificateAuthorities" => configuration.authorities = text.trim().to_owned(),
-            "datapath" if matches!(text.trim(), "auto" | "system" | "netdev") => {
-                configuration.datapath = text.trim().to_owned();
-            }
-            "datapath" => {
-                return Err(format!(
-                    "datapath: \"{text}\" is unknown; write auto, system or netdev"
-                ));
-            }
-            // `Settings::check` validates the range.
-            "nodePorts" if text.trim().is_empty() => {}
-            "nodePorts" => configuration.node_ports = Some(text.trim().to_owned()),
-            "mtu" if text.trim().is_empty() => {}
-            "mtu" => match text.trim().parse() {
-                Ok(mtu) if mtu >= MTU_MIN => configuration.mtu = Some(mtu),
-                _ => {
-                    return Err(format!(
-                        "mtu: \"{text}\" is not valid; write a number from {MTU_MIN} to 65535"
-                    ));
-                }
-            },
-            "apiServer" if text.trim().is_empty() => {}
-            "apiServer" if is_api_server(text) => configuration.api_server = Some(text.clone()),
-            "apiServer" => {
-                return Err(format!(
-                    "apiServer: \"{text}\" is not valid; write a URL such as https://192.0.2.1:6443"
-                ));
-            }
-            layout::POD_BLOCKS | layout::MULTICAST => drop(layout::read(data)?),
-            // For all others, see `unknown_keys`.
-            _ => node::check(key, text)?,
+        if let Some(setting) = Setting::find(key) {
+            let read = setting.read(&mut values, text);
+            read.map_err(|problem| format!("{key}: {problem}"))?;
         }
     }
-    Ok(configuration)
+    Ok(values)
 }
 
 /// Returns a notice for the user about unknown keys. `None` if there are none.
 fn unknown_keys(data: &Data) -> Option<String> {
     let keys = data.keys().map(String::as_str);
-    let unknown: Vec<&str> = keys.filter(|key| !KEYS.contains(key)).collect();
+    let unknown: Vec<&str> = keys.filter(|key| Setting::find(key).is_none()).collect();
     (!unknown.is_empty()).then(|| {
         format!(
             "{}: unknown and ignored; this version of weft knows {}",
             unknown.join(", "),
-            KEYS.join(", ")
+            Vec::from_iter(SETTINGS.iter().map(|it| it.key)).join(", ")
         )
     })
 }
@@ -424,8 +402,7 @@ fn unknown_keys(data: &Data) -> Option<String> {
 /// Returns whether a text is the URL of an API server: `https://HOST` or `https://HOST:PORT`, without a path.
 #[must_use]
 pub fn is_api_server(url: &str) -> bool {
-    let host = url.strip_prefix("https://").unwrap_or_default();
-    !host.is_empty() && !host.contains(|it: char| it.is_whitespace() || it == '/')
+    settings::is_api_server(url)
 }
 
 /// Sets missing networks for nodes' hosts to the defaults. Hosts get the address families that pods have.
@@ -445,50 +422,16 @@ fn fill_join_cidrs(configuration: &mut Configuration) {
     configuration.join_cidrs = defaults.filter(is_of_cluster).collect();
 }
 
-fn list(text: &str) -> Result<Vec<IpNet>, String> {
-    let texts = text
-        .split(',')
-        .map(str::trim)
-        .filter(|text| !text.is_empty());
-    let network = |text: &str| {
-        let network = text.parse::<IpNet>();
-        network.map_err(|_| format!("\"{text}\" is not a network; write one such as 10.128.0.0/14"))
-    };
-    texts.map(network).collect()
-}
-
 pub(crate) fn text(networks: &[IpNet]) -> String {
     let networks: Vec<String> = networks.iter().map(ToString::to_string).collect();
     networks.join(",")
 }
 
 pub(crate) const NAME: &str = "weft";
-/// Every key that [`parse`] reads.
-const KEYS: &[&str] = &[
-    "clusterCIDRs",
-    "serviceCIDRs",
-    "joinCIDRs",
-    "loadBalancerPools",
-    "externalCIDRs",
-    "namespaceCIDRs",
-    layout::POD_BLOCKS,
-    layout::MULTICAST,
-    "nodePorts",
-    "mtu",
-    "datapath",
-    "cniBinDir",
-    "cniConfDir",
-    "firewall",
-    migration::KEY,
-    "apiServer",
-    "certificateAuthorities",
-];
 /// Annotation of the ConfigMap that holds the last valid configuration.
 const IN_FORCE: &str = "weft.dev/in-force";
 /// Networks of hosts if the ConfigMap specifies none.
 const DEFAULT_JOIN: [&str; 2] = ["100.64.0.0/16", "fd77:6566:7400:1::/64"];
-/// The minimum that IPv6 requires. Tunnel headers take a part of it, so pods have IPv6 only with a higher value.
-const MTU_MIN: u16 = 1280;
 const PREVIOUS_STAYS: &str = "the previous configuration stays in force";
 const MISSING: &str = "is missing; apply weft's manifests again";
 const RETRY_PERIOD: Duration = Duration::from_secs(5);
@@ -536,7 +479,7 @@ mod tests {
         let empty = parse(&data(&[("clusterCIDRs", ""), ("datapath", "auto")])).unwrap();
         assert_eq!(empty.cluster_cidrs, []);
         for (cluster, hosts) in [("10.0.0.0/16", 1), ("10.0.0.0/16, fd00::/64", 2)] {
-            let mut parsed = parse(&data(&[("clusterCIDRs", cluster)])).unwrap();
+            let mut parsed = Configuration::of(parse(&data(&[("clusterCIDRs", cluster)])).unwrap());
             fill_join_cidrs(&mut parsed);
             assert_eq!(
                 (parsed.cluster_cidrs.len(), parsed.join_cidrs.len()),
@@ -550,6 +493,17 @@ mod tests {
         for (key, value, expected) in [
             ("clusterCIDRs", "10.0.0.0", "clusterCIDRs: \"10.0.0.0\""),
             ("datapath", "fast", "datapath: \"fast\""),
+            ("datapath", "", "datapath: \"\""),
+            (
+                "podBlocks",
+                "yes",
+                "podBlocks: \"yes\" is not valid; write node or namespace",
+            ),
+            ("multicast", "yes", "multicast: \"yes\""),
+            ("nodePorts", "80", "nodePorts: expected"),
+            ("cniBinDir", "bin", "cniBinDir: \"bin\""),
+            ("cniConfDir", "/etc/cni net", "cniConfDir: \"/etc/cni net\""),
+            ("firewall", "off", "firewall: \"off\""),
             ("mtu", "900", "mtu: \"900\""),
             ("apiServer", "10.0.0.1:6443", "apiServer: \"10.0.0.1:6443\""),
         ] {
@@ -569,17 +523,20 @@ mod tests {
         assert!(notice.starts_with("fromTheFuture: unknown"), "{notice}");
         assert_eq!(unknown_keys(&known), None);
         // Versions that refuse unknown keys can still use the saved configuration after a rollback.
-        let saved = parsed.with_networks(with_another);
+        let saved = Configuration::of(parsed).with_networks(with_another);
         assert!(!saved.contains_key("fromTheFuture"), "{saved:?}");
     }
 
     #[test]
     fn a_saved_configuration_is_complete_without_the_cluster() {
         let given = data(&[("mtu", "1400"), ("clusterCIDRs", "")]);
-        let mut in_force = parse(&given).unwrap();
-        in_force.cluster_cidrs = list("10.0.0.0/16,fd00::/64").unwrap();
-        in_force.service_cidrs = list("10.96.0.0/16").unwrap();
+        let mut in_force = Configuration::of(parse(&given).unwrap());
+        in_force.cluster_cidrs = settings::networks("10.0.0.0/16,fd00::/64").unwrap();
+        in_force.service_cidrs = settings::networks("10.96.0.0/16").unwrap();
         fill_join_cidrs(&mut in_force);
-        assert_eq!(parse(&in_force.with_networks(given)), Ok(in_force));
+        assert_eq!(
+            parse(&in_force.with_networks(given)).map(Configuration::of),
+            Ok(in_force)
+        );
     }
 }

@@ -9,6 +9,7 @@ use std::{fs, path::Path};
 
 use anyhow::{Context, Result};
 use weft_schema::internal::kinds::{KINDS, Kind, Role};
+use weft_schema::internal::settings::{SETTINGS, Setting};
 
 /// Returns the path and the text of each file.
 pub(crate) fn files(root: &Path) -> Result<Vec<(&'static str, String)>> {
@@ -20,7 +21,7 @@ pub(crate) fn files(root: &Path) -> Result<Vec<(&'static str, String)>> {
         }
         anyhow::Ok((path, text))
     };
-    let tables = [("kinds", kinds())];
+    let tables = [("kinds", kinds()), ("keys", keys()), ("options", options())];
     Ok(vec![
         (
             "docs/design/pipeline.md",
@@ -84,6 +85,39 @@ fn kinds() -> String {
         a.api == b.api && (a.role == Role::Enforced) == (b.role == Role::Enforced)
     });
     table(["kinds", "API", "optional", "weft"], groups.map(row))
+}
+
+fn keys() -> String {
+    let row = |it: &Setting| {
+        let (key, example) = (format!("`{}`", it.key), format!("`{}`", it.example));
+        [key, it.meaning.to_owned(), it.default.to_owned(), example]
+    };
+    table(
+        ["key", "meaning", "default", "example"],
+        SETTINGS.iter().map(row),
+    )
+}
+
+fn options() -> String {
+    let row = |it: &Setting| {
+        let flag = it.flag.as_ref()?;
+        let condition = if flag.needs_hosts {
+            ". Needs `--hosts`"
+        } else {
+            ""
+        };
+        let (name, key) = (format!("`--{}`", flag.name), format!("`{}`", it.key));
+        Some([
+            name,
+            key,
+            format!("{}{condition}", flag.help),
+            flag.default.to_owned(),
+        ])
+    };
+    table(
+        ["option", "key", "meaning", "default"],
+        SETTINGS.iter().filter_map(row),
+    )
 }
 
 /// Returns a table in Markdown.

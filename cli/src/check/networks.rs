@@ -45,14 +45,7 @@ fn choose_all(
     let pools = &given.load_balancer_pools;
     report_overlaps("loadBalancerPools", pools, &taken, report);
     report_overlaps("externalCIDRs", &given.external_cidrs, &taken, report);
-    let old_text = values.get("config.migrateFrom").unwrap_or_default();
-    let old = parse(&old_text);
-    let parts = old_text.split(',').filter(|it| !it.trim().is_empty());
-    if parts.count() != old.len() {
-        return Err(format!(
-            "migrateFrom: \"{old_text}\" is not valid; write networks such as 10.244.0.0/16"
-        ));
-    }
+    let old = parse(&values.get("config.migrateFrom").unwrap_or_default());
     taken.extend(of(&services, "Services"));
     taken.extend(of(&old, "the old pod network"));
     taken.extend(of(&given.load_balancer_pools, "loadBalancerPools"));

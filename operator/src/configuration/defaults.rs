@@ -3,8 +3,9 @@
 
 use ipnet::IpNet;
 use serde::Deserialize;
+use weft_schema::internal::settings;
 
-use super::{Configuration, Data, fill_join_cidrs, list, parse};
+use super::{Configuration, Data, fill_join_cidrs, parse};
 
 /// Returns the configuration for this content of the ConfigMap. `kubeadm` is the text of kubeadm's
 /// ClusterConfiguration, or empty. `ranges` are the networks of all ServiceCIDRs.
@@ -12,7 +13,7 @@ use super::{Configuration, Data, fill_join_cidrs, list, parse};
 /// # Errors
 /// A text for the user, if a value is invalid.
 pub fn complete(data: &Data, kubeadm: &str, ranges: &[IpNet]) -> Result<Configuration, String> {
-    let mut configuration = parse(data)?;
+    let mut configuration = Configuration::of(parse(data)?);
     fill(&mut configuration, kubeadm, ranges);
     fill_join_cidrs(&mut configuration);
     Ok(configuration)
@@ -48,7 +49,7 @@ pub(super) fn fill(configuration: &mut Configuration, kubeadm: &str, ranges: &[I
     ] {
         for text in texts {
             if networks.is_empty() {
-                *networks = list(text).unwrap_or_default();
+                *networks = settings::networks(text).unwrap_or_default();
             }
         }
     }

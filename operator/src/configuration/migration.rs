@@ -2,13 +2,11 @@
 
 use ipnet::IpNet;
 
-use super::{Configuration, Data, list};
+use super::Configuration;
 
-/// Returns the networks in `migrateFrom`; none without a migration. They may contain addresses of
-/// nodes and Services, but none of weft's pods or hosts. The error is a text for the user.
-pub(super) fn read(data: &Data, configuration: &Configuration) -> Result<Vec<IpNet>, String> {
-    let text = data.get(KEY).map_or("", String::as_str);
-    let old = list(text).map_err(|problem| format!("{KEY}: {problem}"))?;
+/// Checks the old networks, and returns them without host bits. They may contain addresses of nodes
+/// and Services, but none of weft's pods or hosts. The error is a text for the user.
+pub(super) fn check(old: &[IpNet], configuration: &Configuration) -> Result<Vec<IpNet>, String> {
     for (key, networks) in [
         ("clusterCIDRs", &configuration.cluster_cidrs),
         ("joinCIDRs", &configuration.join_cidrs),
@@ -25,11 +23,14 @@ pub(super) fn read(data: &Data, configuration: &Configuration) -> Result<Vec<IpN
     Ok(old.iter().map(IpNet::trunc).collect())
 }
 
-pub(super) const KEY: &str = "migrateFrom";
+const KEY: &str = "migrateFrom";
 
 #[cfg(test)]
 mod tests {
+    use weft_schema::internal::settings::networks;
+
     use super::super::defaults::{complete, unknown_keys};
+    use super::super::{Data, parse};
     use super::*;
 
     #[test]
@@ -38,10 +39,10 @@ mod tests {
             let data = Data::from_iter(pairs.iter().map(|it| (it.0.into(), it.1.into())));
             assert_eq!(unknown_keys(&data), None);
             let kubeadm = "networking: {podSubnet: 10.244.0.0/16}";
-            read(&data, &complete(&data, kubeadm, &[]).unwrap())
+            check(&parse(&data)?.migrate_from, &complete(&data, kubeadm, &[])?)
         };
         let (old, own) = ((KEY, "10.244.0.1/16"), ("clusterCIDRs", "10.128.0.0/14"));
-        assert_eq!(read(&[old, own]), list("10.244.0.0/16"));
+        assert_eq!(read(&[old, own]), networks("10.244.0.0/16"));
         assert_eq!(read(&[(KEY, " ")]), Ok(Vec::new()));
         for (pairs, expected) in [
             (&[old][..], "set clusterCIDRs"),

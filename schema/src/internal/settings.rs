@@ -1,10 +1,43 @@
-//! How namespaces share the nodes: the blocks of pods' addresses, and the reach of floods.
+//! The table of settings: the keys of the ConfigMap `weft`, with their options of `weft run`.
 //!
-//! Must not: know where the settings are stored.
+//! ```text
+//!  ConfigMap weft (the chart's config.KEY) ─┬▶ Setting::read ─▶ Values ─▶ Features ─▶ northd's index
+//!  options of weft run and weft northd ─────┘
+//! ```
+//!
+//! A new setting is a row of [`SETTINGS`] and a field of [`Features`]. `make docs` writes the tables
+//! in docs/reference/configuration.md from the rows, so their links start in that folder.
+//!
+//! Must not: check that settings fit together, or fill in defaults that depend on the cluster.
 
-/// Settings for namespaces without subnets.
+use std::ops::RangeInclusive;
+
+use ipnet::IpNet;
+
+use Parser::{Networks, OneOf, Text};
+
+/// The values of all settings. A list is empty and an option is `None` unless it was set.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the rows of the table describe the fields")]
+pub struct Values {
+    pub cluster_cidrs: Vec<IpNet>,
+    pub service_cidrs: Vec<IpNet>,
+    pub join_cidrs: Vec<IpNet>,
+    pub load_balancer_pools: Vec<IpNet>,
+    pub external_cidrs: Vec<IpNet>,
+    pub namespace_cidrs: Vec<IpNet>,
+    pub migrate_from: Vec<IpNet>,
+    pub node_ports: Option<String>,
+    pub mtu: Option<u16>,
+    pub datapath: Option<String>,
+    pub api_server: Option<String>,
+    pub authorities: String,
+    pub features: Features,
+}
+
+/// The settings that reach northd's index as they are, from the ConfigMap and from the options.
 ///
-/// The default is the only layout that earlier versions of weft can serve.
+/// The default is the behaviour of the first release, which an upgraded cluster keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Features {
     /// The blocks from which new pods get their addresses. Running pods keep theirs.
@@ -27,6 +60,423 @@ impl Default for Features {
         Self {
             pod_blocks: PodBlocks::OfNamespace,
             has_multicast: true,
+        }
+    }
+}
+
+/// A row of the table.
+#[derive(Debug)]
+pub struct Setting {
+    /// The key in the ConfigMap, and below `config` in the chart's values.
+    pub key: &'static str,
+    /// The parser that the key and the option share.
+    pub parser: Parser,
+    /// Description for the manual, in Markdown.
+    pub meaning: &'static str,
+    /// Description of the default, in Markdown.
+    pub default: &'static str,
+    /// A valid value.
+    pub example: &'static str,
+    /// The option of `weft run` and `weft northd`, if there is one.
+    pub flag: Option<Flag>,
+    /// The value in a new cluster, if it differs from the default that an upgraded cluster keeps.
+    /// If the user removes such a key, its last value stays.
+    pub in_new_cluster: Option<&'static str>,
+    /// The environment variable of the set-up Jobs, if only they need the setting. A change then
+    /// restarts no replica.
+    pub variable: Option<&'static str>,
+    /// True if an empty value means the default. Otherwise it is an error.
+    may_be_empty: bool,
+}
+
+/// An option of the command line.
+#[derive(Debug)]
+pub struct Flag {
+    /// Its name, without the leading dashes.
+    pub name: &'static str,
+    /// The placeholder for its value in the help.
+    pub value_name: &'static str,
+    /// Its description in the help and in the manual.
+    pub help: &'static str,
+    /// Description of its default, which cannot come from a cluster.
+    pub default: &'static str,
+    /// True if it requires `--hosts`.
+    pub needs_hosts: bool,
+}
+
+/// The syntax of a value, with the function that stores it.
+#[derive(Debug)]
+pub enum Parser {
+    /// Networks, separated by commas. They are appended to the list that the function returns.
+    Networks(fn(&mut Values) -> &mut Vec<IpNet>),
+    /// One of these words.
+    OneOf(&'static [&'static str], fn(&mut Values, &str)),
+    /// Any other text. The function returns a message for the user if it is invalid.
+    Text(fn(&mut Values, &str) -> Result<(), String>),
+}
+
+impl Setting {
+    /// Returns the setting with this key.
+    #[must_use]
+    pub fn find(key: &str) -> Option<&'static Self> {
+        SETTINGS.iter().find(|setting| setting.key == key)
+    }
+
+    /// Parses a text, and stores it in `values`.
+    ///
+    /// # Errors
+    /// A message for the user, without the key or option. `values` must then be discarded.
+    pub fn read(&self, values: &mut Values, text: &str) -> Result<(), String> {
+        let word = text.trim();
+        match self.parser {
+            _ if word.is_empty() && self.may_be_empty => {}
+            Networks(list) => list(values).extend(networks(text)?),
+            OneOf(words, store) => {
+                let (last, others) = words.split_last().unwrap_or((&"", &[]));
+                let expected = format!("{} or {last}", others.join(", "));
+                require(words.contains(&word), text, &expected)?;
+                store(values, word);
+            }
+            Text(read) => read(values, text)?,
+        }
+        Ok(())
+    }
+}
+
+/// All settings, in the order of the manual.
+pub const SETTINGS: &[Setting] = &[
+    Setting {
+        key: "clusterCIDRs",
+        parser: Networks(|it| &mut it.cluster_cidrs),
+        meaning: "addresses of pods; a node's `spec.podCIDRs` are used if they are part of these \
+            networks",
+        default: "kubeadm's `podSubnet`, else `10.128.0.0/14`",
+        example: "10.244.0.0/16,fd00:244::/64",
+        flag: Some(Flag {
+            name: "cluster-cidr",
+            value_name: "CIDR",
+            help: "Network of the pods' addresses; at most one of each address family",
+            default: "10.128.0.0/14 and fd77:6566:7400::/64",
+            needs_hosts: false,
+        }),
+        ..PLAIN
+    },
+    Setting {
+        key: "serviceCIDRs",
+        parser: Networks(|it| &mut it.service_cidrs),
+        meaning: "cluster addresses of Services, as the API server allocates them",
+        default: "the cluster's ServiceCIDR objects, else kubeadm's `serviceSubnet`, else \
+            `10.96.0.0/12`",
+        example: "10.96.0.0/16",
+        flag: Some(Flag {
+            name: "service-cidr",
+            value_name: "CIDR",
+            help: "Network from which Services without a clusterIP get one; at most one of each \
+                address family",
+            default: "10.96.0.0/16 and fd77:6566:7400:3::/112",
+            needs_hosts: false,
+        }),
+        ..PLAIN
+    },
+    Setting {
+        key: "joinCIDRs",
+        parser: Networks(|it| &mut it.join_cidrs),
+        meaning: "an address for each node's host on the pod network",
+        default: "`100.64.0.0/16`, `fd77:6566:7400:1::/64`, for the families that pods have",
+        example: "100.70.0.0/16",
+        flag: Some(Flag {
+            name: "join-cidr",
+            value_name: "CIDR",
+            help: "Network of the hosts' addresses; at most one of each address family",
+            default: "100.64.0.0/16 and fd77:6566:7400:1::/64",
+            needs_hosts: true,
+        }),
+        ..PLAIN
+    },
+    Setting {
+        key: "loadBalancerPools",
+        parser: Networks(|it| &mut it.load_balancer_pools),
+        meaning: "addresses for Services of type `LoadBalancer` that name none; route these \
+            networks to the nodes. If this is set, weft also serves [Services without a \
+            class](services.md#load-balancer-addresses)",
+        default: "none",
+        example: "192.0.2.0/27",
+        flag: Some(Flag {
+            name: "load-balancer-pool",
+            value_name: "CIDR",
+            help: "Network from which LoadBalancer Services without an address get one; at most \
+                one of each address family",
+            default: "none: each Service must name its address",
+            needs_hosts: false,
+        }),
+        ..PLAIN
+    },
+    Setting {
+        key: "externalCIDRs",
+        parser: Networks(|it| &mut it.external_cidrs),
+        meaning: "networks of the addresses that Services may name themselves, such as \
+            `externalIPs`, and those of another load balancer such as MetalLB. weft allocates no \
+            address from them",
+        default: "none",
+        example: "198.51.100.0/28",
+        flag: Some(Flag {
+            name: "external-cidr",
+            value_name: "CIDR",
+            help: "Networks of addresses that Services name themselves, such as externalIPs; \
+                hosts route them to the Services",
+            default: "none",
+            needs_hosts: true,
+        }),
+        ..PLAIN
+    },
+    Setting {
+        key: "namespaceCIDRs",
+        parser: Networks(|it| &mut it.namespace_cidrs),
+        meaning: "networks for `weft.dev/subnets` of namespaces without a router of their own",
+        default: "none",
+        example: "10.77.0.0/16",
+        flag: Some(Flag {
+            name: "namespace-cidr",
+            value_name: "CIDR",
+            help: "Networks that may contain a namespace's own subnets (weft.dev/subnets), if it \
+                uses the cluster's router; must also be in --cluster-cidr of weft-cni setup",
+            default: "none",
+            needs_hosts: true,
+        }),
+        ..PLAIN
+    },
+    Setting {
+        key: "podBlocks",
+        parser: OneOf(&["node", "namespace"], |it, word| {
+            it.features.pod_blocks = match word {
+                "node" => PodBlocks::OfNode,
+                _ => PodBlocks::OfNamespace,
+            };
+        }),
+        meaning: "`node`: all namespaces share the [addresses](addresses.md) of a node; \
+            `namespace`: each has its own blocks. If you remove the key, its last value stays",
+        default: "`node`; after an upgrade `namespace`",
+        example: "node",
+        flag: Some(Flag {
+            name: "pod-blocks",
+            value_name: "OWNER",
+            help: "Whether all namespaces share the addresses of a node, or each has its own \
+                blocks, as in earlier versions",
+            default: "node; with --kubernetes, namespace",
+            needs_hosts: false,
+        }),
+        in_new_cluster: Some("node"),
+        ..PLAIN
+    },
+    Setting {
+        key: "multicast",
+        parser: OneOf(&["true", "false"], |it, word| {
+            it.features.has_multicast = word == "true"
+        }),
+        meaning: "`true`: [broadcast and multicast](addresses.md#broadcast-and-multicast) cross \
+            nodes in all namespaces. If you remove the key, its last value stays",
+        default: "`false`; after an upgrade `true`",
+        example: "true",
+        in_new_cluster: Some("false"),
+        ..PLAIN
+    },
+    Setting {
+        key: "nodePorts",
+        parser: Text(|it, text| {
+            it.node_ports = Some(text.trim().to_owned());
+            port_range(text.trim()).map(drop)
+        }),
+        meaning: "the range that the API server has as `--service-node-port-range`. Nodes [keep \
+            their own ports](services.md#which-clients-reach-which-address), and an Event on the \
+            ConfigMap names those in the range",
+        default: "`30000-32767`",
+        example: "20000-22767",
+        flag: Some(Flag {
+            name: "node-ports",
+            value_name: "FIRST-LAST",
+            help: "Range of node ports; must equal --node-ports of weft-cni setup",
+            default: "30000-32767",
+            needs_hosts: true,
+        }),
+        ..PLAIN
+    },
+    Setting {
+        key: "mtu",
+        parser: Text(|it, text| {
+            // The minimum of IPv6. Tunnel headers take a part, so pods need more to have IPv6.
+            it.mtu = text.trim().parse().ok().filter(|mtu| *mtu >= 1280);
+            require(it.mtu.is_some(), text, "a number from 1280 to 65535")
+        }),
+        meaning: "longest packet between nodes, in bytes, from 1280. Only needed where the path \
+            carries less than the interfaces, for example through a VPN. Pods get what the \
+            tunnel leaves",
+        default: "MTU of the interface with the node's address",
+        example: "1400",
+        ..PLAIN
+    },
+    Setting {
+        key: "datapath",
+        parser: OneOf(&["auto", "system", "netdev"], |it, word| {
+            it.datapath = Some(word.to_owned())
+        }),
+        meaning: "`system`: the kernel's datapath; `netdev`: Open vSwitch's own in userspace \
+            ([datapaths.md](datapaths.md)); `auto`: `system` if the kernel has that datapath, \
+            else `netdev` and a problem in `weft status`",
+        default: "`auto`",
+        example: "system",
+        // After a rollback, the first release would refuse an empty value.
+        may_be_empty: false,
+        ..PLAIN
+    },
+    Setting {
+        key: "cniBinDir",
+        parser: Text(check_path),
+        meaning: "directory of CNI plugins on the nodes",
+        default: "[that of each node's container runtime](cni.md#directories)",
+        example: "/opt/cni/bin",
+        variable: Some("CNI_BIN_DIR"),
+        ..PLAIN
+    },
+    Setting {
+        key: "cniConfDir",
+        parser: Text(check_path),
+        meaning: "directory of CNI networks on the nodes",
+        default: "[that of each node's container runtime](cni.md#directories)",
+        example: "/etc/cni/net.d",
+        variable: Some("CNI_CONF_DIR"),
+        ..PLAIN
+    },
+    Setting {
+        key: "firewall",
+        parser: OneOf(&["auto", "manual"], |_, _| {}),
+        meaning: "`auto`: the set-up [opens firewalld and ufw](hosts.md#firewalls) for weft; \
+            `manual`: it changes neither",
+        default: "`auto`",
+        example: "manual",
+        variable: Some("FIREWALL"),
+        ..PLAIN
+    },
+    Setting {
+        key: "migrateFrom",
+        parser: Networks(|it| &mut it.migrate_from),
+        meaning: "networks of the pods of another pod network, while you [move to \
+            weft](../guide/migration.md); any number of them",
+        default: "none",
+        example: "10.244.0.0/16",
+        ..PLAIN
+    },
+    Setting {
+        key: "apiServer",
+        parser: Text(|it, text| {
+            it.api_server = Some(text.to_owned());
+            require(
+                is_api_server(text),
+                text,
+                "a URL such as https://192.0.2.1:6443",
+            )
+        }),
+        meaning: "the API server that the controllers use",
+        default: "they [find it](../design/kubernetes.md#connection-to-the-api-server)",
+        example: "https://192.0.2.1:6443",
+        ..PLAIN
+    },
+    Setting {
+        key: "certificateAuthorities",
+        parser: Text(|it, text| {
+            text.trim().clone_into(&mut it.authorities);
+            Ok(())
+        }),
+        meaning: "any text. A new text makes weft replace its certificate authorities \
+            ([security.md](security.md#replace-the-authorities))",
+        default: "empty",
+        example: "2025-01",
+        ..PLAIN
+    },
+];
+
+/// The fields that most rows share.
+const PLAIN: Setting = Setting {
+    key: "",
+    parser: Text(|_, _| Ok(())),
+    meaning: "",
+    default: "",
+    example: "",
+    flag: None,
+    in_new_cluster: None,
+    variable: None,
+    may_be_empty: true,
+};
+
+/// Parses networks that are separated by commas.
+///
+/// # Errors
+/// A message for the user.
+pub fn networks(text: &str) -> Result<Vec<IpNet>, String> {
+    let network = |text: &str| {
+        let network = text.parse::<IpNet>();
+        network.map_err(|_| format!("\"{text}\" is not a network; write one such as 10.128.0.0/14"))
+    };
+    let texts = text.split(',').map(str::trim);
+    texts.filter(|text| !text.is_empty()).map(network).collect()
+}
+
+/// Parses a range of ports, such as `30000-32767`.
+///
+/// # Errors
+/// A message for the user.
+pub fn port_range(text: &str) -> Result<RangeInclusive<u16>, String> {
+    let port = |text: &str| text.parse::<u16>().ok().filter(|port| *port != 0);
+    match text
+        .split_once('-')
+        .map(|(first, last)| (port(first), port(last)))
+    {
+        Some((Some(first), Some(last))) if first <= last => Ok(first..=last),
+        _ => Err("expected a first and a last port, such as 30000-32767".to_owned()),
+    }
+}
+
+/// Returns whether a text is `https://HOST` or `https://HOST:PORT`, without a path.
+#[must_use]
+pub fn is_api_server(url: &str) -> bool {
+    let host = url.strip_prefix("https://").unwrap_or_default();
+    !host.is_empty() && !host.contains(|it: char| it.is_whitespace() || it == '/')
+}
+
+fn check_path(_: &mut Values, text: &str) -> Result<(), String> {
+    // The admission policy of the Jobs allows no other characters.
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-".contains(it);
+    let is_path = text.trim().starts_with('/') && text.trim().chars().all(is_plain);
+    require(
+        is_path,
+        text,
+        "an absolute path of letters, digits and /._-",
+    )
+}
+
+fn require(is_valid: bool, text: &str, expected: &str) -> Result<(), String> {
+    match is_valid {
+        true => Ok(()),
+        false => Err(format!("\"{text}\" is not valid; write {expected}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_example_is_valid_and_is_stored_or_passed_to_the_set_up() {
+        for setting in SETTINGS {
+            let read = |text| {
+                let mut values = Values::default();
+                setting.read(&mut values, text).expect(setting.key);
+                values
+            };
+            // An example may be the default.
+            let other = setting.in_new_cluster.map(read);
+            let mut all = other.into_iter().chain([read(setting.example)]);
+            let is_stored = all.any(|values| values != Values::default());
+            assert_eq!(is_stored, setting.variable.is_none(), "{}", setting.key);
         }
     }
 }

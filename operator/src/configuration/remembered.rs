@@ -1,61 +1,42 @@
-//! The keys `podBlocks` and `multicast`: how namespaces share the nodes.
+//! Settings whose default depends on the age of the cluster, such as `podBlocks` and `multicast`.
 //!
-//! Their defaults depend on the cluster. A new one gets the layout that scales. One that an earlier
-//! version has run keeps that version's layout, so that its floods still work and a rollback finds
-//! only pods that it can serve. The saved configuration tells the two apart.
+//! A new cluster gets the values that scale. One that an earlier version has run keeps that
+//! version's behaviour, so that its floods still work and a rollback finds only pods that it can
+//! serve. The saved configuration tells the two apart.
 //!
 //! Must not: save these keys in an upgraded cluster unless its user has set them. The first release
 //! refuses a saved configuration with unknown keys.
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use weft_schema::internal::settings::{Features, PodBlocks};
+use weft_schema::internal::settings::SETTINGS;
 
 use super::{Data, saved};
 
-/// Returns the content of the ConfigMap. A missing key of the layout has its last value, or the
+/// Returns the content of the ConfigMap. If such a key is missing, it has its last value, or the
 /// default of a new cluster if no configuration was ever in force.
 pub(super) fn data_of(map: &ConfigMap) -> Data {
     let mut data = map.data.clone().unwrap_or_default();
     let saved = saved(map);
-    for (key, new) in [(POD_BLOCKS, "node"), (MULTICAST, "false")] {
+    for (key, new) in SETTINGS
+        .iter()
+        .filter_map(|it| Some((it.key, it.in_new_cluster?)))
+    {
         let before = match &saved {
             Some(saved) => saved.get(key).map(String::as_str),
             None => Some(new),
         };
-        if let Some(before) = before.filter(|_| value(&data, key).is_none()) {
+        if let Some(before) = before.filter(|_| data.get(key).is_none_or(|it| it.trim().is_empty()))
+        {
             data.insert(key.to_owned(), before.to_owned());
         }
     }
     data
 }
 
-/// Parses the keys. The error is a text for the user.
-pub(super) fn read(data: &Data) -> Result<Features, String> {
-    let refuse = |key, text, valid| format!("{key}: \"{text}\" is not valid; write {valid}");
-    let mut features = Features::default();
-    match value(data, POD_BLOCKS) {
-        None => {}
-        Some("node") => features.pod_blocks = PodBlocks::OfNode,
-        Some("namespace") => features.pod_blocks = PodBlocks::OfNamespace,
-        Some(text) => return Err(refuse(POD_BLOCKS, text, "node or namespace")),
-    }
-    if let Some(text) = value(data, MULTICAST) {
-        let parsed = text.parse();
-        features.has_multicast = parsed.map_err(|_| refuse(MULTICAST, text, "true or false"))?;
-    }
-    Ok(features)
-}
-
-fn value<'a>(data: &'a Data, key: &str) -> Option<&'a str> {
-    Some(data.get(key)?.trim()).filter(|text| !text.is_empty())
-}
-
-pub(super) const POD_BLOCKS: &str = "podBlocks";
-pub(super) const MULTICAST: &str = "multicast";
-
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
+    use weft_schema::internal::settings::PodBlocks;
 
     use super::super::{Configuration, IN_FORCE, parse};
     use super::*;
@@ -66,7 +47,7 @@ mod tests {
         let annotations = before.map(|before| json!({IN_FORCE: json!(before).to_string()}));
         let map = json!({"metadata": {"annotations": annotations}, "data": data});
         let data = data_of(&serde_json::from_value(map).unwrap());
-        let features = read(&data).unwrap();
+        let features = parse(&data).unwrap().features;
         let saved = Configuration::default().with_networks(data);
         ((features.pod_blocks, features.has_multicast), saved)
     }
@@ -87,13 +68,5 @@ mod tests {
         let (chosen, saved) = start(json!({"podBlocks": "node"}), Some(&saved));
         assert_eq!(chosen, (PodBlocks::OfNode, true));
         assert_eq!(start(json!({}), Some(&saved)).0, chosen);
-    }
-
-    #[test]
-    fn an_invalid_value_is_refused_with_its_key() {
-        for key in [POD_BLOCKS, MULTICAST] {
-            let error = parse(&[(key.to_owned(), "yes".to_owned())].into()).unwrap_err();
-            assert!(error.starts_with(&format!("{key}: \"yes\"")), "{error}");
-        }
     }
 }
