@@ -25,7 +25,8 @@ use anyhow::Result;
 use clap::Args;
 use weft_inspect::Answer;
 
-use crate::{in_one_line, inspect};
+use crate::inspect;
+use crate::terminal::in_one_line;
 
 /// Options of `weft check`.
 #[derive(Args, Debug)]

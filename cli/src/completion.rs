@@ -11,12 +11,12 @@
 use std::{collections::BTreeSet, ffi::OsString, path::Path, time::Duration};
 
 use anyhow::Result;
-use clap::{Args, CommandFactory, FromArgMatches, ValueEnum};
+use clap::{Args, FromArgMatches, ValueEnum};
 use clap_complete::engine::{self, ArgValueCandidates, CompletionCandidate};
 use weft_schema::keys;
 
 use crate::{
-    arguments::{Arguments, Database},
+    arguments::Database,
     nb,
     nbctl::{
         self,
@@ -77,13 +77,14 @@ pub(crate) fn redirect_kubectl(given: &mut Vec<OsString>) {
     }
 }
 
-/// Prints a line for each candidate. A tab separates it from its description.
-pub(crate) fn complete(request: Request) -> Result<()> {
+/// Prints a line for each candidate. A tab separates it from its description. `weft` returns the
+/// parser of the whole program.
+pub(crate) fn complete(request: Request, weft: fn() -> clap::Command) -> Result<()> {
     let mut words = request.words;
     let current = words.pop().unwrap_or_default();
     words.insert(0, "weft".into());
-    let mut words = nbctl::command_first(words);
-    let mut weft = Arguments::command().mut_subcommands(|command| {
+    let mut words = nbctl::command_first(words, weft);
+    let mut weft = weft().mut_subcommands(|command| {
         let is_internal = command.get_name().starts_with('_');
         command
             .hide(is_internal)

@@ -22,9 +22,10 @@ use weft_inspect::{Answer, Exit, Query, Snapshot, page};
 use weft_ovsdb::Remote;
 
 use crate::arguments::DEFAULT_CONNECT;
-use crate::arguments::inspect::{Common, Family, Inspect, Relay, Target, Trace};
-use crate::terminal::{self, Colour};
-use crate::{in_one_line, kubectl, network, status};
+use crate::arguments::inspect::{Family, Inspect, Relay, Trace};
+use crate::arguments::target::{Common, Target};
+use crate::terminal::{self, Colour, in_one_line};
+use crate::{kubectl, network, status};
 use replicas::{Replicas, TooOld};
 
 /// How `kubectl weft` was called.

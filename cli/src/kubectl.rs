@@ -16,9 +16,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use anyhow::{Context, Result, bail, ensure};
-
-use crate::arguments::{Arguments, Command as Subcommand};
+use anyhow::{Context, Result, bail};
 
 /// Returns whether this program was called as a plugin of kubectl.
 pub(crate) fn is_caller(program: Option<&OsString>) -> bool {
@@ -43,19 +41,6 @@ pub(crate) fn split(given: &[OsString]) -> (Vec<OsString>, Vec<OsString>) {
     (options, rest)
 }
 
-/// Replaces this process by `kubectl exec`, which runs the command in the leader's pod. Returns only after an error.
-pub(crate) fn run(arguments: &Arguments, options: &[OsString], words: &[OsString]) -> Result<()> {
-    let is_inspection = matches!(
-        arguments.command,
-        Subcommand::Nbctl(_) | Subcommand::Complete(_) | Subcommand::LflowList(_)
-    );
-    ensure!(
-        is_inspection,
-        "kubectl weft has the commands check, status, trace, changes, pod, nodes, drops, flows, capture, doctor, bundle, ui, lflow-list and those from ovn-nbctl; use weft for all others"
-    );
-    forward(options, words)
-}
-
 /// Returns kubectl with these options, in weft's namespace.
 pub(crate) fn command(options: &[OsString]) -> Command {
     let mut kubectl = Command::new("kubectl");
@@ -63,7 +48,8 @@ pub(crate) fn command(options: &[OsString]) -> Command {
     kubectl
 }
 
-/// Like [`run`], for any command.
+/// Replaces this process by `kubectl exec`, which runs the command in the leader's pod. Returns only
+/// after an error.
 pub(crate) fn forward(options: &[OsString], words: &[OsString]) -> Result<()> {
     let kubectl = || command(options);
     let mut lease = kubectl();
@@ -87,6 +73,8 @@ pub(crate) fn forward(options: &[OsString], words: &[OsString]) -> Result<()> {
     Err(exec.args(words).exec()).context("kubectl")
 }
 
+/// The error for a command that the plugin does not have.
+pub(crate) const OTHER_COMMAND: &str = "kubectl weft has the commands check, status, trace, changes, pod, nodes, drops, flows, capture, doctor, bundle, ui, lflow-list and those from ovn-nbctl; use weft for all others";
 pub(crate) const NAMESPACE: &str = "weft-system";
 const KUBECTL_OPTIONS: [&str; 4] = ["--context", "--kubeconfig", "--cluster", "--user"];
 

@@ -15,6 +15,7 @@ mod arguments;
 mod certificates;
 mod check;
 mod clean_up;
+mod command;
 mod completion;
 #[cfg(feature = "demo")]
 mod demo;
@@ -40,16 +41,17 @@ mod terminal;
 
 use std::{ffi::OsString, process::ExitCode};
 
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 use clap::{
-    Parser,
+    CommandFactory as _, Parser,
     error::{ContextKind, ErrorKind},
 };
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use weft_untrusted::printable;
 
-pub use arguments::Arguments;
-use arguments::Command;
+pub use command::Arguments;
+use command::Command;
+use terminal::in_one_line;
 
 /// Runs the command that the arguments name, and returns the exit status. The first argument is the program's name. Errors are printed to stderr.
 ///
@@ -73,10 +75,11 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
             false => kubectl_options = Some(options),
         }
     }
-    let arguments = match Arguments::try_parse_from(nbctl::command_first(given.clone())) {
-        Ok(arguments) => arguments,
-        Err(error) => return refuse(&error, &given),
-    };
+    let arguments =
+        match Arguments::try_parse_from(nbctl::command_first(given.clone(), Arguments::command)) {
+            Ok(arguments) => arguments,
+            Err(error) => return refuse(&error, &given),
+        };
     if let Some(options) = kubectl_options {
         let words = given.get(1..).unwrap_or_default();
         if let Command::Inspect(command) = &arguments.command {
@@ -87,7 +90,12 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
             return inspect::main(command, Some(plugin))
                 .unwrap_or_else(|error| exit_code(Err(error)));
         }
-        return exit_code(kubectl::run(&arguments, &options, words));
+        return exit_code(match arguments.command {
+            Command::Nbctl(_) | Command::Complete(_) | Command::LflowList(_) => {
+                kubectl::forward(&options, words)
+            }
+            _ => Err(anyhow!(kubectl::OTHER_COMMAND)),
+        });
     }
     let level = arguments
         .log
@@ -146,7 +154,7 @@ fn on_runtime(command: Command) -> Result<()> {
             Command::Controller(arguments) => run::controller(arguments).await,
             Command::Nbctl(invocation) => nbctl::run(invocation).await,
             Command::Completion(arguments) => completion::script(&arguments),
-            Command::Complete(request) => completion::complete(request),
+            Command::Complete(request) => completion::complete(request, Arguments::command),
             Command::LflowList(arguments) => network::list_logical_flows(arguments).await,
             Command::CleanUp(arguments) => clean_up::run(arguments).await,
             Command::FindApiServer(arguments) => api_server::find(&arguments),
@@ -211,23 +219,6 @@ fn bad_value(error: &clap::Error) -> Option<String> {
     } else {
         Some(format!("{flag}: {value:?}: {why}"))
     }
-}
-
-/// Returns an error and its causes in one line. Skips a cause that the previous message already contains.
-fn in_one_line(error: &anyhow::Error) -> String {
-    let mut messages: Vec<String> = Vec::new();
-    for cause in error.chain() {
-        let text = cause
-            .to_string()
-            .lines()
-            .map(str::trim)
-            .collect::<Vec<_>>()
-            .join(" ");
-        if messages.last().is_none_or(|last| !last.contains(&text)) {
-            messages.push(text);
-        }
-    }
-    messages.join(": ")
 }
 
 /// Maximum length of an error, in characters. It can contain text of a server.
@@ -331,13 +322,13 @@ mod tests {
 
     #[test]
     fn the_command_line_is_well_formed() {
-        <Arguments as clap::CommandFactory>::command().debug_assert();
+        Arguments::command().debug_assert();
     }
 
     /// A wrapped example is neither a valid command nor valid YAML.
     #[test]
     fn examples_in_the_help_fit_a_terminal() {
-        let mut commands = vec![<Arguments as clap::CommandFactory>::command()];
+        let mut commands = vec![Arguments::command()];
         while let Some(command) = commands.pop() {
             let help = command.get_after_help().map(ToString::to_string);
             for line in help.iter().flat_map(|help| help.lines()) {

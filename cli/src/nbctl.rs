@@ -9,6 +9,7 @@
 //! Must not: write to the database.
 
 mod arguments;
+mod call;
 mod commands;
 mod lists;
 pub(crate) mod need;
@@ -31,8 +32,8 @@ use crate::{
     nb::{self, with_hint},
     terminal,
 };
-use arguments::Call;
 pub(crate) use arguments::{Invocation, command_first};
+use call::Call;
 use need::Need;
 use rows::Rows;
 
@@ -60,9 +61,12 @@ pub(crate) async fn list(
         .iter()
         .flat_map(|table| ["--", "list", table])
         .skip(1);
-    let words = command_first(["weft"].into_iter().chain(words).map(Into::into).collect());
-    let parser = Invocation::augment_subcommands(clap::Command::new("weft"));
-    let mut invocation = Invocation::from_arg_matches(&parser.try_get_matches_from(words)?)?;
+    let parser = || Invocation::augment_subcommands(clap::Command::new("weft"));
+    let words = command_first(
+        ["weft"].into_iter().chain(words).map(Into::into).collect(),
+        parser,
+    );
+    let mut invocation = Invocation::from_arg_matches(&parser().try_get_matches_from(words)?)?;
     invocation.shared.database.db = remote.clone();
     answer(&nb::connect_now_to(remote, certificates)?, &invocation).await
 }
@@ -71,8 +75,8 @@ async fn answer(connection: &Connection, invocation: &Invocation) -> Result<Stri
     let remote = &invocation.shared.database.db;
     let schema = with_hint(remote, connection.schema().await.map_err(Into::into))?;
     let mut needs = Vec::new();
-    for call in &invocation.calls {
-        needs.extend(match call.command.reads {
+    for (command, call) in &invocation.calls {
+        needs.extend(match command.reads {
             commands::NAMED_TABLE => records::needs(&schema, call)?,
             reads if call.option("all").is_some() => Need::list(reads, None),
             reads => Need::list(reads, call.operands.first()),
@@ -107,8 +111,8 @@ fn print(rows: &Rows, invocation: &Invocation) -> Result<String> {
     let shared = &invocation.shared;
     let mut all = Vec::new();
     let mut has_table = false;
-    for call in &invocation.calls {
-        match call.command.print {
+    for (command, call) in &invocation.calls {
+        match command.print {
             commands::Print::Lines(print) if shared.oneline => {
                 all.push(print(rows, call)?.join("\n").replace('\\', "\\\\"));
             }

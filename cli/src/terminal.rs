@@ -110,6 +110,23 @@ pub(crate) fn write_stderr(text: &str) {
     let _ = io::stderr().lock().write_all(text.as_bytes());
 }
 
+/// Returns an error and its causes in one line. Skips a cause that the previous message already contains.
+pub(crate) fn in_one_line(error: &anyhow::Error) -> String {
+    let mut messages: Vec<String> = Vec::new();
+    for cause in error.chain() {
+        let text = cause
+            .to_string()
+            .lines()
+            .map(str::trim)
+            .collect::<Vec<_>>()
+            .join(" ");
+        if messages.last().is_none_or(|last| !last.contains(&text)) {
+            messages.push(text);
+        }
+    }
+    messages.join(": ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand, value_parser};
 use weft_inspect::exam::{CAPTURE_SECONDS_MAX, SAMPLE_SECONDS_MAX};
 
-use super::inspect::{Common, Pod};
+use super::target::{Common, Pod};
 
 /// The commands.
 #[derive(Debug, Subcommand)]

@@ -1,12 +1,11 @@
 //! The command line of the commands that ask a running controller.
 
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 use weft_compiler::interpret::Probe;
 
-use super::Database;
+use super::target::{Common, Pod, Target};
 
 /// The commands.
 #[derive(Debug, Subcommand)]
@@ -62,29 +61,6 @@ Open the address that it prints. The page is read-only.")]
     /// Pass queries to the controller on this machine, and print its replies: `kubectl weft` runs this in each replica
     #[command(name = "__query", hide = true)]
     Relay(Relay),
-}
-
-/// Options that find the controller.
-#[derive(Args, Debug)]
-pub(crate) struct Target {
-    /// The --status-socket of weft run or weft controller
-    /// [default: next to the socket of --db; /run/weft/status.sock]
-    #[arg(long, env = "WEFT_SOCKET", value_name = "PATH")]
-    pub(crate) socket: Option<PathBuf>,
-
-    #[command(flatten)]
-    pub(crate) database: Database,
-}
-
-/// Options of every command that prints an answer.
-#[derive(Args, Debug)]
-pub(crate) struct Common {
-    /// Print one line of JSON
-    #[arg(long)]
-    pub(crate) json: bool,
-
-    #[command(flatten)]
-    pub(crate) target: Target,
 }
 
 /// Options of `weft trace`.
@@ -180,21 +156,6 @@ pub(crate) struct Changes {
     /// Number of changes
     #[arg(long, value_name = "NUMBER", default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=5_000))]
     pub(crate) limit: u16,
-
-    #[command(flatten)]
-    pub(crate) common: Common,
-}
-
-/// Options of `weft pod`.
-#[derive(Args, Debug)]
-pub(crate) struct Pod {
-    /// A pod (namespace/name), a logical switch port, or an address
-    #[arg(value_name = "POD")]
-    pub(crate) name: String,
-
-    /// Namespace, if the name has none
-    #[arg(short, long, value_name = "NAMESPACE", default_value = "default")]
-    pub(crate) namespace: String,
 
     #[command(flatten)]
     pub(crate) common: Common,

@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 
 use super::Check;
 use super::cluster::{Cluster, items, text};
-use crate::in_one_line;
 use crate::kubectl::NAMESPACE;
+use crate::terminal::in_one_line;
 
 /// Reads everything that the check needs. Fails without the version or the Nodes. Other requests
 /// that fail become gaps.

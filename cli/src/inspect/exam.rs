@@ -19,8 +19,9 @@ use weft_inspect::{Answer, Exit, Query, Snapshot};
 use super::replicas::Replicas;
 use super::{Plugin, now_ms, print};
 use crate::arguments::exam::Examine;
-use crate::arguments::inspect::Target;
-use crate::{in_one_line, shutdown, terminal};
+use crate::arguments::target::Target;
+use crate::terminal::in_one_line;
+use crate::{shutdown, terminal};
 
 pub(super) async fn run(command: &Examine, plugin: Option<Plugin<'_>>) -> Result<Exit> {
     let common = match command {

@@ -16,9 +16,9 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, Command};
 use weft_inspect::{Query, Snapshot};
 
-use crate::arguments::inspect::Target;
-use crate::in_one_line;
+use crate::arguments::target::Target;
 use crate::kubectl::{self, NAMESPACE};
+use crate::terminal::in_one_line;
 
 pub(super) struct Replicas {
     /// Options of kubectl.

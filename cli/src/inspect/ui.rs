@@ -24,7 +24,8 @@ use tokio::net::{TcpListener, TcpStream};
 use weft_inspect::{Query, Snapshot, page};
 
 use super::{Replicas, now_ms};
-use crate::{in_one_line, shutdown, terminal};
+use crate::terminal::in_one_line;
+use crate::{shutdown, terminal};
 use access::{Access, Admission};
 
 /// The controllers that the pages are about.

@@ -1,22 +1,21 @@
 //! The command line of ovn-nbctl(8): `[OPTIONS] COMMAND [OPERANDS] [-- [OPTIONS] COMMAND [OPERANDS]]...`.
 
-use std::{collections::BTreeMap, ffi::OsString};
+use std::ffi::OsString;
 
-use clap::{
-    Arg, ArgAction, ArgMatches, Args, CommandFactory, FromArgMatches, Subcommand, error::ErrorKind,
-};
+use clap::{Arg, ArgAction, ArgMatches, Args, FromArgMatches, Subcommand, error::ErrorKind};
 
 use super::{
+    call::Call,
     commands::{COMMANDS, Command, IN_HELP, OPTIONS},
     table::Style,
 };
-use crate::arguments::{Arguments, Database};
+use crate::arguments::Database;
 
 /// One or more commands that read the same state of a database.
 #[derive(Debug)]
 pub(crate) struct Invocation {
     pub(super) shared: Shared,
-    pub(super) calls: Vec<Call>,
+    pub(super) calls: Vec<(&'static Command, Call)>,
 }
 
 /// Options that apply to all commands of an invocation.
@@ -40,58 +39,37 @@ pub(super) struct Shared {
     then: Vec<String>,
 }
 
-/// A command with its own options and its operands.
-#[derive(Debug)]
-pub(super) struct Call {
-    pub(super) command: &'static Command,
-    pub(super) operands: Vec<String>,
-    options: BTreeMap<&'static str, String>,
-}
-
-impl Call {
-    /// The first operand; empty if there is none.
-    pub(super) fn subject(&self) -> &str {
-        self.operands.first().map_or("", String::as_str)
-    }
-
-    /// The value of an option that was given; empty for a flag.
-    pub(super) fn option(&self, name: &str) -> Option<&str> {
-        self.options.get(name).map(String::as_str)
-    }
-
-    fn new(matches: &ArgMatches) -> Result<(Call, &ArgMatches), clap::Error> {
-        let found = matches
-            .subcommand()
-            .and_then(|(name, matches)| Some((find(name)?, matches)));
-        let (command, matches) =
-            found.ok_or_else(|| clap::Error::new(ErrorKind::MissingSubcommand))?;
-        let mut call = Call {
-            command,
-            operands: Vec::new(),
-            options: BTreeMap::new(),
-        };
-        for word in command.usage.split(' ').skip(1) {
-            let mut values = matches
-                .get_many::<String>(word)
-                .into_iter()
-                .flatten()
-                .cloned();
-            match word.strip_prefix("--") {
-                Some(name) => call
-                    .options
-                    .extend(values.next().map(|value| (name, value))),
-                None => call.operands.extend(values),
-            }
+/// Returns the command that was matched, its arguments, and its own matches.
+fn read_call(matches: &ArgMatches) -> Result<(&'static Command, Call, &ArgMatches), clap::Error> {
+    let found = matches
+        .subcommand()
+        .and_then(|(name, matches)| Some((find(name)?, matches)));
+    let (command, matches) = found.ok_or_else(|| clap::Error::new(ErrorKind::MissingSubcommand))?;
+    let mut call = Call {
+        name: command.name(),
+        ..Call::default()
+    };
+    for word in command.usage.split(' ').skip(1) {
+        let mut values = matches
+            .get_many::<String>(word)
+            .into_iter()
+            .flatten()
+            .cloned();
+        match word.strip_prefix("--") {
+            Some(name) => call
+                .options
+                .extend(values.next().map(|value| (name, value))),
+            None => call.operands.extend(values),
         }
-        Ok((call, matches))
     }
+    Ok((command, call, matches))
 }
 
 impl FromArgMatches for Invocation {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let (first, matches) = Call::new(matches)?;
+        let (command, first, matches) = read_call(matches)?;
         let shared = Shared::from_arg_matches(matches)?;
-        let mut calls = vec![first];
+        let mut calls = vec![(command, first)];
         for words in shared
             .then
             .split(|word| word == "--")
@@ -103,7 +81,8 @@ impl FromArgMatches for Invocation {
             let parser = clap::Command::new("weft")
                 .no_binary_name(true)
                 .subcommands(COMMANDS.iter().map(parser));
-            calls.push(Call::new(&parser.try_get_matches_from(words)?)?.0);
+            let (command, call, _) = read_call(&parser.try_get_matches_from(words)?)?;
+            calls.push((command, call));
         }
         Ok(Invocation { shared, calls })
     }
@@ -139,12 +118,15 @@ impl Subcommand for Invocation {
 }
 
 /// Rewrites a command line for clap: options before the command move behind it, and commands after `--` become values of
-/// `--then`. The first word is the program's name.
-pub(crate) fn command_first(mut words: Vec<OsString>) -> Vec<OsString> {
+/// `--then`. The first word is the program's name. `weft` returns the parser of the whole program.
+pub(crate) fn command_first(
+    mut words: Vec<OsString>,
+    weft: fn() -> clap::Command,
+) -> Vec<OsString> {
     let is_option = |word: &OsString| word.as_encoded_bytes().starts_with(b"-");
     let is_ours = |word: &OsString| word.to_str().and_then(find).is_some();
     if words.get(1).is_some_and(is_option)
-        && let Some(at) = position_of_command(&words)
+        && let Some(at) = position_of_command(&words, &weft())
     {
         let mut head: Vec<OsString> = words.drain(1..=at).filter(|word| word != "--").collect();
         head.rotate_right(1);
@@ -165,8 +147,7 @@ pub(crate) fn command_first(mut words: Vec<OsString>) -> Vec<OsString> {
     words
 }
 
-fn position_of_command(words: &[OsString]) -> Option<usize> {
-    let weft = Arguments::command();
+fn position_of_command(words: &[OsString], weft: &clap::Command) -> Option<usize> {
     let takes_value = |command: &clap::Command, word: &OsString| {
         let options = weft.get_arguments().chain(command.get_arguments());
         let mut options = options.filter(|option| option.get_action().takes_values());

@@ -27,7 +27,7 @@ pub(super) fn needs(schema: &DatabaseSchema, call: &Call) -> Result<Vec<Need>> {
         columns: None,
         selection: Selection::All,
     };
-    match (call.command.name(), operands) {
+    match (call.name, operands) {
         ("find", _) | ("list", []) => {
             let printed = columns(table, call)?.into_iter().map(|(name, _)| name);
             let conditions = conditions(table, operands)?;

@@ -20,8 +20,9 @@ use weft_schema::nb::Change;
 
 use super::{INTERRUPTED, Source, doctor, now_ms};
 use crate::arguments::exam::Bundle;
-use crate::arguments::inspect::Target;
-use crate::{in_one_line, nbctl, shutdown, status};
+use crate::arguments::target::Target;
+use crate::terminal::in_one_line;
+use crate::{nbctl, shutdown, status};
 
 pub(super) async fn run(source: &Source, arguments: &Bundle) -> Result<Answer> {
     let path = arguments.output.display().to_string();
