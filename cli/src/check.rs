@@ -1,14 +1,15 @@
 //! `weft check`: whether weft can be installed on a cluster, and with which values.
 //!
 //! ```text
-//!  kubeconfig ─▶ read ─▶ Cluster ─┬▶ judge (pure) ─▶ Answer ─▶ stdout
+//!  kubeconfig ─▶ read ─▶ Cluster ─┬▶ answer (pure) ─▶ Answer ─▶ stdout
 //!  --set, manifests/chart/profiles.yaml ─┘
 //! ```
 //!
 //! Must not: change the cluster, or connect to a node.
 
+mod answer;
 mod cluster;
-mod judge;
+
 mod networks;
 mod nodes;
 mod profile;
@@ -70,7 +71,7 @@ pub(crate) fn main(arguments: &Check) -> Result<ExitCode> {
         .enable_all()
         .build()?;
     let answer = match runtime.block_on(read::cluster(arguments)) {
-        Ok(cluster) => judge::judge(&cluster, &arguments.set.iter().cloned().collect()),
+        Ok(cluster) => answer::of_cluster(&cluster, &arguments.set.iter().cloned().collect()),
         Err(error) => Answer::unknown(&in_one_line(&error)),
     };
     inspect::print_as(&answer, arguments.json)?;

@@ -171,7 +171,7 @@ fn inside(arguments: Demo) -> ExitCode {
         stages::Ending::Interrupted => Some("interrupted".to_owned()),
         stages::Ending::Failed(error) => Some(in_one_line(error)),
     };
-    report.judge();
+    report.update_ok();
     if let Some(error) = &report.error {
         write_stderr(&format!("weft demo: {error}\n"));
     }

@@ -1,7 +1,7 @@
 //! The signer `weft.dev/node`, which issues nodes' certificates. A setup Job gets a certificate only for its own node.
 //!
 //! ```text
-//!  CertificateSigningRequest ─▶ judge (pure) ─▶ approved, and signed by the nodes' CA
+//!  CertificateSigningRequest ─▶ decide (pure) ─▶ approved, and signed by the nodes' CA
 //!                                   └─────────▶ denied, with the reason
 //! ```
 //!
@@ -105,7 +105,7 @@ async fn answer(
     let Some(request) = requests.get_opt(name).await? else {
         return Ok(());
     };
-    let Some(verdict) = judge(&request, setup_account) else {
+    let Some(verdict) = decide(&request, setup_account) else {
         return Ok(());
     };
     let signed = verdict.and_then(|granted| {
@@ -146,7 +146,7 @@ async fn answer(
 /// Decides about a request. The error is the reason for denying it. Returns `None` if the request has been answered.
 ///
 /// A request that is approved but has no certificate still needs an answer: a replica stopped between the two steps.
-fn judge(
+fn decide(
     request: &CertificateSigningRequest,
     setup_account: &str,
 ) -> Option<Result<Request, String>> {
@@ -225,7 +225,7 @@ mod tests {
 
     #[test]
     fn a_request_is_granted_only_for_the_node_that_its_token_is_bound_to() {
-        let granted = judge(&request(SETUP, &["n1"], "n1"), SETUP).unwrap();
+        let granted = decide(&request(SETUP, &["n1"], "n1"), SETUP).unwrap();
         assert_eq!(granted.unwrap().node().to_string(), "n1");
         for (user, bound, reason) in [
             (SETUP, &["n2"][..], "bound to node n2"),
@@ -233,18 +233,18 @@ mod tests {
             (SETUP, &["n1", "n2"], "not bound to a node"),
             ("system:node:n1", &["n1"], "not \"system:node:n1\""),
         ] {
-            let denied = judge(&request(user, bound, "n1"), SETUP).unwrap();
+            let denied = decide(&request(user, bound, "n1"), SETUP).unwrap();
             let denied = denied.unwrap_err();
             assert!(denied.contains(reason), "{denied}");
         }
         let mut malformed = request(SETUP, &["n1"], "n1");
         malformed.spec.request = ByteString(b"x".to_vec());
-        assert!(judge(&malformed, SETUP).unwrap().is_err());
+        assert!(decide(&malformed, SETUP).unwrap().is_err());
     }
 
     #[test]
-    fn a_request_is_judged_until_it_is_denied_or_has_a_certificate() {
-        let is_judged = |kind: &str, certificate: Option<ByteString>| {
+    fn a_request_needs_a_decision_until_it_is_denied_or_has_a_certificate() {
+        let is_decided = |kind: &str, certificate: Option<ByteString>| {
             let condition = CertificateSigningRequestCondition {
                 type_: kind.to_owned(),
                 ..CertificateSigningRequestCondition::default()
@@ -254,10 +254,10 @@ mod tests {
                 certificate,
                 conditions: Some(vec![condition]),
             });
-            judge(&request, SETUP).is_some()
+            decide(&request, SETUP).is_some()
         };
-        assert!(!is_judged("Denied", None));
-        assert!(!is_judged("Approved", Some(ByteString(b"x".to_vec()))));
-        assert!(is_judged("Approved", None));
+        assert!(!is_decided("Denied", None));
+        assert!(!is_decided("Approved", Some(ByteString(b"x".to_vec()))));
+        assert!(is_decided("Approved", None));
     }
 }

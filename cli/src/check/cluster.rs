@@ -1,4 +1,4 @@
-//! The objects that `weft check` judges, as JSON, and the few of their fields that it needs.
+//! The objects that `weft check` reads, as JSON, and the few of their fields that it needs.
 //!
 //! Any field may be missing or have another type. It then counts as empty.
 

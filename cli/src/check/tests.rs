@@ -5,12 +5,12 @@ use weft_inspect::document::Layout;
 use weft_inspect::{Answer, Exit};
 
 use super::cluster::Cluster;
-use super::{judge::judge, profile, read::PERMISSIONS, values};
+use super::{answer::of_cluster, profile, read::PERMISSIONS, values};
 
 /// A change of the cluster that [`answer`] starts with.
 type Change = fn(&mut Cluster);
 
-/// Judges a new kubeadm cluster with the nodes n1 and n2, after a change. `set` has the arguments of
+/// Checks a new kubeadm cluster with the nodes n1 and n2, after a change. `set` has the arguments of
 /// `--set`.
 fn answer(change: Change, set: &str) -> Answer {
     let node = |name, address, role| {
@@ -35,7 +35,7 @@ fn answer(change: Change, set: &str) -> Answer {
     };
     change(&mut cluster);
     let given = set.split_whitespace().map(|it| values::parse(it).unwrap());
-    judge(&cluster, &given.collect())
+    of_cluster(&cluster, &given.collect())
 }
 
 fn facts(answer: &Answer) -> Value {

@@ -98,7 +98,7 @@ fn as_text<S: serde::Serializer>(value: &Family, serializer: S) -> Result<S::Ok,
 
 impl Report {
     /// Sets `ok` from the rows, the refusals and the error.
-    pub(super) fn judge(&mut self) {
+    pub(super) fn update_ok(&mut self) {
         self.ok = self.error.is_none()
             && self.refused.is_empty()
             && self.pairs.iter().all(Pair::is_as_expected)
@@ -148,7 +148,7 @@ mod tests {
             services: vec![service(true)],
             ..Report::default()
         };
-        report.judge();
+        report.update_ok();
         assert_eq!(
             serde_json::to_string(&report).expect("JSON"),
             concat!(
@@ -167,7 +167,7 @@ mod tests {
                 services: vec![service(true), service(is_as_expected)],
                 ..Report::default()
             };
-            report.judge();
+            report.update_ok();
             assert_eq!(report.ok, is_as_expected);
         }
     }
@@ -185,7 +185,7 @@ mod tests {
                 ok: true,
                 ..Report::default()
             };
-            report.judge();
+            report.update_ok();
             assert!(!report.ok, "{report:?}");
         }
     }

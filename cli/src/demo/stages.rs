@@ -155,7 +155,7 @@ impl Stages {
         }
         progress.line("");
         progress.text(&matrix::summary(&self.report, progress.colour()));
-        self.report.judge();
+        self.report.update_ok();
         self.is_complete = true;
         on_result(&self.report);
         if self.arguments.keep {

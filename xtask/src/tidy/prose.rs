@@ -109,7 +109,7 @@ pub(super) fn check(root: &Path, files: &BTreeSet<String>) -> Result<Vec<Finding
         let folder = file.split_once('/').map_or(ROOT, |(folder, _)| folder);
         folders.entry(folder).or_default().add(file, &read(&text));
     }
-    Ok(judge(&folders, NOT_REWRITTEN))
+    Ok(check_rates(&folders, NOT_REWRITTEN))
 }
 
 /// The phrases of a top-level folder.
@@ -155,7 +155,7 @@ impl Folder {
     }
 }
 
-fn judge(folders: &BTreeMap<&str, Folder>, not_rewritten: &[&str]) -> Vec<Finding> {
+fn check_rates(folders: &BTreeMap<&str, Folder>, not_rewritten: &[&str]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for name in not_rewritten {
         let problem = match folders.get(name) {

@@ -127,7 +127,7 @@ fn folder(phrases: usize) -> Folder {
 
 #[test]
 fn a_folder_with_too_many_phrases_fails_with_its_lines() {
-    let findings = judge(
+    let findings = check_rates(
         &BTreeMap::from([("good", folder(0)), ("bad", folder(2))]),
         &[],
     );
@@ -148,8 +148,8 @@ fn a_folder_with_too_many_phrases_fails_with_its_lines() {
 #[test]
 fn a_folder_that_is_not_rewritten_yet_is_left_alone_until_it_passes() {
     let folders = BTreeMap::from([("good", folder(0)), ("bad", folder(2))]);
-    assert_eq!(judge(&folders, &["bad"]), []);
-    let findings = judge(&folders, &["bad", "good", "gone"]);
+    assert_eq!(check_rates(&folders, &["bad"]), []);
+    let findings = check_rates(&folders, &["bad", "good", "gone"]);
     let places: Vec<&str> = findings
         .iter()
         .map(|finding| finding.place.as_str())

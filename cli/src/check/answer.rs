@@ -15,8 +15,8 @@ use super::networks::join;
 use super::values::Values;
 use super::{networks, nodes, rivals, taints};
 
-/// Judges a cluster. `given` has the values of `--set`.
-pub(super) fn judge(cluster: &Cluster, given: &BTreeMap<String, String>) -> Answer {
+/// Returns the answer for a cluster. `given` has the values of `--set`.
+pub(super) fn of_cluster(cluster: &Cluster, given: &BTreeMap<String, String>) -> Answer {
     let mut values = Values::new(cluster, given);
     let (profile, mut report) = (values.profile, Report::default());
     check_version(&cluster.version, &mut report);
