@@ -141,7 +141,7 @@ impl Setup<'_> {
         let all = watcher::Config::default;
         let api_nodes = Api::<core::Node>::all(client.clone());
         // northd leaves Windows nodes out, and reports them.
-        let linux = all().labels("kubernetes.io/os!=windows");
+        let linux = all().labels(weft_schema::internal::node::LINUX_SELECTOR);
         let nodes = watcher(api_nodes.clone(), linux).default_backoff();
         let only = all().fields(&format!("metadata.name={TEMPLATE}"));
         let templates = watcher(self.templates.clone(), only).default_backoff();

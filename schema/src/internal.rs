@@ -4,6 +4,7 @@
 
 pub mod kinds;
 pub mod migration;
+pub mod node;
 pub mod settings;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use serde_json::Value;
 use weft_inspect::internal::list;
+use weft_schema::internal::node;
 
 /// An object that does not exist is `Null`.
 #[derive(Clone, Debug, Default)]
@@ -76,13 +77,23 @@ pub(super) fn is_control_plane(node: &Value) -> bool {
 
 /// Returns whether a Node runs Linux, or does not name its system.
 pub(super) fn is_linux(node: &Value) -> bool {
-    matches!(text(node, "/status/nodeInfo/operatingSystem"), "" | "linux")
+    node::is_linux(text(node, "/status/nodeInfo/operatingSystem"))
 }
 
 /// Returns the internal and external addresses of a Node.
 pub(super) fn addresses(node: &Value) -> impl Iterator<Item = IpAddr> {
+    addresses_of_type(node, "InternalIP").chain(addresses_of_type(node, "ExternalIP"))
+}
+
+/// Returns the address that the tunnels of a Node use.
+pub(super) fn tunnel_address(node: &Value) -> Option<IpAddr> {
+    let own = node::own_addresses(|kind| addresses_of_type(node, kind));
+    own.first().copied()
+}
+
+fn addresses_of_type(node: &Value, kind: &str) -> impl Iterator<Item = IpAddr> {
     let all = items(node, "/status/addresses").iter();
-    let all = all.filter(|it| matches!(text(it, "/type"), "InternalIP" | "ExternalIP"));
+    let all = all.filter(move |it| it["type"] == kind);
     all.filter_map(|it| text(it, "/address").parse().ok())
 }
 

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use serde_json::Value;
 use weft_inspect::internal::Report;
 
-use super::cluster::{Cluster, addresses, is_linux, items, text};
+use super::cluster::{Cluster, addresses, is_linux, items, text, tunnel_address};
 use super::values::Values;
 
 pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
@@ -81,11 +81,8 @@ fn check_addresses(cluster: &Cluster, report: &mut Report) {
 /// Checks that the nodes' first addresses, which their tunnels use, differ and have one family.
 fn check_tunnels(cluster: &Cluster, report: &mut Report) {
     let tunnel = |node: &Value| {
-        let listed = items(node, "/status/addresses").iter();
-        let mut internal = listed.filter(|it| it["type"] == "InternalIP");
-        let internal = internal.find_map(|it| text(it, "/address").parse::<IpAddr>().ok());
-        let address = internal.or_else(|| addresses(node).next());
-        address.filter(|it| is_linux(node) && !it.is_loopback() && !it.is_unspecified())
+        tunnel_address(node)
+            .filter(|it| is_linux(node) && !it.is_loopback() && !it.is_unspecified())
     };
     let mut users: BTreeMap<IpAddr, usize> = BTreeMap::new();
     for address in cluster.nodes.iter().filter_map(tunnel) {

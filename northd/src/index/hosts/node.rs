@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
+use weft_schema::internal::node::{is_linux, own_addresses};
 
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::labels::LabelSet;
@@ -44,13 +45,14 @@ impl Node {
         let taints = spec
             .into_iter()
             .flat_map(|spec| spec.taints.iter().flatten());
-        let is_linux = is_linux(node);
+        let info = node.status.as_ref().and_then(|it| it.node_info.as_ref());
+        let is_linux = info.is_none_or(|info| is_linux(&info.operating_system));
         Self {
             has_other_system: !is_linux,
             uid: node.metadata.uid.clone().unwrap_or_default(),
             pod_cidrs: pod_cidrs.unwrap_or_default(),
             addresses: match is_linux {
-                true => own_addresses(node),
+                true => own_addresses(|kind| addresses_of_type(node, kind)),
                 false => Vec::new(),
             },
             zone: zone.map(|zone| zone.as_str().into()),
@@ -149,22 +151,6 @@ impl Node {
         });
         overlaps.collect()
     }
-}
-
-/// Returns whether a Node runs Linux, or does not name its system.
-fn is_linux(node: &core::Node) -> bool {
-    let info = node.status.as_ref().and_then(|it| it.node_info.as_ref());
-    info.is_none_or(|info| matches!(&*info.operating_system, "" | "linux"))
-}
-
-/// Returns the addresses that the kubelet takes for its own: in each family those of type
-/// `InternalIP`, or else those of type `ExternalIP`.
-fn own_addresses(node: &core::Node) -> Vec<IpAddr> {
-    let mut own: Vec<IpAddr> = addresses_of_type(node, "InternalIP").collect();
-    let is_only = |external: &IpAddr| own.iter().all(|it| it.is_ipv4() != external.is_ipv4());
-    let external = Vec::from_iter(addresses_of_type(node, "ExternalIP").filter(is_only));
-    own.extend(external);
-    own
 }
 
 fn addresses_of_type(node: &core::Node, kind: &str) -> impl Iterator<Item = IpAddr> {
