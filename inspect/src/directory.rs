@@ -7,11 +7,11 @@ pub(crate) mod names;
 mod pod;
 mod titles;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use uuid::Uuid;
 use weft_compiler::{Binding, Input};
 use weft_expr::Mac;
@@ -19,7 +19,7 @@ use weft_schema::keys;
 use weft_schema::nb::{self, Change, LoadBalancer, LogicalSwitchPort};
 
 use crate::snapshot::ChangeKind;
-use crate::words::count;
+use crate::words::{count, list};
 
 pub(crate) use names::Named;
 
@@ -112,11 +112,7 @@ impl Directory {
                 let (row, verb) = replace(&mut self.router_ports, *uuid, row.as_ref())?;
                 network("router port", &row.name, verb)
             }
-            Change::PortGroup(uuid, row) => {
-                let (row, verb) = replace(&mut self.groups, *uuid, row.as_ref())?;
-                let name = row.external_ids.get(keys::SELECTOR).unwrap_or(&row.name);
-                (verb == CHANGED).then(|| (ChangeKind::Policy, format!("port group {name} {verb}")))
-            }
+            Change::PortGroup(uuid, row) => self.apply_group(*uuid, row.as_ref()),
             _ => self.apply_other(change),
         }
     }
@@ -148,6 +144,45 @@ impl Directory {
         });
         (!is_only_up && row.kind != "router")
             .then(|| (ChangeKind::Pod, format!("{} {verb}", title_of(&row))))
+    }
+
+    /// Describes a change of a group's members by the pods and the policies. The ports and the ACLs
+    /// of the same transaction must have been applied before.
+    fn apply_group(
+        &mut self,
+        uuid: Uuid,
+        new: Option<&Arc<nb::PortGroup>>,
+    ) -> Option<(ChangeKind, String)> {
+        let old = self.groups.get(&uuid).cloned();
+        replace(&mut self.groups, uuid, new)?;
+        let (old, new) = old.zip(new)?;
+        if !new.external_ids.contains_key(keys::SELECTOR) {
+            return Some((
+                ChangeKind::Policy,
+                format!("port group {} {CHANGED}", new.name),
+            ));
+        }
+        let (before, after) = without_common_ends(&old.ports, &new.ports);
+        // A removed pod has no row any more, and its removal is a change of its own.
+        let pods = |of: &[Uuid], not_of: &[Uuid]| {
+            let not_of = FxHashSet::from_iter(not_of);
+            let ports = of.iter().filter(|port| !not_of.contains(port));
+            list(ports.filter_map(|port| Some(title_of(self.ports.get(port)?))))
+        };
+        let changes = [
+            ("now", pods(after, before)),
+            ("no longer", pods(before, after)),
+        ];
+        let acls = new.acls.iter().filter_map(|acl| self.acls.get(acl));
+        let policies = list(BTreeSet::from_iter(acls.map(|acl| policy_of(acl))));
+        // A group without ACLs has the pods that rules name as senders or receivers.
+        let text = |(when, pods): (&str, String)| match policies.as_str() {
+            _ if pods.is_empty() => None,
+            "" => Some(format!("{pods}: {when} selected as a peer of a policy")),
+            policies => Some(format!("{pods}: {when} selected by {policies}")),
+        };
+        let texts = Vec::from_iter(changes.into_iter().filter_map(text));
+        (!texts.is_empty()).then(|| (ChangeKind::Policy, texts.join("; ")))
     }
 
     /// The port with exactly this name.
@@ -227,6 +262,18 @@ fn replace<T: PartialEq>(
     match rows.insert(uuid, Arc::clone(new)) {
         None => Some((Arc::clone(new), "added")),
         Some(old) => (old != *new).then(|| (Arc::clone(new), CHANGED)),
+    }
+}
+
+/// Returns both lists without the items that they share at their start and at their end. If one pod
+/// joins a large group, only that pod is left.
+fn without_common_ends<'a>(mut one: &'a [Uuid], mut other: &'a [Uuid]) -> (&'a [Uuid], &'a [Uuid]) {
+    loop {
+        (one, other) = match (one, other) {
+            ([a, one @ ..], [b, other @ ..]) if a == b => (one, other),
+            ([one @ .., a], [other @ .., b]) if a == b => (one, other),
+            _ => return (one, other),
+        };
     }
 }
 

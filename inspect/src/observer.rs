@@ -137,8 +137,12 @@ impl Observer {
             _ => None,
         });
         let attached = BTreeMap::from_iter(attached).into_values();
-        let described = inputs
-            .iter()
+        // Port groups come last, because their descriptions name ports and ACLs.
+        let is_group =
+            |input: &&Input| matches!(input, Input::Nb(weft_schema::nb::Change::PortGroup(..)));
+        let others = inputs.iter().filter(|input| !is_group(input));
+        let described = others
+            .chain(inputs.iter().filter(is_group))
             .filter_map(|input| self.directory.apply(input));
         if self.has_started {
             self.journal.begin(described, attached, now_ms);

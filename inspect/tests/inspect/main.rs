@@ -1,6 +1,7 @@
 //! Answers from facts that are hard to provoke on real switches, and the files for monitoring.
 
 mod answers;
+mod changes;
 mod monitoring;
 mod pages;
 
