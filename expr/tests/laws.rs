@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use proptest::sample::select;
+use proptest::sample::{Index, select};
 use weft_expr::symbol::Level;
 use weft_expr::{
     Action, Backend, Constant, Expr, Field, HashField, NatSide, NormalizeError, Operand, Packet,
@@ -374,7 +374,7 @@ proptest! {
     fn a_normal_form_matches_the_same_packets_as_its_expression(expr in expr(), packets in vec(packet(), 20)) {
         let conjuncts = match normalize(&expr, &Fixture) {
             Ok(conjuncts) => conjuncts,
-            Err(NormalizeError::TooComplex { .. }) => return Ok(()),
+            Err(NormalizeError::TooComplex { .. }) => return Err(TestCaseError::reject("too complex")),
             Err(error) => return Err(TestCaseError::fail(format!("{expr}: {error}"))),
         };
         let factored = factor(&expr, &Fixture);
@@ -425,17 +425,29 @@ proptest! {
         prop_assert_eq!(simplified.simplified(), simplified);
     }
 
+    /// Random text alone would fail at its first word.
     #[test]
-    fn random_text_never_panics(text in "[ -~éß\n]{0,60}", words in vec(select(vec![
-        "ip4", "ip4.src", "tcp.dst", "==", "!=", "<", "&&", "||", "!", "(", ")", "{", "}", "[", "]", "..", "1", "0", "80",
-        "10.0.0.0/8", "fe80::/10", "$a", "@b", "\"c\"", "inport", "next", ";", "=", "<->", "--", ",", "drop", "0x", "::", "é",
-    ]), 0..20)) {
-        let _ = parse_actions(&text);
-        let _ = parse_match(&text);
-        let joined = words.join(" ");
-        let _ = parse_actions(&joined);
-        if let Ok(expr) = parse_match(&joined) {
+    fn valid_text_with_a_wrong_word_is_refused_or_reads_as_it_prints(
+        expr in expr(),
+        action in action(),
+        at: Index,
+        word in prop_oneof!["[ -~éß\n]{0,8}", select(WORDS).prop_map(str::to_owned)],
+    ) {
+        let damaged = |text: String| {
+            let mut words = Vec::from_iter(text.split(' '));
+            *at.get_mut(&mut words) = &word;
+            words.join(" ")
+        };
+        let _ = parse_actions(&damaged(action.to_string()));
+        if let Ok(expr) = parse_match(&damaged(expr.to_string())) {
             prop_assert_eq!(parse_match(&expr.to_string()).unwrap(), expr);
         }
     }
 }
+
+#[rustfmt::skip]
+const WORDS: &[&str] = &[
+    "ip4", "ip4.src", "tcp.dst", "==", "!=", "<", "&&", "||", "!", "(", ")", "{", "}", "[", "]", "..",
+    "1", "0", "80", "10.0.0.0/8", "fe80::/10", "$a", "@b", "\"c\"", "inport", "next", ";", "=",
+    "<->", "--", ",", "drop", "0x", "::", "é",
+];

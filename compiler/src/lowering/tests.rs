@@ -239,7 +239,10 @@ proptest! {
     #[test]
     fn lowered_flows_match_the_same_packets_as_the_logical_flow(expr in expr(), packets in vec(packet(), 40)) {
         let flow = logical(expr, "next(0);");
-        let Ok(Lowered { flows, conjunctions }) = lower(&flow, &mut Fixture, &Fixture) else { return Ok(()) };
+        let Lowered { flows, conjunctions } = match lower(&flow, &mut Fixture, &Fixture) {
+            Err(LowerError::Match(weft_expr::NormalizeError::TooComplex { .. })) => return Err(TestCaseError::reject("too complex")),
+            lowered => lowered?,
+        };
         let numbers: std::collections::BTreeSet<u32> = conjunctions.iter().map(|one| one.number).collect();
         prop_assert_eq!(numbers.len(), conjunctions.len());
         for packet in &packets {

@@ -156,7 +156,6 @@ const MIGRATION: &[Case] = cases![
 
 const CONFORMANCE: &[Case] = cases![
     install::every_node_becomes_ready,
-    conformance::the_images_of_the_suites_are_there,
     conformance::kubernetes_own_tests_of_network_policies_pass,
     conformance::kubernetes_own_tests_of_the_network_have_the_expected_results,
     conformance::kubernetes_own_test_of_external_addresses_passes,

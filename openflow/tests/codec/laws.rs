@@ -2,6 +2,7 @@
 
 use openflow_rs::{BundleAdd, DecodeError, Field, Flow, Group, Match, Message};
 use proptest::prelude::*;
+use proptest::sample::Index;
 
 use crate::arbitrary::{flow, group, matches};
 use crate::decode_and_check;
@@ -63,18 +64,33 @@ proptest! {
         prop_assert_eq!(forwards, backwards);
     }
 
+    /// Random bytes alone would fail the first check of a length.
     #[test]
-    fn any_bytes_cause_no_panic(kind: u8, body in proptest::collection::vec(any::<u8>(), 0..200)) {
-        let mut bytes = vec![6, kind % 40, 0, 0, 0, 0, 0, 0];
-        bytes.extend(body);
-        let _ = decode_and_check(&crate::with_length(bytes));
+    fn a_flow_or_group_with_any_bytes_in_it_causes_no_panic(flow in flow(), group in group(), at: Index, noise: [u8; 3]) {
+        for valid in [flow.canonical().add(), group.add()] {
+            let mut bytes = valid.expect("it fits").to_vec();
+            let at = at.index(bytes.len());
+            bytes.iter_mut().skip(at).zip(noise).for_each(|(byte, noise)| *byte = noise);
+            let _ = decode_and_check(&bytes);
+        }
     }
 
+    /// Random text alone would fail at its first word.
     #[test]
-    fn any_text_causes_no_panic(text in "[a-z0-9_=,.:()\\[\\]/> -]{0,80}") {
-        let _ = text.parse::<Flow>();
-        let _ = format!("{text} actions={text}").parse::<Flow>();
-        let _ = text.parse::<Group>();
+    fn a_flow_or_group_with_any_text_in_it_causes_no_panic(
+        flow in flow(),
+        group in group(),
+        at: Index,
+        removed in 0..8usize,
+        noise in "[a-z0-9_=,.:()\\[\\]/> é-]{0,8}",
+    ) {
+        let damaged = |mut text: String| {
+            let at = at.index(text.len());
+            text.replace_range(at..text.len().min(at + removed), &noise);
+            text
+        };
+        let _ = damaged(flow.canonical().to_string()).parse::<Flow>();
+        let _ = damaged(group.to_string()).parse::<Group>();
     }
 }
 

@@ -1,6 +1,7 @@
 //! Reads and prints values, and sends damaged JSON to a server.
 
 use proptest::prelude::*;
+use proptest::sample::select;
 use serde_json::json;
 
 use super::*;
@@ -36,6 +37,45 @@ fn kind() -> impl Strategy<Value = AtomType> {
     ]
 }
 
+/// Any JSON value. Most strings and many arrays are those of the notation, so that a reader gets
+/// past its first check.
+fn any_json() -> impl Strategy<Value = Value> {
+    let words = "set map uuid named-uuid name size type key integer string Zoo == insert é";
+    let word = || select(Vec::from_iter(words.split(' ').map(str::to_owned)));
+    let leaf = prop_oneof![
+        Just(Value::Null),
+        word().prop_map(Value::from),
+        kind()
+            .prop_flat_map(atom)
+            .prop_map(|atom| datum_to_json(&atom.into())),
+    ];
+    leaf.prop_recursive(3, 16, 3, move |inner| {
+        let list = || proptest::collection::vec(inner.clone(), 0..3);
+        prop_oneof![
+            list().prop_map(Value::from),
+            (select(vec!["set", "map"]), list()).prop_map(|(tag, items)| json!([tag, items])),
+            proptest::collection::vec((word(), inner.clone()), 0..3).prop_map(Value::from_iter),
+        ]
+    })
+}
+
+/// A valid document in which one value, at any depth, is replaced by any other.
+fn with_any_json(valid: Value) -> impl Strategy<Value = Value> {
+    fn pointers(value: &Value, at: String) -> Vec<String> {
+        let fields = value.as_object().into_iter().flatten();
+        let fields = fields.map(|(key, value)| (key.clone(), value));
+        let items = value.as_array().into_iter().flatten().enumerate();
+        let parts = fields.chain(items.map(|(index, item)| (index.to_string(), item)));
+        let inner = parts.flat_map(|(key, value)| pointers(value, format!("{at}/{key}")));
+        inner.chain([at.clone()]).collect()
+    }
+    (select(pointers(&valid, String::new())), any_json()).prop_map(move |(pointer, other)| {
+        let mut changed = valid.clone();
+        *changed.pointer_mut(&pointer).expect("it was found there") = other;
+        changed
+    })
+}
+
 proptest! {
     #[test]
     fn a_set_reads_as_it_prints((kind, set) in kind().prop_flat_map(|kind| {
@@ -58,13 +98,30 @@ proptest! {
     }
 
     #[test]
-    fn any_json_at_all_is_read_or_refused(text in r#"[\[\]{}",:a-z0-9.\-]{0,60}"#, kind in kind()) {
-        if let Ok(value) = serde_json::from_str::<Value>(&text) {
-            let kind = ColumnType::set(BaseType::new(kind));
-            drop(datum_from_json(&value, &kind, None));
-            drop(DatabaseSchema::from_json(&value));
-            drop(transaction_from_json(std::slice::from_ref(&value), &schema()));
+    fn any_json_is_refused_or_reads_as_it_prints(value in any_json(), kind in kind()) {
+        let base = || BaseType::new(kind);
+        for kind in [ColumnType::set(base()), ColumnType::map(base(), base())] {
+            if let Ok(datum) = datum_from_json(&value, &kind, None) {
+                prop_assert_eq!(datum_from_json(&datum_to_json(&datum), &kind, None), Ok(datum));
+            }
         }
+    }
+
+    #[test]
+    fn a_schema_with_any_json_in_it_is_refused_or_reads_as_it_prints(json in with_any_json(schema().to_json())) {
+        if let Ok(read) = DatabaseSchema::from_json(&json) {
+            prop_assert_eq!(DatabaseSchema::from_json(&read.to_json()).ok(), Some(read));
+        }
+    }
+
+    #[test]
+    fn an_operation_with_any_json_in_it_is_refused_or_reads_as_it_prints(
+        json in select(operations()).prop_flat_map(|operation| with_any_json(operation.to_json())),
+    ) {
+        let (read, error) = transaction_from_json(&[json], &schema());
+        prop_assert_eq!(read.is_empty(), error.is_some());
+        let printed: Vec<Value> = read.iter().map(Operation::to_json).collect();
+        prop_assert_eq!(transaction_from_json(&printed, &schema()), (read, None));
     }
 }
 

@@ -10,6 +10,7 @@ use std::env;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, Result, ensure};
 use weft_e2e::ginkgo::Expected;
@@ -36,15 +37,21 @@ fn run_suite(name: &str, command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-pub(crate) fn the_images_of_the_suites_are_there(cluster: &Cluster) -> Result<()> {
-    let Some(prepare) = env::var_os("WEFT_PREPARE") else {
-        return Ok(());
-    };
-    run_suite("prepare", Command::new(prepare).arg(cluster.name()))
+/// Runs the program of `WEFT_PREPARE` before the first suite, if the variable is set.
+fn load_images(cluster: &Cluster) -> Result<()> {
+    static IS_DONE: AtomicBool = AtomicBool::new(false);
+    if let Some(prepare) = env::var_os("WEFT_PREPARE")
+        && !IS_DONE.load(Ordering::Relaxed)
+    {
+        run_suite("prepare", Command::new(prepare).arg(cluster.name()))?;
+        IS_DONE.store(true, Ordering::Relaxed);
+    }
+    Ok(())
 }
 
 /// Runs the tests of `e2e.test` that match `focus`, several at a time, and compares their results with the expected ones.
 fn e2e_test(cluster: &Cluster, name: &str, focus: &str, expected: &str) -> Result<()> {
+    load_images(cluster)?;
     let expected = Expected::read(expected)?;
     let path = env::var_os("PATH").unwrap_or_default();
     let mut programs = env::split_paths(&path).map(|folder| folder.join("e2e.test"));
@@ -116,6 +123,7 @@ pub(crate) fn kubernetes_own_tests_of_network_policies_pass(cluster: &Cluster) -
 }
 
 pub(crate) fn the_suite_for_policies_of_the_cluster_passes(cluster: &Cluster) -> Result<()> {
+    load_images(cluster)?;
     let sources = fetch()?;
     let has_sctp = Path::new("/proc/net/sctp").exists();
     if !has_sctp {
