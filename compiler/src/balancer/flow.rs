@@ -45,6 +45,7 @@ use crate::pipeline::register::balancing::{self, HAIRPIN4, HAIRPIN6, SET};
 use crate::pipeline::{DatapathKind, GroupId, Stage, table};
 use crate::unit::draft::{Draft, NewFlow, Target, datapath_name, physical_flow};
 use crate::unit::fragments::{self, Reassembly};
+use crate::unit::host::out_again;
 use crate::unit::location::sent_from;
 
 /// Adds the flows that mark packets with the set of a switch.
@@ -524,18 +525,6 @@ fn turn_back(address: IpAddr) -> Vec<Action> {
     }];
     actions.extend(out_again());
     actions
-}
-
-/// Actions that send a packet out of its ingress port, as if from the router that it was sent to.
-pub(crate) fn out_again() -> [Action; 5] {
-    [
-        // Otherwise the datapath would skip connection tracking when the packet leaves, because it still has the result.
-        Action::CtClear,
-        Action::exchange(Symbol::EthDst, Symbol::EthSrc),
-        Action::turn_back(),
-        Symbol::FlagsLoopback.set(1),
-        Action::Output,
-    ]
 }
 
 fn to(address: IpAddr) -> Expr {

@@ -34,7 +34,6 @@ use weft_schema::service;
 use super::draft::Draft;
 use super::location::{destined_to, sent_from};
 use super::packet_length::check_or_skip;
-use crate::balancer::flow::out_again;
 use crate::logical_flow::{Datapath, Scope};
 use crate::model::RouterPort;
 use crate::pipeline::{Stage, priority};
@@ -122,6 +121,18 @@ pub(crate) fn send_back(
     let on = vec![check_or_skip(None)];
     let outgoing = outport(router_port.name.clone()) & family;
     add(Stage::LrInChkPktLen, priority::MASQUERADED, outgoing, on);
+}
+
+/// Actions that send a packet out of its ingress port, as if from the router that it was sent to.
+pub(crate) fn out_again() -> [Action; 5] {
+    [
+        // Otherwise the datapath would skip connection tracking when the packet leaves, because it still has the result.
+        Action::CtClear,
+        Action::exchange(Symbol::EthDst, Symbol::EthSrc),
+        Action::turn_back(),
+        Symbol::FlagsLoopback.set(1),
+        Action::Output,
+    ]
 }
 
 const fn family(address: IpAddr) -> Predicate {
