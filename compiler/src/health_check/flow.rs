@@ -18,8 +18,9 @@ use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::model::{Place, SwitchPort};
 use crate::pipeline::{Punt, Stage, register, table};
-use crate::unit::draft::{Draft, NewFlow, datapath_key, physical_flow, port_key};
-use crate::unit::port::{VLAN_MASK, VLAN_PRESENT};
+use crate::unit::draft::{
+    Draft, NewFlow, VLAN_MASK, VLAN_PRESENT, datapath_key, physical_flow, port_key,
+};
 
 /// Adds the flows of health checks, for endpoints that are on a node. Returns the names of ports that do not exist.
 pub(crate) fn add_flows(

@@ -611,3 +611,9 @@ impl Names for ReaderNames<'_, '_> {
 /// Number of preceding flows that are searched for an equal scope to share. The search is limited
 /// because some units have thousands of flows.
 const RECENT_SCOPES: usize = 4;
+
+/// The bit of `vlan_tci` that is set if the frame has a tag. A write to `vlan_vid` must include it.
+pub(crate) const VLAN_PRESENT: u16 = 0x1000;
+
+/// Mask of that bit and the VLAN number, without the priority.
+pub(crate) const VLAN_MASK: u16 = 0x1fff;

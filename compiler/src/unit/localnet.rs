@@ -27,7 +27,8 @@ use uuid::Uuid;
 use weft_expr::{Action, Expr, Pipeline, Symbol, inport};
 
 use super::draft::{
-    Draft, datapath_key, physical_flow, port_flow, port_key, tunnel_address, tunnel_to,
+    Draft, VLAN_MASK, VLAN_PRESENT, datapath_key, physical_flow, port_flow, port_key,
+    tunnel_address, tunnel_to,
 };
 use super::{neighbour, port_security};
 use crate::cell::{self, Reader};
@@ -256,8 +257,3 @@ fn from_inside(mut flow: Flow) -> Flow {
     flow.matches = flow.matches.masked(flags, 0u32, outside);
     flow
 }
-
-/// The bit of `vlan_tci` that is set if the frame has a tag. A write to `vlan_vid` must include it.
-const VLAN_PRESENT: u16 = 0x1000;
-/// Mask of that bit and the VLAN number, without the priority.
-const VLAN_MASK: u16 = 0x1fff;

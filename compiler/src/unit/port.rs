@@ -31,7 +31,8 @@ use uuid::Uuid;
 use weft_expr::{Action, Mac, Pipeline, Symbol, outport};
 
 use super::draft::{
-    Draft, NewFlow, Target, datapath_key, datapath_name, from_port, port_flow, port_key,
+    Draft, NewFlow, Target, VLAN_MASK, VLAN_PRESENT, datapath_key, datapath_name, from_port,
+    port_flow, port_key,
 };
 use super::{announce, derived, gateway, host, localnet, packet_length, port_security, responder};
 use crate::cell::{self, ConnectedNetwork, Reader};
@@ -432,9 +433,5 @@ enum Hops {
     OfAll,
 }
 
-/// The bit of `vlan_tci` that is set if the frame has a tag. A write to `vlan_vid` must include it.
-pub(crate) const VLAN_PRESENT: u16 = 0x1000;
-/// Mask of that bit and the VLAN number, without the priority.
-pub(crate) const VLAN_MASK: u16 = 0x1fff;
 /// `OFPP_NONE` in 16 bits.
 const NO_PORT: u16 = 0xffff;
