@@ -164,3 +164,6 @@ fn collection_path(object: &Value) -> Option<String> {
 
 /// The sandbox has a network of its own, so this port is free.
 const PORT: u16 = 6443;
+
+/// The addresses of Services.
+pub(crate) const SERVICE_NETWORK: &str = "10.96.0.0/16";

@@ -17,7 +17,6 @@ use tokio::time::{interval, sleep};
 use weft_simulator::{Behaviour, Node};
 
 use crate::cluster::{Cluster, POLL_PERIOD};
-use crate::steps::LONG_REST;
 use crate::table::{Column, Figure, quantile};
 use crate::workload::{APPLICATIONS, Pod};
 
@@ -138,3 +137,6 @@ const FAULTS: [Behaviour; 4] = [
     Behaviour::Dead,
     Behaviour::Lying,
 ];
+
+/// Rest that ends a start or another large change.
+pub(crate) const LONG_REST: Duration = Duration::from_secs(2);

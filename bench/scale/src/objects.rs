@@ -6,6 +6,7 @@ use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 use weft_stream::pki::Issued;
 
+use crate::api::SERVICE_NETWORK;
 use crate::workload::{self, Pod, Workload, namespace_name, node_address, node_name};
 
 /// Returns the objects that weft's manifests and its first start leave, without node set-up.
@@ -234,7 +235,6 @@ fn label(application: usize) -> String {
     format!("app-{application}")
 }
 
-pub(crate) const SERVICE_NETWORK: &str = "10.96.0.0/16";
 /// Path of the leader's Lease.
 pub(crate) const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/weft-system/leases/weft";
 const SYSTEM: &str = "weft-system";

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use tokio::time::sleep;
 
 use crate::arguments::{Arguments, Step};
-use crate::churn::{self, Churn};
+use crate::churn::{self, Churn, LONG_REST};
 use crate::cluster::{Cluster, POLL_PERIOD, Sample};
 use crate::objects;
 use crate::table::{Column, Figure, quantile};
@@ -226,8 +226,6 @@ async fn lease_term(cluster: &Cluster<'_>) -> Result<String> {
     Ok(term.context("the Lease has no term")?.to_owned())
 }
 
-/// Rest that ends a start or another large change.
-pub(crate) const LONG_REST: Duration = Duration::from_secs(2);
 /// Rest that ends a single change.
 const SHORT_REST: Duration = Duration::from_millis(500);
 /// Interval at which weft probes each host and reads each switch's counters.

@@ -17,9 +17,9 @@ use serde_json::Value;
 use tokio::time::sleep;
 use weft_stream::TlsFiles;
 
+use super::SERVICE_NETWORK;
 use super::store::MERGE_PATCH;
 use crate::child::Child;
-use crate::objects::SERVICE_NETWORK;
 
 pub(super) struct RealServer {
     processes: RefCell<[Child; 2]>,
