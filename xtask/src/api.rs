@@ -23,7 +23,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::{tasks, tidy};
+use crate::{cargo, process, tidy};
 use promise::Promise;
 
 /// rustdoc's JSON of each library, by the name of its crate.
@@ -77,7 +77,7 @@ fn report(findings: &[String]) -> Result<()> {
 
 /// Builds the API documentation, and returns the JSON of the libraries that have users.
 fn document(root: &Path) -> Result<Libraries> {
-    tasks::api_documentation(root)?;
+    documentation(root)?;
     let metadata = tidy::cargo_metadata(root, &["--no-deps"])?;
     let target = metadata["target_directory"].as_str();
     let folder = PathBuf::from(target.context("cargo metadata names no target folder")?);
@@ -108,3 +108,16 @@ const FOLDER: &str = "compat/api";
 const HEADER: &str = "// Written by `make api`. See docs/design/tooling.md#the-public-api.";
 /// Packages with `publish = false` that users could already depend on through git.
 const UNPUBLISHED: [&str; 3] = ["weft-e2e", "weft-fabric", "weft-fuzz"];
+
+/// Builds the API documentation, and beside it the JSON of each library.
+pub(crate) fn documentation(root: &Path) -> Result<()> {
+    process::run(
+        cargo::command()
+            .args(["doc", "--workspace", "--no-deps", "--locked"])
+            .env("RUSTDOC", root.join("xtask/rustdoc.sh"))
+            // cargo does not notice another RUSTDOC. Without the cfg, it would take the output of a
+            // plain `cargo doc` as fresh, and the JSON would be stale.
+            .env("RUSTDOCFLAGS", "--deny warnings --cfg with_json")
+            .current_dir(root),
+    )
+}

@@ -5,7 +5,11 @@
 //!
 //! Must not: be bypassed; every task starts cargo through this file.
 
-use std::{env, path::Path, process::Command};
+use std::{
+    env,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 /// A cargo command without arguments.
 pub(crate) fn command() -> Command {
@@ -27,4 +31,10 @@ fn cleaned(mut cargo: Command) -> Command {
         }
     }
     cargo
+}
+
+/// Folder for cargo's output.
+pub(crate) fn target(root: &Path) -> PathBuf {
+    let target = env::var_os("CARGO_TARGET_DIR").map(PathBuf::from);
+    target.unwrap_or_else(|| root.join("target"))
 }

@@ -18,7 +18,7 @@ use nix::sys::{
     signalfd::{SfdFlags, SignalFd},
 };
 
-use crate::{images, tasks::run};
+use crate::{cargo, process::run};
 
 /// Runs a command as root, with the Open vSwitch and OVN of a suite.
 pub(crate) fn with_ovn(repository: &Path, suite: Option<&str>, command: &[OsString]) -> Result<()> {
@@ -72,7 +72,7 @@ impl<'a> System<'a> {
 
     /// The root of the installation. If a killed process has left one behind, it is replaced.
     pub(crate) fn folder(&self) -> PathBuf {
-        images::target(self.repository).join("newest")
+        cargo::target(self.repository).join("newest")
     }
 
     /// A command that runs its arguments as root, with the programs of the installation.
@@ -82,7 +82,7 @@ impl<'a> System<'a> {
         command
             .arg(self.folder())
             .arg(self.repository)
-            .arg(images::target(self.repository));
+            .arg(cargo::target(self.repository));
         command
     }
 

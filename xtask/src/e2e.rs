@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::cargo;
 use crate::images::{self, Profile};
-use crate::tasks::run as run_command;
+use crate::process::run as run_command;
 
 /// A group of cases.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub(crate) fn run(root: &Path, suite: &Suite, cases: &[String]) -> Result<()> {
     if let Suite::Upgrade(version) = suite {
         previous(root, version)?;
     }
-    images::build(root, &images::target(root), Profile::Dev)?;
+    images::build(root, &cargo::target(root), Profile::Dev)?;
     // With --workspace, cargo uses the libraries that `make test` has built. A single package may select other
     // features.
     let mut test = cargo::command();
@@ -61,7 +61,7 @@ fn previous(root: &Path, version: &str) -> Result<()> {
     // A separate target folder: cargo confuses crates of the same name and version in different trees.
     images::build(
         &tree,
-        &images::target(root).join("previous-build"),
+        &cargo::target(root).join("previous-build"),
         Profile::Dev,
     )?;
     for image in ["weft", "weft-openvswitch", "weft-setup"] {

@@ -15,7 +15,7 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 
-use crate::{cargo, tasks};
+use crate::{cargo, process};
 
 /// Runs every fuzzer for `FUZZ_SECONDS`. `FUZZ_TARGETS` selects fuzzers by words in their names.
 pub(crate) fn run(root: &Path) -> Result<()> {
@@ -33,7 +33,7 @@ pub(crate) fn run(root: &Path) -> Result<()> {
         bail!("FUZZ_TARGETS is {wanted:?}, which matches no file name in fuzz/fuzz_targets");
     }
     let folder = build(root, &targets)?;
-    tasks::run(
+    process::run(
         cargo::command()
             .args([
                 "run",
@@ -98,7 +98,7 @@ fn build(root: &Path, targets: &[String]) -> Result<PathBuf> {
     let host = host()?;
     let target = root.join("fuzz/target");
     // With an explicit target, cargo does not instrument build scripts and macros.
-    tasks::run(
+    process::run(
         cargo::command()
             .args(["build", "--release", "--locked", "--package=weft-fuzz"])
             .args(["--features=libfuzzer", "--target", &host, "--target-dir"])

@@ -20,8 +20,9 @@ use std::{
 use anyhow::{Context, Result, ensure};
 
 use crate::{
-    cargo, plugin, programs,
-    tasks::{run, succeeds},
+    cargo, plugin,
+    process::{run, succeeds},
+    programs,
 };
 
 /// Build profile of the programs.
@@ -33,12 +34,6 @@ pub(crate) enum Profile {
     Quick,
     /// Quick to build, from the libraries that tests have built.
     Dev,
-}
-
-/// Folder for cargo's output.
-pub(crate) fn target(root: &Path) -> PathBuf {
-    let target = std::env::var_os("CARGO_TARGET_DIR").map(PathBuf::from);
-    target.unwrap_or_else(|| root.join("target"))
 }
 
 /// Builds all images, with the tag `local`, and their programs below `target`.

@@ -17,12 +17,13 @@ use serde_json::Value;
 use weft_lab::{Nodes as _, kind};
 
 use crate::{
+    cargo,
     images::{self, Profile},
     manifests::{
         INSTALLATION,
         render::{self, Values},
     },
-    tasks::{output, run, succeeds},
+    process::{output, run, succeeds},
 };
 
 /// Options of `cargo xtask install`.
@@ -58,7 +59,7 @@ pub(crate) fn on_cluster(root: &Path, settings: &Settings) -> Result<()> {
     if let Some(other) = architectures.split_whitespace().find(|it| *it != own) {
         bail!("{context} has {other} nodes, but this machine builds images for {own}");
     }
-    let (mut progress, target) = (Progress::new(4), images::target(root));
+    let (mut progress, target) = (Progress::new(4), cargo::target(root));
     progress.next("building optimised images");
     images::build(root, &target, Profile::Release)?;
     progress.next(&format!("checking the cluster {context}"));
@@ -85,7 +86,7 @@ pub(crate) fn on_kind(root: &Path, words: &[String]) -> Result<()> {
             "{program} is missing: install docker, kind and kubectl, see https://kind.sigs.k8s.io"
         );
     }
-    let (mut progress, target) = (Progress::new(4), images::target(root));
+    let (mut progress, target) = (Progress::new(4), cargo::target(root));
     let folder = target.join("kind");
     fs::create_dir_all(&folder)?;
     let cluster = kind::Kind::named("weft", &folder);

@@ -7,12 +7,12 @@ use anyhow::Result;
 use nix::unistd::{getgid, getuid};
 
 use crate::images::{self, Profile};
-use crate::tasks::run as run_command;
+use crate::process::run as run_command;
 use crate::{cargo, vm};
 
 /// Runs all cases, or only those with one of these words in their names.
 pub(crate) fn run(root: &Path, cases: &[String]) -> Result<()> {
-    images::build(root, &images::target(root), Profile::Dev)?;
+    images::build(root, &cargo::target(root), Profile::Dev)?;
     let accelerator = vm::working_accelerator(root)?;
     println!("-- the nodes run on {accelerator}");
     let mut test = cargo::with_root_runner(root);

@@ -28,6 +28,7 @@ mod newest;
 mod newest;
 mod old_programs;
 mod plugin;
+mod process;
 mod programs;
 mod release;
 mod tasks;
@@ -180,12 +181,12 @@ fn main() -> ExitCode {
                 true => images::Profile::Dev,
                 false => images::Profile::Release,
             };
-            images::build(&root, &images::target(&root), profile)
+            images::build(&root, &cargo::target(&root), profile)
         }
         Task::Install(settings) => install::on_cluster(&root, &settings),
         Task::Kind { values } => install::on_kind(&root, &values),
         Task::Render { into, values } => {
-            let folder = into.unwrap_or_else(|| images::target(&root).join("manifests"));
+            let folder = into.unwrap_or_else(|| cargo::target(&root).join("manifests"));
             let values = manifests::render::parse(&values);
             values.and_then(|values| manifests::render::write(&root, &values, &folder))
         }

@@ -17,7 +17,7 @@ use std::{collections::BTreeMap, fs, path::Path, process::Command};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::tasks::output;
+use crate::process::output;
 
 /// Writes all generated manifests and the chart.
 pub(crate) fn write(root: &Path) -> Result<()> {

@@ -10,7 +10,7 @@ use weft_ovsdb::DatabaseSchema;
 
 use crate::{
     debian::System,
-    tasks::{output, run},
+    process::{output, run},
     vm,
 };
 

@@ -9,7 +9,7 @@ use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context, Result};
 
-use crate::{cargo, images, tasks::run};
+use crate::{cargo, process::run};
 
 /// The commit whose programs keep compiling.
 const COMMIT: &str = "c228228";
@@ -32,7 +32,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         // --all-targets omits `kind`, because its manifest excludes it from `cargo test`.
         .args(["check", "--workspace", "--all-targets", "--test=kind"])
         .args(["--keep-going", "--message-format=short", "--target-dir"])
-        .arg(images::target(root))
+        .arg(cargo::target(root))
         .current_dir(&tree))
     .with_context(|| {
         format!("programs of {COMMIT} no longer compile: restore the API that they use")

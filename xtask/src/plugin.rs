@@ -10,12 +10,12 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 
-use crate::{images, programs};
+use crate::{cargo, programs};
 
 /// Builds `target/plugin/weft-cni`. Fails if the program is too large or needs a library.
 pub(crate) fn build(root: &Path) -> Result<PathBuf> {
     let options = ["--no-default-features", "--bin=weft-cni"];
-    let built = programs::build(root, &images::target(root), "release", &options)?;
+    let built = programs::build(root, &cargo::target(root), "release", &options)?;
     let place = root.join("target/plugin/weft-cni");
     fs::create_dir_all(root.join("target/plugin"))?;
     programs::strip(&built.join("weft-cni"), &place)?;

@@ -14,7 +14,7 @@ use anyhow::{Context, Result};
 
 use crate::{
     cargo,
-    tasks::{output, run},
+    process::{output, run},
 };
 
 /// Builds programs with a profile of Cargo.toml, and returns the folder that has them. `options` of

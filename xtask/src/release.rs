@@ -18,8 +18,9 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::{
-    images, manifests, plugin, programs,
-    tasks::{output, run},
+    cargo, manifests, plugin,
+    process::{output, run},
+    programs,
 };
 
 /// Options of the task.
@@ -44,7 +45,7 @@ pub(crate) fn build(root: &Path, settings: &Settings) -> Result<()> {
     if let Some(tag) = &settings.tag {
         check_tag(root, tag)?;
     }
-    let default = images::target(root).join("release-files");
+    let default = cargo::target(root).join("release-files");
     if settings.into.is_none() && default.exists() {
         fs::remove_dir_all(&default)?;
     }
@@ -98,7 +99,7 @@ fn package(root: &Path, programs: Option<&Path>, folder: &Path) -> Result<()> {
 
 /// Builds a static `weft`. Unlike the one in the image, it has the demo.
 fn build_weft(root: &Path) -> Result<PathBuf> {
-    let built = programs::build(root, &images::target(root), "release", &["--bin=weft"])?;
+    let built = programs::build(root, &cargo::target(root), "release", &["--bin=weft"])?;
     Ok(built.join("weft"))
 }
 

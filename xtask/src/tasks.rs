@@ -2,15 +2,13 @@
 
 use std::{
     path::{Path, PathBuf},
-    process::{Command, Stdio},
-    time::Instant,
+    process::Command,
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 
-use crate::{
-    api, cargo, e2e, fuzz, generated, images, machines, newest, old_programs, release, tidy, vm,
-};
+use crate::process::{run, succeeds};
+use crate::{api, cargo, e2e, fuzz, generated, machines, newest, old_programs, release, tidy, vm};
 
 /// Checks formatting, tidy rules, clippy, documentation, the public API and dependencies; the
 /// cheapest first.
@@ -62,7 +60,7 @@ fn cargo_deny(root: &Path) -> Result<PathBuf> {
 /// Writes the generated documents, then builds the API documentation.
 pub(crate) fn docs(root: &Path) -> Result<()> {
     write_generated(root)?;
-    api_documentation(root)
+    api::documentation(root)
 }
 
 /// Writes the files that are generated from tables in weft's crates.
@@ -76,17 +74,6 @@ pub(crate) fn write_generated(root: &Path) -> Result<()> {
         println!("wrote {}", path.display());
     }
     Ok(())
-}
-
-/// Builds the API documentation, and beside it the JSON of each library.
-pub(crate) fn api_documentation(root: &Path) -> Result<()> {
-    run(cargo::command()
-        .args(["doc", "--workspace", "--no-deps", "--locked"])
-        .env("RUSTDOC", root.join("xtask/rustdoc.sh"))
-        // cargo does not notice another RUSTDOC. Without the cfg, it would take the output of a
-        // plain `cargo doc` as fresh, and the JSON would be stale.
-        .env("RUSTDOCFLAGS", "--deny warnings --cfg with_json")
-        .current_dir(root))
 }
 
 /// Runs the slow checks: each crate alone, because features of one crate can hide a missing feature of another;
@@ -136,7 +123,7 @@ pub(crate) fn nightly(root: &Path) -> Result<()> {
 
 /// Installs the last commit with cargo, and runs the demo outside the checkout.
 fn demo_after_cargo_install(root: &Path) -> Result<()> {
-    let folder = images::target(root).join("installed");
+    let folder = cargo::target(root).join("installed");
     let mut install = cargo::command();
     install.args([
         "install",
@@ -156,40 +143,4 @@ fn demo_after_cargo_install(root: &Path) -> Result<()> {
 
 pub(crate) fn cargo(root: &Path, arguments: &[&str]) -> Result<()> {
     run(cargo::command().args(arguments).current_dir(root))
-}
-
-pub(crate) fn run(command: &mut Command) -> Result<()> {
-    let shown = std::iter::once(command.get_program())
-        .chain(command.get_args())
-        .map(|word| word.to_string_lossy())
-        .collect::<Vec<_>>()
-        .join(" ");
-    println!("-- {shown}");
-    let begin = Instant::now();
-    let status = command
-        .status()
-        .with_context(|| format!("could not start `{shown}`"))?;
-    if !status.success() {
-        bail!("`{shown}` ended with {status}");
-    }
-    println!("-- {:.1} s", begin.elapsed().as_secs_f64());
-    Ok(())
-}
-
-/// Runs a command and returns its standard output.
-pub(crate) fn output(command: &mut Command) -> Result<String> {
-    let output = command.stderr(Stdio::inherit()).output();
-    let output = output.with_context(|| format!("could not start {command:?}"))?;
-    if !output.status.success() {
-        bail!("{command:?} ended with {}", output.status);
-    }
-    Ok(String::from_utf8(output.stdout)?)
-}
-
-pub(crate) fn succeeds(command: &mut Command) -> bool {
-    command
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .status()
-        .is_ok_and(|status| status.success())
 }

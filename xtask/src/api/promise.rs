@@ -12,7 +12,7 @@ use super::{
     FOLDER,
     list::{EXHAUSTIVE, subject},
 };
-use crate::tasks;
+use crate::process;
 
 pub(super) struct Promise {
     /// The lines of the lists in the work tree.
@@ -82,7 +82,7 @@ impl Promise {
 
 /// A shallow clone has only the lines of the commits that it has fetched.
 fn history(root: &Path) -> Result<Vec<BTreeSet<String>>> {
-    let log = tasks::output(
+    let log = process::output(
         Command::new("git")
             .args(["log", "--reverse", "--full-history", "--root", "--patch"])
             .args(["--no-color", "--no-textconv", "--format=%x00", "--", FOLDER])

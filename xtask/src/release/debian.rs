@@ -9,7 +9,7 @@ use std::{fs, os::unix::fs::symlink, path::Path, process::Command};
 use anyhow::Result;
 
 use super::{REPOSITORY, VERSION};
-use crate::tasks::{output, run};
+use crate::process::{output, run};
 
 /// Writes the package into `folder`. `stage` is a temporary folder with the program `weft`.
 pub(super) fn package(root: &Path, stage: &Path, architecture: &str, folder: &Path) -> Result<()> {
