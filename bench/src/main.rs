@@ -27,6 +27,8 @@ mod network;
 mod ovn;
 mod picture;
 mod policies;
+#[cfg(test)]
+mod policy_page;
 mod process;
 mod report;
 mod services;
