@@ -3,6 +3,7 @@
 //! Each rule is a function from the repository to findings. All rules run, and any finding fails the check. The checked
 //! files are those that git tracks or would add; ignored files are skipped.
 
+mod circles;
 mod documents;
 mod layers;
 mod prose;
@@ -49,6 +50,7 @@ pub(crate) fn run(root: &Path) -> Result<()> {
     findings.extend(documents::check(root, &files)?);
     findings.extend(purity::check(root, &files)?);
     findings.extend(layers::check(root, &files)?);
+    findings.extend(circles::check(root, &files)?);
     findings.extend(prose::check(root, &files)?);
     for (verb, files) in [
         ("docs", generated::files(root)?),
