@@ -6,13 +6,13 @@
 //!
 //! Wire format: version, opcode, severity, verdict and direction (1 byte each), then the name.
 
-use std::fmt::Write as _;
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 
-use weft_expr::{Packet, Pipeline, Severity, Symbol, Verdict};
+use etherparse::EtherType;
+use weft_expr::{Pipeline, Severity, Verdict};
 
-use crate::interpret::frame::Frame;
-use crate::punt::VERSION;
+use crate::packet::Ethernet;
+use crate::packet::kind::Kind;
 
 /// A report about a packet, without the packet.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -31,7 +31,7 @@ impl AclLog {
     /// Returns whether a packet with this userdata is a report.
     #[must_use]
     pub fn is_report(userdata: &[u8]) -> bool {
-        userdata.starts_with(&[VERSION, OPCODE])
+        Kind::of(userdata) == Some(Kind::AclLog)
     }
 
     /// Encodes the report as userdata.
@@ -39,7 +39,7 @@ impl AclLog {
     pub fn encode(&self) -> Vec<u8> {
         let is_ingress = u8::from(self.pipeline == Pipeline::Ingress);
         let (severity, verdict) = (self.severity as u8, self.verdict as u8);
-        let mut bytes = vec![VERSION, OPCODE, severity, verdict, is_ingress];
+        let mut bytes = Kind::AclLog.userdata(&[severity, verdict, is_ingress]);
         bytes.extend_from_slice(self.name.as_bytes());
         bytes
     }
@@ -47,7 +47,7 @@ impl AclLog {
     /// Decodes userdata. `None` if it is not a report.
     #[must_use]
     pub fn decode(userdata: &[u8]) -> Option<AclLog> {
-        let [VERSION, OPCODE, severity, verdict, is_ingress, name @ ..] = userdata else {
+        let [severity, verdict, is_ingress, name @ ..] = Kind::AclLog.body(userdata)? else {
             return None;
         };
         let pipeline = match is_ingress {
@@ -84,57 +84,42 @@ impl AclLog {
 /// Returns protocol, addresses and ports of an Ethernet frame: `tcp 10.0.0.1:4242 > 10.0.0.2:80`.
 #[must_use]
 pub fn describe(frame: &[u8]) -> String {
-    match Frame::parse(frame) {
-        Ok(frame) => summary(&frame.fields),
-        Err(error) => error.to_string(),
+    let Some(frame) = Ethernet::parse(frame) else {
+        return "the Ethernet header is truncated".to_owned();
+    };
+    if let Some(arp) = frame.arp() {
+        return format!(
+            "arp {} > {}",
+            arp.sender_ipv4_addr(),
+            arp.target_ipv4_addr()
+        );
+    }
+    let Some(ip) = frame.ip() else {
+        return match frame.ether_type {
+            EtherType::IPV4 | EtherType::IPV6 => "the IP header is malformed".to_owned(),
+            EtherType(other) => format!("Ethernet type {other:#06x}"),
+        };
+    };
+    let [source, destination] = [ip.source, ip.destination].map(|address| match address {
+        IpAddr::V4(address) => address.to_string(),
+        IpAddr::V6(address) => format!("[{address}]"),
+    });
+    let protocol = ip.protocol_name();
+    match ip.ports() {
+        Some((from, to)) => format!("{protocol} {source}:{from} > {destination}:{to}"),
+        None => format!("{protocol} {source} > {destination}"),
     }
 }
-
-fn summary(packet: &Packet) -> String {
-    let number = |symbol| packet.get(symbol);
-    let ip4 = |symbol| Ipv4Addr::from_bits(u32::try_from(number(symbol)).unwrap_or(0)).to_string();
-    let ip6 = |symbol| Ipv6Addr::from_bits(number(symbol)).to_string();
-    let kind = number(Symbol::EthType);
-    let (source, destination) = match kind {
-        0x0800 => (ip4(Symbol::Ip4Src), ip4(Symbol::Ip4Dst)),
-        0x86dd => (
-            format!("[{}]", ip6(Symbol::Ip6Src)),
-            format!("[{}]", ip6(Symbol::Ip6Dst)),
-        ),
-        0x0806 => return format!("arp {} > {}", ip4(Symbol::ArpSpa), ip4(Symbol::ArpTpa)),
-        _ => return format!("Ethernet type {kind:#06x}"),
-    };
-    let (protocol, ports) = match number(Symbol::IpProto) {
-        6 => ("tcp", Some((Symbol::TcpSrc, Symbol::TcpDst))),
-        17 => ("udp", Some((Symbol::UdpSrc, Symbol::UdpDst))),
-        132 => ("sctp", Some((Symbol::SctpSrc, Symbol::SctpDst))),
-        1 | 58 => ("icmp", None),
-        _ => ("ip", None),
-    };
-    let mut text = format!("{protocol} {source}");
-    let port = |text: &mut String, symbol| {
-        // Writing to a string always succeeds.
-        let _written = write!(text, ":{}", packet.get(symbol));
-    };
-    if let Some((source, _)) = ports {
-        port(&mut text, source);
-    }
-    text += &format!(" > {destination}");
-    if let Some((_, destination)) = ports {
-        port(&mut text, destination);
-    }
-    text
-}
-
-/// Second byte of the userdata.
-const OPCODE: u8 = 9;
 
 /// Length of an ACL's name in the schema, in characters. A node may send a longer one.
 const NAME_MAX: usize = 63;
 
 #[cfg(test)]
 mod tests {
+    use weft_expr::Symbol;
+
     use super::*;
+    use crate::interpret::frame::Frame;
 
     #[test]
     fn a_report_names_the_acl_and_the_packet() {
@@ -169,5 +154,33 @@ mod tests {
                 .line(&[0; 3])
                 .ends_with("the Ethernet header is truncated")
         );
+    }
+
+    #[test]
+    fn tagged_packets_fragments_and_other_protocols_are_described() {
+        use Symbol::{ArpSpa, ArpTpa, EthType, Ip6Dst, IpFrag, IpProto, UdpDst, VlanTci};
+        let udp6 = [
+            (EthType, 0x86dd_u32),
+            (IpProto, 17),
+            (Ip6Dst, 2),
+            (UdpDst, 53),
+        ];
+        for (changes, expected) in [
+            (&[(VlanTci, 0x1007)][..], "udp [::]:0 > [::2]:53"),
+            (&[(IpFrag, 1)], "udp [::]:0 > [::2]:53"),
+            (&[(IpFrag, 3)], "udp [::]:0 > [::2]:0"),
+            (&[(IpProto, 58)], "icmp [::] > [::2]"),
+            (
+                &[(EthType, 0x806), (ArpSpa, 1), (ArpTpa, 2)],
+                "arp 0.0.0.1 > 0.0.0.2",
+            ),
+            (&[(EthType, 0x88cc)], "Ethernet type 0x88cc"),
+        ] {
+            let mut frame = Frame::default();
+            for (symbol, value) in udp6.iter().chain(changes) {
+                frame.fields.set(*symbol, *value);
+            }
+            assert_eq!(describe(&frame.build()), expected);
+        }
     }
 }

@@ -4,11 +4,13 @@
 
 use std::net::Ipv4Addr;
 
+use etherparse::EtherType;
 use openflow_rs::{Action, Field, Match};
 use weft_expr::Mac;
 
 use crate::CompiledFlow;
 use crate::lowering::resubmit;
+use crate::packet::arp_request;
 use crate::pipeline::{DatapathKey, table};
 
 /// An address on a switch with a physical network.
@@ -35,7 +37,7 @@ impl Announcement {
     pub(crate) fn matches(self) -> Match {
         Match::new()
             .exact(Field::Metadata, self.switch.get())
-            .exact(Field::EthType, ARP)
+            .exact(Field::EthType, EtherType::ARP.0)
             .exact(Field::ArpSha, self.mac.to_bits())
             .exact(Field::ArpSpa, self.address.to_bits())
     }
@@ -43,9 +45,7 @@ impl Announcement {
     /// Returns the frame.
     #[must_use]
     pub fn frame(self) -> Vec<u8> {
-        let (mac, address) = (&self.mac.0[..], &self.address.octets()[..]);
-        let ethernet = [&Mac::BROADCAST.0, mac, &ARP.to_be_bytes()].concat();
-        [&ethernet, REQUEST, mac, address, &[0; 6], address].concat()
+        arp_request(self.mac, self.address)
     }
 
     /// Returns the actions that send the frame.
@@ -57,7 +57,3 @@ impl Announcement {
         ]
     }
 }
-
-const ARP: u16 = 0x0806;
-/// Ethernet and IPv4, addresses of 6 and 4 bytes, a request (RFC 826).
-const REQUEST: &[u8] = &[0, 1, 8, 0, 6, 4, 0, 1];

@@ -16,5 +16,4 @@ mod row;
 pub use probe::{Answer, HealthCheck, MAC, Response, SOURCE_PORTS, SOURCE_PORTS_MASK, Token};
 
 pub(crate) use flow::add_flows;
-pub(crate) use probe::{Header, take};
 pub(crate) use row::CheckRows;

@@ -31,18 +31,20 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use bytes::{BufMut, Bytes, BytesMut};
-use openflow_rs::{Action, Controller, Field, Match, PortNo};
+use bytes::{BufMut, Bytes};
+use etherparse::IpNumber;
+use openflow_rs::{Action, Field, Match, PortNo};
 use weft_expr::Mac;
 use weft_schema::service;
 
-use crate::health_check::{Header, MAC, take};
+use crate::health_check::MAC;
 use crate::logical_flow::Scope;
 use crate::model::{Place, ProbeOptions, SwitchPort};
 use crate::node::Ofport;
-use crate::pipeline::{Punt, table};
-use crate::punt::VERSION;
-use crate::punt::packet::{self, ICMP, ICMP6, IP4, IP6, UDP};
+use crate::packet::kind::Kind;
+use crate::packet::userdata::{family, put_address, take, take_address, take_u16};
+use crate::packet::{Envelope, Ethernet, IP4, IP6, port_unreachable};
+use crate::pipeline::table;
 use crate::unit::draft::{Draft, physical_flow};
 
 /// A host, and how to probe it with one address family.
@@ -98,7 +100,7 @@ pub(crate) fn add_flows(draft: &mut Draft, port: &SwitchPort, place: &Place) {
             host,
         };
         let forwarded = Match::new()
-            .exact(Field::IpProto, UDP)
+            .exact(Field::IpProto, IpNumber::UDP.0)
             .exact(Field::UdpSrc, PORT);
         let forwarded = between(forwarded, Some(host), probe.node_ports());
         let answered = between(Match::new(), None, *source);
@@ -107,7 +109,12 @@ pub(crate) fn add_flows(draft: &mut Draft, port: &SwitchPort, place: &Place) {
             (answered, probe.encode().to_vec()),
         ] {
             let matches = matches.exact(Field::InPort, place.ofport.get());
-            let flow = physical_flow(table::CLASSIFY, 200, matches, vec![to_controller(userdata)]);
+            let flow = physical_flow(
+                table::CLASSIFY,
+                200,
+                matches,
+                vec![Kind::HostProbe.action(userdata)],
+            );
             draft.physical(&Scope::At(place.node.clone()), flow);
         }
     }
@@ -131,56 +138,36 @@ fn between(matches: Match, source: Option<IpAddr>, destination: IpAddr) -> Match
     }
 }
 
-fn to_controller(userdata: Vec<u8>) -> Action {
-    Action::Controller(Controller {
-        userdata,
-        meter: Some(Punt::Monitor.meter()),
-        ..Controller::default()
-    })
-}
-
 /// Userdata that only marks a packet of a probe.
 fn short_userdata() -> Vec<u8> {
-    vec![VERSION, OPCODE]
+    Kind::HostProbe.userdata(&[])
 }
 
 impl HostProbe {
     /// Encodes the probe as userdata.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut bytes = BytesMut::new();
-        let family = if self.source.is_ipv4() { 4 } else { 6 };
-        bytes.put_slice(&[VERSION, OPCODE, family, 0]);
+        let mut bytes = Kind::HostProbe.userdata(&[family(self.source), 0]);
         bytes.put_slice(&self.mac.0);
         bytes.put_u16(self.ofport.get());
         bytes.put_u16(self.ports.0);
         bytes.put_u16(self.ports.1);
-        for address in [self.source, self.host] {
-            match address {
-                IpAddr::V4(address) => bytes.put_slice(&address.octets()),
-                IpAddr::V6(address) => bytes.put_slice(&address.octets()),
-            }
-        }
-        bytes.freeze()
+        put_address(&mut bytes, self.source);
+        put_address(&mut bytes, self.host);
+        bytes.into()
     }
 
     /// Decodes userdata. Returns `None` if it does not describe a probe.
     #[must_use]
     pub fn decode(userdata: &[u8]) -> Option<HostProbe> {
-        let mut rest = userdata;
-        let [VERSION, OPCODE, family, 0] = take(&mut rest)? else {
+        let mut rest = Kind::HostProbe.body(userdata)?;
+        let [family, 0] = take(&mut rest)? else {
             return None;
         };
         let mac = Mac(take(&mut rest)?);
-        let mut short = || take(&mut rest).map(u16::from_be_bytes);
+        let mut short = || take_u16(&mut rest);
         let (ofport, ports) = (Ofport::new(short()?)?, (short()?, short()?));
-        let mut address = || -> Option<IpAddr> {
-            match family {
-                4 => take::<4>(&mut rest).map(|bytes| Ipv4Addr::from(bytes).into()),
-                6 => take::<16>(&mut rest).map(|bytes| Ipv6Addr::from(bytes).into()),
-                _ => None,
-            }
-        };
+        let mut address = || take_address(&mut rest, family);
         let (source, host) = (address()?, address()?);
         (rest.is_empty() && ports.0 <= ports.1).then_some(HostProbe {
             mac,
@@ -194,7 +181,7 @@ impl HostProbe {
     /// Returns whether a packet with this userdata belongs to a probe.
     #[must_use]
     pub fn is_answer(userdata: &[u8]) -> bool {
-        userdata.starts_with(&[VERSION, OPCODE])
+        Kind::of(userdata) == Some(Kind::HostProbe)
     }
 
     /// Returns the node port of the probe with this number.
@@ -225,17 +212,10 @@ impl HostProbe {
     /// Returns the frame of an echo request. Its answer shows that the host has its address, and a route to the source.
     #[must_use]
     pub fn ping(&self) -> Option<Vec<u8>> {
-        let (protocol, kind) = match self.source {
-            IpAddr::V4(_) => (ICMP, 8),
-            IpAddr::V6(_) => (ICMP6, 128),
-        };
-        let [high, low] = PORT.to_be_bytes();
-        self.frame(
-            self.source,
-            protocol,
-            vec![kind, 0, 0, 0, high, low, 0, 0],
-            2,
-        )
+        let echo_request = if self.source.is_ipv4() { 8 } else { 128 };
+        let identifier = u32::from(PORT) << 16;
+        self.envelope(self.source)
+            .icmp((echo_request, 0), identifier, &[])
     }
 
     /// Returns the actions that send a frame to the host.
@@ -248,30 +228,23 @@ impl HostProbe {
     #[must_use]
     pub fn probe_actions(&self) -> Vec<Action> {
         let mut actions = self.output_actions();
-        actions.push(to_controller(short_userdata()));
+        actions.push(Kind::HostProbe.action(short_userdata()));
         actions
     }
 
     /// Parses a frame. Returns `None` if it does not belong to this probe.
     #[must_use]
     pub fn read(&self, frame: &[u8]) -> Option<Sighting> {
-        let mut rest = frame.get(12..)?;
-        let ip = Header::read(u16::from_be_bytes(take(&mut rest)?), rest)?;
-        let mut rest = ip.payload;
-        if matches!(ip.protocol, ICMP | ICMP6) {
-            let message: [u8; 2] = take(&mut rest)?;
-            return match (ip.protocol, message) {
+        let ip = Ethernet::parse(frame)?.ip()?;
+        if let Some((message, _)) = ip.icmp() {
+            let echo_reply = if ip.source.is_ipv4() { 0 } else { 129 };
+            return match message {
                 _ if ip.destination != self.source => None,
-                (ICMP, [0, 0]) | (ICMP6, [129, 0]) => Some(Sighting::Pinged),
-                (ICMP, [3, 3]) | (ICMP6, [1, 4]) => Some(Sighting::Refused),
-                _ => None,
+                _ if message == (echo_reply, 0) => Some(Sighting::Pinged),
+                _ => (message == port_unreachable(ip.source)).then_some(Sighting::Refused),
             };
         }
-        if ip.protocol != UDP {
-            return None;
-        }
-        let mut short = || take(&mut rest).map(u16::from_be_bytes);
-        let (from, to) = (short()?, short()?);
+        let (from, to) = ip.udp()?;
         match (ip.source, ip.destination) {
             ends if ends == (self.source, self.host) && from == PORT => Some(Sighting::Sent(to)),
             ends if ends == (self.host, self.node_ports()) && from == PORT => {
@@ -293,27 +266,17 @@ impl HostProbe {
     }
 
     fn datagram(&self, source: IpAddr, from: u16, to: u16) -> Option<Vec<u8>> {
-        let mut message = [from.to_be_bytes(), to.to_be_bytes()].concat();
-        // Length and checksum. There is no data.
-        message.extend_from_slice(&[0, 8, 0, 0]);
-        self.frame(source, UDP, message, 6)
+        self.envelope(source).udp((from, to), &[])
     }
 
-    fn frame(
-        &self,
-        source: IpAddr,
-        protocol: u8,
-        message: Vec<u8>,
-        sum_at: usize,
-    ) -> Option<Vec<u8>> {
-        let kind = if source.is_ipv4() { IP4 } else { IP6 };
-        let packet = packet::between(source, self.host, HOPS, protocol, message, sum_at)?;
-        Some([&self.mac.0[..], &MAC.0, &kind.to_be_bytes(), &packet].concat())
+    fn envelope(&self, source: IpAddr) -> Envelope {
+        Envelope {
+            hops: HOPS,
+            ..Envelope::new((MAC, source), (self.mac, self.host))
+        }
     }
 }
 
-/// Marks the userdata of probes. [`crate::punt::Opcode`] does not use this value.
-const OPCODE: u8 = 8;
 /// Source port of probes.
 const PORT: u16 = service::PROBES;
 /// Distance between the node ports of consecutive probes. A prime number, so that all ports have their turn.

@@ -34,11 +34,13 @@ mod host_route;
 mod identity;
 pub mod input;
 mod key_table;
+mod legacy;
 pub mod logical_flow;
 pub mod lowering;
 mod model;
 mod nat;
 pub mod node;
+mod packet;
 pub mod pipeline;
 mod program;
 pub mod punt;
@@ -73,4 +75,6 @@ pub mod internal {
     };
     pub use crate::compilation::shared_map::{Difference, Packed, SHARDS, SharedMap};
     pub use crate::compiler::{compile_layered, layered, take_inherited};
+    pub use crate::packet::kind::{Kind, Limit};
+    pub use crate::packet::{Ethernet, Ip};
 }

@@ -11,9 +11,8 @@
 //!
 //! Wire format: version, opcode, ICMP type and ICMP code (1 byte each), frag_mtu (2 bytes), 2 zero bytes, then the actions as in OpenFlow.
 //!
-//! To add another kind of packet, define its action in `weft-expr` (its text in both directions, and its effect on a packet's fields), an
-//! [`Opcode`] here, a meter in [`crate::pipeline::meter`], and the packet's bytes in [`packet`]. To refuse a packet, for a Service without
-//! endpoints or an ACL's `reject`, use `reject { outport = inport; flags.loopback = 1; output; };` or `reject { next(…); };`.
+//! To refuse a packet, for a Service without endpoints or an ACL's `reject`, use
+//! `reject { outport = inport; flags.loopback = 1; output; };` or `reject { next(…); };`.
 //!
 //! Must not: contain anything specific to a node, because the same flow goes to many nodes.
 
@@ -22,6 +21,8 @@ pub mod packet;
 use bytes::{BufMut, Bytes, BytesMut};
 use openflow_rs::{Action, DecodeError, EncodeError};
 use weft_expr::Replacement;
+
+use crate::packet::kind::{Kind, VERSION};
 
 /// A request to create a packet.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -36,22 +37,21 @@ pub struct Request {
     pub actions: Vec<Action>,
 }
 
-/// The kind of packet to create. The values 5, 8 and 9 mark the userdata of a [`HealthCheck`](crate::health_check::HealthCheck), of a
-/// [`HostProbe`](crate::host_probe::HostProbe) and of an [`AclLog`](crate::acl_log::AclLog).
+/// The kind of packet to create.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Opcode {
     /// An ICMP error.
-    Icmp4 = 1,
+    Icmp4 = Kind::Icmp4 as isize,
     /// An ICMPv6 error.
-    Icmp6 = 2,
+    Icmp6 = Kind::Icmp6 as isize,
     /// A TCP reset. It has the addresses of the original packet, in the same direction.
-    TcpReset = 3,
+    TcpReset = Kind::TcpReset as isize,
     /// An answer to the sender: a reset to TCP, port unreachable to everything else.
-    Reject = 4,
+    Reject = Kind::Reject as isize,
     /// An ARP request without addresses. The request's actions set them.
-    Arp = 6,
+    Arp = Kind::Arp as isize,
     /// An IPv6 neighbour solicitation, also without addresses.
-    NeighbourSolicitation = 7,
+    NeighbourSolicitation = Kind::NeighbourSolicitation as isize,
 }
 
 impl Opcode {
@@ -105,6 +105,13 @@ impl Request {
         Ok(bytes.freeze())
     }
 
+    /// Returns the action that sends a packet to the controller with this request.
+    pub(crate) fn action(&self) -> Result<Action, EncodeError> {
+        let userdata = self.encode()?.to_vec();
+        let kind = Kind::of(&userdata).expect("every opcode is a kind");
+        Ok(kind.action(userdata))
+    }
+
     /// Decodes userdata.
     ///
     /// # Errors
@@ -122,9 +129,6 @@ impl Request {
         })
     }
 }
-
-/// First byte of all userdata.
-pub(crate) const VERSION: u8 = 1;
 
 /// The previous path of [`crate::health_check`].
 #[deprecated(note = "renamed to `weft_compiler::health_check`")]

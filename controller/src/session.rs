@@ -16,8 +16,8 @@
 //! - A bundle is applied atomically. It adds groups before the flows that use them, and removes them after these flows, because deleting a group
 //!   deletes its flows too. Meters cannot be in a bundle: they are added before it, and deleted once no flow uses them.
 //! - A port's conntrack zone is flushed before its first flows are sent, and connections end with the flow or group that translates them.
-//! - The session sends health checks, and probes of the node's host. Each is described by the flow that returns its answers.
-//! - A packet-in is answered at once or not at all. Above a rate limit, packets are dropped.
+//! - A packet-in is answered at once or not at all, and scheduled packets wait until the switch has
+//!   all flows ([`packets`]).
 //! - A switch that asks for too many echoes, or does not finish its lists of flows, groups and meters, is disconnected.
 //! - Flows are sent only when the desired flows are known, and the switch was read since it connected.
 //! - If several controllers share the nodes, the previous controller of this node can no longer write to it.
@@ -30,9 +30,6 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use openflow_rs::internal::Listing;
 use openflow_rs::{ErrorMessage, Message};
-use weft_compiler::acl_log::AclLog;
-use weft_compiler::health_check::HealthCheck;
-use weft_compiler::host_probe::HostProbe;
 use weft_compiler::{CompiledFlow, CompiledGroup, CompiledMeter};
 use weft_expr::Severity;
 use weft_schema::health_check::Endpoint;
@@ -44,9 +41,7 @@ use crate::status::HostStatus;
 use bundle::{Bundle, Start};
 use connections::Connections;
 use ledger::{Counts, Ledger};
-use packets::{
-    Punts, announcements::Announcements, health_checks::HealthChecks, host_probes::HostProbes,
-};
+use packets::Packets;
 use reading::Reading;
 use refusals::Refusals;
 use turn::Turn;
@@ -158,11 +153,8 @@ pub struct Session {
     flows: Ledger<CompiledFlow>,
     groups: Ledger<CompiledGroup>,
     meters: Ledger<CompiledMeter>,
-    punts: Punts,
+    packets: Packets,
     connections: Connections,
-    health_checks: HealthChecks,
-    host_probes: HostProbes,
-    announcements: Announcements,
     /// Generation of the desired flows.
     wanted: Option<u64>,
     acknowledged: u64,
@@ -236,11 +228,8 @@ impl Session {
             flows: Ledger::default(),
             groups: Ledger::default(),
             meters: Ledger::default(),
-            punts: Punts::new(now),
+            packets: Packets::new(probe),
             connections: Connections::default(),
-            health_checks: HealthChecks::default(),
-            host_probes: HostProbes::default(),
-            announcements: Announcements::default(),
             wanted: None,
             acknowledged: 0,
             phase: Phase::Disconnected,
@@ -270,9 +259,7 @@ impl Session {
             Event::Disconnected => {
                 self.phase = Phase::Disconnected;
                 self.end_turn();
-                self.health_checks.stop();
-                self.host_probes.stop();
-                self.announcements.stop();
+                self.packets.senders().for_each(|it| it.stop());
             }
             Event::Delivered(delivery) => self.delivered(delivery, now),
             Event::Received { xid, message } => {
@@ -319,9 +306,7 @@ impl Session {
             let flushes = self.connections.flush(now, || take(next_xid));
             effects.extend(flushes.map(Effect::Send));
         }
-        self.health_checks.run(now, &mut effects);
-        self.host_probes.run(now, self.probe, &mut effects);
-        effects.extend(self.announcements.run(now));
+        self.packets.run(now, &mut effects);
         effects
     }
 
@@ -347,9 +332,8 @@ impl Session {
                 let again = (self.turn != Turn::Awaited).then(|| self.read_again_at());
                 let recheck = again.into_iter().chain(self.refusals.retry_at()).min();
                 let recheck = recheck.filter(|_| matches!(phase, Phase::Ready));
-                let probes = [self.health_checks.deadline(), self.host_probes.deadline()];
-                let deadlines = [Some(silence), recheck, self.announcements.deadline()];
-                deadlines.into_iter().chain(probes).flatten().min()
+                let deadlines = [Some(silence), recheck, self.packets.deadline];
+                deadlines.into_iter().flatten().min()
             }
         }
     }
@@ -410,9 +394,9 @@ impl Session {
 
     fn delivered(&mut self, delivery: Delivery, now: Instant) {
         for (key, flow) in delivery.flows {
-            self.health_checks.flow_changed(&key, flow.as_deref());
-            self.host_probes.flow_changed(&key, flow.as_deref());
-            self.announcements.flow_changed(&key, flow.as_deref());
+            for sender in self.packets.senders() {
+                sender.flow_changed(&key, flow.as_deref());
+            }
             self.flows.want(&key, flow);
         }
         for (id, group) in delivery.groups {
@@ -434,7 +418,7 @@ impl Session {
             (self.heard, self.answered, self.echo_asked) = (now, now, false);
         }
         for (id, meter) in delivery.meters {
-            self.punts.meter_changed(id, meter.is_some());
+            self.packets.meter_changed(id, meter.is_some());
             self.meters.want(&id, meter);
         }
         self.connections.begin_zones(delivery.stale_zones);
@@ -490,21 +474,7 @@ impl Session {
             }
             Message::BarrierReply => self.barrier(xid, effects),
             message if fence::is_over(&message) => self.close(fence::LOST.to_owned(), effects),
-            Message::PacketIn2(packet) if HealthCheck::is_answer(&packet.userdata) => {
-                self.health_checks.answered(&packet, now, effects);
-            }
-            Message::PacketIn2(packet) if HostProbe::is_answer(&packet.userdata) => {
-                self.host_probes.answered(&packet, now, self.probe, effects);
-            }
-            Message::PacketIn2(packet) if AclLog::is_report(&packet.userdata) => {
-                effects.extend(self.punts.report(&packet, now).map(Effect::Note));
-            }
-            Message::PacketIn2(packet) => {
-                // Transaction ID 0 belongs to no request, so that an error about this message is not taken for another one's.
-                if let Some(answer) = self.punts.answer(&packet, 0, now) {
-                    effects.push(Effect::Answer(answer));
-                }
-            }
+            Message::PacketIn2(packet) => self.packets.receive(&packet, now, effects),
             other => self.disturbed |= disturbance::is_forwarded_request(&other),
         }
     }

@@ -20,6 +20,7 @@ use openflow_rs::{
     Meter, MeterBand, MeterCommand, MeterMod, MultipartReply, PacketIn2,
 };
 use tokio::sync::oneshot;
+use weft_compiler::internal::Kind;
 use weft_compiler::tap::{FIRST_METER, TAPS_MAX};
 
 use crate::counters::{limited_packets, meter_request};
@@ -216,7 +217,7 @@ impl Taps {
         now: Instant,
     ) -> Option<Result<Message, String>> {
         if let Ok(Message::PacketIn2(packet)) = &message
-            && packet.userdata.starts_with(MARK)
+            && Kind::of(&packet.userdata) == Some(Kind::Tap)
         {
             let tap = self
                 .taps
@@ -310,10 +311,9 @@ fn meter_mod(command: MeterCommand, id: u32, bands: Vec<MeterBand>) -> Message {
 }
 
 fn userdata(id: u64) -> Vec<u8> {
-    [MARK, &id.to_be_bytes()].concat()
+    Kind::Tap.userdata(&id.to_be_bytes())
 }
 
-const MARK: &[u8] = b"tap";
 /// The lower half is the number of the meter.
 const COOKIE: u64 = u64::from_be_bytes(*b"taps\0\0\0\0");
 const METERS: std::ops::Range<u32> = FIRST_METER..FIRST_METER + TAPS_MAX;

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use weft_compiler::pipeline::meter::Punt;
+use weft_compiler::internal::Kind;
 use weft_compiler::tap::SynProbe;
 
 use crate::exam::Examined;
@@ -404,12 +404,12 @@ impl PacketKind {
     #[must_use]
     pub fn of_meter(id: u32) -> Option<PacketKind> {
         let kinds = [
-            (Punt::IcmpError, PacketKind::IcmpError),
-            (Punt::Reject, PacketKind::Reject),
-            (Punt::Monitor, PacketKind::HealthCheck),
-            (Punt::Neighbour, PacketKind::Neighbour),
+            (Kind::Icmp4, PacketKind::IcmpError),
+            (Kind::Reject, PacketKind::Reject),
+            (Kind::HealthCheck, PacketKind::HealthCheck),
+            (Kind::Arp, PacketKind::Neighbour),
         ];
-        let found = kinds.into_iter().find(|(punt, _)| punt.meter() == id);
+        let found = kinds.into_iter().find(|(kind, _)| kind.meter() == Some(id));
         found.map(|(_, kind)| kind)
     }
 }

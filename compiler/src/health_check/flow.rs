@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use openflow_rs::{Action as OfAction, Controller, Field, Match};
+use openflow_rs::{Action as OfAction, Field, Match};
 use uuid::Uuid;
 use weft_expr::{inport, reply};
 use weft_schema::health_check::{CheckedEndpoint, Pace, Protocol};
@@ -17,7 +17,8 @@ use super::{HealthCheck, MAC, SOURCE_PORTS, SOURCE_PORTS_MASK};
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::model::{Place, SwitchPort};
-use crate::pipeline::{Punt, Stage, register, table};
+use crate::packet::kind::Kind;
+use crate::pipeline::{Stage, register, table};
 use crate::unit::draft::{
     Draft, NewFlow, VLAN_MASK, VLAN_PRESENT, datapath_key, physical_flow, port_key,
 };
@@ -91,11 +92,7 @@ fn punt_answers(draft: &mut Draft, check: &HealthCheck, port: &SwitchPort, place
         actions.extend([
             OfAction::set(Field::Metadata, check.datapath.get()),
             OfAction::set(Field::Reg(register::INPORT), check.port.get()),
-            OfAction::Controller(Controller {
-                userdata,
-                meter: Some(Punt::Monitor.meter()),
-                ..Controller::default()
-            }),
+            Kind::HealthCheck.action(userdata),
         ]);
         let flow = physical_flow(table::CLASSIFY, 200, matches, actions);
         draft.physical(&Scope::At(place.node.clone()), flow);

@@ -22,18 +22,20 @@
     )
 )]
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
+use etherparse::{IpNumber, TcpHeader};
 use openflow_rs::{Action, Field};
 use weft_expr::Mac;
 use weft_schema::health_check::{Endpoint, Pace, Protocol};
 
 use crate::node::Ofport;
+use crate::packet::kind::Kind;
+use crate::packet::userdata::{family, put_address, take, take_address, take_u16};
+use crate::packet::{Envelope, Ethernet};
 use crate::pipeline::{DatapathKey, PortKey, register, table};
-use crate::punt::VERSION;
-use crate::punt::packet::{self, ACK, HOPS_MAX, ICMP, ICMP6, IP4, IP6, RST, SYN, TCP, UDP};
 
 /// An endpoint, and how to probe it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -98,13 +100,11 @@ impl HealthCheck {
     /// Encodes the health check as userdata.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut bytes = BytesMut::new();
-        let family = if self.source.is_ipv4() { 4 } else { 6 };
         let protocol = match self.endpoint.protocol {
-            Protocol::Tcp => TCP,
-            Protocol::Udp => UDP,
+            Protocol::Tcp => IpNumber::TCP,
+            Protocol::Udp => IpNumber::UDP,
         };
-        bytes.put_slice(&[VERSION, OPCODE, protocol, family]);
+        let mut bytes = Kind::HealthCheck.userdata(&[protocol.0, family(self.source)]);
         for time in [self.pace.interval, self.pace.timeout] {
             bytes.put_u16(u16::try_from(time.as_secs()).unwrap_or(u16::MAX));
         }
@@ -115,29 +115,23 @@ impl HealthCheck {
         bytes.put_u16(self.port.get());
         bytes.put_u16(self.ofport.get());
         bytes.put_u16(self.endpoint.address.port());
-        for address in [self.source, self.endpoint.address.ip()] {
-            match address {
-                IpAddr::V4(address) => bytes.put_slice(&address.octets()),
-                IpAddr::V6(address) => bytes.put_slice(&address.octets()),
-            }
-        }
+        put_address(&mut bytes, self.source);
+        put_address(&mut bytes, self.endpoint.address.ip());
         bytes.put_slice(self.endpoint.port.as_bytes());
-        bytes.freeze()
+        bytes.into()
     }
 
     /// Decodes userdata. Returns `None` if it is not that of a health check, or of an ICMP error about one ([`HealthCheck::icmp_userdata`]).
     #[must_use]
     pub fn decode(userdata: &[u8]) -> Option<HealthCheck> {
-        let mut rest = userdata;
-        let [VERSION, OPCODE, protocol, family] = take(&mut rest)? else {
-            return None;
-        };
-        let protocol = match protocol {
-            TCP => Protocol::Tcp,
-            UDP => Protocol::Udp,
+        let mut rest = Kind::HealthCheck.body(userdata)?;
+        let [protocol, family] = take(&mut rest)?;
+        let protocol = match IpNumber(protocol) {
+            IpNumber::TCP => Protocol::Tcp,
+            IpNumber::UDP => Protocol::Udp,
             _ => return None,
         };
-        let mut short = || take(&mut rest).map(u16::from_be_bytes);
+        let mut short = || take_u16(&mut rest);
         let pace = Pace {
             interval: Duration::from_secs(short()?.into()),
             timeout: Duration::from_secs(short()?.into()),
@@ -146,16 +140,10 @@ impl HealthCheck {
         };
         let mac = Mac(take(&mut rest)?);
         let datapath = DatapathKey::new(u32::from_be_bytes(take(&mut rest)?))?;
-        let mut short = || take(&mut rest).map(u16::from_be_bytes);
+        let mut short = || take_u16(&mut rest);
         let (port, ofport) = (PortKey::port(short()?)?, Ofport::new(short()?)?);
         let number = short()?;
-        let mut address = || -> Option<IpAddr> {
-            match family {
-                4 => take::<4>(&mut rest).map(|bytes| Ipv4Addr::from(bytes).into()),
-                6 => take::<16>(&mut rest).map(|bytes| Ipv6Addr::from(bytes).into()),
-                _ => None,
-            }
-        };
+        let mut address = || take_address(&mut rest, family);
         let (source, address) = (address()?, address()?);
         Some(HealthCheck {
             pace,
@@ -175,26 +163,25 @@ impl HealthCheck {
     /// Returns whether a packet with this userdata is an answer to a probe.
     #[must_use]
     pub fn is_answer(userdata: &[u8]) -> bool {
-        userdata.starts_with(&[VERSION, OPCODE])
+        Kind::of(userdata) == Some(Kind::HealthCheck)
     }
 
     /// Returns the userdata of flows for ICMP errors. The probed port is known only from the packet that such an error quotes.
     #[must_use]
     pub fn icmp_userdata() -> Vec<u8> {
-        vec![VERSION, OPCODE]
+        Kind::HealthCheck.userdata(&[])
     }
 
     /// Returns the frame of a probe.
     #[must_use]
     pub fn probe(&self, token: Token) -> Option<Vec<u8>> {
         match self.endpoint.protocol {
-            Protocol::Tcp => self.segment(token, SYN),
-            Protocol::Udp => {
-                let mut message = self.ports(token);
-                // Length, checksum, and 8 bytes of data: some servers ignore an empty datagram.
-                message.extend_from_slice(&[0, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
-                self.frame(UDP, message, 6)
-            }
+            Protocol::Tcp => self.envelope().tcp(TcpHeader {
+                syn: true,
+                ..self.segment(token)
+            }),
+            // Some servers ignore an empty datagram.
+            Protocol::Udp => self.envelope().udp(self.ports(token), &[0; 8]),
         }
     }
 
@@ -202,7 +189,11 @@ impl HealthCheck {
     #[must_use]
     pub fn reset(&self, token: Token) -> Option<Vec<u8>> {
         let sequence = token.sequence.wrapping_add(1);
-        self.segment(Token { sequence, ..token }, RST)
+        let header = self.segment(Token { sequence, ..token });
+        self.envelope().tcp(TcpHeader {
+            rst: true,
+            ..header
+        })
     }
 
     /// Returns the actions that send a frame out of the port, past the logical network.
@@ -218,33 +209,21 @@ impl HealthCheck {
         ]
     }
 
-    fn segment(&self, token: Token, flags: u8) -> Option<Vec<u8>> {
-        let mut message = self.ports(token);
-        message.extend_from_slice(&token.sequence.to_be_bytes());
-        message.extend_from_slice(&[0, 0, 0, 0, 5 << 4, flags, 0xff, 0xff, 0, 0, 0, 0]);
-        self.frame(TCP, message, 16)
+    /// Returns a TCP header without flags.
+    fn segment(&self, token: Token) -> TcpHeader {
+        let (from, to) = self.ports(token);
+        TcpHeader::new(from, to, token.sequence, u16::MAX)
     }
 
-    fn ports(&self, token: Token) -> Vec<u8> {
-        let (from, to) = (
+    fn ports(&self, token: Token) -> (u16, u16) {
+        (
             SOURCE_PORTS | u16::from(token.port),
             self.endpoint.address.port(),
-        );
-        [from.to_be_bytes(), to.to_be_bytes()].concat()
+        )
     }
 
-    fn frame(&self, protocol: u8, message: Vec<u8>, sum_at: usize) -> Option<Vec<u8>> {
-        let destination = self.endpoint.address.ip();
-        let kind = if destination.is_ipv4() { IP4 } else { IP6 };
-        let packet = packet::between(
-            self.source,
-            destination,
-            HOPS_MAX,
-            protocol,
-            message,
-            sum_at,
-        )?;
-        Some([&self.mac.0[..], &MAC.0, &kind.to_be_bytes(), &packet].concat())
+    fn envelope(&self) -> Envelope {
+        Envelope::new((MAC, self.source), (self.mac, self.endpoint.address.ip()))
     }
 }
 
@@ -252,46 +231,23 @@ impl Answer {
     /// Parses a frame. Returns `None` if it is not an answer to a probe.
     #[must_use]
     pub fn read(frame: &[u8]) -> Option<Answer> {
-        let mut rest = frame.get(12..)?;
-        let ip = Header::read(u16::from_be_bytes(take(&mut rest)?), rest)?;
-        let mut rest = ip.payload;
-        match ip.protocol {
-            TCP | UDP => {
-                let (from, to) = (short(&mut rest)?, short(&mut rest)?);
-                let protocol = if ip.protocol == TCP {
-                    Protocol::Tcp
-                } else {
-                    Protocol::Udp
-                };
-                let said = match protocol {
-                    Protocol::Udp => Response::Something,
-                    Protocol::Tcp => {
-                        let _sequence: [u8; 4] = take(&mut rest)?;
-                        let acknowledged = u32::from_be_bytes(take(&mut rest)?);
-                        let [_, flags] = take(&mut rest)?;
-                        match flags & (SYN | ACK | RST) {
-                            flags if flags & RST != 0 => Response::Refused,
-                            flags if flags == SYN | ACK => {
-                                Response::Accepted(acknowledged.wrapping_sub(1))
-                            }
-                            _ => return None,
-                        }
-                    }
-                };
-                Answer::new(protocol, SocketAddr::new(ip.source, from), to, said)
-            }
-            ICMP | ICMP6 => {
-                // Type, code, checksum and 4 unused bytes. The quoted probe follows.
-                let _message: [u8; 8] = take(&mut rest)?;
-                let kind = if ip.source.is_ipv4() { IP4 } else { IP6 };
-                let sent = Header::read(kind, rest).filter(|sent| sent.protocol == UDP)?;
-                let mut rest = sent.payload;
-                let (from, to) = (short(&mut rest)?, short(&mut rest)?);
-                let endpoint = SocketAddr::new(sent.destination, to);
-                Answer::new(Protocol::Udp, endpoint, from, Response::Refused)
-            }
-            _ => None,
+        let ip = Ethernet::parse(frame)?.ip()?;
+        if let Some(probe) = ip.quoted() {
+            let (from, to) = probe.udp()?;
+            let endpoint = SocketAddr::new(probe.destination, to);
+            return Answer::new(Protocol::Udp, endpoint, from, Response::Refused);
         }
+        let (protocol, said) = match ip.tcp() {
+            Some(tcp) if tcp.rst() => (Protocol::Tcp, Response::Refused),
+            Some(tcp) if tcp.syn() && tcp.ack() => {
+                let sequence = tcp.acknowledgment_number().wrapping_sub(1);
+                (Protocol::Tcp, Response::Accepted(sequence))
+            }
+            _ if ip.protocol == IpNumber::UDP => (Protocol::Udp, Response::Something),
+            _ => return None,
+        };
+        let (from, to) = ip.ports()?;
+        Answer::new(protocol, SocketAddr::new(ip.source, from), to, said)
     }
 
     fn new(
@@ -311,66 +267,11 @@ impl Answer {
     }
 }
 
-/// Fields of an IP header, and its payload. IPv6 extension headers are not supported: answers to probes have none.
-pub(crate) struct Header<'a> {
-    pub(crate) protocol: u8,
-    pub(crate) source: IpAddr,
-    pub(crate) destination: IpAddr,
-    pub(crate) payload: &'a [u8],
-}
-
-impl Header<'_> {
-    /// Parses a packet of this Ethernet type.
-    pub(crate) fn read(kind: u16, packet: &[u8]) -> Option<Header<'_>> {
-        match kind {
-            IP4 => {
-                let length = usize::from(packet.first()? & 0xf).checked_mul(4)?;
-                let address = |at: usize| -> Option<IpAddr> {
-                    let bytes = packet.get(at..at.checked_add(4)?)?;
-                    Some(Ipv4Addr::from(<[u8; 4]>::try_from(bytes).ok()?).into())
-                };
-                Some(Header {
-                    protocol: *packet.get(9)?,
-                    source: address(12)?,
-                    destination: address(16)?,
-                    payload: packet.get(length.max(20)..)?,
-                })
-            }
-            IP6 => {
-                let address = |at: usize| -> Option<IpAddr> {
-                    let bytes = packet.get(at..at.checked_add(16)?)?;
-                    Some(Ipv6Addr::from(<[u8; 16]>::try_from(bytes).ok()?).into())
-                };
-                Some(Header {
-                    protocol: *packet.get(6)?,
-                    source: address(8)?,
-                    destination: address(24)?,
-                    payload: packet.get(40..)?,
-                })
-            }
-            _ => None,
-        }
-    }
-}
-
-pub(crate) fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
-    let (first, after) = rest.split_first_chunk()?;
-    *rest = after;
-    Some(*first)
-}
-
-fn short(rest: &mut &[u8]) -> Option<u16> {
-    take(rest).map(u16::from_be_bytes)
-}
-
-/// Marks the userdata of health checks. [`crate::punt::Opcode`] does not use this value.
-const OPCODE: u8 = 5;
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::interpret::frame::Frame;
-    use crate::punt::{Opcode, Request};
+    use crate::punt::{Opcode, Request, packet};
     use weft_expr::Symbol;
 
     fn check(protocol: Protocol, source: &str, endpoint: &str) -> HealthCheck {

@@ -19,9 +19,9 @@ use crate::identity::model::Identity;
 use crate::logical_flow::Scope;
 use crate::lowering::resubmit;
 use crate::model::DERIVED_MAC_HIGH;
+use crate::packet::{IP4, IP6};
 use crate::pipeline::register::{FLAGS, ORIGIN, OUTPORT, OWN_MAC, SENDER};
 use crate::pipeline::{priority, table};
-use crate::punt::packet::{IP4, IP6};
 use crate::unit::draft::{Draft, physical_flow};
 
 /// Adds the flows by which identities enter and leave tunnels.

@@ -16,8 +16,9 @@ use super::field::subfield;
 use super::{LowerError, kind, port_register};
 use crate::acl_log::AclLog;
 use crate::logical_flow::{Datapath, LogicalFlow, Names};
+use crate::packet::kind::Kind;
 use crate::pipeline::{
-    DatapathKind, PortKey, Punt, Stage, TUNNEL_OFPORT, TableId, meter, register, table,
+    DatapathKind, PortKey, Stage, TUNNEL_OFPORT, TableId, meter, register, table,
 };
 use crate::punt::Request;
 
@@ -172,7 +173,7 @@ fn lower_one(
             };
             lowered.push(OfAction::Controller(Controller {
                 userdata: report.encode(),
-                meter: Some(rate.map_or(Punt::Log.meter(), meter::meter_of_rate)),
+                meter: rate.map(meter::meter_of_rate).or(Kind::AclLog.meter()),
                 ..Controller::default()
             }));
         }
@@ -360,15 +361,7 @@ fn punt(
         }
     }
     request.actions = lower_list(flow, &rest, names)?;
-    let punt = match with {
-        Replacement::TcpReset | Replacement::Reject => Punt::Reject,
-        _ => Punt::IcmpError,
-    };
-    Ok(OfAction::Controller(Controller {
-        userdata: request.encode()?.to_vec(),
-        meter: Some(punt.meter()),
-        ..Controller::default()
-    }))
+    Ok(request.action()?)
 }
 
 fn is_icmp(part: Part) -> bool {

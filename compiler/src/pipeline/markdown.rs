@@ -8,6 +8,7 @@ use super::{
     DatapathKind, FIRST_BALANCER_GROUP, FIRST_MULTICAST_KEY, OPTION_CLASS, OPTION_LENGTH,
     OPTION_TYPE, PortKey, Stage, TUNNEL_OFPORT, meter, register, table, zone,
 };
+use crate::packet::kind::{Meter, meters};
 
 /// Returns the text of `docs/design/pipeline.md`.
 #[must_use]
@@ -104,15 +105,8 @@ fn write_meters(text: &mut String) {
         "\n## Meters\n\nMeters limit the packets that a node sends to the controller. A node has only the meters that its flows use. Those from 2001 on belong to [taps](../reference/examining.md#what-stays-on-a-switch).\n\n\
          | number | packets per second | burst | packets |\n| --- | --- | --- | --- |\n",
     );
-    for spec in meter::ALL {
-        let meter::MeterSpec {
-            id,
-            rate,
-            burst,
-            meaning,
-            ..
-        } = spec;
-        let _ = writeln!(text, "| {id} | {rate} | {burst} | {meaning} |");
+    for Meter { id, rate, meaning } in meters() {
+        let _ = writeln!(text, "| {id} | {rate} | {rate} | {meaning} |");
     }
     let (first, last) = (meter::meter_of_rate(0), meter::meter_of_rate(u32::MAX));
     let _ = writeln!(

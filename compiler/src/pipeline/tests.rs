@@ -127,17 +127,18 @@ fn the_page_names_every_stage_and_table() {
 #[test]
 fn every_meter_has_a_unique_number_by_which_it_is_found() {
     let mut seen = BTreeSet::new();
-    for spec in meter::ALL {
+    for spec in crate::packet::kind::meters() {
         assert!(
             seen.insert(spec.id),
             "two meters have the number {}",
             spec.id
         );
-        assert_eq!(spec.punt.meter(), spec.id);
-        assert!((1..=0xffff).contains(&spec.id) && spec.rate > 0);
+        assert!((1..=1_000).contains(&spec.id) && spec.rate > 0);
         assert!(meter::meter(spec.id).is_some());
     }
     assert_eq!(meter::meter(0), None);
+    let public = meter::ALL.iter().map(|it| (it.punt.meter(), it.burst));
+    assert!(public.eq([(1, 100), (2, 200), (3, 1000), (4, 100), (5, 100)]));
 }
 
 #[test]

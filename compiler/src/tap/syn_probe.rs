@@ -6,12 +6,13 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use etherparse::{IpNumber, TcpHeader};
 use openflow_rs::{Action, Field, Flow, Match, NO_BUFFER, PacketIn2, PacketOut, PortNo};
-use weft_expr::{Packet, Symbol};
+use weft_expr::{Mac, Packet, Symbol};
 use weft_schema::service::PROBES;
 
+use crate::packet::{Envelope, Ethernet, IP4, IP6};
 use crate::pipeline::table;
-use crate::punt::packet::{IP4, IP6, between};
 use crate::unit::draft::physical_flow;
 
 /// A TCP probe of one address and port.
@@ -19,9 +20,9 @@ use crate::unit::draft::physical_flow;
 pub struct SynProbe {
     ofport: u16,
     ethernet_type: u16,
-    /// Destination and source.
-    macs: Vec<u8>,
-    source: IpAddr,
+    source: (Mac, IpAddr),
+    /// MAC of the probed address.
+    mac: Mac,
     /// The probed address.
     pub address: IpAddr,
     /// The probed port.
@@ -38,12 +39,15 @@ impl SynProbe {
             IP6 => Some(Ipv6Addr::from_bits(packet.get(ipv6)).into()),
             _ => None,
         };
-        let macs = packet.get(Symbol::EthDst) << 48 | packet.get(Symbol::EthSrc);
-        (packet.get(Symbol::IpProto) == TCP.into()).then_some(SynProbe {
+        let mac = |symbol| packet.get(symbol).try_into().ok().map(Mac::from_bits);
+        (packet.get(Symbol::IpProto) == IpNumber::TCP.0.into()).then_some(SynProbe {
             ofport,
             ethernet_type,
-            macs: macs.to_be_bytes().get(4..)?.to_vec(),
-            source: address(Symbol::Ip4Src, Symbol::Ip6Src)?,
+            mac: mac(Symbol::EthDst)?,
+            source: (
+                mac(Symbol::EthSrc)?,
+                address(Symbol::Ip4Src, Symbol::Ip6Src)?,
+            ),
             address: address(Symbol::Ip4Dst, Symbol::Ip6Dst)?,
             port: packet.get(Symbol::TcpDst).try_into().ok()?,
         })
@@ -55,7 +59,7 @@ impl SynProbe {
         let answers = Match::new()
             .exact(Field::InPort, self.ofport)
             .exact(Field::EthType, self.ethernet_type)
-            .exact(Field::IpProto, TCP)
+            .exact(Field::IpProto, IpNumber::TCP.0)
             .exact(Field::TcpSrc, self.port)
             .exact(Field::TcpDst, PROBES);
         // Below the tap of a capture, which also sees the answer.
@@ -65,51 +69,42 @@ impl SynProbe {
     /// Returns the SYN.
     #[must_use]
     pub fn request(&self) -> Option<PacketOut> {
-        self.segment(SYN, 0)
+        self.send(TcpHeader {
+            syn: true,
+            ..TcpHeader::new(PROBES, self.port, 0, u16::MAX)
+        })
     }
 
     /// Returns the reset that ends the half-open connection.
     #[must_use]
     pub fn reset(&self) -> Option<PacketOut> {
-        self.segment(RST, 1)
+        self.send(TcpHeader {
+            rst: true,
+            ..TcpHeader::new(PROBES, self.port, 1, u16::MAX)
+        })
     }
 
     /// Returns whether a caught packet shows that a program listens. `None` if it is no answer to this probe.
     #[must_use]
     pub fn read(&self, caught: &PacketIn2) -> Option<bool> {
-        // The checksum is not verified, because a pod may leave it to its interface.
-        let ip = caught.packet.get(super::HEADER..)?;
-        let tcp = ip.get(
-            match self.ethernet_type {
-                IP4 => usize::from(ip.first()? & 0xf) * 4,
-                _ => 40,
-            }..,
-        )?;
+        let tcp = Ethernet::parse(&caught.packet)?.ip()?.tcp()?;
         let is_own = caught.metadata.exact_value(Field::InPort) == Some(self.ofport.into())
-            && tcp.starts_with(&self.port.to_be_bytes());
-        let flags = tcp.get(13)? & (SYN | RST);
-        (is_own && flags != 0).then_some(flags == SYN)
+            && tcp.source_port() == self.port;
+        (is_own && (tcp.syn() || tcp.rst())).then_some(!tcp.rst())
     }
 
-    fn segment(&self, flags: u8, sequence: u32) -> Option<PacketOut> {
-        let header = [
-            &PROBES.to_be_bytes()[..],
-            &self.port.to_be_bytes(),
-            &sequence.to_be_bytes(),
-            &[0, 0, 0, 0, 5 << 4, flags, 0xff, 0xff, 0, 0, 0, 0],
-        ];
-        let ip = between(self.source, self.address, 64, TCP, header.concat(), 16)?;
+    fn send(&self, header: TcpHeader) -> Option<PacketOut> {
+        let envelope = Envelope::new(self.source, (self.mac, self.address));
         Some(PacketOut {
             buffer_id: NO_BUFFER,
             metadata: Match::new().exact(Field::InPortOxm, PortNo::CONTROLLER.0),
             actions: vec![Action::Output(PortNo::from_u16(self.ofport))],
-            packet: [&self.macs[..], &self.ethernet_type.to_be_bytes(), &ip]
-                .concat()
-                .into(),
+            packet: Envelope {
+                hops: 64,
+                ..envelope
+            }
+            .tcp(header)?
+            .into(),
         })
     }
 }
-
-const TCP: u8 = 6;
-const SYN: u8 = 2;
-const RST: u8 = 4;

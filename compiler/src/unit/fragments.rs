@@ -26,8 +26,8 @@ use openflow_rs::{Action as OfAction, Ct, Field, Match, Nat, Subfield, Zone};
 use super::draft::{Draft, physical_flow};
 use crate::logical_flow::Scope;
 use crate::lowering::{port_zone, resubmit};
+use crate::packet::{IP4, IP6};
 use crate::pipeline::{Stage, priority, register, table};
-use crate::punt::packet::{IP4, IP6};
 
 /// The stages that need whole datagrams, in the order in which packets pass them.
 #[derive(Clone, Copy, PartialEq, Eq)]

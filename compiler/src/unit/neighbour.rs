@@ -24,9 +24,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr};
 
 use ipnet::{IpNet, Ipv6Net};
-use openflow_rs::{
-    Action as OfAction, Controller, Field, Learn, LearnPart, LearnSource, Match, Subfield,
-};
+use openflow_rs::{Action as OfAction, Field, Learn, LearnPart, LearnSource, Match, Subfield};
 use uuid::Uuid;
 use weft_expr::{Mac, Pipeline};
 
@@ -38,7 +36,7 @@ use crate::model::address::link_local;
 use crate::model::{Link, RouterPort};
 use crate::node::NodeName;
 use crate::pipeline::{
-    Cookie, DatapathKey, DatapathKind, PortKey, Punt, Stage, TableId, priority, register, table,
+    Cookie, DatapathKey, DatapathKind, PortKey, Stage, TableId, priority, register, table,
 };
 use crate::punt::{Opcode, Request};
 use crate::topology::residence;
@@ -185,12 +183,7 @@ pub(super) fn look_up(
         actions,
     };
     // This list is short enough to be encoded.
-    if let Ok(userdata) = request.encode() {
-        let ask = OfAction::Controller(Controller {
-            userdata: userdata.to_vec(),
-            meter: Some(Punt::Neighbour.meter()),
-            ..Controller::default()
-        });
+    if let Ok(ask) = request.action() {
         add(table::RESOLVED, priority::UNRESOLVED, matches(), vec![ask]);
     }
 }

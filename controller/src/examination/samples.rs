@@ -4,13 +4,11 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use openflow_rs::{Field, PacketIn2};
 use weft_compiler::acl_log::describe;
-use weft_compiler::interpret::frame::Frame;
+use weft_compiler::internal::Ethernet;
 use weft_compiler::pipeline::{Stage, register};
-use weft_expr::Symbol;
 use weft_inspect::exam::{End, Sample};
 use weft_inspect::snapshot::DropReason;
 
@@ -39,14 +37,8 @@ pub(super) fn group<'a>(node: &str, packets: impl Iterator<Item = &'a PacketIn2>
 fn read(node: &str, packet: &PacketIn2) -> Sample {
     let miss = MISSES.iter().find(|it| it.0.get() == packet.table);
     let reason = miss.map_or(DropReason::Policy, |it| it.1);
-    let fields = Frame::parse(&packet.packet).unwrap_or_default().fields;
-    let address = |ipv4, ipv6| match fields.get(Symbol::EthType) {
-        0x0800 => Some(IpAddr::V4(Ipv4Addr::from_bits(
-            fields.get(ipv4).try_into().ok()?,
-        ))),
-        0x86dd => Some(IpAddr::V6(Ipv6Addr::from_bits(fields.get(ipv6)))),
-        _ => None,
-    };
+    let ip = Ethernet::parse(&packet.packet).and_then(|frame| frame.ip());
+    let ip = ip.as_ref();
     let port = |field| u16::try_from(packet.metadata.exact_value(field)?).ok();
     let is_checked = matches!(reason, DropReason::Policy | DropReason::UnknownDestination);
     let is_egress = packet.table == Stage::LsOutStateful.table().get();
@@ -55,19 +47,18 @@ fn read(node: &str, packet: &PacketIn2) -> Sample {
         reason,
         count: 0,
         packet: describe(&packet.packet),
-        probe: match fields.get(Symbol::IpProto) {
-            6 => Some(format!("tcp:{}", fields.get(Symbol::TcpDst))),
-            17 => Some(format!("udp:{}", fields.get(Symbol::UdpDst))),
+        probe: ip.and_then(|ip| match ip.protocol_name() {
+            name @ ("tcp" | "udp") => Some(format!("{name}:{}", ip.ports()?.1)),
             _ => None,
-        },
+        }),
         from: End {
             ofport: port(Field::InPort),
-            address: address(Symbol::Ip4Src, Symbol::Ip6Src).filter(|_| is_checked),
+            address: ip.map(|ip| ip.source).filter(|_| is_checked),
             name: None,
         },
         to: End {
             ofport: port(Field::Reg(register::OFPORT)).filter(|_| is_egress),
-            address: address(Symbol::Ip4Dst, Symbol::Ip6Dst),
+            address: ip.map(|ip| ip.destination),
             name: None,
         },
     }

@@ -1,134 +1,174 @@
-//! Answers packet-ins: creates a packet according to the [`Request`] of the flow that sent the packet to the controller.
+//! The packets that a session exchanges with its switch, apart from flows.
 //!
 //! ```text
-//!   PACKET_IN2 { packet, registers, userdata } ──▶ Request ──▶ answer ──▶ PACKET_OUT { registers set, actions, answer }
+//!   packet-in ─▶ Kind of its userdata ─▶ allowance ─▶ Responder ─▶ packet-out, log line or result
+//!   changed flows, the time ────────────────────────▶ Sender ────▶ packet-outs
 //! ```
 //!
-//! A meter on the switch limits packet-ins. If a switch exceeds the limit, its session drops some of them, and other sessions are not affected. An answer
-//! is sent only to the switch of the packet-in, so a compromised node that forges requests affects only itself.
+//! A [`Responder`] handles the packets of one [`Kind`]. A [`Sender`] sends packets on a schedule.
+//! Health checks and probes of the host are both. Each learns all that it needs from userdata or
+//! from flows. A new protocol is a row in `compiler/src/packet/kind.rs`, a file beside the ones
+//! below, and an entry in [`Packets::responder`] or [`Packets::senders`].
 //!
-//! A pure part of the session: the time is an argument, so a replayed recording has the same answers.
+//! Invariants: packets go only to the session's own switch, so a node that forges packet-ins harms
+//! only itself. The time is an argument, so a replayed recording has the same packets.
 //!
-//! Must not: depend on the logical network.
+//! Must not: depend on the logical network, or queue a packet that exceeds its allowance.
+
+mod acl_logs;
+mod announcements;
+mod health_checks;
+mod host_probes;
+mod replies;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use openflow_rs::{Action, Field, Match, Message, NO_BUFFER, PacketIn2, PacketOut, PortNo};
-use weft_compiler::acl_log::AclLog;
+use openflow_rs::{
+    Action, EncodedKey, Field, Match, Message, NO_BUFFER, PacketIn2, PacketOut, PortNo,
+};
+use weft_compiler::CompiledFlow;
+use weft_compiler::internal::{Kind, Limit};
 use weft_compiler::pipeline::meter;
-use weft_compiler::punt::{Request, packet};
 use weft_untrusted::Allowance;
 
-use super::Note;
+use super::Effect;
 
-pub(super) mod announcements;
-pub(super) mod health_checks;
-pub(super) mod host_probes;
-
-/// Rate limit for the packet-ins of one switch.
-#[derive(Debug)]
-pub(crate) struct Punts {
-    /// Number of packet-ins that may be handled now, in thousandths.
-    credit: u64,
-    since: Instant,
-    /// Rates of the node's meters for reports of ACLs, by meter.
-    report_rates: BTreeMap<u32, u32>,
-    /// Limits the reports to what these meters let pass.
-    reports: Allowance,
+/// Handles packets from the switch.
+trait Responder {
+    /// Handles a packet at once. A reply is an [`Effect::Answer`], which a slow switch loses.
+    fn respond(&mut self, packet: &PacketIn2, now: Instant, effects: &mut Vec<Effect>);
 }
 
-impl Punts {
-    pub(crate) fn new(now: Instant) -> Punts {
-        Punts {
-            credit: BURST * 1000,
-            since: now,
-            report_rates: BTreeMap::new(),
-            reports: Allowance::new(0, SECOND),
+/// Sends packets on a schedule. The node's own flows define what it sends.
+pub(super) trait Sender {
+    /// Handles a changed flow. `None`: it was removed.
+    fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>);
+
+    /// Schedules the packets of new flows. Called whenever the switch has all of its flows.
+    fn start(&mut self, now: Instant);
+
+    /// Pauses until the next start, because the switch has disconnected.
+    fn stop(&mut self);
+
+    /// Returns the next time at which [`Sender::run`] must be called.
+    fn deadline(&self) -> Option<Instant>;
+
+    /// Sends the packets that are due, and handles timeouts.
+    fn run(&mut self, now: Instant, effects: &mut Vec<Effect>);
+}
+
+/// All responders and senders of a session.
+#[derive(Debug)]
+pub(super) struct Packets {
+    replies: replies::Replies,
+    acl_logs: acl_logs::AclLogs,
+    health_checks: health_checks::HealthChecks,
+    host_probes: host_probes::HostProbes,
+    announcements: announcements::Announcements,
+    /// The allowance of [`Limit::Shared`].
+    shared: Allowance,
+    /// The allowance of [`Limit::Logs`].
+    logs: Allowance,
+    /// Rates of the node's meters for ACL logs, by meter.
+    log_rates: BTreeMap<u32, u32>,
+    /// The earliest deadline of the senders after the last [`Packets::run`].
+    pub(super) deadline: Option<Instant>,
+}
+
+impl Packets {
+    /// `probe` is the probe interval of the session.
+    pub(super) fn new(probe: Duration) -> Packets {
+        Packets {
+            replies: replies::Replies,
+            acl_logs: acl_logs::AclLogs,
+            health_checks: health_checks::HealthChecks::new(),
+            host_probes: host_probes::HostProbes::new(probe),
+            announcements: announcements::Announcements::default(),
+            shared: Allowance::new(Limit::SHARED_RATE, SECOND),
+            logs: Allowance::new(0, SECOND),
+            log_rates: BTreeMap::new(),
+            deadline: None,
         }
     }
 
+    fn responder(&mut self, kind: Kind) -> Option<&mut dyn Responder> {
+        Some(match kind {
+            Kind::Icmp4 | Kind::Icmp6 | Kind::TcpReset | Kind::Reject => &mut self.replies,
+            Kind::Arp | Kind::NeighbourSolicitation => &mut self.replies,
+            Kind::HealthCheck => &mut self.health_checks,
+            Kind::HostProbe => &mut self.host_probes,
+            Kind::AclLog => &mut self.acl_logs,
+            // `taps.rs` takes them before the session, so that no recording contains a capture.
+            Kind::Tap => return None,
+        })
+    }
+
+    pub(super) fn senders(&mut self) -> impl Iterator<Item = &mut dyn Sender> {
+        let all: [&mut dyn Sender; _] = [
+            &mut self.health_checks,
+            &mut self.host_probes,
+            &mut self.announcements,
+        ];
+        all.into_iter()
+    }
+
+    /// Passes a packet to its responder, unless its kind is unknown or its allowance is used up.
+    pub(super) fn receive(&mut self, packet: &PacketIn2, now: Instant, effects: &mut Vec<Effect>) {
+        let kind = Kind::of(&packet.userdata).filter(|kind| match kind.limit() {
+            Limit::Shared => self.shared.take(1, now),
+            Limit::Logs => self.logs.take(1, now) && self.shared.take(1, now),
+            Limit::Own => true,
+        });
+        if let Some(responder) = kind.and_then(|kind| self.responder(kind)) {
+            responder.respond(packet, now, effects);
+        }
+    }
+
+    /// Sends the packets that are due. The session calls it after every event.
+    pub(super) fn run(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        self.senders().for_each(|it| it.run(now, effects));
+        self.deadline = self.senders().filter_map(|it| it.deadline()).min();
+    }
+
     /// Notes whether the node should have a meter.
-    pub(crate) fn meter_changed(&mut self, id: u32, is_wanted: bool) {
+    pub(super) fn meter_changed(&mut self, id: u32, is_wanted: bool) {
         let Some(rate) = meter::rate_of_reports(id) else {
             return;
         };
         match is_wanted {
-            true => self.report_rates.insert(id, rate),
-            false => self.report_rates.remove(&id),
+            true => self.log_rates.insert(id, rate),
+            false => self.log_rates.remove(&id),
         };
-        // A meter's burst is as large as its rate.
-        let most = self.report_rates.values().map(|rate| *rate as usize * 2);
-        self.reports = Allowance::new(most.sum(), SECOND);
-    }
-
-    /// Returns the log line for the report of an ACL. `None` if it is invalid, or if the node sends more reports than its meters allow.
-    pub(crate) fn report(&mut self, packet: &PacketIn2, now: Instant) -> Option<Note> {
-        let is_allowed = self.reports.take(1, now) && self.is_affordable(now);
-        let report = is_allowed.then(|| AclLog::decode(&packet.userdata))??;
-        Some(Note::Acl(report.severity, report.line(&packet.packet)))
-    }
-
-    /// Returns the packet-out that answers a packet. `None` if it needs no answer, or the rate limit is exceeded.
-    pub(crate) fn answer(&mut self, packet: &PacketIn2, xid: u32, now: Instant) -> Option<Bytes> {
-        if !self.is_affordable(now) {
-            return None;
-        }
-        let request = Request::decode(&packet.userdata).ok()?;
-        let answer = packet::make(&request, &packet.packet)?;
-        let mut actions = restored(&packet.metadata);
-        actions.extend(request.actions);
-        packet_out(actions, answer, xid)
-    }
-
-    /// Returns whether another packet-in may be handled now.
-    fn is_affordable(&mut self, now: Instant) -> bool {
-        let passed = now.saturating_duration_since(self.since);
-        let earned = u64::try_from(passed.as_millis()).unwrap_or(u64::MAX);
-        // Times below a millisecond count towards the next call.
-        if earned > 0 {
-            self.since += Duration::from_millis(earned);
-        }
-        let earned = earned.saturating_mul(RATE);
-        self.credit = self.credit.saturating_add(earned).min(BURST * 1000);
-        match self.credit.checked_sub(1000) {
-            Some(left) => {
-                self.credit = left;
-                true
-            }
-            None => false,
-        }
+        // In one second a meter passes its burst and its rate, which are equal.
+        let most = self.log_rates.values().map(|rate| *rate as usize * 2);
+        self.logs = Allowance::new(most.sum(), SECOND);
     }
 }
 
+/// Returns the userdata with which a flow sends packets through the meter of this kind.
+fn userdata_of(flow: &CompiledFlow, kind: Kind) -> Option<Vec<u8>> {
+    // Few flows have a meter, and only those are decoded.
+    let actions = (flow.meter() == kind.meter()).then(|| flow.flow().actions)?;
+    actions.into_iter().find_map(|action| match action {
+        Action::Controller(controller) => Some(controller.userdata),
+        _ => None,
+    })
+}
+
 /// Returns the message that makes a switch apply actions to a packet. `None` if the actions cannot be encoded.
-pub(crate) fn packet_out(actions: Vec<Action>, packet: Vec<u8>, xid: u32) -> Option<Bytes> {
+fn packet_out(actions: Vec<Action>, packet: Vec<u8>) -> Option<Bytes> {
     let message = Message::PacketOut(PacketOut {
         buffer_id: NO_BUFFER,
         metadata: Match::new().exact(Field::InPort, PortNo::CONTROLLER.0),
         actions,
         packet: packet.into(),
     });
-    message.encode(xid).ok()
+    // No request has the transaction ID 0, so an error about this message is not taken for theirs.
+    message.encode(0).ok()
 }
 
-/// Returns the actions that restore the registers and the metadata of a packet-in.
-fn restored(metadata: &Match) -> Vec<Action> {
-    let is_ours = |field| matches!(field, Field::Reg(_) | Field::Metadata | Field::PktMark);
-    let fields = metadata.iter().filter(|entry| is_ours(entry.field));
-    let set = |entry: &openflow_rs::MatchField| Action::SetField {
-        field: entry.field,
-        value: entry.value,
-        mask: entry.mask,
-    };
-    fields.map(set).collect()
-}
-
-/// Maximum number of packet-ins per second, with or without an answer. Twice the rate of all meters together.
-const RATE: u64 = 800;
-/// Maximum number of packet-ins at once.
-const BURST: u64 = 800;
 const SECOND: Duration = Duration::from_secs(1);
 
 #[cfg(test)]

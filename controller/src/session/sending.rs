@@ -22,9 +22,7 @@ impl Session {
             self.flows.is_settled() && self.groups.is_settled() && self.meters.is_settled();
         if is_settled && !has_stale_zones {
             self.settled(generation, now, effects);
-            self.health_checks.start(now);
-            self.host_probes.start(now);
-            self.announcements.start(now);
+            self.packets.senders().for_each(|it| it.start(now));
             if now >= self.read_again_at() && self.read_in_turn(now, effects) {
                 return;
             }

@@ -39,9 +39,9 @@ use crate::acl::step::{Step, Tier};
 use crate::logical_flow::Scope;
 use crate::lowering::{port_zone, resubmit};
 
+use crate::packet::{IP4, IP6};
 use crate::pipeline::register::{self, BLOCKED, NATTED, generation, mode};
 use crate::pipeline::{Stage, TableId, priority, table};
-use crate::punt::packet::{IP4, IP6};
 use crate::unit::draft::{Draft, physical_flow};
 
 /// Adds the flows that all ports of a node share.

@@ -7,6 +7,12 @@ use weft_expr::{Field, Packet, Symbol};
 use super::*;
 use crate::interpret::frame::Frame;
 
+const TCP: u8 = 6;
+const FIN: u8 = 1;
+const SYN: u8 = 2;
+const RST: u8 = 4;
+const ACK: u8 = 16;
+
 fn request(opcode: Opcode, message: (u8, u8), frag_mtu: u16) -> Request {
     Request {
         opcode,

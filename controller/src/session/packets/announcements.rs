@@ -7,12 +7,11 @@ use openflow_rs::EncodedKey;
 use weft_compiler::CompiledFlow;
 use weft_compiler::announcement::Announcement;
 
-use super::packet_out;
-use crate::session::Effect;
+use super::{Effect, Sender, packet_out};
 
 /// The announcements that are not finished.
 #[derive(Debug, Default)]
-pub(crate) struct Announcements(BTreeMap<EncodedKey, Pending>);
+pub(super) struct Announcements(BTreeMap<EncodedKey, Pending>);
 
 #[derive(Debug)]
 struct Pending {
@@ -22,9 +21,8 @@ struct Pending {
     sent: u8,
 }
 
-impl Announcements {
-    /// Handles a changed flow. `None`: it was removed.
-    pub(crate) fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
+impl Sender for Announcements {
+    fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
         self.0.remove(key);
         if let Some(announcement) = flow.and_then(Announcement::of) {
             let pending = Pending {
@@ -36,42 +34,32 @@ impl Announcements {
         }
     }
 
-    /// Starts the new announcements, because the switch has all of its flows.
-    pub(crate) fn start(&mut self, now: Instant) {
+    fn start(&mut self, now: Instant) {
         for pending in self.0.values_mut() {
             pending.due.get_or_insert(now);
         }
     }
 
-    /// Pauses until the next start, because the switch has disconnected.
-    pub(crate) fn stop(&mut self) {
+    fn stop(&mut self) {
         self.0.values_mut().for_each(|pending| pending.due = None);
     }
 
-    /// Returns the next time at which [`Announcements::run`] must be called.
-    pub(crate) fn deadline(&self) -> Option<Instant> {
+    fn deadline(&self) -> Option<Instant> {
         self.0.values().filter_map(|pending| pending.due).min()
     }
 
-    /// Sends the announcements that are due.
-    pub(crate) fn run(&mut self, now: Instant) -> Option<Effect> {
+    fn run(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let mut messages = Vec::new();
-        self.0.retain(
-            |_,
-             Pending {
-                 announcement,
-                 due,
-                 sent,
-             }| {
-                if due.is_some_and(|due| due <= now) {
-                    messages.extend(packet_out(announcement.actions(), announcement.frame(), 0));
-                    *due = Some(now + Duration::from_secs(1 << *sent));
-                    *sent += 1;
-                }
-                *sent < TIMES
-            },
-        );
-        (!messages.is_empty()).then(|| Effect::Send(messages.concat().into()))
+        self.0.retain(|_, pending| {
+            if pending.due.is_some_and(|due| due <= now) {
+                let announcement = pending.announcement;
+                messages.extend(packet_out(announcement.actions(), announcement.frame()));
+                pending.due = Some(now + Duration::from_secs(1 << pending.sent));
+                pending.sent += 1;
+            }
+            pending.sent < TIMES
+        });
+        effects.extend((!messages.is_empty()).then(|| Effect::Send(messages.concat().into())));
     }
 }
 
@@ -89,17 +77,26 @@ mod tests {
         let flow = CompiledFlow::new(text.parse().expect("a flow")).expect("it is short");
         let (mut announcements, start) = (Announcements::default(), Instant::now());
         announcements.flow_changed(flow.key(), Some(&flow));
-        assert_eq!(announcements.run(start), None, "the switch lacks the flow");
+        let sent = |announcements: &mut Announcements, now| {
+            let mut effects = Vec::new();
+            announcements.run(now, &mut effects);
+            effects.len()
+        };
+        assert_eq!(
+            sent(&mut announcements, start),
+            0,
+            "the switch lacks the flow"
+        );
         announcements.start(start);
         let mut seconds = Vec::new();
         while let Some(due) = announcements.deadline() {
-            assert!(announcements.run(due).is_some());
+            assert_eq!(sent(&mut announcements, due), 1);
             seconds.push((due - start).as_secs());
         }
         assert_eq!(seconds, [0, 1, 3, 7, 15]);
         announcements.flow_changed(flow.key(), Some(&flow));
         announcements.start(start);
         announcements.flow_changed(flow.key(), None);
-        assert_eq!(announcements.run(start), None);
+        assert_eq!(sent(&mut announcements, start), 0);
     }
 }

@@ -16,22 +16,23 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
-use openflow_rs::{Action, EncodedKey, Field, PacketIn2};
+use openflow_rs::{EncodedKey, Field, PacketIn2};
 use rustc_hash::FxHashMap;
 use weft_compiler::CompiledFlow;
 use weft_compiler::health_check::{Answer, HealthCheck, Response, Token};
-use weft_compiler::pipeline::{Punt, register};
+use weft_compiler::internal::Kind;
+use weft_compiler::pipeline::register;
 use weft_schema::health_check::Protocol;
+use weft_untrusted::Allowance;
 
-use super::packet_out;
-use crate::session::Effect;
+use super::{Effect, Responder, SECOND, Sender, packet_out, userdata_of};
 
 /// Datapath, port, protocol and address of an endpoint.
 type Target = (u128, u128, Protocol, SocketAddr);
 
 /// See the [module](self).
-#[derive(Debug, Default)]
-pub(crate) struct HealthChecks {
+#[derive(Debug)]
+pub(super) struct HealthChecks {
     by_flow: FxHashMap<EncodedKey, Target>,
     all: BTreeMap<Target, CheckedEndpoint>,
     /// Next probes and timeouts.
@@ -40,8 +41,8 @@ pub(crate) struct HealthChecks {
     idle: BTreeSet<Target>,
     /// Number of probes so far.
     sent: u32,
-    /// Start of the current second, and the number of unexpected answers in it.
-    strays: Option<(Instant, u32)>,
+    /// Unexpected answers that are no flood yet.
+    strays: Allowance,
     /// Time of the last flood of unexpected answers. Real ones may be lost in it, so probes from before it do not count as timed out.
     flooded: Option<Instant>,
 }
@@ -59,18 +60,10 @@ struct CheckedEndpoint {
     online: Option<bool>,
 }
 
-impl HealthChecks {
-    /// Handles a changed flow. `None`: it was removed.
-    pub(crate) fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
-        let flow = flow.filter(|flow| flow.meter() == Some(Punt::Monitor.meter()));
-        let check = flow.and_then(|flow| {
-            let actions = flow.flow().actions;
-            let mut userdata = actions.iter().filter_map(|action| match action {
-                Action::Controller(controller) => Some(&controller.userdata),
-                _ => None,
-            });
-            HealthCheck::decode(userdata.next()?)
-        });
+impl Sender for HealthChecks {
+    fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
+        let check =
+            flow.and_then(|flow| HealthCheck::decode(&userdata_of(flow, Kind::HealthCheck)?));
         let target = check.as_ref().map(target_of);
         if let Some(before) = self.by_flow.get(key).copied()
             && target != Some(before)
@@ -89,8 +82,7 @@ impl HealthChecks {
         }
     }
 
-    /// Starts the checks, because the switch has all of its flows.
-    pub(crate) fn start(&mut self, now: Instant) {
+    fn start(&mut self, now: Instant) {
         // Spread over time, so that the answers do not arrive all at once.
         let mut first = now;
         for target in std::mem::take(&mut self.idle) {
@@ -99,8 +91,7 @@ impl HealthChecks {
         }
     }
 
-    /// Stops all checks, because the switch has disconnected. Endpoints keep their state.
-    pub(crate) fn stop(&mut self) {
+    fn stop(&mut self) {
         self.due.clear();
         for (target, endpoint) in &mut self.all {
             (endpoint.next, endpoint.open, endpoint.streak) = (None, None, (false, 0));
@@ -108,13 +99,11 @@ impl HealthChecks {
         }
     }
 
-    /// Returns the next time at which [`HealthChecks::run`] must be called.
-    pub(crate) fn deadline(&self) -> Option<Instant> {
+    fn deadline(&self) -> Option<Instant> {
         self.due.first().map(|(at, _)| *at)
     }
 
-    /// Sends the probes that are due, and handles timeouts.
-    pub(crate) fn run(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+    fn run(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let mut probes = BytesMut::new();
         while let Some((at, target)) = self.due.first().copied()
             && at <= now
@@ -140,8 +129,8 @@ impl HealthChecks {
                         sequence: self.sent.wrapping_mul(SEQUENCE_STEP),
                     };
                     let frame = endpoint.check.probe(token);
-                    let probe = frame
-                        .and_then(|frame| packet_out(endpoint.check.output_actions(), frame, 0));
+                    let probe =
+                        frame.and_then(|frame| packet_out(endpoint.check.output_actions(), frame));
                     probes.extend_from_slice(&probe.unwrap_or_default());
                     endpoint.open = Some((token, now));
                     now + endpoint.check.pace.timeout
@@ -153,18 +142,26 @@ impl HealthChecks {
             effects.push(Effect::Send(probes.freeze()));
         }
     }
+}
 
-    /// Handles an answer. Counts it if it belongs to no pending probe.
-    pub(crate) fn answered(&mut self, packet: &PacketIn2, now: Instant, effects: &mut Vec<Effect>) {
-        if !self.evaluate(packet, effects) {
-            let (since, count) = self
-                .strays
-                .filter(|(since, _)| now < *since + SECOND)
-                .unwrap_or((now, 0));
-            self.strays = Some((since, count.saturating_add(1)));
-            if count >= FLOOD {
-                self.flooded = Some(now);
-            }
+impl Responder for HealthChecks {
+    fn respond(&mut self, packet: &PacketIn2, now: Instant, effects: &mut Vec<Effect>) {
+        if !self.evaluate(packet, effects) && !self.strays.take(1, now) {
+            self.flooded = Some(now);
+        }
+    }
+}
+
+impl HealthChecks {
+    pub(super) fn new() -> HealthChecks {
+        HealthChecks {
+            by_flow: FxHashMap::default(),
+            all: BTreeMap::new(),
+            due: BTreeSet::new(),
+            idle: BTreeSet::new(),
+            sent: 0,
+            strays: Allowance::new(FLOOD, SECOND),
+            flooded: None,
         }
     }
 
@@ -186,7 +183,7 @@ impl HealthChecks {
             // Close the connection even after a timeout, since the endpoint keeps it open.
             let port = answer.port;
             let frame = endpoint.check.reset(Token { port, sequence });
-            let end = frame.and_then(|frame| packet_out(endpoint.check.output_actions(), frame, 0));
+            let end = frame.and_then(|frame| packet_out(endpoint.check.output_actions(), frame));
             effects.extend(end.map(Effect::Answer));
         }
         let is_to = |token: &Token| {
@@ -271,9 +268,8 @@ fn target_of(check: &HealthCheck) -> Target {
 
 /// Time between the first probes of two endpoints.
 const SPACING: Duration = Duration::from_millis(2);
-const SECOND: Duration = Duration::from_secs(1);
 /// Number of unexpected answers in a second that counts as a flood. It may use up the rate of the meter, so that real answers are dropped.
-const FLOOD: u32 = 200;
+const FLOOD: usize = 200;
 /// Distance between the sequence numbers of consecutive probes. An endpoint that still tracks an earlier connection from the same port accepts a new one
 /// only with a higher sequence number.
 const SEQUENCE_STEP: u32 = 0x0101_0101;

@@ -15,21 +15,23 @@
 
 use std::time::{Duration, Instant};
 
-use openflow_rs::{Action, EncodedKey, PacketIn2};
+use openflow_rs::{EncodedKey, PacketIn2};
 use weft_compiler::CompiledFlow;
 use weft_compiler::host_probe::{HostProbe, Sighting};
+use weft_compiler::internal::Kind;
 
-use super::packet_out;
-use crate::session::Effect;
+use super::{Effect, Responder, Sender, packet_out, userdata_of};
 use crate::status::HostStatus;
 
 /// See the [module](self).
-#[derive(Debug, Default)]
-pub(crate) struct HostProbes {
+#[derive(Debug)]
+pub(super) struct HostProbes {
     /// One for each address family, sorted by the key of its flow.
     targets: Vec<Target>,
     /// Number of probes so far.
     sent: u32,
+    /// Time for the answer to a probe: the probe interval of the session.
+    timeout: Duration,
 }
 
 #[derive(Debug)]
@@ -69,18 +71,9 @@ enum Cause {
     NotRouted,
 }
 
-impl HostProbes {
-    /// Handles a changed flow. `None`: it was removed.
-    pub(crate) fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
-        let probe = flow.and_then(|flow| {
-            // Few flows have a meter, and only those are decoded.
-            flow.meter()?;
-            let actions = flow.flow().actions;
-            actions.iter().find_map(|action| match action {
-                Action::Controller(controller) => HostProbe::decode(&controller.userdata),
-                _ => None,
-            })
-        });
+impl Sender for HostProbes {
+    fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
+        let probe = flow.and_then(|flow| HostProbe::decode(&userdata_of(flow, Kind::HostProbe)?));
         let known = self.targets.iter().position(|target| target.key == *key);
         match (known, probe) {
             (Some(at), Some(probe)) if self.targets.get(at).is_some_and(|it| it.probe == probe) => {
@@ -97,27 +90,23 @@ impl HostProbes {
         }
     }
 
-    /// Starts the probes, because the switch has all of its flows.
-    pub(crate) fn start(&mut self, now: Instant) {
+    fn start(&mut self, now: Instant) {
         for target in &mut self.targets {
             target.next.get_or_insert(now);
         }
     }
 
-    /// Stops all probes, because the switch has disconnected.
-    pub(crate) fn stop(&mut self) {
+    fn stop(&mut self) {
         for target in &mut self.targets {
             (target.next, target.pending, target.misses) = (None, None, 0);
         }
     }
 
-    /// Returns the next time at which [`HostProbes::run`] must be called.
-    pub(crate) fn deadline(&self) -> Option<Instant> {
+    fn deadline(&self) -> Option<Instant> {
         self.targets.iter().filter_map(|target| target.next).min()
     }
 
-    /// Sends the probes that are due, and handles timeouts. `timeout` is the probe interval of the session.
-    pub(crate) fn run(&mut self, now: Instant, timeout: Duration, effects: &mut Vec<Effect>) {
+    fn run(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let mut is_silent = false;
         for target in &mut self.targets {
             if target.next.is_none_or(|next| now < next) {
@@ -130,14 +119,14 @@ impl HostProbes {
             }
             self.sent = self.sent.wrapping_add(1);
             let port = target.probe.port(self.sent);
-            let send = |actions, frame| packet_out(actions, frame, 0).map(Effect::Send);
+            let send = |actions, frame| packet_out(actions, frame).map(Effect::Send);
             if target.misses > 0 {
                 let ping = target.probe.ping();
                 effects.extend(ping.and_then(|ping| send(target.probe.output_actions(), ping)));
             }
             let frame = target.probe.probe(port);
             effects.extend(frame.and_then(|frame| send(target.probe.probe_actions(), frame)));
-            target.next = Some(now + timeout);
+            target.next = Some(now + self.timeout);
             target.pending = Some(Pending {
                 port,
                 sent: now,
@@ -149,15 +138,10 @@ impl HostProbes {
             effects.extend(self.status().map(Effect::Host));
         }
     }
+}
 
-    /// Handles a packet of a probe.
-    pub(crate) fn answered(
-        &mut self,
-        packet: &PacketIn2,
-        now: Instant,
-        timeout: Duration,
-        effects: &mut Vec<Effect>,
-    ) {
+impl Responder for HostProbes {
+    fn respond(&mut self, packet: &PacketIn2, now: Instant, effects: &mut Vec<Effect>) {
         let mut targets = self.targets.iter_mut();
         let found = targets.find_map(|target| Some((target.probe.read(&packet.packet)?, target)));
         let Some((sighting, target)) = found else {
@@ -170,7 +154,7 @@ impl HostProbes {
             Sighting::Sent(port) if port == pending.port && !pending.is_executed => {
                 pending.is_executed = true;
                 // Both may have waited in a queue.
-                target.next = Some(now + timeout);
+                target.next = Some(now + self.timeout);
             }
             Sighting::Forwarded(port)
                 if port == pending.port && pending.cause != Cause::NotRouted =>
@@ -178,20 +162,20 @@ impl HostProbes {
                 pending.cause = Cause::NotRouted;
                 let answer = target.probe.answer(port);
                 let answer =
-                    answer.and_then(|answer| packet_out(target.probe.output_actions(), answer, 0));
+                    answer.and_then(|answer| packet_out(target.probe.output_actions(), answer));
                 effects.extend(answer.map(Effect::Send));
             }
             Sighting::Answered(port)
                 if port == pending.port && pending.cause == Cause::NotRouted =>
             {
                 let is_first = !std::mem::replace(&mut target.has_answered, true);
-                let interval = timeout.saturating_mul(INTERVAL);
+                let interval = self.timeout.saturating_mul(INTERVAL);
                 // Many sessions start at the same time. The second probe spreads them.
                 let pause = match is_first {
                     true => interval.mul_f64(share(&target.probe)),
                     false => interval,
                 };
-                target.next = Some(pending.sent + pause.max(timeout));
+                target.next = Some(pending.sent + pause.max(self.timeout));
                 let is_repaired = target.misses >= MISSES;
                 (target.misses, target.pending) = (0, None);
                 if is_repaired {
@@ -206,6 +190,16 @@ impl HostProbes {
             Sighting::Refused => pending.cause = pending.cause.max(Cause::NotTranslated),
             Sighting::Pinged => pending.cause = pending.cause.max(Cause::NotForwarded),
             Sighting::Sent(_) | Sighting::Forwarded(_) | Sighting::Answered(_) => {}
+        }
+    }
+}
+
+impl HostProbes {
+    pub(super) fn new(timeout: Duration) -> HostProbes {
+        HostProbes {
+            targets: Vec::new(),
+            sent: 0,
+            timeout,
         }
     }
 

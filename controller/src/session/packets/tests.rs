@@ -1,8 +1,16 @@
 //! Answers to packet-ins, and their rate limit.
 
-use weft_compiler::punt::Opcode;
+use weft_compiler::acl_log::AclLog;
+use weft_compiler::punt::{Opcode, Request};
 
 use super::*;
+use crate::session::Note;
+
+fn effects(packets: &mut Packets, packet: &PacketIn2, now: Instant) -> Vec<Effect> {
+    let mut effects = Vec::new();
+    packets.receive(packet, now, &mut effects);
+    effects
+}
 
 fn packet_in(userdata: Bytes) -> PacketIn2 {
     let packet = [
@@ -43,8 +51,11 @@ fn request() -> Bytes {
 #[test]
 fn an_answer_continues_with_the_actions_of_the_flow_and_its_registers() {
     let now = Instant::now();
-    let answer = Punts::new(now).answer(&packet_in(request()), 0, now);
-    let (_, message) = Message::decode(&answer.expect("an answer")).unwrap();
+    let effects = effects(&mut Packets::new(SECOND), &packet_in(request()), now);
+    let [Effect::Answer(answer)] = &effects[..] else {
+        panic!("{effects:?}");
+    };
+    let (_, message) = Message::decode(answer).unwrap();
     let Message::PacketOut(out) = message else {
         panic!("{message:?}");
     };
@@ -71,30 +82,31 @@ fn an_answer_continues_with_the_actions_of_the_flow_and_its_registers() {
 #[test]
 fn a_packet_in_without_a_valid_request_is_not_answered() {
     let now = Instant::now();
-    let mut punts = Punts::new(now);
+    let mut packets = Packets::new(SECOND);
     for userdata in [
         Bytes::new(),
         Bytes::from_static(&[1, 1, 0, 0, 0, 0, 0, 0, 9]),
     ] {
-        assert_eq!(punts.answer(&packet_in(userdata), 0, now), None);
+        assert_eq!(effects(&mut packets, &packet_in(userdata), now), []);
     }
     let mut other = packet_in(request());
     other.packet = Bytes::from_static(&[0; 9]);
-    assert_eq!(punts.answer(&other, 0, now), None);
+    assert_eq!(effects(&mut packets, &other, now), []);
 }
 
 #[test]
 fn packet_ins_above_the_rate_limit_are_dropped() {
     let began = Instant::now();
-    let mut punts = Punts::new(began);
+    let mut packets = Packets::new(SECOND);
     let mut answered = |now| {
         (0..10_000)
-            .filter(|_| punts.answer(&packet_in(request()), 0, now).is_some())
+            .flat_map(|_| effects(&mut packets, &packet_in(request()), now))
             .count()
     };
     assert_eq!(answered(began), 800);
     assert_eq!(answered(began), 0);
-    assert_eq!(answered(began + Duration::from_millis(500)), 400);
+    assert_eq!(answered(began + Duration::from_millis(999)), 0);
+    assert_eq!(answered(began + SECOND), 800);
     assert_eq!(answered(began + Duration::from_secs(3600)), 800);
 }
 
@@ -108,7 +120,7 @@ fn a_node_logs_no_more_reports_of_acls_than_its_meters_let_pass() {
     };
     let packet = packet_in(report.encode().into());
     let mut now = Instant::now();
-    let mut punts = Punts::new(now);
+    let mut packets = Packets::new(SECOND);
     let (usual, slow) = (meter::Punt::Log.meter(), meter::meter_of_rate(7));
     for (id, is_wanted, expected) in [
         (meter::Punt::Reject.meter(), true, 0),
@@ -117,10 +129,11 @@ fn a_node_logs_no_more_reports_of_acls_than_its_meters_let_pass() {
         (usual, false, 14),
     ] {
         now += SECOND;
-        punts.meter_changed(id, is_wanted);
-        let notes = Vec::from_iter((0..500).filter_map(|_| punts.report(&packet, now)));
+        packets.meter_changed(id, is_wanted);
+        let notes = Vec::from_iter((0..500).flat_map(|_| effects(&mut packets, &packet, now)));
         assert_eq!(notes.len(), expected);
-        let is_short = |note: &Note| matches!(note, Note::Acl(_, line) if line.len() < 200);
+        let is_short =
+            |note: &Effect| matches!(note, Effect::Note(Note::Acl(_, line)) if line.len() < 200);
         assert!(notes.iter().all(is_short));
     }
 }

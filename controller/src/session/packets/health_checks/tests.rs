@@ -36,7 +36,7 @@ impl Bench {
         };
         let now = Instant::now();
         let mut bench = Bench {
-            checks: HealthChecks::default(),
+            checks: HealthChecks::new(),
             check,
             now,
             began: now,
@@ -55,7 +55,7 @@ impl Bench {
         let text = format!(
             "table=0,tcp,tp_dst={port},actions=controller(userdata={},meter_id={})",
             digits.join("."),
-            Punt::Monitor.meter()
+            Kind::HealthCheck.meter().expect("a meter")
         );
         CompiledFlow::new(text.parse().expect("a flow")).expect("encodes")
     }
@@ -100,7 +100,7 @@ impl Bench {
             userdata: self.check.encode(),
             continuation: None,
         };
-        self.checks.answered(&packet, self.now, &mut effects);
+        self.checks.respond(&packet, self.now, &mut effects);
         effects
     }
 }
@@ -124,6 +124,7 @@ fn answer_to(frame: &[u8], said: Response) -> Vec<u8> {
         answer.truncate(34);
         answer.extend([3, 3, 0, 0, 0, 0, 0, 0]);
         answer.extend(&frame[14..]);
+        answer[17] = u8::try_from(answer.len() - 14).expect("a short packet");
     }
     answer
 }

@@ -52,7 +52,7 @@ impl Bench {
     fn new(probes: &[HostProbe]) -> Bench {
         let now = Instant::now();
         let mut bench = Bench {
-            probes: HostProbes::default(),
+            probes: HostProbes::new(TIMEOUT),
             began: now,
             now,
             is_switch_alive: true,
@@ -71,7 +71,7 @@ impl Bench {
     fn step(&mut self) -> Vec<HostStatus> {
         self.now = self.probes.deadline().expect("something to do");
         let mut effects = Vec::new();
-        self.probes.run(self.now, TIMEOUT, &mut effects);
+        self.probes.run(self.now, &mut effects);
         if self.is_switch_alive {
             for index in 0..self.probes.targets.len() {
                 self.answer(index, &mut effects);
@@ -93,9 +93,7 @@ impl Bench {
         if probe.host.is_ipv6() {
             // The switch returns its copy, and the simulated host has no IPv6.
             let frame = probe.probe(port).expect("a frame");
-            return self
-                .probes
-                .answered(&packet_in(frame), self.now, TIMEOUT, effects);
+            return self.probes.respond(&packet_in(frame), self.now, effects);
         }
         let datagram = |from: &str, from_port: u16, to: &str, to_port: u16| {
             packet(
@@ -120,7 +118,7 @@ impl Bench {
             Host::DoesNotForward | Host::LacksAddress => {}
         }
         for packet in packets {
-            self.probes.answered(&packet, self.now, TIMEOUT, effects);
+            self.probes.respond(&packet, self.now, effects);
         }
     }
 
@@ -138,6 +136,7 @@ fn packet(from: &str, to: &str, protocol: u8, message: &[u8]) -> PacketIn2 {
     bytes.extend(address(to).expect("IPv4"));
     bytes.extend(message);
     bytes.extend([0; 6]);
+    bytes[17] = u8::try_from(bytes.len() - 14).expect("a short packet");
     packet_in(bytes)
 }
 

@@ -1,0 +1,69 @@
+//! Public views of the table in [`kind`], which has replaced them.
+//!
+//! Must not: be used by weft itself, or gain a variant.
+
+use crate::packet::kind;
+
+/// Reason for sending a packet to the controller.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub enum Punt {
+    /// The packet causes an ICMP error: its TTL has expired, it has no route, or it is too long.
+    IcmpError,
+    /// The packet is refused with a TCP reset or an ICMP error.
+    Reject,
+    /// The packet is an endpoint's answer to a health check, or a host's answer to a probe.
+    Monitor,
+    /// The packet's next hop is a neighbour that no port lists, and the neighbour's MAC is not known yet.
+    Neighbour,
+    /// An ACL reports the packet.
+    Log,
+}
+
+/// One meter.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct MeterSpec {
+    /// The packets that it limits.
+    pub punt: Punt,
+    /// Meter number. It must be small, because a datapath has few meters (Open vSwitch's userspace datapath: 65,536).
+    pub id: u32,
+    /// Packets per second.
+    pub rate: u32,
+    /// Packets that may exceed the rate at once, after a pause.
+    pub burst: u32,
+    /// Description of these packets for `docs/design/pipeline.md`.
+    pub meaning: &'static str,
+}
+
+/// The meter of each [`Punt`].
+pub const ALL: &[MeterSpec] = &[
+    Punt::IcmpError.spec(),
+    Punt::Reject.spec(),
+    Punt::Monitor.spec(),
+    Punt::Neighbour.spec(),
+    Punt::Log.spec(),
+];
+
+impl Punt {
+    /// Returns the number of the meter for these packets.
+    #[must_use]
+    pub const fn meter(self) -> u32 {
+        self.spec().id
+    }
+
+    const fn spec(self) -> MeterSpec {
+        let kind::Meter { id, rate, meaning } = match self {
+            Punt::IcmpError => kind::ICMP_ERRORS,
+            Punt::Reject => kind::REJECTS,
+            Punt::Monitor => kind::PROBES,
+            Punt::Neighbour => kind::NEIGHBOURS,
+            Punt::Log => kind::LOGS,
+        };
+        MeterSpec {
+            punt: self,
+            id,
+            rate,
+            burst: rate,
+            meaning,
+        }
+    }
+}

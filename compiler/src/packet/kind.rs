@@ -1,0 +1,163 @@
+//! The table of all kinds of packets that flows send to the controller.
+//!
+//! ```text
+//!   controller(userdata = VERSION, opcode, …) ──meter, in the switch──▶ limit, in the session ──▶ responder
+//! ```
+//!
+//! The opcode tells the session which responder gets the packet. The bytes after it belong to that
+//! responder. The meter protects the controller from pods. The limit protects it from a node that
+//! ignores its meters. `controller/src/session/packets.rs` has a responder for each row.
+//!
+//! Must not: reuse or change an opcode or a meter's number. Installed flows outlive an upgrade.
+
+use std::collections::BTreeSet;
+
+use openflow_rs::{Action, Controller};
+
+macro_rules! kinds {
+    ($($(#[$doc:meta])+ $name:ident = $opcode:literal, $meter:expr, $limit:ident;)+) => {
+        /// The reason why a flow sends a packet to the controller. The value is its opcode.
+        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+        pub enum Kind {
+            $($(#[$doc])+ $name = $opcode,)+
+        }
+
+        impl Kind {
+            const ALL: &[Kind] = &[$(Kind::$name),+];
+
+            const fn row(self) -> (Option<Meter>, Limit) {
+                match self {
+                    $(Kind::$name => ($meter, Limit::$limit),)+
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    /// The packet causes an ICMP error: its TTL has expired, it has no route, or it is too long.
+    Icmp4 = 1, Some(ICMP_ERRORS), Shared;
+    /// The packet causes an ICMPv6 error.
+    Icmp6 = 2, Some(ICMP_ERRORS), Shared;
+    /// The packet causes a TCP reset.
+    TcpReset = 3, Some(REJECTS), Shared;
+    /// The packet is refused: TCP with a reset, all other protocols with an ICMP error.
+    Reject = 4, Some(REJECTS), Shared;
+    /// The packet is an endpoint's reply to a health check.
+    HealthCheck = 5, Some(PROBES), Own;
+    /// The MAC of the packet's IPv4 next hop is not known.
+    Arp = 6, Some(NEIGHBOURS), Shared;
+    /// The MAC of the packet's IPv6 next hop is not known.
+    NeighbourSolicitation = 7, Some(NEIGHBOURS), Shared;
+    /// The packet belongs to a probe of the node's host.
+    HostProbe = 8, Some(PROBES), Own;
+    /// An ACL logs the packet. If the ACL names a meter, that one replaces the meter of this row.
+    AclLog = 9, Some(LOGS), Logs;
+    /// A tap copies the packet for a command such as `weft capture`. Each tap has its own meter.
+    Tap = 10, None, Own;
+}
+
+/// A tenth of a Linux host's own limit (`icmp_msgs_per_sec`), because one controller answers for
+/// all nodes. It is enough for several users of `traceroute`, which sends 16 packets at once.
+pub(crate) const ICMP_ERRORS: Meter = Meter {
+    id: 1,
+    rate: 100,
+    meaning: "packets that cause an ICMP error: TTL expired, no route, too long",
+};
+/// Twice the rate of ICMP errors, because a client waits for the refusal.
+pub(crate) const REJECTS: Meter = Meter {
+    id: 2,
+    rate: 200,
+    meaning: "packets that are refused with a TCP reset or an ICMP error",
+};
+pub(crate) const PROBES: Meter = Meter {
+    id: 3,
+    rate: 1000,
+    meaning: "answers to health checks of endpoints, and to probes of the host",
+};
+pub(crate) const NEIGHBOURS: Meter = Meter {
+    id: 4,
+    rate: 100,
+    meaning: "packets to neighbours that no port lists, as long as their MAC is not known",
+};
+pub(crate) const LOGS: Meter = Meter {
+    id: 5,
+    rate: 100,
+    meaning: "packets that ACLs report in the log",
+};
+
+/// A meter of a switch. Several kinds may share one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Meter {
+    /// Its number, from 1 to 1,000.
+    pub(crate) id: u32,
+    /// Packets per second. After a pause, as many may pass at once.
+    pub(crate) rate: u32,
+    /// Description of its packets for the generated page about the pipeline.
+    pub(crate) meaning: &'static str,
+}
+
+/// The allowance that a session charges for a packet. It drops packets above the allowance.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Limit {
+    /// One allowance of [`Limit::SHARED_RATE`] for all kinds with this limit.
+    Shared,
+    /// First an allowance that follows the node's meters for ACLs, then the shared one.
+    Logs,
+    /// No allowance. The responder bounds its own work, and must see every reply to its probes.
+    Own,
+}
+
+impl Limit {
+    /// Packets per second of one node. Twice the rate of the meters of [`Limit::Shared`] together.
+    pub const SHARED_RATE: usize = 800;
+}
+
+impl Kind {
+    /// Returns the kind that userdata names. `None` if this version of weft does not know it.
+    #[must_use]
+    pub fn of(userdata: &[u8]) -> Option<Kind> {
+        let mut all = Kind::ALL.iter().copied();
+        all.find(|kind| kind.body(userdata).is_some())
+    }
+
+    /// Returns userdata of this kind with these bytes after the opcode.
+    #[must_use]
+    pub fn userdata(self, body: &[u8]) -> Vec<u8> {
+        [&[VERSION, self as u8], body].concat()
+    }
+
+    /// Returns the bytes after the opcode. `None` if the userdata is of another kind.
+    pub(crate) fn body(self, userdata: &[u8]) -> Option<&[u8]> {
+        userdata.strip_prefix(&[VERSION, self as u8])
+    }
+
+    /// Returns the action that sends a packet through this kind's meter to the controller.
+    pub(crate) fn action(self, userdata: Vec<u8>) -> Action {
+        Action::Controller(Controller {
+            userdata,
+            meter: self.meter(),
+            ..Controller::default()
+        })
+    }
+
+    /// Returns the number of its meter. `None` if it has no fixed one.
+    #[must_use]
+    pub fn meter(self) -> Option<u32> {
+        self.row().0.map(|meter| meter.id)
+    }
+
+    /// Returns the allowance that its packets count against.
+    #[must_use]
+    pub fn limit(self) -> Limit {
+        self.row().1
+    }
+}
+
+/// Returns the meters of all kinds, sorted by number.
+pub(crate) fn meters() -> BTreeSet<Meter> {
+    Kind::ALL.iter().filter_map(|kind| kind.row().0).collect()
+}
+
+/// First byte of all userdata.
+pub(crate) const VERSION: u8 = 1;
