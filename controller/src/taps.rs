@@ -15,15 +15,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use openflow_rs::internal::Statistics;
 use openflow_rs::{
     Action, Controller, Flow, FlowCommand, FlowDesc, FlowMod, METER_BURST, METER_PKTPS, Message,
-    Meter, MeterBand, MeterCommand, MeterMod, MultipartReply, PacketIn2,
+    Meter, MeterBand, MeterCommand, MeterMod, MultipartReply, PacketIn2, Part,
 };
 use tokio::sync::oneshot;
 use weft_compiler::internal::Kind;
 use weft_compiler::tap::{FIRST_METER, TAPS_MAX};
-
-use crate::counters::{limited_packets, meter_request};
 
 /// An order. Numbers are IDs of taps.
 #[derive(Debug)]
@@ -162,7 +161,9 @@ impl Taps {
             Order::Poll(id) => return Ok(std::mem::take(self.find(id, now)?.1)),
             Order::Close(id) => {
                 let (meter, _) = self.find(id, now)?;
-                send.push(meter_request(meter));
+                send.push(Message::MultipartRequest(Part::last(
+                    Statistics::meter_request(meter),
+                )));
                 send.extend(removal(meter));
                 return Ok(self
                     .taps
@@ -246,7 +247,10 @@ impl Taps {
                 if let MultipartReply::Flows(flows) = &mut part.body {
                     flows.retain(|flow| !(self.was_used && is_tap_flow(flow)));
                 }
-                outcome.missed = outcome.missed.saturating_add(limited_packets(&part.body));
+                if let Some(Statistics::Meters(meters)) = Statistics::of(&part.body) {
+                    let limited = meters.first().map_or(0, |(_, _, limited)| *limited);
+                    outcome.missed = outcome.missed.saturating_add(limited);
+                }
                 outcome.bytes += length + size_of::<MultipartReply>();
                 outcome.replies.push(part.body);
                 if outcome.bytes > REPLIES_MAX {

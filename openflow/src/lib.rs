@@ -119,4 +119,5 @@ pub mod internal {
     #[cfg(feature = "io")]
     pub use crate::connection::undecoded::receive_undecoded;
     pub use crate::multipart::listing::{Listed, Listing};
+    pub use crate::multipart::statistics::{PortStats, Statistics};
 }

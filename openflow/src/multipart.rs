@@ -7,6 +7,7 @@
 mod desc;
 mod flow_desc;
 pub(crate) mod listing;
+pub(crate) mod statistics;
 mod table;
 
 use bytes::Bytes;
