@@ -1,14 +1,16 @@
-//! Exponential back-off between connection attempts, with jitter and a maximum.
+//! When the controller reconnects to a node: its parameters for the common back-off.
 //!
 //! Invariant: only a connection that lasted for [`Backoff::STABLE`] resets the wait. So a peer that accepts and closes
 //! connections at once causes no more attempts than one that refuses them.
 
 use std::time::{Duration, Instant};
 
+use weft_untrusted::internal;
+
 /// The wait before the next connection attempt.
 #[derive(Clone, Debug)]
 pub struct Backoff {
-    next: Duration,
+    delays: internal::Backoff,
     connected_at: Option<Instant>,
 }
 
@@ -24,7 +26,7 @@ impl Backoff {
     #[must_use]
     pub fn new() -> Backoff {
         Backoff {
-            next: Self::FIRST,
+            delays: internal::Backoff::new(Self::FIRST, Self::CAP),
             connected_at: None,
         }
     }
@@ -42,14 +44,12 @@ impl Backoff {
         {
             self.reset();
         }
-        let wait = self.next.mul_f64(1.0 - random.clamp(0.0, 1.0) / 2.0);
-        self.next = self.next.saturating_mul(2).min(Self::CAP);
-        wait
+        self.delays.fail_with_jitter(random)
     }
 
     /// Resets to the shortest wait, because the peer is known to be reachable.
     pub fn reset(&mut self) {
-        self.next = Self::FIRST;
+        self.delays.reset();
     }
 }
 

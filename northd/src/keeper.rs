@@ -11,7 +11,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rand::RngExt as _;
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
@@ -21,6 +20,7 @@ use weft_ovsdb::{Connection, Event, Monitor, Operation};
 use weft_stream::LogLimit;
 use weft_stream::internal::LastingProblems;
 use weft_untrusted::ProblemQueue;
+use weft_untrusted::internal::Backoff;
 
 use crate::index::NbRow;
 use crate::northbound::Northbound;
@@ -46,7 +46,8 @@ pub(crate) struct Keeper {
     synchronized: Option<watch::Sender<bool>>,
     /// Tables and names of rows that cannot be written, because another program has a row of this name.
     clashes: ProblemQueue<(&'static str, String)>,
-    retry: Retry,
+    backoff: Backoff,
+    retry_at: Option<Instant>,
     /// The clashes, and the error of the last transaction.
     problems: LastingProblems,
 }
@@ -70,14 +71,15 @@ impl Keeper {
             northbound: Northbound::default(),
             synchronized,
             clashes: ProblemQueue::default(),
-            retry: Retry::default(),
+            backoff: BACKOFF,
+            retry_at: None,
             problems: LastingProblems::of("Northbound database"),
         })
     }
 
     /// Waits for the next reason to call [`Keeper::observe`]. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Result<Wake, DatabaseError> {
-        let retry_at = self.retry.at;
+        let retry_at = self.retry_at;
         let retry = async { sleep_until(retry_at.unwrap_or_else(Instant::now)).await };
         tokio::pin!(retry);
         loop {
@@ -105,7 +107,7 @@ impl Keeper {
         let event = match wake {
             Wake::Event(event) => event,
             Wake::Retry => {
-                self.retry.at = None;
+                self.retry_at = None;
                 return self.northbound.mark_all_dirty(desired);
             }
         };
@@ -156,7 +158,7 @@ impl Keeper {
         desired: &BTreeMap<Uuid, NbRow>,
         other: Vec<Operation>,
     ) -> bool {
-        if self.retry.at.is_some() {
+        if self.retry_at.is_some() {
             return false;
         }
         // An event about an earlier transaction sets the known rows back, until those about the later ones are read too.
@@ -181,12 +183,13 @@ impl Keeper {
             Ok(_) => {
                 debug!(operations = count, "northbound database: written");
                 self.northbound.carried_out(plan);
-                self.retry = Retry::default();
+                self.backoff.reset();
                 self.announce_synchronized();
                 true
             }
             Err(error) => {
-                let wait = self.retry.again();
+                let wait = self.backoff.fail_with_jitter(rand::random());
+                self.retry_at = Instant::now().checked_add(wait);
                 warn!(%error, ?wait, "northbound database: not written; trying again");
                 let message =
                     format!("northd cannot write to it, so no change takes effect: {error}");
@@ -203,29 +206,9 @@ impl Keeper {
     }
 }
 
-/// Back-off of failed attempts.
-#[derive(Default)]
-pub(crate) struct Retry {
-    at: Option<Instant>,
-    failures: u32,
-}
-
-impl Retry {
-    /// Number of failures so far.
-    pub(crate) fn failures(&self) -> u32 {
-        self.failures
-    }
-
-    /// Notes a failure. Returns the time until the next attempt: it doubles from 50 ms to 10 s, minus a random part of up to a half.
-    pub(crate) fn again(&mut self) -> Duration {
-        let longest = 50_u64.saturating_mul(1 << self.failures.min(8)).min(10_000);
-        let wait = Duration::from_millis(rand::rng().random_range(longest.div_euclid(2)..=longest));
-        self.failures = self.failures.saturating_add(1);
-        self.at = Instant::now().checked_add(wait);
-        wait
-    }
-}
-
+/// The delays after failed writes, to the database and to the API server.
+pub(crate) const BACKOFF: Backoff =
+    Backoff::new(Duration::from_millis(50), Duration::from_secs(10));
 const CLASH: &str =
     "another program has a row of this name; remove it, so that northd can write its own";
 static INVALID_ROWS: LogLimit = LogLimit::new(10, Duration::from_secs(10));

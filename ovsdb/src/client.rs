@@ -17,13 +17,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rand::RngExt;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{Instrument, debug, info, info_span, warn};
 use weft_stream::internal::{PeerClock, wait_for_peer};
 use weft_stream::{Remote, Stream, Trouble};
 use weft_untrusted::Allowance;
+use weft_untrusted::internal::Backoff;
 
 use crate::client::session::{Command, Session};
 use crate::connection::ConnectOptions;
@@ -188,7 +188,7 @@ enum End {
 
 impl Task {
     async fn run(mut self) {
-        let mut backoff = self.options.backoff.0;
+        let mut backoff = Backoff::new(self.options.backoff.0, self.options.backoff.1);
         let mut reported = Trouble::default();
         // A server that accepts and closes connections has a new problem each time.
         let mut lines = Allowance::of_log_lines();
@@ -212,10 +212,9 @@ impl Task {
                 debug!(%reason, "still not connected");
             }
             if started.elapsed() >= STABLE {
-                backoff = self.options.backoff.0;
+                backoff.reset();
             }
-            let pause = backoff.mul_f64(rand::rng().random_range(0.5..1.0));
-            backoff = backoff.saturating_mul(2).min(self.options.backoff.1);
+            let pause = backoff.fail_with_jitter(rand::random());
             if self.pause(pause).await.is_none() {
                 break;
             }

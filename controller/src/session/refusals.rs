@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use openflow_rs::EncodedKey;
 use weft_compiler::{CompiledFlow, CompiledGroup};
+use weft_untrusted::internal::Backoff;
 
 use super::Effect;
 use super::ledger::{ByKey, Keyed, Ledger};
@@ -34,12 +35,11 @@ pub enum RefusedKey {
     Group(u32),
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Refusals {
     flows: Reported<CompiledFlow>,
     groups: Reported<CompiledGroup>,
-    /// The current delay.
-    wait: Duration,
+    backoff: Backoff,
     retry_at: Option<Instant>,
 }
 
@@ -68,8 +68,7 @@ impl Refusals {
         if self.flows.0.is_empty() && self.groups.0.is_empty() {
             self.reset_delay();
         } else if self.retry_at.is_none() {
-            self.wait = self.wait.saturating_mul(2).clamp(RETRY_FIRST, RETRY_MAX);
-            self.retry_at = now.checked_add(self.wait);
+            self.retry_at = now.checked_add(self.backoff.fail());
         }
         if has_changed.contains(&true) {
             let flows = self.flows.0.values().map(|(_, refusal)| refusal);
@@ -80,7 +79,7 @@ impl Refusals {
 
     /// Resets the delay, because nothing is refused now, or another switch may be connected.
     pub(super) fn reset_delay(&mut self) {
-        self.wait = Duration::ZERO;
+        self.backoff.reset();
         self.retry_at = None;
     }
 
@@ -133,9 +132,14 @@ where
     }
 }
 
-impl<V: Keyed> Default for Reported<V> {
-    fn default() -> Self {
-        Reported(BTreeMap::new())
+impl Default for Refusals {
+    fn default() -> Refusals {
+        Refusals {
+            flows: Reported(BTreeMap::new()),
+            groups: Reported(BTreeMap::new()),
+            backoff: Backoff::new(RETRY_FIRST, RETRY_MAX),
+            retry_at: None,
+        }
     }
 }
 

@@ -27,11 +27,12 @@ use tokio::sync::mpsc;
 use tracing::{debug, warn};
 use weft_stream::LogLimit;
 use weft_stream::internal::note_retry;
+use weft_untrusted::internal::Backoff;
 
 use super::events::Change;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::{self, Note};
-use crate::keeper::Retry;
+use crate::keeper::BACKOFF;
 
 /// Notes that are being written, or wait for it.
 pub(super) struct Notes {
@@ -51,9 +52,8 @@ pub(super) struct Notes {
 type Place = (ObjectRef, Cow<'static, str>);
 
 /// Failed attempts to write a note.
-#[derive(Default)]
 struct Failure {
-    retry: Retry,
+    backoff: Backoff,
     reported: Option<Diagnostic>,
 }
 
@@ -132,19 +132,22 @@ impl Notes {
 
     /// Schedules another attempt.
     fn rest(&mut self, place: Place, error: &kube::Error) {
-        let failure = self.failures.entry(place.clone()).or_default();
-        let wait = failure.retry.again();
+        let failure = self.failures.entry(place.clone()).or_insert(Failure {
+            backoff: BACKOFF,
+            reported: None,
+        });
+        let wait = failure.backoff.fail_with_jitter(rand::random());
         let (object, key) = &place;
         if let Some(permit) = FAILURES.permit(Instant::now()) {
             let withheld = permit.withheld;
             warn!(%error, %object, ?wait, withheld, "API server: not written; trying again");
         }
         // Writes to a busy Service often meet a conflict, and succeed at the next attempt.
-        if failure.retry.failures() >= REPORTED_AFTER {
+        if failure.backoff.failures() >= REPORTED_AFTER {
             note_failure(object, key, error);
         }
         if let kube::Error::Api(status) = error
-            && failure.retry.failures() == REPORTED_AFTER
+            && failure.backoff.failures() == REPORTED_AFTER
         {
             let why = format!(
                 "the API server does not let weft write {key}: {}",

@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 
 use tokio::time::{Duration, Instant};
+use weft_untrusted::internal::Backoff;
 
 use super::{HostState, Hosts};
 use crate::setup::condition::Fault;
@@ -29,8 +30,8 @@ struct Node {
     shown: Shown,
     /// Earliest time of the next repair.
     repair_at: Option<Instant>,
-    /// Pause after the next repair.
-    pause: Duration,
+    /// Pauses between repairs.
+    pauses: Backoff,
 }
 
 /// The node's condition, as far as this replica has written it.
@@ -78,7 +79,8 @@ impl Repairs {
                 HostState::Works => {
                     node.has_worked = true;
                     if since >= STABLE {
-                        (node.repair_at, node.pause) = (None, FIRST_PAUSE);
+                        node.repair_at = None;
+                        node.pauses.reset();
                     }
                     if node.shown != Shown::Works {
                         steps.push(Step::Clear(name.clone()));
@@ -139,13 +141,10 @@ impl Repairs {
     pub(super) fn has_set_up(&mut self, node: &str, is_new: bool, now: Instant) {
         if let Some(node) = self.0.get_mut(node) {
             let pause = match is_new {
-                true => node.pause,
+                true => node.pauses.fail(),
                 false => RETRY_PERIOD,
             };
             node.repair_at = now.checked_add(pause);
-            if is_new {
-                node.pause = node.pause.saturating_mul(2).min(LAST_PAUSE);
-            }
         }
     }
 }
@@ -158,7 +157,7 @@ impl Node {
             has_worked: false,
             shown: Shown::Unknown,
             repair_at: None,
-            pause: FIRST_PAUSE,
+            pauses: Backoff::new(FIRST_PAUSE, LAST_PAUSE),
         }
     }
 }
