@@ -40,14 +40,14 @@ pub use marked::Marked;
 pub use route::Way;
 pub use route::{Route, RouteEntry};
 
-/// An Ethernet address.
+/// An Ethernet address. It is printed and parsed as a [`weft_expr::Mac`], but its error for
+/// invalid text is a part of this crate's API.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Mac(pub [u8; 6]);
 
 impl fmt::Display for Mac {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [a, b, c, d, e, g] = self.0;
-        write!(f, "{a:02x}:{b:02x}:{c:02x}:{d:02x}:{e:02x}:{g:02x}")
+        fmt::Display::fmt(&weft_expr::Mac(self.0), f)
     }
 }
 
@@ -61,17 +61,11 @@ impl std::str::FromStr for Mac {
     type Err = NotAMac;
 
     fn from_str(text: &str) -> Result<Mac, NotAMac> {
-        let mut bytes = [0; 6];
-        let mut parts = text.split(':');
-        for byte in &mut bytes {
-            let part = parts.next().filter(|part| part.len() == 2).ok_or(NotAMac)?;
-            *byte = u8::from_str_radix(part, 16).map_err(|_| NotAMac)?;
-        }
-        if parts.next().is_some() {
-            Err(NotAMac)
-        } else {
-            Ok(Mac(bytes))
-        }
+        let weft_expr::Mac(bytes) = text.parse().map_err(|_| NotAMac)?;
+        // OVN also accepts bytes with one digit.
+        (text.len() == "00:00:00:00:00:00".len())
+            .then_some(Mac(bytes))
+            .ok_or(NotAMac)
     }
 }
 

@@ -86,6 +86,7 @@ use self::services::Services;
 use self::settings::Settings;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
+pub use crate::legacy::Protocol;
 pub use annotations::{
     ADDRESSES, ALLOCATION, HOST_ADDRESS, LOAD_BALANCER_IP, MAC, PREFIX, ROUTER, SUBNETS,
 };
@@ -98,7 +99,6 @@ pub use names::{is_label, is_subdomain};
 pub use object::{
     ClusterPolicy, ContainerPort, NetworkConfig, NetworkDefinition, Object, Pod, PolicyKind,
 };
-pub use protocol::Protocol;
 pub use record::{Note, Record};
 pub use row::{NbRow, RowDelta};
 pub use services::{INGRESS, LOAD_BALANCER_CLASS};

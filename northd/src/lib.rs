@@ -26,6 +26,7 @@ pub mod index;
 pub mod inquiry;
 mod keeper;
 pub mod kubernetes;
+mod legacy;
 mod northbound;
 mod problem_log;
 pub mod standalone;

@@ -5,9 +5,12 @@
 pub mod kinds;
 pub mod migration;
 pub mod node;
+mod protocol;
 pub mod settings;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+pub use protocol::Protocol;
 
 /// Start of the keys of `Open_vSwitch.external_ids` in which a node reports its own problems. A
 /// topic follows. The value is a sentence with the remedy.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_expr::{Backend, HashField};
 use weft_schema::health_check::{CheckedEndpoint, Pace};
+pub(crate) use weft_schema::internal::Protocol;
 use weft_schema::nb;
 use weft_schema::service::Placement;
 
@@ -78,34 +79,6 @@ impl fmt::Display for Vip {
                 write!(f, "{address}/{}", protocol.name())
             }
             None => fmt::Display::fmt(&self.address, f),
-        }
-    }
-}
-
-/// A protocol with ports.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub(crate) enum Protocol {
-    Tcp,
-    Udp,
-    Sctp,
-}
-
-impl Protocol {
-    /// The name in the column `protocol`.
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Protocol::Tcp => "tcp",
-            Protocol::Udp => "udp",
-            Protocol::Sctp => "sctp",
-        }
-    }
-
-    /// The protocol of a row. As in OVN, a missing one is `tcp`.
-    pub(crate) fn of(row: &nb::LoadBalancer) -> Protocol {
-        match row.protocol.as_deref() {
-            Some("udp") => Protocol::Udp,
-            Some("sctp") => Protocol::Sctp,
-            _ => Protocol::Tcp,
         }
     }
 }

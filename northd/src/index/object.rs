@@ -15,8 +15,9 @@ use serde::Deserialize;
 use super::annotations::{NETWORK_STATUS, NETWORKS, PREFIX};
 use super::foreign::ForeignPolicy;
 use super::id::PodId;
-use super::protocol::{Protocol, port_number};
+use super::protocol::port_number;
 use crate::diagnostic::ObjectRef;
+use crate::legacy::Protocol;
 
 /// An object that the index accepts.
 #[derive(Clone, Debug, PartialEq)]

@@ -105,7 +105,7 @@ impl NamedPort {
         let mut named: BTreeMap<_, BTreeSet<u16>> = BTreeMap::new();
         for port in &pod.ports {
             if let Some(name) = port.name.as_deref() {
-                let numbers = named.entry((name, port.protocol)).or_default();
+                let numbers = named.entry((name, port.protocol.shared())).or_default();
                 numbers.insert(port.number);
             }
         }

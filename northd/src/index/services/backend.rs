@@ -29,7 +29,7 @@ impl Backend {
         let mut ports = BTreeMap::new();
         for port in &pod.ports {
             if let Some(name) = &port.name {
-                let name = (name.clone(), port.protocol);
+                let name = (name.clone(), port.protocol.shared());
                 ports.entry(name).or_insert(port.number);
             }
         }
