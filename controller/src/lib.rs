@@ -43,6 +43,7 @@ pub mod chassis;
 pub mod cluster;
 mod counters;
 mod examination;
+mod health;
 mod health_check;
 mod inspector;
 mod mailbox;
@@ -63,6 +64,12 @@ pub use inspector::Inspector;
 pub use status::Status;
 
 use nodes::Nodes;
+
+/// Items for weft's other crates, which may change in any version.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::health::{Health, Reach};
+}
 
 /// Configuration of a controller.
 #[derive(Clone, Debug)]

@@ -17,7 +17,6 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use weft_untrusted::printable;
 
-use crate::internal::PENDING;
 use crate::snapshot::{ChangeKind, DropReason, Node, PacketKind, ProblemKind, Snapshot};
 
 /// Figures of a replica that only metrics need. Clones share their histograms.
@@ -98,7 +97,7 @@ fn of_nodes(out: &mut Output<'_>, snapshot: &Snapshot) -> fmt::Result {
     out.add(
         "weft_node_connected",
         help,
-        each(|it| it.trouble.as_deref().is_none_or(|it| it == PENDING).into()),
+        each(|it| it.is_connected().into()),
     )?;
     let help = "Age of the oldest change that the node has not acknowledged.";
     let behind = |node: &Node| ConstGauge::new(seconds(node.behind_ms.unwrap_or(0)));

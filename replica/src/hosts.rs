@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use weft_controller::{
     Status,
+    internal::Health,
     status::{HostStatus, NodeStatus},
 };
 use weft_operator::{HostState, Hosts};
@@ -39,13 +40,9 @@ fn hosts_of(status: &Status) -> Hosts {
 
 /// `None` if the state is not known: another replica keeps the node, or the node is not reachable.
 fn host_of(node: &NodeStatus) -> Option<HostState> {
-    if !node.is_kept || !node.ovsdb {
-        return None;
-    }
-    match &node.host {
+    match Health::of(node).host? {
         HostStatus::Unknown => None,
         HostStatus::Missing => Some(HostState::Missing),
-        _ if !node.openflow => None,
         HostStatus::Silent(reason) => Some(HostState::Silent(reason.clone())),
         HostStatus::Answers => Some(HostState::Works),
     }

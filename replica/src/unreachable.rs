@@ -12,6 +12,7 @@ use std::{
 };
 
 use tokio::sync::watch;
+use weft_controller::internal::{Health, Reach};
 use weft_controller::{Status, status::NodeStatus};
 use weft_northd::kubernetes::Client;
 use weft_operator::warn_about_node;
@@ -66,8 +67,12 @@ impl Reports {
 
 /// Why a node is unreachable. `None`: it is reachable, another replica's, or still being connected to.
 fn reason(node: &NodeStatus) -> Option<String> {
-    let is_unreachable = node.is_kept && !(node.ovsdb && node.openflow) && !node.trouble.is_empty();
-    is_unreachable.then(|| format!("weft cannot reach its Open vSwitch: {}", node.trouble))
+    match Health::of(node).reach {
+        Reach::DatabaseDown(reason) | Reach::SwitchDown(reason) if node.is_kept => {
+            Some(format!("weft cannot reach its Open vSwitch: {reason}"))
+        }
+        _ => None,
+    }
 }
 
 /// Time that a node must be unreachable before its first Event.

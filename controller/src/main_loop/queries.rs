@@ -16,6 +16,7 @@ use weft_inspect::{Query, Snapshot};
 
 use super::{Main, now};
 use crate::Error;
+use crate::health::{Health, Reach};
 use crate::inspector::{Reply, Request};
 use crate::status::{HostStatus, NodeStatus};
 
@@ -145,7 +146,7 @@ pub(super) async fn answer_without_database(requests: &mut mpsc::Receiver<Reques
 
 /// Returns whether a node answers. Of a node that another controller keeps, only the database is known.
 pub(super) fn is_reachable(status: &NodeStatus) -> bool {
-    status.ovsdb && (status.openflow || !status.is_kept)
+    Health::of(status).reach == Reach::Connected
 }
 
 fn complete(node: &mut Node, status: &NodeStatus, is_pending: bool) {
@@ -154,18 +155,16 @@ fn complete(node: &mut Node, status: &NodeStatus, is_pending: bool) {
     node.flows_installed = status.flows_installed;
     node.flows_refused = status.flows_refused;
     node.refused.clone_from(&status.refused);
-    node.trouble = match status.ovsdb {
-        _ if is_reachable(status) => node.trouble.take(),
-        _ if is_pending && status.trouble.is_empty() => Some(PENDING.to_owned()),
-        true => Some(
+    node.trouble = match Health::of(status).reach {
+        Reach::Connected => node.trouble.take(),
+        Reach::Connecting if is_pending => Some(PENDING.to_owned()),
+        Reach::Connecting if !status.ovsdb => Some("Its ovsdb-server does not answer.".to_owned()),
+        Reach::Connecting | Reach::SwitchDown(_) => Some(
             "Its ovsdb-server answers, but ovs-vswitchd does not. If it runs, a firewall may block TCP port 6653 (firewall-cmd --add-port=6653/tcp, or ufw allow 6653/tcp).".to_owned(),
         ),
-        false if status.trouble.is_empty() => Some("Its ovsdb-server does not answer.".to_owned()),
-        false => Some(format!(
-            "Its ovsdb-server does not answer: {}.",
-            status.trouble
-        )),
+        Reach::DatabaseDown(reason) => Some(format!("Its ovsdb-server does not answer: {reason}.")),
     };
+    // An operator also wants the last known fault of a host that is out of reach now.
     node.host_trouble = match &status.host {
         HostStatus::Unknown | HostStatus::Answers => None,
         HostStatus::Missing => Some("it is not set up".to_owned()),

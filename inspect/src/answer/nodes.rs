@@ -39,6 +39,11 @@ impl Node {
         }
     }
 
+    /// Returns whether the node answers, or only waits for the controller.
+    pub(crate) fn is_connected(&self) -> bool {
+        self.state() != State::Unreachable
+    }
+
     /// Returns whether the node may treat packets differently than the compiled flows do.
     pub(crate) fn is_in_doubt(&self) -> bool {
         self.state() <= State::Behind
