@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use openflow_rs::Message;
+use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -32,10 +32,13 @@ use crate::mailbox::Delivery;
 use crate::session;
 
 use entries::Recorded;
+use format::{Delivered, Hex, Line, OpenflowEvent};
 
+pub(crate) use format::{OvsdbEvent, Side};
 pub use replay::{Difference, replay};
 
 mod entries;
+mod format;
 mod replay;
 
 /// Writes a recording. It ends when the last [`Track`] is dropped.
@@ -87,22 +90,6 @@ impl Recorder {
     }
 }
 
-/// The two sessions of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Side {
-    Ovsdb,
-    Openflow,
-}
-
-impl Side {
-    fn name(self) -> &'static str {
-        match self {
-            Side::Ovsdb => "ovsdb",
-            Side::Openflow => "openflow",
-        }
-    }
-}
-
 /// The part of a recording that belongs to one session.
 #[derive(Clone, Debug)]
 pub(crate) struct Track {
@@ -115,14 +102,17 @@ pub(crate) struct Track {
 
 impl Track {
     /// Writes an event and its effects.
-    pub(crate) async fn write(&self, now: Instant, event: Value, effects: Vec<Value>) {
+    pub(crate) async fn write(&self, now: Instant, event: impl Serialize, effects: Vec<Value>) {
         let since = now.saturating_duration_since(self.started).as_nanos();
-        let (node, life, side) = (&self.node, self.life, self.side.name());
-        let line = json!({
-            "node": node.as_str(), "life": life, "side": side, "at": u64::try_from(since).unwrap_or(u64::MAX),
-            "event": event, "effects": effects,
-        });
-        let mut bytes = line.to_string().into_bytes();
+        let line = Line {
+            at: u64::try_from(since).unwrap_or(u64::MAX),
+            effects,
+            event,
+            life: self.life,
+            node: self.node.to_string(),
+            side: self.side,
+        };
+        let mut bytes = serde_json::to_vec(&line).expect("all keys of a line are strings");
         bytes.push(b'\n');
         // Fails if the writer has ended, for example because the disk is full. `finish` reports this, and the sessions continue.
         let _disk_full = self.lines.send(bytes).await;
@@ -130,57 +120,46 @@ impl Track {
 }
 
 /// Returns the first event of an OVSDB session: its configuration.
-pub(crate) fn began(configuration: &Configuration) -> Value {
-    let meeting = configuration.meeting.as_ref();
-    json!({"began": {
-        "encap_ip": configuration.encap_ip,
-        "meeting": meeting.map(|meeting| json!([meeting.target, meeting.port, meeting.manager])),
-        // Recorded, so that a replay with a later version of the pipeline has the same effects.
-        "prefix_tables": configuration.prefix_tables,
-        "term": configuration.term,
-    }})
+pub(crate) fn began(configuration: &Configuration) -> OvsdbEvent {
+    OvsdbEvent::Began {
+        encap_ip: configuration.encap_ip,
+        meeting: (configuration.meeting.clone()).map(|it| (it.target, it.port, it.manager)),
+        prefix_tables: configuration.prefix_tables.clone(),
+        term: configuration.term,
+    }
 }
 
 /// Encodes an event of an OVSDB session.
-pub(crate) fn chassis_event(event: &chassis::Event) -> Value {
-    let rows = |changes: &[weft_ovsdb::RowChange]| -> Vec<Value> {
-        let one = |change: &weft_ovsdb::RowChange| {
-            json!([&*change.table, change.uuid, change.row.as_deref()])
-        };
-        changes.iter().map(one).collect()
+pub(crate) fn chassis_event(event: &chassis::Event) -> OvsdbEvent {
+    use chassis::Event::{Answers, Believed, Database, Localnets, Tick, TransactionEnded};
+    use weft_ovsdb::Event::{Changes, Disconnected, Snapshot};
+    let row =
+        |it: &weft_ovsdb::RowChange| (it.table.to_string(), it.uuid, json!(it.row.as_deref()));
+    let answer = |it: chassis::Answer| format::Answer {
+        port: it.port.to_string(),
+        mac: it.mac,
+        addresses: it.addresses,
+        gateways: it.gateways,
+        further: it.further,
+        peers: it.peers,
+        mtu: it.mtu,
+        installed_ms: it.installed_ms,
     };
     match event {
-        chassis::Event::Database(weft_ovsdb::Event::Snapshot(changes)) => {
-            json!({"snapshot": rows(changes)})
+        Database(Snapshot(changes)) => OvsdbEvent::Snapshot(changes.iter().map(row).collect()),
+        Database(Changes(changes)) => OvsdbEvent::Changes(changes.iter().map(row).collect()),
+        Database(Disconnected { reason }) => OvsdbEvent::Disconnected(reason.clone()),
+        Answers(all) => {
+            let all = all.iter().map(|(row, it)| (*row, it.clone().map(answer)));
+            OvsdbEvent::Answers(all.collect())
         }
-        chassis::Event::Database(weft_ovsdb::Event::Changes(changes)) => {
-            json!({"changes": rows(changes)})
+        Localnets(all) => {
+            let all = all.iter().map(|it| (it.0.to_string(), it.1.to_string()));
+            OvsdbEvent::Localnets(all.collect())
         }
-        chassis::Event::Database(weft_ovsdb::Event::Disconnected { reason }) => {
-            json!({"disconnected": reason})
-        }
-        chassis::Event::Answers(answers) => {
-            let one = |(row, answer): &(uuid::Uuid, Option<chassis::Answer>)| {
-                let answer = answer.as_ref().map(|answer| {
-                    json!({
-                        "port": &*answer.port, "mac": answer.mac, "addresses": answer.addresses,
-                        "gateways": answer.gateways, "further": answer.further, "peers": answer.peers, "mtu": answer.mtu, "installed_ms": answer.installed_ms,
-                    })
-                });
-                json!([row, answer])
-            };
-            json!({"answers": answers.iter().map(one).collect::<Vec<_>>()})
-        }
-        chassis::Event::Localnets(localnets) => {
-            let pairs = localnets.iter();
-            let pairs: Vec<_> = pairs
-                .map(|(port, network)| json!([&**port, &**network]))
-                .collect();
-            json!({"localnets": pairs})
-        }
-        chassis::Event::Believed(is) => json!({"believed": is}),
-        chassis::Event::TransactionEnded(outcome) => json!({"ended": outcome.as_ref().err()}),
-        chassis::Event::Tick => json!("tick"),
+        Believed(is) => OvsdbEvent::Believed(*is),
+        TransactionEnded(outcome) => OvsdbEvent::Ended(outcome.clone().err()),
+        Tick => OvsdbEvent::Tick,
     }
 }
 
@@ -199,8 +178,12 @@ pub(crate) fn chassis_effect(effect: &chassis::Effect) -> Value {
 }
 
 /// Returns the first event of an OpenFlow session: its configuration.
-pub(crate) fn session_began(probe: Duration, term: Option<u64>) -> Value {
-    json!({"began": {"probe_ms": u64::try_from(probe.as_millis()).unwrap_or(u64::MAX), "term": term, "turns": true}})
+pub(crate) fn session_began(probe: Duration, term: Option<u64>) -> OpenflowEvent {
+    OpenflowEvent::Began {
+        probe_ms: u64::try_from(probe.as_millis()).unwrap_or(u64::MAX),
+        term,
+        turns: true,
+    }
 }
 
 /// Encodes an event of an OpenFlow session. `message` has the bytes of a received message.
@@ -209,72 +192,50 @@ pub(crate) fn session_event(
     event: &session::Event,
     message: Option<&Bytes>,
     layers: &mut Arc<NodeLayers>,
-) -> Value {
+) -> OpenflowEvent {
     match event {
-        session::Event::Connected => json!("connected"),
-        session::Event::Disconnected => json!("disconnected"),
+        session::Event::Connected => OpenflowEvent::Connected,
+        session::Event::Disconnected => OpenflowEvent::Disconnected,
         session::Event::Received { .. } | session::Event::Garbled { .. } => {
-            json!({"said": hexadecimal(message.map_or(&[], |bytes| bytes))})
+            OpenflowEvent::Said(Hex(message.cloned().unwrap_or_default()))
         }
-        session::Event::Delivered(delivery) => json!({"delivered": delivered(delivery, layers)}),
-        session::Event::Tick => json!("tick"),
+        session::Event::Delivered(it) => OpenflowEvent::Delivered(delivered(it, layers).into()),
+        session::Event::Tick => OpenflowEvent::Tick,
     }
 }
 
-fn delivered(delivery: &Delivery, layers: &mut Arc<NodeLayers>) -> Value {
+fn delivered(delivery: &Delivery, layers: &mut Arc<NodeLayers>) -> Delivered {
     // Sorted, because the order in the map is random. The session does not depend on it.
     let flows = BTreeMap::from_iter(&delivery.flows);
     let flows = |is_wanted: bool| {
         let flows = flows.iter().filter(|(_, flow)| flow.is_some() == is_wanted);
-        Value::from_iter(flows.map(|(key, flow)| Recorded::write(*key, flow.as_deref())))
+        Vec::from_iter(flows.map(|(key, flow)| Recorded::write(*key, flow.as_deref())))
     };
-    let groups = delivery.groups.iter();
-    let groups = groups.map(|(id, group)| Recorded::write(id, group.as_deref()));
-    // The ID of a meter defines its contents.
-    let meters = delivery.meters.iter();
-    let meters: Vec<Value> = meters
-        .map(|(id, meter)| json!([id, meter.is_some()]))
-        .collect();
-    let stale_zones = delivery.stale_zones.iter().map(|zone| zone.get());
-    let mut delivered = json!({
-        "flows": flows(true),
-        "gone": flows(false),
-        "groups": Value::from_iter(groups),
-        "meters": meters,
-        "stale_zones": stale_zones.collect::<Vec<_>>(),
-        "generation": delivery.generation,
-    });
-    let mut set = |field: &str, value: Value| {
-        let fields = delivered.as_object_mut();
-        fields.map(|fields| fields.insert(field.to_owned(), value))
-    };
-    if !delivery.inherited.is_empty() {
-        let flushes = delivery.inherited.iter().cloned().map(Message::CtFlush);
-        let flushes = flushes.filter_map(|flush| flush.encode(0).ok());
-        set("inherited", flushes.map(|it| hexadecimal(&it)).collect());
+    let (groups, meters) = (delivery.groups.iter(), delivery.meters.iter());
+    Delivered {
+        flows: flows(true),
+        gone: flows(false),
+        groups: Vec::from_iter(groups.map(|(id, it)| Recorded::write(id, it.as_deref()))),
+        meters: meters.map(|(id, it)| (*id, it.is_some())).collect(),
+        stale_zones: delivery.stale_zones.iter().map(|it| it.get()).collect(),
+        generation: delivery.generation,
+        inherited: Vec::from_iter(delivery.inherited.iter().filter_map(Hex::of_flush)),
+        layers: delivery.layers.as_ref().map(|latest| {
+            let before = std::mem::replace(layers, Arc::clone(latest));
+            entries::write_layers(&before, latest)
+        }),
+        turn: delivery.has_turn,
+        taps: delivery.has_taps,
+        taking: delivery.is_taking,
     }
-    if let Some(latest) = &delivery.layers {
-        let before = std::mem::replace(layers, Arc::clone(latest));
-        set("layers", entries::write_layers(&before, latest));
-    }
-    if delivery.has_turn {
-        set("turn", true.into());
-    }
-    if delivery.has_taps {
-        set("taps", true.into());
-    }
-    if delivery.is_taking {
-        set("taking", true.into());
-    }
-    delivered
 }
 
 /// Encodes an effect of an OpenFlow session.
 pub(crate) fn session_effect(effect: &session::Effect) -> Value {
     match effect {
-        session::Effect::Send(bytes) => json!({"send": hexadecimal(bytes)}),
-        session::Effect::SendAll(messages) => json!({"send": hexadecimal(&messages.to_bytes())}),
-        session::Effect::Answer(bytes) => json!({"answer": hexadecimal(bytes)}),
+        session::Effect::Send(bytes) => json!({"send": format!("{bytes:x}")}),
+        session::Effect::SendAll(messages) => json!({"send": format!("{:x}", messages.to_bytes())}),
+        session::Effect::Answer(bytes) => json!({"answer": format!("{bytes:x}")}),
         session::Effect::Close(reason) => json!({"close": reason}),
         session::Effect::Acknowledged(generation) => json!({"acknowledged": generation}),
         session::Effect::Refused(refusals) => {
@@ -287,15 +248,6 @@ pub(crate) fn session_effect(effect: &session::Effect) -> Value {
         session::Effect::Host(status) => json!({"host": status}),
         session::Effect::Note(note) => json!({"note": format!("{note:?}")}),
     }
-}
-
-fn hexadecimal(bytes: &[u8]) -> String {
-    use std::fmt::Write;
-    let mut text = String::with_capacity(bytes.len().saturating_mul(2));
-    for byte in bytes {
-        let _never_fails = write!(text, "{byte:02x}");
-    }
-    text
 }
 
 const LINES: usize = 256;

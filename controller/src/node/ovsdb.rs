@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use serde_json::Value;
 use weft_ovsdb::{ConnectOptions, Connection, Monitor, Remote, TlsClient};
 use weft_untrusted::{Allowance, printable};
 
@@ -29,7 +28,7 @@ pub(super) struct Task {
     probe: Duration,
     track: Option<Track>,
     /// First line of the recording, until it is written.
-    began: Option<Value>,
+    began: Option<recording::OvsdbEvent>,
 }
 
 impl Task {

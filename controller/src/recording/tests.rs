@@ -16,7 +16,7 @@ fn an_invalid_recording_is_refused_with_its_line_number() {
     assert_eq!(played(&[BEGAN]), "1");
     for (line, expected) in [
         ("{", "line 2"),
-        (r#"{"node":"n1"}"#, "no time"),
+        (r#"{"node":"n1"}"#, "missing field `at`"),
         (
             r#"{"node":"n2","life":1,"side":"openflow","at":5,"event":"tick"}"#,
             "must have \"began\"",
