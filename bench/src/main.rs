@@ -97,9 +97,8 @@ struct Arguments {
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     rounds: u32,
 
-    /// In a sandbox: the system to measure
-    #[arg(long, value_enum, hide = true)]
-    system: Option<ovn::System>,
+    #[command(flatten)]
+    packets: ovn::connections::Options,
 }
 
 #[derive(Debug, Subcommand)]
@@ -129,7 +128,7 @@ enum Measurement {
     Inspect,
     /// Connections per second between two pods: directly, through a Service and through a policy; needs root
     Connections,
-    /// Connections to a Service on weft and on OVN, from the same rows; needs root
+    /// Packets through a Service on weft and on OVN, beside a plain switch; needs root
     Ovn,
 }
 
@@ -145,9 +144,10 @@ fn main() -> Result<ExitCode> {
     if sandbox::is_inside() {
         let mut report = Report;
         let measured = async {
-            match arguments.system {
-                Some(system) => ovn::connections::measure(&arguments.weft, system).await,
-                None => connections::measure(&arguments.weft, &mut report).await,
+            let (weft, options) = (&arguments.weft, &arguments.packets);
+            match options.subjects.first() {
+                Some(subject) => ovn::connections::measure(weft, *subject, options).await,
+                None => connections::measure(weft, &mut report).await,
             }
         };
         return runtime()?.block_on(measured).map(|()| ExitCode::SUCCESS);
@@ -231,7 +231,7 @@ async fn measure(arguments: &Arguments) -> Result<()> {
     }
     // Not by default, because it needs OVN's programs.
     if arguments.only.contains(&Measurement::Ovn) {
-        ovn::connections::compare(&arguments.weft, &mut report).await?;
+        ovn::connections::compare(&arguments.weft, &arguments.packets, &mut report).await?;
     }
     Ok(())
 }

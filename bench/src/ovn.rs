@@ -15,6 +15,7 @@
 mod arguments;
 mod bars;
 pub(crate) mod connections;
+mod load;
 mod packets;
 mod results;
 mod switches;
@@ -34,7 +35,7 @@ use weft_fabric::sandbox;
 
 pub(crate) use self::arguments::Arguments;
 use self::results::{Pair, Results};
-pub(crate) use self::system::System;
+use self::system::System;
 use self::turn::Progress;
 use crate::machine::{self, Observation};
 

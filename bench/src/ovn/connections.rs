@@ -1,13 +1,17 @@
-//! Connections to a Service on weft and on OVN, from the same rows, on the same switches and in the same order.
+//! Packets through a Service on weft and on OVN, from the same rows, beside a plain switch.
 //!
 //! ```text
-//! weft-bench ovn ── for each turn ─┬─▶ a sandbox: weft run                            ─┐
-//!                                  └─▶ a sandbox: ovsdb-server, northd, ovn-controller ├─▶ the same rows, pods and clients
+//! weft-bench ovn ── for each turn ─┬─▶ a sandbox: weft run                             ─┐
+//!                                  ├─▶ a sandbox: ovsdb-server, northd, ovn-controller  ├─▶ the same
+//!                                  └─▶ a sandbox each: fixed flows, with NAT or without ─┘   pods
 //! ```
 //!
-//! `make bench` runs this on the machine, and in a virtual machine with a kernel that has Open vSwitch's datapath.
+//! The plain switch is the limit: it has the same tunnel, and no controller. With NAT, it tracks each
+//! packet once on the client's node, which is the least that a Service needs.
 //!
-//! Must not: compare figures from different machines, or one system's first turn with the other's last.
+//! `make bench` runs this on the machine, and in a virtual machine with the kernel's datapath.
+//!
+//! Must not: compare figures from different machines, or one subject's first turn with another's last.
 
 use std::ffi::OsString;
 use std::io::{Write as _, stdout};
@@ -17,82 +21,197 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use clap::ValueEnum as _;
-use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
-use tokio::task::JoinSet;
-use tokio::time::timeout;
+use clap::{Args, ValueEnum, value_parser};
+use serde::{Deserialize, Serialize};
 use weft_cni::netns::Netns;
 use weft_cni::offload::disable_transmit_checksums;
 use weft_fabric::fabric::{Fabric, FabricConfig};
 use weft_fabric::node::{Datapath, Node};
-use weft_fabric::responder::{ContainerPort, Responder, Transport};
 use weft_fabric::sandbox;
 
+use super::load::{self, CLIENTS};
 use super::system::{Chassis, ControlPlane, System, output};
 use crate::report::Report;
 
-/// Measures both systems in turns, each time in a new sandbox.
-pub(crate) async fn compare(weft: &Path, report: &mut Report) -> Result<()> {
+/// Options of the measurement `ovn`.
+#[derive(Debug, Args)]
+pub(crate) struct Options {
+    /// Turns of each subject of the measurement ovn
+    #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(1..))]
+    turns: u8,
+
+    /// Duration of each of the two series of connections in a turn
+    #[arg(long, default_value_t = 8, value_parser = value_parser!(u8).range(1..=60))]
+    seconds: u8,
+
+    /// Subjects of the measurement ovn, separated by commas [default: all]
+    #[arg(long, value_enum, value_delimiter = ',')]
+    pub(crate) subjects: Vec<Subject>,
+}
+
+/// What carries the packets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Subject {
+    Weft,
+    Ovn,
+    /// A switch that translates one address to one endpoint
+    Nat,
+    /// A switch that only forwards
+    Plain,
+}
+
+/// The figures of one turn.
+#[derive(Deserialize, Serialize)]
+struct Turn {
+    /// The first series creates the datapath flows that the second one shares.
+    series: [Series; 2],
+    round_trip: Duration,
+    bits_per_second: f64,
+}
+
+/// The figures of a series of connections.
+#[derive(Deserialize, Serialize)]
+struct Series {
+    per_second: f64,
+    upcalls_each: f64,
+    datapath_flows: usize,
+    unanswered: u32,
+}
+
+/// Measures the subjects in turns, each time in a new sandbox.
+pub(crate) async fn compare(weft: &Path, options: &Options, report: &mut Report) -> Result<()> {
     let datapath = match Datapath::of_this_machine() {
         Datapath::Kernel => "kernel",
         Datapath::Userspace => "userspace",
     };
     report.title(&format!(
-        "TCP connections with one byte there and back, {CLIENTS} at a time, to a Service with endpoints on another node ({datapath} datapath)"
+        "TCP through a Service with endpoints on another node; connections exchange one byte, {CLIENTS} at a time ({datapath} datapath)"
     ))?;
-    let mut results = [Vec::new(), Vec::new()];
-    for _ in 0..TURNS {
-        for (system, results) in [System::Weft, System::Ovn].into_iter().zip(&mut results) {
-            results.push(in_sandbox(weft, system).await?);
+    let subjects = match &options.subjects[..] {
+        [] => Subject::value_variants(),
+        some => some,
+    };
+    let mut results = Vec::from_iter(subjects.iter().map(|subject| (*subject, Vec::new())));
+    for _ in 0..options.turns {
+        for (subject, turns) in &mut results {
+            turns.push(in_sandbox(weft, *subject, options.seconds).await?);
         }
     }
-    for (name, results) in ["weft", "OVN"].into_iter().zip(&results) {
-        for (number, phase) in PHASES.into_iter().enumerate() {
-            let sorted = |key: &str| {
-                let values = results.iter().filter_map(|it| it[number][key].as_f64());
-                let mut values: Vec<f64> = values.collect();
-                values.sort_by(f64::total_cmp);
-                values
-            };
-            let middle = |key| sorted(key).get(TURNS / 2).copied().unwrap_or_default();
-            let (rate, upcalls, flows) = (middle(RATE), middle(UPCALLS), middle(FLOWS));
-            let (rates, lost) = (sorted(RATE), sorted(LOST).iter().sum::<f64>());
+    for (subject, turns) in results {
+        let name = match subject {
+            Subject::Weft => "weft",
+            Subject::Ovn => "OVN",
+            Subject::Nat => "plain switch with NAT",
+            Subject::Plain => "plain switch",
+        };
+        let sorted = |figure: &dyn Fn(&Turn) -> f64| {
+            let mut values: Vec<f64> = turns.iter().map(figure).collect();
+            values.sort_by(f64::total_cmp);
+            values
+        };
+        let median = |figure: &dyn Fn(&Turn) -> f64| sorted(figure)[turns.len() / 2];
+        for (number, series) in ["first", "next"].into_iter().enumerate() {
+            let rate = |turn: &Turn| turn.series[number].per_second;
+            let (rate, rates) = (median(&rate), sorted(&rate));
+            let upcalls = median(&|turn| turn.series[number].upcalls_each);
+            let flows = median(&|turn| turn.series[number].datapath_flows as f64);
+            let lost: u32 = turns.iter().map(|it| it.series[number].unanswered).sum();
             report.line(
-                &format!("{name}, {phase}"),
+                &format!("{name}, {series} {} s", options.seconds),
                 format_args!(
                     "{rate:.0} a second of {rates:.0?}, {upcalls:.3} upcalls for each, {flows:.0} datapath flows, {lost} unanswered"
                 ),
             )?;
         }
+        let microseconds = median(&|turn| turn.round_trip.as_secs_f64() * 1e6);
+        let megabits = median(&|turn| turn.bits_per_second / 1e6);
+        report.line(
+            &format!("{name}, one connection"),
+            format_args!("{microseconds:.0} µs there and back, {megabits:.0} Mbit/s"),
+        )?;
     }
     Ok(())
 }
 
-async fn in_sandbox(weft: &Path, system: System) -> Result<Value> {
-    let name = system.to_possible_value().context("a name")?;
-    let mut arguments = ["ovn", "--system", name.get_name(), "--weft"]
-        .map(OsString::from)
-        .to_vec();
+async fn in_sandbox(weft: &Path, subject: Subject, seconds: u8) -> Result<Turn> {
+    let name = subject.to_possible_value().context("a name")?;
+    let (name, seconds) = (name.get_name(), seconds.to_string());
+    let words = ["ovn", "--subjects", name, "--seconds", &seconds, "--weft"];
+    let mut arguments = words.map(OsString::from).to_vec();
     arguments.push(weft.as_os_str().to_owned());
     let ended = sandbox::run_captured(arguments, Vec::new(), PATIENCE * 5).await?;
-    let errors = String::from_utf8_lossy(&ended.stderr);
-    ensure!(
-        ended.status.success(),
-        "{system:?}: {}: {errors}",
-        ended.status
-    );
-    serde_json::from_slice(&ended.stdout).with_context(|| format!("{system:?}: {errors}"))
+    let (status, errors) = (ended.status, String::from_utf8_lossy(&ended.stderr));
+    ensure!(status.success(), "{name}: {status}: {errors}");
+    serde_json::from_slice(&ended.stdout).with_context(|| format!("{name}: {errors}"))
 }
 
-/// Measures one system, and prints the result as JSON. Must run in a sandbox.
-pub(crate) async fn measure(weft: &Path, system: System) -> Result<()> {
+/// Measures one turn, and prints its figures as JSON. Must run in a sandbox.
+pub(crate) async fn measure(weft: &Path, subject: Subject, options: &Options) -> Result<()> {
     let config = FabricConfig {
         nodes: 2,
         ..FabricConfig::default()
     };
     let fabric = Fabric::start(&config, |_| {}).await?;
+    let control = match subject {
+        Subject::Weft => Some(start(System::Weft, weft, &fabric).await?),
+        Subject::Ovn => Some(start(System::Ovn, weft, &fabric).await?),
+        Subject::Nat | Subject::Plain => None,
+    };
+    for node in fabric.nodes() {
+        let bridge = match (&control, node.datapath()) {
+            (Some(_), _) => "wait-until bridge br-int",
+            (None, Datapath::Kernel) => "add-br br-int",
+            (None, Datapath::Userspace) => {
+                "add-br br-int -- set bridge br-int datapath_type=netdev"
+            }
+        };
+        node.vsctl(&Vec::from_iter(bridge.split(' '))).await?;
+    }
+    let mut namespaces = Vec::new();
+    for pod in PODS {
+        let netns = attach(fabric.node(pod.node).context("a node")?, &pod).await?;
+        if pod.node != CLIENT.node {
+            netns.run(|| load::serve(SERVICE.port()))??;
+        }
+        namespaces.push(netns);
+    }
+    let server = match &control {
+        Some(control) => {
+            for pod in PODS {
+                let condition = format!("Logical_Switch_Port {} up=true", pod.name);
+                nbctl(control, &format!("wait-until {condition}"))?;
+            }
+            SERVICE
+        }
+        None => connect_plainly(&fabric, subject).await?,
+    };
+    let client = namespaces.first().context("a client")?;
+    let deadline = Instant::now() + PATIENCE;
+    while let Err(error) = client.run(|| load::exchange(server))? {
+        if Instant::now() > deadline {
+            let mut flows = String::new();
+            for node in fabric.nodes() {
+                for command in ["dpctl/show", "upcall/show", "dpctl/dump-flows"] {
+                    flows += &node.appctl(command, &[]).await?;
+                }
+            }
+            bail!("{server}: {error}; ports and flows of the datapaths:\n{flows}");
+        }
+    }
+    let time = Duration::from_secs(options.seconds.into());
+    let turn = Turn {
+        series: [
+            series(client, server, time, &fabric).await?,
+            series(client, server, time, &fabric).await?,
+        ],
+        round_trip: client.run(|| load::round_trip(server, time / 8))??,
+        bits_per_second: client.run(|| load::throughput(server, time / 4))??,
+    };
+    Ok(writeln!(stdout(), "{}", serde_json::to_string(&turn)?)?)
+}
+
+/// Starts weft or OVN, and writes the rows.
+async fn start(system: System, weft: &Path, fabric: &Fabric) -> Result<ControlPlane> {
     std::fs::create_dir_all(DIRECTORY)?;
     let chassis = fabric.nodes().iter().map(|node| Chassis {
         name: node.name().to_owned(),
@@ -101,77 +220,76 @@ pub(crate) async fn measure(weft: &Path, system: System) -> Result<()> {
     });
     let mut control = ControlPlane::new(system, weft, Path::new(DIRECTORY), chassis.collect())?;
     control.start().await?;
-    let database = format!("--db={}", control.northbound());
-    let limit = format!("--timeout={}", PATIENCE.as_secs());
-    let nbctl = |words: &[&str]| output("ovn-nbctl", &[&[&*database, &limit], words].concat());
-    nbctl(&ROWS.split_whitespace().collect::<Vec<_>>())?;
-    for pod in PODS {
-        let (switch, addresses) = (
-            format!("s{}", pod.subnet),
-            format!("{} {}", pod.mac(), pod.address()),
-        );
-        nbctl(&[
-            "lsp-add",
-            &switch,
-            pod.name,
-            "--",
-            "lsp-set-addresses",
-            pod.name,
-            &addresses,
-        ])?;
-    }
-    let mut responders = Vec::new();
-    let mut namespaces = Vec::new();
-    for pod in PODS {
-        let node = fabric.node(pod.node).context("a node")?;
-        let netns = attach(node, &pod).await?;
-        if pod.node != CLIENT.node {
-            let port = ContainerPort {
-                transport: Transport::Tcp,
-                port: 80,
-            };
-            responders.push(Responder::start(&netns, pod.name, &[port])?);
-        }
-        namespaces.push(netns);
-    }
-    for pod in PODS {
-        nbctl(&["wait-until", "Logical_Switch_Port", pod.name, "up=true"])?;
-    }
-    let client = namespaces.first().context("a client")?;
-    if let Err(error) = await_answer(client).await {
-        let mut flows = String::new();
-        for node in fabric.nodes() {
-            for command in ["dpctl/show", "upcall/show", "dpctl/dump-flows"] {
-                flows += &node.appctl(command, &[]).await?;
-            }
-        }
-        bail!("{error}; ports and flows of the datapaths:\n{flows}");
-    }
-    let mut phases = Vec::new();
-    for _ in PHASES {
-        phases.push(load(client, &fabric).await?);
-    }
-    Ok(writeln!(stdout(), "{}", Value::Array(phases))?)
+    let ports = PODS.map(|pod| {
+        let (name, subnet, mac, address) = (pod.name, pod.subnet, pod.mac(), pod.address());
+        format!("-- lsp-add s{subnet} {name} -- lsp-set-addresses {name} {mac}+{address} ")
+    });
+    nbctl(&control, &format!("{ROWS} {}", ports.concat()))?;
+    Ok(control)
 }
 
-/// Connects for one [`TURN`], and returns what that has cost the nodes.
-async fn load(client: &Netns, fabric: &Fabric) -> Result<Value> {
+/// Runs `ovn-nbctl`. A plus sign stands for a space within an argument.
+fn nbctl(control: &ControlPlane, commands: &str) -> Result<()> {
+    let (database, limit) = (control.northbound(), PATIENCE.as_secs());
+    let line = format!("--db={database} --timeout={limit} {commands}");
+    let words = Vec::from_iter(line.split_whitespace().map(|it| it.replace('+', " ")));
+    let words = Vec::from_iter(words.iter().map(String::as_str));
+    output("ovn-nbctl", &words).map(drop)
+}
+
+/// Joins the two bridges by a tunnel, as learning switches. Returns the address for the client.
+async fn connect_plainly(fabric: &Fabric, subject: Subject) -> Result<SocketAddr> {
+    let ([near, far], [_, endpoint, _]) = (fabric.nodes(), PODS) else {
+        bail!("there are not two nodes");
+    };
+    for (node, other) in [(near, far), (far, near)] {
+        let tunnel = format!(
+            "add-port br-int tunnel -- set interface tunnel type=geneve options:remote_ip={}",
+            other.encapsulation()
+        );
+        node.vsctl(&Vec::from_iter(tunnel.split(' '))).await?;
+        let flow = "priority=0,actions=normal";
+        node.ofctl(&["add-flow", "%", flow]).await?;
+    }
+    let (client, address, mac) = (CLIENT.name, endpoint.address(), endpoint.mac());
+    if subject == Subject::Plain {
+        return Ok(SocketAddr::new(address.into(), SERVICE.port()));
+    }
+    for flow in [
+        format!("ip,in_port={client},actions=ct(commit,zone=1,nat(dst={address})),output:tunnel"),
+        format!("ip,in_port=tunnel,actions=ct(zone=1,nat),output:{client}"),
+    ] {
+        near.ofctl(&["add-flow", "%", &flow]).await?;
+    }
+    // There is no router, so the endpoint's MAC stands for the gateway's.
+    let gateway = format!("-netns {client} neighbour replace 10.0.0.1 lladdr {mac} dev eth0");
+    near.run("ip", &Vec::from_iter(gateway.split(' '))).await?;
+    Ok(SERVICE)
+}
+
+/// Opens connections for a time, and returns what that has cost the nodes.
+async fn series(
+    client: &Netns,
+    server: SocketAddr,
+    time: Duration,
+    fabric: &Fabric,
+) -> Result<Series> {
     let before = fabric.upcalls().await?;
     let begin = Instant::now();
-    let (connections, lost) = connect(client).await?;
-    let rate = f64::from(connections) / begin.elapsed().as_secs_f64();
-    ensure!(connections > 0, "no connection was answered");
+    let (answered, unanswered) = client.run(|| load::connections(server, time))?;
+    let per_second = f64::from(answered) / begin.elapsed().as_secs_f64();
+    ensure!(answered > 0, "no connection was answered");
     let upcalls = fabric.upcalls().await?.saturating_sub(before);
-    let mut flows = 0;
+    let mut datapath_flows = 0;
     for node in fabric.nodes() {
-        flows += node.appctl("dpctl/dump-flows", &[]).await?.lines().count();
+        datapath_flows += node.appctl("dpctl/dump-flows", &[]).await?.lines().count();
     }
-    Ok(json!({
-        RATE: rate,
-        UPCALLS: upcalls as f64 / f64::from(connections),
-        FLOWS: flows,
-        LOST: lost,
-    }))
+    Ok(Series {
+        per_second,
+        upcalls_each: upcalls as f64 / f64::from(answered),
+        datapath_flows,
+        unanswered,
+    })
 }
 
 /// Creates a pod's network namespace and interface without weft's CNI plugin, which OVN would not answer.
@@ -213,55 +331,6 @@ async fn attach(node: &Arc<Node>, pod: &Pod) -> Result<Netns> {
     ];
     node.vsctl(&port).await?;
     Ok(netns)
-}
-
-async fn await_answer(client: &Netns) -> Result<()> {
-    let answered = client.run_async(async || {
-        let deadline = Instant::now() + PATIENCE;
-        while Instant::now() < deadline {
-            if exchange().await {
-                return true;
-            }
-        }
-        false
-    });
-    ensure!(answered.await?, "{SERVICE} does not answer");
-    Ok(())
-}
-
-/// Returns the numbers of answered and of unanswered connections.
-async fn connect(client: &Netns) -> Result<(u32, u32)> {
-    let measured = client.run_async(async || {
-        let begin = Instant::now();
-        let mut clients = JoinSet::new();
-        for _ in 0..CLIENTS {
-            clients.spawn(async move {
-                let (mut answered, mut lost) = (0_u32, 0_u32);
-                while begin.elapsed() < TURN {
-                    match exchange().await {
-                        true => answered += 1,
-                        false => lost += 1,
-                    }
-                }
-                (answered, lost)
-            });
-        }
-        let counts = clients.join_all().await.into_iter();
-        counts.fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1))
-    });
-    Ok(measured.await?)
-}
-
-/// Connects, sends a byte and reads one. Returns whether that worked within a second.
-async fn exchange() -> bool {
-    let exchange = async {
-        let mut stream = TcpStream::connect(SERVICE).await?;
-        stream.write_all(b"x").await?;
-        stream.read_u8().await?;
-        // A reset leaves no connection behind that would occupy the client's port.
-        stream.set_zero_linger()
-    };
-    matches!(timeout(Duration::from_secs(1), exchange).await, Ok(Ok(())))
 }
 
 /// A pod and its logical switch port.
@@ -314,15 +383,5 @@ lr-add r
 -- lb-add lb 10.96.0.1:80 10.0.0.11:80,10.0.1.10:80 -- ls-lb-add s0 lb
 ";
 const MTU: &str = "1400";
-const CLIENTS: usize = 16;
-const TURNS: usize = 3;
-/// The first connections create the datapath flows that later ones share.
-const PHASES: [&str; 2] = ["first 8 s", "next 8 s"];
-const TURN: Duration = Duration::from_secs(8);
 const PATIENCE: Duration = Duration::from_secs(60);
 const DIRECTORY: &str = "/run/weft/bench";
-/// Keys of a result.
-const RATE: &str = "connections a second";
-const UPCALLS: &str = "upcalls for each connection";
-const LOST: &str = "unanswered connections";
-const FLOWS: &str = "datapath flows";

@@ -10,15 +10,14 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use clap::ValueEnum;
 use tokio::net::UnixStream;
 use weft_cni::netns::Netns;
 
 use crate::child::Child;
 
 /// What computes the flows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum System {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum System {
     /// weft's controller
     Weft,
     /// ovn-northd, and an ovn-controller on each node
