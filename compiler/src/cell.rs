@@ -162,6 +162,8 @@ macro_rules! table {
     relation HoldersOfGroup(group: Uuid) -> Holder;
     /// Groups that list a load balancer.
     relation GroupsOf(balancer: Uuid) -> Uuid;
+    /// Load balancers that name the networks of Services.
+    relation NetworkRows -> Uuid;
     /// Rows that have a setting without effect.
     relation RowsWith(setting: &'static Setting) -> Uuid;
 

@@ -15,6 +15,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use uuid::Uuid;
 use weft_compiler::{Binding, Input};
 use weft_expr::Mac;
+use weft_schema::internal::SERVICE_NETWORKS;
 use weft_schema::keys;
 use weft_schema::nb::{self, Change, LoadBalancer, LogicalSwitchPort};
 
@@ -84,6 +85,10 @@ impl Directory {
             Change::LogicalSwitchPort(uuid, row) => self.apply_port(*uuid, row.as_ref()),
             // The endpoints of this row are not those of its Service.
             Change::LoadBalancer(_, Some(row)) if row.name.ends_with("@health") => None,
+            // This row has no virtual address, and only makes the flows of Services fewer.
+            Change::LoadBalancer(_, Some(row)) if row.options.contains_key(SERVICE_NETWORKS) => {
+                None
+            }
             Change::LoadBalancer(uuid, new) => {
                 let (row, verb) = replace(&mut self.balancers, *uuid, new.as_ref())?;
                 let mut text = format!("{} {verb}", balancer_title(&row));

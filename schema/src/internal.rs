@@ -27,6 +27,10 @@ pub const MULTICAST: &str = "weft-multicast";
 /// addresses, and other ports of the router may have the same ones.
 pub const HOST_ROUTES: &str = "weft-host-routes";
 
+/// Key of `Load_Balancer.options`: the networks of the cluster addresses of Services, separated by
+/// spaces. Switches that list this row share one flow for each Service.
+pub const SERVICE_NETWORKS: &str = "weft-service-networks";
+
 /// Source addresses that Istio's ambient mode gives the kubelet's probes. They count as the
 /// host's own, so hosts forward no packet from them to pods.
 pub const MESH_PROBES: [IpAddr; 2] = [

@@ -1,12 +1,14 @@
-//! Load balancers.
+//! A load balancer as a value, and the identities of its OpenFlow groups.
 //!
-//! Must not: read rows one by one; that is `topology`.
+//! A load balancer has *virtual addresses*, each with the *endpoints* that it is translated to.
+//! Switches that list the same load balancers and groups form a *set*, and share their flows.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::{Backend, HashField};
 use weft_schema::health_check::{CheckedEndpoint, Pace};
@@ -26,8 +28,12 @@ pub(crate) struct Balancer {
     pub(crate) routers: Vec<Uuid>,
     /// Sorted by virtual address, each once.
     pub(crate) addresses: Vec<VirtualAddress>,
-    /// New source of packets that an endpoint sends to itself through the load balancer, at most one for each family. Empty means the virtual address.
+    /// New source of packets that an endpoint sends to itself through the load balancer, at most one
+    /// for each family. Without one, the virtual address is used.
     pub(crate) hairpin: Vec<IpAddr>,
+    /// Networks that are tracked as a whole, for the virtual addresses of other load balancers
+    /// (`weft-service-networks`).
+    pub(crate) networks: Vec<IpNet>,
     /// Fields whose hash chooses the endpoint. Empty means addresses, protocol and ports.
     pub(crate) fields: Vec<HashField>,
     /// True if a client of an address without endpoints is refused at once.
@@ -42,6 +48,14 @@ pub(crate) struct Balancer {
     pub(crate) skips_snat: bool,
     /// The virtual addresses for which its routers answer ARP and ND.
     pub(crate) responder: Responder,
+}
+
+impl Balancer {
+    /// Returns the configured hairpin address with the family of `address`.
+    pub(crate) fn hairpin_for(&self, address: IpAddr) -> Option<IpAddr> {
+        let mut all = self.hairpin.iter().copied();
+        all.find(|hairpin| hairpin.is_ipv4() == address.is_ipv4())
+    }
 }
 
 /// The virtual addresses for which routers answer ARP and ND.
@@ -83,7 +97,8 @@ impl fmt::Display for Vip {
     }
 }
 
-/// The OpenFlow groups that choose an endpoint for a virtual address: one group, or for many endpoints one that chooses among others.
+/// The OpenFlow groups that select an endpoint for a virtual address. Usually there is one. With
+/// very many endpoints, the first group selects among further groups, its *parts*.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct BalancerGroups {
     balancer: Uuid,
@@ -103,7 +118,8 @@ pub(crate) enum Variant {
 }
 
 impl BalancerGroups {
-    /// Maximum number of buckets in a group. Dumps of larger groups do not fit into a message, and Open vSwitch then answers wrongly.
+    /// Maximum number of buckets in a group. The dump of a larger group does not fit into a message,
+    /// and Open vSwitch then sends a malformed one.
     pub(crate) const BUCKETS: usize = 256;
     /// Half of the maximum, because a hash distributes endpoints unevenly.
     pub(crate) const BUCKETS_MEAN: usize = 128;
@@ -129,7 +145,8 @@ impl BalancerGroups {
         }
     }
 
-    /// Number of groups that the first one chooses among. 0 if it has the endpoints itself. It is a power of two, so that it seldom changes.
+    /// Returns the number of parts. It is 0 if the first group has the endpoints itself, and
+    /// otherwise a power of two, so that it seldom changes.
     pub(crate) fn parts(endpoints: usize) -> usize {
         match endpoints {
             ..=Self::BUCKETS => 0,
@@ -140,7 +157,8 @@ impl BalancerGroups {
         }
     }
 
-    /// The UUID from which a group's number is derived. Flows use group 0.
+    /// Returns the UUID from which a group's ID is derived. `number` is 0 for the first group, and
+    /// counts the parts from 1.
     pub(crate) fn identity(&self, number: usize) -> Uuid {
         let (vip, variant) = (&self.vip, self.variant);
         let text = format!("{vip} {variant:?} {number}");

@@ -1,23 +1,27 @@
-//! Load balancers: parsing their rows, and the switches that list them.
+//! Parses `Load_Balancer` rows, and finds the switches and routers that list them.
 //!
 //! ```text
-//!   switch ─▶ set (all load balancers and groups that it lists) ─▶ groups ─▶ load balancers ─▶ virtual addresses, claimed in the set
+//!   switch ─▶ set ─▶ groups ─▶ load balancers ─▶ virtual addresses
 //! ```
 //!
-//! Switches that list the same load balancers have one *set*. Its flows exist once for all of these switches, and a packet carries the set's number.
-//! A set is named after the listed rows, not after their contents. So a load balancer that joins a group changes no switch.
+//! Switches that list the same load balancers and groups form one *set*. Flows exist once for each
+//! set, not for each switch. A set is identified by the listed rows, not by their contents, so a load
+//! balancer that joins a group changes no switch. A router counts as a set of its own.
 //!
-//! A router that is on one node alone can list load balancers too. It counts as a set of its own.
+//! Each load balancer *claims* its virtual addresses in the sets that list it. If two claim the same
+//! one, the first gets it there.
 //!
-//! Must not: drop the good parts of a row because of a bad one.
+//! Must not: ignore the valid parts of a row because another part is invalid.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::{Backend, HashField};
+use weft_schema::internal::SERVICE_NETWORKS;
 use weft_schema::service::Placement;
 use weft_schema::{keys, nb};
 
@@ -89,6 +93,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, balancer: Uuid) -> Option<Arc<Balan
         routers,
         addresses: addresses(reader, &row, &checks),
         hairpin: hairpin(reader, &row),
+        networks: networks(reader, &row),
         fields: fields(&row),
         rejects: is_set("reject"),
         affinity: affinity(reader, &row),
@@ -281,6 +286,18 @@ fn hairpin(reader: &mut Reader<'_>, row: &nb::LoadBalancer) -> Vec<IpAddr> {
     }
     all.sort_unstable();
     all
+}
+
+fn networks(reader: &mut Reader<'_>, row: &nb::LoadBalancer) -> Vec<IpNet> {
+    let text = row.options.get(SERVICE_NETWORKS).map_or("", String::as_str);
+    let parse = |word: &str| word.parse().map(|network: IpNet| network.trunc());
+    let networks: Result<_, _> = text.split_whitespace().map(parse).collect();
+    networks.unwrap_or_else(|_| {
+        let message =
+            format!("{SERVICE_NETWORKS}={text:?} is ignored; write networks separated by spaces");
+        reader.diagnose(diagnostic(row, "options", message));
+        Vec::new()
+    })
 }
 
 fn affinity(reader: &mut Reader<'_>, row: &nb::LoadBalancer) -> Option<NonZeroU16> {

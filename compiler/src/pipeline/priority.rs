@@ -63,11 +63,29 @@ priorities! {
         EARLY_IP            100 "sends a port's IP packets to the ACLs before load balancing";
         EARLY_OTHER          95 "sends its other packets there, such as ARP";
     }
+    "ls_in_pre_lb and ls_out_pre_lb" {
+        UNBALANCED          110 "skips packets from a router, and multicast and ND to a port";
+        BALANCED            100 "stores the number of the set, or tracks a possible reply";
+    }
     "ls_in_pre_stateful, ls_in_lb_snat and ls_in_hairpin" {
         HOST_REPLY          110 "turns the host's replies to load-balanced clients back";
         HOST_KEEPS_SOURCE   110 "leaves the host's own source address as it is";
         HAIRPIN_TO_ACLS     110 "sends a port's connection to itself through the ACLs";
         HOST_SNAT           100 "replaces the source of clients beyond the host";
+        HAIRPIN             100 "replaces the source of a port's packets to itself";
+        TO_VIP              100 "tracks packets to a virtual address";
+        TO_HAIRPIN           90 "returns an endpoint's reply to itself";
+        TO_SERVICES          80 "tracks packets to a whole network of Services";
+    }
+    "ls_in_lb and lr_in_dnat" {
+        LATE_PACKET       40001 "drops a late packet of a deleted connection";
+        BY_STATE          40000 "handles possible late packets, reopened connections and errors";
+        SHARE               140 "marks a new connection for the flows that sets share";
+        INSIDERS            130 "serves the clients that use the endpoints of all nodes";
+        VIP_PORT            120 "selects an endpoint for a port; 1 more on a single node";
+        VIP_ADDRESS         110 "does the same for all ports of an address";
+        VIP_INVALID         100 "drops requests that are neither new nor translated";
+        VIP_HAIRPIN          90 "returns replies to a hairpin that had the virtual address";
     }
     "ls_out_unsnat" {
         HOST_UNSNAT         100 "restores the address of a client beyond the host";
@@ -165,9 +183,15 @@ priorities! {
     "lr_in_unsnat" {
         UNSNAT               90 "restores the destination of replies; 1 more from a gateway port";
     }
+    "lr_in_defrag" {
+        VIP_FRAGMENT        130 "reassembles fragments to a virtual address";
+        ROUTED_TO_VIP       100 "tracks packets to one; with `skip_snat`, VIP_PORT or VIP_ADDRESS";
+    }
     "lr_in_dnat and lr_out_undnat" {
+        KEPT_FRAGMENT       200 "marks fragments of a connection with `skip_snat`";
         DNAT_EXEMPT         105 "leaves the addresses in `exempted_ext_ips` untranslated";
         DNAT                100 "translates a destination, or restores it; 1 more for a variant";
+        BALANCED_REPLY       50 "restores the virtual address as the source of a reply";
     }
     "lr_in_ip_routing" {
         UNTRANSLATED      65535 "rejects UDP to the router that no translation took";
@@ -204,6 +228,8 @@ priorities! {
         ERROR_NO_SOURCE       5 "drops errors that got no source";
     }
     "lr_out_snat" {
+        KEPT_SOURCE       65110 "keeps the source for a load balancer with `skip_snat`";
+        FORCED_SOURCE     65100 "sets the source of `lb_force_snat_ip`, above all NAT rows";
         KEEP_INCOMING         1 "commits a connection from outside that is not translated";
     }
 
@@ -234,12 +260,26 @@ priorities! {
         ASSUMED             105 "continues with a configured MAC";
         UNRESOLVED          100 "asks the controller for an ARP or ND request";
     }
+    "endpoint" {
+        KNOWN_CLIENT_HERE   130 "like KNOWN_CLIENT, among a node's own list of endpoints";
+        NEW_CLIENT_HERE     120 "like NEW_CLIENT, among that list";
+        KNOWN_CLIENT        110 "sends a client with affinity to its endpoint";
+        NEW_CLIENT          100 "selects an endpoint for any other client";
+    }
+    "answer and known" {
+        USUAL_END           130 "records the first FIN of a connection that ACLs allow";
+        REUSED              120 "deletes an ended connection when a valid SYN ACK matches it";
+        REUSED_INVALID      110 "does the same for any other SYN ACK";
+        HANDSHAKE           100 "passes a SYN, and looks a SYN ACK up before it is translated";
+        END_BY_FIN           90 "records any other FIN";
+        END_BY_RST           80 "records a reset";
+    }
     "fragments" {
         HOLD_LATER          120 "holds the later fragments of the copy";
         DROP_COPY           110 "drops the rest of the copy";
         ORIGINAL            100 "keeps only the first fragment of the original";
     }
-    "announce, copy, generation and too_long" {
+    "announce, copy, generation, learn, request and too_long" {
         ENTRY               100 "is the only kind of flow above the default";
     }
 }

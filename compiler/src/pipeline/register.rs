@@ -155,6 +155,12 @@ pub mod balancing {
         Symbol::Reg0.bit(0)
     }
 
+    /// Set for a new connection from a switch that lists the row with the networks of Services.
+    /// Flows that all these switches share match it instead of [`SET`].
+    pub(crate) fn is_shared() -> Part {
+        Symbol::Reg0.bit(12)
+    }
+
     /// Hairpin address: replaces the IPv4 source of a packet if its sender is also the selected endpoint.
     pub const HAIRPIN4: Symbol = Symbol::Reg1;
     /// The same for IPv6.
@@ -327,6 +333,7 @@ uses! {
     "reg0[1]"      "switch, ls_in_lb"                             "table affinity has been searched for an ended connection";
     "reg0[2]"      "switch, ls_in_lb"                             "the packet belongs to an ended connection";
     "reg0[3]"      "switch, ls_out_pre_lb to ls_out_track"        "load balancing has sent the packet through connection tracking";
+    "reg0[12]"     "switch, ls_in_lb"                             "a new connection from a switch that lists the row with the networks of Services";
     "reg1"         "switch, ls_in_pre_stateful to ls_in_hairpin"  "hairpin address, IPv4";
     "xxreg1"       "switch, ls_in_pre_stateful to ls_in_hairpin"  "hairpin address, IPv6";
     "reg2"         "switch, ls_in_lb"                             "number of the client's endpoint, for session affinity";

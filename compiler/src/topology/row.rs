@@ -15,6 +15,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use rustc_hash::FxHashSet;
 use uuid::Uuid;
+use weft_schema::internal::SERVICE_NETWORKS;
 use weft_schema::{keys, nb};
 
 use super::{router_port, switch_port, unserved};
@@ -238,10 +239,16 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             }
             all
         }
-        Value::BalancerRow(row) => vec![
-            Emission::demand(cell::Balancer(row.uuid)),
-            Emission::demand(cell::PlacedUnit(Unit::Balancer(row.uuid))),
-        ],
+        Value::BalancerRow(row) => {
+            let mut all = vec![
+                Emission::demand(cell::Balancer(row.uuid)),
+                Emission::demand(cell::PlacedUnit(Unit::Balancer(row.uuid))),
+            ];
+            if row.options.contains_key(SERVICE_NETWORKS) {
+                all.push(Emission::member(cell::NetworkRows, row.uuid));
+            }
+            all
+        }
         Value::RouterRow(row) => {
             let mut all = vec![Emission::Contribution(Contribution::Datapath(row.uuid))];
             all.push(Emission::demand(cell::ResidentNode(row.uuid)));

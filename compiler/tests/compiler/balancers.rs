@@ -393,6 +393,94 @@ fn switches_with_the_same_group_of_load_balancers_share_its_flows() {
     assert_eq!(tracked.count(), 1, "{text}");
 }
 
+/// Gives a load balancer the hairpin addresses of northd's rows, and these options.
+fn as_of_northd(network: &mut Network, balancer: Uuid, options: &[(&str, &str)]) -> Uuid {
+    let row = network.balancers.get_mut(&balancer).expect("a row");
+    let hairpin = [("hairpin_snat_ip", "169.254.77.4 fd69:77::4")];
+    for (key, value) in hairpin.iter().chain(options) {
+        row.options.insert((*key).to_owned(), (*value).to_owned());
+    }
+    balancer
+}
+
+/// Returns a network in which each switch has another set of load balancers, and the same with a
+/// row for the networks of Services, which `a` and `b` list.
+fn without_and_with_network_row() -> [Network; 2] {
+    let mut network = pods();
+    let both = "10.1.0.9:8080,10.2.0.17:8080";
+    type Options<'a> = &'a [(&'a str, &'a str)];
+    let rows: [(&str, &str, &str, Options<'_>); 10] = [
+        ("ab", "10.96.0.1:80", both, &[]),
+        ("a", "10.96.0.1:81", both, &[]),
+        ("b", "10.96.0.1", "10.3.0.9", &[]),
+        ("abc", "10.96.0.2:80", both, &[]),
+        ("ab", "10.96.0.3:80", both, &[("affinity_timeout", "9")]),
+        ("ab", "10.96.0.4:80", both, &[("hairpin_snat_ip", "")]),
+        ("ab", "10.96.0.5:80", "", &[("reject", "true")]),
+        ("ab", "10.96.0.6:80", both, &[("weft-node:n1", "10.1.0.9")]),
+        ("ab", "192.0.2.1:80", both, &[]),
+        ("c", "10.96.0.7:80", both, &[]),
+    ];
+    let list = |network: &mut Network, switches: &str, row| {
+        for name in switches.chars() {
+            let switch = network.switch_named(&name.to_string());
+            let switch = network.switches.get_mut(&switch).expect("a switch");
+            switch.load_balancer.push(row);
+        }
+    };
+    for (switches, vip, endpoints, options) in rows {
+        let row = network.balancer(vip, "tcp", &[(vip, endpoints)]);
+        as_of_northd(&mut network, row, options);
+        list(&mut network, switches, row);
+    }
+    let mut with = network.clone();
+    let row = with.balancer("networks", "tcp", &[]);
+    as_of_northd(&mut with, row, &[("weft-service-networks", "10.96.0.0/12")]);
+    list(&mut with, "ab", row);
+    [network, with]
+}
+
+#[test]
+fn the_row_of_service_networks_changes_the_fate_of_no_packet() {
+    let compilers = without_and_with_network_row().map(|network| network.compile());
+    let clients = [(1, 9), (1, 17), (2, 9), (2, 17), (3, 9)];
+    let addresses = (1..=8).map(|host| format!("10.96.0.{host}"));
+    let mut delivered = 0;
+    for address in addresses.chain(["192.0.2.1".to_owned()]) {
+        for (name, (switch, host)) in ["a1", "a2", "b1", "b2", "c1"].into_iter().zip(clients) {
+            for port in 80..=82 {
+                let from = side(&format!("10.{switch}.0.{host}"), 1234);
+                let packet = packet((switch, host), 6, from, side(&address, port));
+                let sent = |compiler| send(compiler, name, &packet, Connections::default()).0;
+                let [without, with] = compilers.each_ref().map(sent);
+                assert_eq!(without, with, "{name} to {address}:{port}");
+                delivered += with.len();
+            }
+        }
+    }
+    assert!(delivered > 50, "{delivered}");
+}
+
+#[test]
+fn with_the_row_of_service_networks_all_its_switches_share_one_flow_for_a_service() {
+    let count = |network: &Network, address: &str| {
+        let text = dump(&network.compile(), &node_name(1));
+        let of_address = format!("nw_dst={address}");
+        let words = text.split([' ', ',']);
+        words.filter(|word| *word == of_address).count()
+    };
+    let networks = without_and_with_network_row();
+    // An address outside the networks is still tracked in each set, and `c` has flows of its own.
+    for (address, expected) in [
+        ("10.96.0.5", [4, 1]),
+        ("192.0.2.1", [4, 3]),
+        ("10.96.0.2", [6, 3]),
+    ] {
+        let found = networks.each_ref().map(|network| count(network, address));
+        assert_eq!(found, expected, "{address}");
+    }
+}
+
 #[test]
 fn three_hundred_endpoints_are_distributed_to_groups_that_fit_into_a_dump() {
     let mut network = pods();

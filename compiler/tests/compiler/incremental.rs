@@ -381,6 +381,10 @@ fn balance(network: &mut Network, what: u8, switch: Option<Uuid>, (a, b, c): (u8
             if !row.selection_fields.remove(&field) {
                 row.selection_fields.insert(field);
             }
+            if a % 2 == 0 {
+                let networks = format!("10.96.0.{}/31 fd96::/64", c % 2 * 2);
+                row.options.insert("weft-service-networks".into(), networks);
+            }
             let list = format!("weft-node:n{}", c % 3 + 1);
             match b % 3 {
                 0 => drop(row.options.insert(list, format!("10.{}.0.2", c % 3))),

@@ -53,11 +53,12 @@ pub(super) fn by_buckets(
     Ok((length < new.add().len() + WRAPPING).then_some(messages))
 }
 
-/// Returns whether the datapath's hash selects the bucket. When single buckets of such a group change, Open vSwitch 3.1 assigns hashes only to the inserted
-/// ones, and the others get no packets.
+/// Returns whether the datapath's hash selects the bucket, which is also Open vSwitch's default. When
+/// single buckets of such a group change, version 3.1 assigns hashes only to the inserted ones, and
+/// the others get no packets.
 fn is_by_datapath(group: &Group) -> bool {
     let selection = group.selection.as_ref();
-    selection.is_some_and(|selection| selection.method == "dp_hash")
+    selection.is_none_or(|selection| selection.method == "dp_hash")
 }
 
 fn by_id(group: &Group) -> BTreeMap<u32, &Bucket> {
@@ -81,7 +82,7 @@ mod tests {
             id: 7,
             kind: GroupType::Select,
             buckets: buckets.iter().map(bucket).collect(),
-            selection: Some(Selection {
+            selection: (!method.is_empty()).then(|| Selection {
                 method: method.to_owned(),
                 parameter: 0,
                 fields: Vec::new(),
@@ -109,7 +110,9 @@ mod tests {
         for other in [group(&[(1000, 1)], "hash"), group(&many, "dp_hash")] {
             assert_eq!(by_buckets(&old, &other), Ok(None));
         }
-        let [old, new] = [many, buckets].map(|buckets| group(&buckets, "dp_hash"));
-        assert_eq!(by_buckets(&old, &new), Ok(None));
+        for method in ["dp_hash", ""] {
+            let [old, new] = [&many, &buckets].map(|buckets| group(buckets, method));
+            assert_eq!(by_buckets(&old, &new), Ok(None));
+        }
     }
 }

@@ -149,6 +149,7 @@ cases! {
     services::a_service_with_more_endpoints_than_fit_into_a_group_uses_all_of_them,
     services::fragmented_datagrams_reach_a_service on both,
     services::connections_survive_a_hundred_changes_of_their_service,
+    services::no_connection_is_lost_while_switches_begin_and_cease_to_share_flows on both,
     by_nbctl::load_balancers_behave_as_documented_by_ovn_nbctl,
     by_nbctl::sctp_associations_are_balanced_if_the_kernel_supports_sctp on both,
     many::two_thousand_services_are_installed_in_one_bundle_as_computed,

@@ -3,7 +3,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, SocketAddr},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -18,6 +21,7 @@ use weft_fabric::{
     patience::scaled,
     pod::Pod,
     probe::{Probe, who_answers},
+    switch,
 };
 
 use super::{
@@ -348,6 +352,57 @@ pub(super) async fn connections_survive_a_hundred_changes_of_their_service() -> 
         }
         lab.nbctl("lb-del echo").await?;
         lab.pods(PODS).await?;
+        clean_up(lab).await
+    })
+    .await
+}
+
+/// An upgrade from a version without the row of Service networks makes this change on every node.
+pub(super) async fn no_connection_is_lost_while_switches_begin_and_cease_to_share_flows()
+-> anyhow::Result<()> {
+    lab::run(2, "", async |lab| {
+        let [x, ..] = &serve(lab).await?;
+        let hairpin = "options:hairpin_snat_ip=169.254.77.4";
+        lab.nbctl(&format!(
+            "set Load_Balancer web {hairpin}\nset Load_Balancer dns {hairpin}\n\
+             create Load_Balancer name=all {hairpin}"
+        ))
+        .await?;
+        lab.nbctl("ls-lb-add left all\nls-lb-add right all\nls-lb-add far-left all")
+            .await?;
+        lab.pods(PODS).await?;
+        let [target, _] = virtual_addresses(53)?;
+        let (client, mut asking) = (Arc::clone(x), JoinSet::new());
+        let is_done = Arc::new(AtomicBool::new(false));
+        let is_stopped = Arc::clone(&is_done);
+        // Each request is a new connection, and is not repeated.
+        asking.spawn(async move {
+            let ports = (10_000..30_000).take_while(|_| !is_stopped.load(Ordering::Relaxed));
+            for port in ports {
+                let answer = who_answers(&client, port, Probe::Udp(53), target).await;
+                ensure!(answer.is_some(), "no answer to port {port}");
+            }
+            Ok(())
+        });
+        // `web` and `dns` have a shared flow each.
+        let changes = [
+            (
+                "set Load_Balancer all options:weft-service-networks=10.96.0.0/12",
+                2,
+            ),
+            ("remove Load_Balancer all options weft-service-networks", 0),
+        ];
+        for (command, expected) in changes.repeat(5) {
+            lab.nbctl(command).await?;
+            lab.flows_are_as_computed().await?;
+            let flows = switch::flows(x.node()).await?;
+            let is_shared = |flow: &&String| flow.contains("reg0=0x1000/0x1000,nw_dst=10.96.0.10");
+            let shared = flows.iter().filter(is_shared).count();
+            ensure!(shared == expected, "after {command}: {flows:#?}");
+        }
+        is_done.store(true, Ordering::Relaxed);
+        asking.join_next().await.context("a client")???;
+        lab.nbctl("lb-del all").await?;
         clean_up(lab).await
     })
     .await

@@ -91,6 +91,7 @@ struct Entry {
 impl Services {
     pub(crate) fn new(settings: Arc<Settings>) -> Self {
         Self {
+            rows: ServiceRows::new(&settings),
             settings,
             entries: BTreeMap::new(),
             slices: Slices::default(),
@@ -101,7 +102,6 @@ impl Services {
             suspects: BTreeSet::new(),
             waiting: BTreeMap::new(),
             unstored: BTreeSet::new(),
-            rows: ServiceRows::default(),
             dns: Vec::new(),
         }
     }

@@ -78,7 +78,7 @@ async fn a_service_follows_its_pods_and_a_repair_keeps_the_additions_of_others()
         (Some(NbRow::LoadBalancer(row)), Some(NbRow::LoadBalancerGroup(group))) => {
             row.vips.len() == 1
                 && row.options.contains_key("ct_flush")
-                && group.load_balancer.len() == 2
+                && group.load_balancer.len() == members.load_balancer.len() + 1
         }
         _ => false,
     };

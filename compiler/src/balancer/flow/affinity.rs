@@ -1,47 +1,62 @@
 //! Client affinity: a client keeps its endpoint until it has opened no connection for a while.
 //!
+//! The switch remembers each client in a flow that it learns itself. A new connection passes three
+//! tables:
+//!
 //! ```text
-//!   ls_in_lb ─▶ affinity   learned flows: client and virtual address     reg2 = number of the client's endpoint
-//!           └─▶ endpoint   reg2 is an endpoint's                         ct(commit, nat(dst = endpoint))
-//!                          else                                          group ─▶ reg2 = number of the chosen endpoint ─▶ learn
-//!                 ▲        learn   client and virtual address            adds a flow to table affinity, or replaces it
-//!                 └────────┘
+//!   affinity   learned flow for client and virtual address    reg2 = number of its endpoint
+//!   endpoint   reg2 is the number of an endpoint              ct(commit, nat(dst = endpoint))
+//!              otherwise                                      group: reg2 = a selected endpoint
+//!   learn      after the group                                learn the flow; endpoint again
 //! ```
 //!
-//! On a router `lr_in_dnat` does the same, with the router as the set.
+//! A learned flow holds the number of an endpoint, not its address. If the endpoint is removed, no
+//! flow matches its number, and its clients get another one.
 //!
-//! A learned flow contains the number of an endpoint, not its address. The number of a removed endpoint matches nothing, and its clients get another
-//! endpoint.
+//! Switches enter these tables from `ls_in_lb`, and routers from `lr_in_dnat`. `reg3` keeps them
+//! apart: it holds the number of the router, or of the switch's set of load balancers.
 //!
-//! Must not: require that a switch keeps its learned flows. If they are lost, it chooses again.
+//! Must not: require that a switch keeps its learned flows. If they are lost, it selects again.
 
 use std::net::IpAddr;
 use std::num::NonZeroU16;
 
 use openflow_rs::{Action as OfAction, Field, Learn, LearnPart, LearnSource, Match};
-use weft_expr::{Backend, Part};
+use weft_expr::{Action, Backend, Part};
 
 use super::buckets;
-use crate::balancer::model::{Protocol, Vip};
+use crate::balancer::model::{Balancer, Protocol, Vip};
 use crate::logical_flow::Scope;
 use crate::lowering::resubmit;
-use crate::pipeline::{Cookie, GroupId, Stage, register, table};
+use crate::pipeline::{Cookie, GroupId, Stage, priority, register, table};
 use crate::unit::draft::{Draft, physical_flow};
 
-/// A virtual address on the switches of one set, or on a router.
+/// The affinity of one virtual address, on the switches of one set or on a router.
 #[derive(Clone, Copy)]
 pub(super) struct Affinity {
-    pub(super) vip: Vip,
-    /// The set's number.
-    pub(super) set: u32,
-    /// The stage that it belongs to.
-    pub(super) stage: Stage,
-    pub(super) timeout: NonZeroU16,
+    vip: Vip,
+    /// The number of the set or router.
+    set: u32,
+    /// The stage that selects endpoints.
+    stage: Stage,
+    /// Seconds without a new connection after which a client is forgotten.
+    timeout: NonZeroU16,
     /// Parts of `ct_mark` that are set for its connections.
-    pub(super) marks: &'static [Part],
+    marks: &'static [Part],
 }
 
 impl Affinity {
+    /// Returns `None` if the clients of the load balancer do not keep their endpoint.
+    pub(super) fn of(balancer: &Balancer, vip: Vip, set: u32, stage: Stage) -> Option<Affinity> {
+        Some(Affinity {
+            vip,
+            set,
+            stage,
+            timeout: balancer.affinity?,
+            marks: buckets::marks(balancer),
+        })
+    }
+
     /// Adds the flow that learns the endpoint of a client.
     pub(super) fn learn(self, draft: &mut Draft, scope: &Scope) {
         let vip = self.vip;
@@ -65,7 +80,8 @@ impl Affinity {
         let learn = Learn {
             table: table::AFFINITY.get(),
             idle_timeout: self.timeout.get(),
-            // The switch deletes learned flows with this one: when the virtual address is removed, or the timeout changes.
+            // The switch deletes the learned flows together with this one: when the virtual address
+            // is removed, or the timeout changes.
             delete_learned: true,
             cookie: Cookie::of(&[&"affinity", &vip, &self.set, &self.timeout])
                 .get()
@@ -75,30 +91,36 @@ impl Affinity {
             ..Learn::default()
         };
         let actions = vec![OfAction::Learn(Box::new(learn)), resubmit(table::ENDPOINT)];
-        let flow = physical_flow(table::LEARN, 100, self.matches(), actions);
+        let flow = physical_flow(table::LEARN, priority::ENTRY, self.matches(), actions);
         draft.physical(scope, flow);
     }
 
-    /// Adds the flows that send clients to their endpoint, and the flow for clients without one. `above` raises the priority, so that a node's own flows
-    /// take precedence over the common ones.
-    pub(super) fn choose(
+    /// Fills table `endpoint`: a flow for each endpoint, and one that sends all other clients to the
+    /// group. `is_of_node`: the endpoints are one node's own list, and replace those of all nodes.
+    /// Returns the action that looks the client up.
+    pub(super) fn select(
         self,
         draft: &mut Draft,
         scope: &Scope,
-        above: u16,
+        is_of_node: bool,
         (group, endpoints): (GroupId, &[Backend]),
-    ) {
-        let above = above.saturating_mul(20);
+    ) -> Action {
+        let (unknown, known) = match is_of_node {
+            true => (priority::NEW_CLIENT_HERE, priority::KNOWN_CLIENT_HERE),
+            false => (priority::NEW_CLIENT, priority::KNOWN_CLIENT),
+        };
         let actions = vec![OfAction::Group(group.get())];
-        let flow = physical_flow(table::ENDPOINT, 100 + above, self.matches(), actions);
+        let flow = physical_flow(table::ENDPOINT, unknown, self.matches(), actions);
         draft.physical(scope, flow);
         for (endpoint, number) in endpoints.iter().zip(buckets::ids(endpoints)) {
             let field = Field::Reg(register::ENDPOINT);
             let matches = self.matches().exact(field, number);
             let actions = vec![buckets::to_endpoint(*endpoint, self.marks, self.stage)];
-            let flow = physical_flow(table::ENDPOINT, 110 + above, matches, actions);
+            let flow = physical_flow(table::ENDPOINT, known, matches, actions);
             draft.physical(scope, flow);
         }
+        let timeout = self.timeout;
+        Action::Affinity { timeout }
     }
 
     fn matches(self) -> Match {
@@ -139,6 +161,6 @@ const fn ports(protocol: Protocol) -> (u8, Field) {
     }
 }
 
-/// Maximum number of clients that a node remembers for one virtual address. Further clients have no affinity. This many flows take about 16 MB in a
-/// switch.
+/// Maximum number of clients that a node remembers for one virtual address. Further clients have no
+/// affinity. This many flows take about 16 MB in a switch.
 const CLIENTS: u32 = 16_384;

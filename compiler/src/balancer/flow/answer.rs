@@ -1,31 +1,27 @@
-//! Answers of endpoints to clients of a virtual address, and the end of their connections.
+//! Translates the replies of endpoints back, and notices when a TCP connection has ended.
 //!
-//! A client may connect to the virtual address first, and then from the same port to the endpoint's own address. Connection tracking remembers the old
-//! connection for minutes, and would translate the source of the endpoint's answers to the virtual address, which the client did not use. So the end of
-//! a connection is recorded. A handshake after it belongs to another connection, and the old one is deleted.
+//! A reply comes from an endpoint's address, and connection tracking gives it the virtual address
+//! that the client has used. That goes wrong in one case. A client connects to the virtual address,
+//! and later from the same port to the endpoint's own address. Connection tracking keeps the first
+//! connection for minutes, and would translate the replies of the second.
 //!
-//! ```text
-//!   ls_out_pre_lb ─▶ answer ─ct(nat)─▶ known ──────────────────────▶ on
-//!                      │                 └─ FIN, RST: ct_mark ─────▶ on
-//!                      ├─SYN ──────────────────────────────────────▶ on, not tracked
-//!                      └─SYN ACK: ct─▶ known ─┬─ has ended ────────▶ on, as it is
-//!                                             │    ├─ct(nat)─▶ forget
-//!                                             │    └─ learn: table affinity
-//!                                             └─ else: ct(nat) ────▶ on
-//! ```
-//!
-//! After FIN or RST an endpoint sends no SYN ACK for the same connection. UDP has no such signs, so this covers TCP only.
-//!
-//! The client may still send a late packet to the virtual address after the connection is deleted. Connection tracking creates a connection for any
-//! unknown packet, so that connections survive the restart of a switch. The endpoint's answers would then be translated again. So for a few seconds the
-//! switch accepts only a handshake as the start of this connection, by a learned flow.
+//! So an endpoint's FIN or RST marks its connection as *ended* in `ct_mark`. An endpoint sends no
+//! SYN ACK after that, so one that matches an ended connection belongs to a new one. It passes
+//! untranslated, and the old connection is deleted. UDP has no such signs, and is not covered.
 //!
 //! ```text
-//!   ls_in_lb ─new, no SYN─▶ reg0[1] := 1, affinity, ls_in_lb ─┬─ learned: reg0[2] = 1 ▶ dropped
-//!                                                             └─ else ───────────────▶ to an endpoint
+//!   packet     table answer     table known
+//!   SYN        not tracked
+//!   SYN ACK    ct               ended: delete the connection in table forget; otherwise ct(nat)
+//!   others     ct(nat)          FIN or RST: mark the connection as ended
 //! ```
 //!
-//! Must not: track packets that clients send to an endpoint itself.
+//! The client may still send a *late packet* of the deleted connection. It would create the
+//! connection again, because any packet can start one, so that connections survive the restart of
+//! a switch. For ten seconds, a learned flow in table `affinity` therefore recognizes such packets.
+//! `ls_in_lb` looks there for each new connection without SYN, and drops the packet if it is found.
+//!
+//! Must not: track packets that clients send to an endpoint's own address.
 
 use openflow_rs::{
     Action as OfAction, Ct, Field, Learn, LearnPart, LearnSource, Match, Nat, Subfield,
@@ -35,116 +31,135 @@ use weft_expr::Symbol;
 use crate::logical_flow::Scope;
 use crate::lowering::{look_up, port_zone, resubmit, subfield, track};
 use crate::pipeline::register::{self, BLOCKED, ENDED, NATTED, access};
-use crate::pipeline::{Cookie, Stage, TableId, table};
+use crate::pipeline::{Cookie, Stage, TableId, priority, table};
 use crate::unit::draft::{Draft, physical_flow};
 
+/// Adds the flows for both address families. They are the same for all load balancers.
 pub(super) fn compile(draft: &mut Draft, scope: &Scope) {
-    let stage = Stage::LsOutPreLb;
-    let on = stage.following().unwrap_or(stage).table();
-    let is_tracked = subfield(access::is_tracked());
-    let label = subfield(Symbol::CtAclLabel.whole());
     let mut add = |table: TableId, priority, matches, actions| {
-        let flow = physical_flow(table, priority, matches, actions);
-        draft.physical(scope, flow);
+        draft.physical(scope, physical_flow(table, priority, matches, actions));
     };
     for family in [IPV4, IPV6] {
-        let all = || Match::new().exact(Field::EthType, family);
-        add(table::ANSWER, 0, all(), vec![track(table::KNOWN)]);
-        let forget = Ct {
-            commit: true,
-            force: true,
-            zone: port_zone(),
-            ..Ct::default()
-        };
-        add(table::FORGET, 0, all(), vec![OfAction::Ct(forget)]);
-        let flags = |flags: u16| {
-            let tcp = all().exact(Field::IpProto, TCP);
-            tcp.masked(Field::TcpFlags, flags, flags)
-        };
-        add(
-            table::ANSWER,
-            100,
-            flags(SYN | ACK),
-            vec![look_up(table::KNOWN)],
-        );
-        // The first packet of a connection is no answer. If the port has ACLs, a later stage tracks it.
-        let first = flags(SYN).masked(Field::TcpFlags, SYN, SYN | ACK);
-        let untracked = OfAction::SetField {
-            field: is_tracked.field,
-            value: 0,
-            mask: is_tracked.mask(),
-        };
-        add(table::ANSWER, 100, first, vec![untracked, resubmit(on)]);
-        // ACLs track connections in the same zone. Only those of load balancers are forgotten.
-        let of_balancer = ENDED | NATTED;
-        let has_ended = flags(SYN | ACK).masked(Field::CtMark, of_balancer, of_balancer);
-        // In Open vSwitch's userspace datapath only a translated packet belongs to the connection that has to be deleted.
-        let forget = || OfAction::Clone(vec![track(table::FORGET)]);
-        let known = has_ended.clone().masked(Field::CtState, REPLY, REPLY);
-        let actions = vec![learn_late_packets(family), forget(), resubmit(on)];
-        add(table::KNOWN, 120, known, actions);
-        // That datapath may consider the handshake invalid because of its sequence numbers. It handles packets one after the other, so no late
-        // packet follows.
-        add(table::KNOWN, 110, has_ended, vec![forget(), resubmit(on)]);
-        add(table::KNOWN, 100, flags(SYN | ACK), vec![track(on)]);
-        for (priority, flag) in [(90, FIN), (80, RST)] {
-            let ends = flags(flag).masked(Field::CtState, REPLY, REPLY).masked(
-                Field::CtMark,
-                NATTED,
-                NATTED,
-            );
-            add(
-                table::KNOWN,
-                priority,
-                ends,
-                vec![mark_ended(ENDED, Some(on))],
-            );
-        }
-        // The usual end needs no second pass through the datapath. ACLs pass every answer of a connection that is not blocked, and log it only if the
-        // connection has a label. With the highest priority, this flow also gives the datapath's flows of all answers one mask. The kernel tries the
-        // masks one after the other for each new connection.
-        let usual_end = all()
-            .exact(Field::IpProto, TCP)
-            .masked(Field::TcpFlags, FIN | ACK, FIN | SYN | RST | ACK)
-            .masked(Field::CtState, REPLY | ESTABLISHED, REPLY | ESTABLISHED)
-            .masked(Field::CtMark, NATTED, of_balancer | BLOCKED)
-            .masked(label.field, 0u8, label.mask());
-        let past_acls = resubmit(Stage::LsOutCheckPortSec.table());
-        let actions = vec![mark_ended(ENDED, None), past_acls];
-        add(table::KNOWN, 130, usual_end, actions);
-        let begins = Stage::LsInLb.table();
-        // Packets to other addresses may be tracked too.
-        let balanced = || all().masked(REG0, IS_BALANCED, IS_BALANCED);
-        let unknown = balanced()
-            .exact(Field::IpProto, TCP)
-            .masked(Field::CtState, NEW, NEW);
-        let late = unknown.clone().masked(REG0, IS_LATE, IS_LATE);
-        add(begins, LATE_PACKETS + 1, late, vec![]);
-        let goes_on = unknown
-            .masked(Field::TcpFlags, 0u16, SYN)
-            .masked(REG0, 0u32, IS_ASKED);
-        let asked = OfAction::SetField {
-            field: REG0,
-            value: IS_ASKED.into(),
-            mask: IS_ASKED.into(),
-        };
-        let actions = vec![asked, resubmit(table::AFFINITY), resubmit(begins)];
-        add(begins, LATE_PACKETS, goes_on, actions);
-        // If the client opens a connection again that the endpoint has ended, the kernel reuses the old entry. A match of the mark would double the
-        // datapath's flows and masks for all other packets.
-        let again = balanced()
-            .exact(Field::IpProto, TCP)
-            .masked(Field::TcpFlags, SYN, SYN | ACK)
-            .masked(Field::CtState, ESTABLISHED, ESTABLISHED);
-        let on = Stage::LsInLb.following().unwrap_or(Stage::LsInLb).table();
-        add(begins, LATE_PACKETS, again, vec![mark_ended(0, Some(on))]);
-        let error = balanced().masked(Field::CtState, RELATED, RELATED);
-        add(begins, LATE_PACKETS, error, vec![translate_error(on)]);
+        track_replies(&mut add, family);
+        record_ends(&mut add, family);
+        check_requests(&mut add, family);
     }
-    add(table::KNOWN, 0, Match::new(), vec![resubmit(on)]);
+    let onwards = vec![resubmit(after(Stage::LsOutPreLb))];
+    add(table::KNOWN, priority::DEFAULT, Match::new(), onwards);
 }
 
-/// Records in `ct_mark` whether a connection has ended. Without `then`, the next action follows, and the state of the connection is no longer known.
+/// Sends packets to a port through connection tracking, and deletes an ended connection when a SYN
+/// ACK matches it.
+fn track_replies(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), family: u16) {
+    let onwards = after(Stage::LsOutPreLb);
+    let syn_ack = || tcp(family, SYN | ACK, SYN | ACK);
+    let mut answer = |priority, matches, actions| add(table::ANSWER, priority, matches, actions);
+    answer(priority::DEFAULT, ip(family), vec![track(table::KNOWN)]);
+    answer(priority::HANDSHAKE, syn_ack(), vec![look_up(table::KNOWN)]);
+    // The first packet of a connection is no reply. If the port has ACLs, a later stage tracks it.
+    let is_tracked = subfield(access::is_tracked());
+    let untracked = OfAction::SetField {
+        field: is_tracked.field,
+        value: 0,
+        mask: is_tracked.mask(),
+    };
+    let first = tcp(family, SYN, SYN | ACK);
+    answer(
+        priority::HANDSHAKE,
+        first,
+        vec![untracked, resubmit(onwards)],
+    );
+
+    let mut known = |priority, matches, actions| add(table::KNOWN, priority, matches, actions);
+    // ACLs track connections in the same zone. Only those of load balancers are deleted.
+    let has_ended = syn_ack().masked(Field::CtMark, ENDED | NATTED, ENDED | NATTED);
+    // In the userspace datapath, only a translated packet finds the connection to delete.
+    let forget = || OfAction::Clone(vec![track(table::FORGET)]);
+    let is_valid = has_ended.clone().masked(Field::CtState, REPLY, REPLY);
+    let actions = vec![learn_late_packets(family), forget(), resubmit(onwards)];
+    known(priority::REUSED, is_valid, actions);
+    // That datapath may consider the SYN ACK invalid because of its sequence numbers. It keeps the
+    // order of packets, so no late packet follows.
+    let actions = vec![forget(), resubmit(onwards)];
+    known(priority::REUSED_INVALID, has_ended, actions);
+    known(priority::HANDSHAKE, syn_ack(), vec![track(onwards)]);
+
+    // A forced commit replaces a connection that began in the opposite direction.
+    let replace = OfAction::Ct(Ct {
+        commit: true,
+        force: true,
+        zone: port_zone(),
+        ..Ct::default()
+    });
+    add(table::FORGET, priority::DEFAULT, ip(family), vec![replace]);
+}
+
+/// Marks a connection as ended when its endpoint sends FIN or RST.
+fn record_ends(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), family: u16) {
+    for (priority, flag) in [(priority::END_BY_FIN, FIN), (priority::END_BY_RST, RST)] {
+        let reply = tcp(family, flag, flag).masked(Field::CtState, REPLY, REPLY);
+        let ends = reply.masked(Field::CtMark, NATTED, NATTED);
+        let mark = mark_ended(ENDED, Some(after(Stage::LsOutPreLb)));
+        add(table::KNOWN, priority, ends, vec![mark]);
+    }
+    // The usual end skips the stages with ACLs, which saves a pass through the datapath. ACLs would
+    // allow it, because its connection is not blocked, and would not log it, because it has no
+    // label. As the highest flow of the table, it also gives the datapath's flows of all replies one
+    // mask. The kernel tries the masks one by one for each new connection.
+    let label = subfield(Symbol::CtAclLabel.whole());
+    let usual_end = tcp(family, FIN | ACK, FIN | SYN | RST | ACK)
+        .masked(Field::CtState, REPLY | ESTABLISHED, REPLY | ESTABLISHED)
+        .masked(Field::CtMark, NATTED, ENDED | NATTED | BLOCKED)
+        .masked(label.field, 0u8, label.mask());
+    let past_acls = resubmit(Stage::LsOutCheckPortSec.table());
+    let actions = vec![mark_ended(ENDED, None), past_acls];
+    add(table::KNOWN, priority::USUAL_END, usual_end, actions);
+}
+
+/// Adds the flows of `ls_in_lb` for late packets, reopened connections and ICMP errors.
+fn check_requests(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), family: u16) {
+    let (table, onwards) = (Stage::LsInLb.table(), after(Stage::LsInLb));
+    // ACLs may have tracked packets to other addresses too.
+    let balanced = |matches: Match, state| {
+        let matches = matches.masked(REG0, IS_BALANCED, IS_BALANCED);
+        matches.masked(Field::CtState, state, state)
+    };
+    let new = balanced(ip(family).exact(Field::IpProto, TCP), NEW);
+    let late = new.masked(REG0, IS_LATE, IS_LATE);
+    add(table, priority::LATE_PACKET, late, Vec::new());
+    let unchecked = balanced(tcp(family, 0, SYN), NEW).masked(REG0, 0u32, IS_CHECKED);
+    let checked = OfAction::SetField {
+        field: REG0,
+        value: IS_CHECKED.into(),
+        mask: IS_CHECKED.into(),
+    };
+    let check = vec![checked, resubmit(table::AFFINITY), resubmit(table)];
+    add(table, priority::BY_STATE, unchecked, check);
+    // If a client reopens an ended connection, the kernel may reuse the entry, so the mark is
+    // cleared. Matching the mark would double the datapath's flows and masks for all other packets.
+    let reopens = balanced(tcp(family, SYN, SYN | ACK), ESTABLISHED);
+    let clear = vec![mark_ended(0, Some(onwards))];
+    add(table, priority::BY_STATE, reopens, clear);
+    let (error, translate) = (balanced(ip(family), RELATED), translate_error(onwards));
+    add(table, priority::BY_STATE, error, vec![translate]);
+}
+
+fn after(stage: Stage) -> TableId {
+    stage.following().unwrap_or(stage).table()
+}
+
+fn ip(family: u16) -> Match {
+    Match::new().exact(Field::EthType, family)
+}
+
+/// Matches TCP packets that have exactly `flags` among the flags of `mask`.
+fn tcp(family: u16, flags: u16, mask: u16) -> Match {
+    let tcp = ip(family).exact(Field::IpProto, TCP);
+    tcp.masked(Field::TcpFlags, flags, mask)
+}
+
+/// Records in `ct_mark` whether a connection has ended, and continues in table `then`. Without
+/// `then`, the next action follows, and the state of the connection is no longer known.
 fn mark_ended(ended: u32, then: Option<TableId>) -> OfAction {
     let mark = OfAction::SetField {
         field: Field::CtMark,
@@ -160,8 +175,8 @@ fn mark_ended(ended: u32, then: Option<TableId>) -> OfAction {
     })
 }
 
-/// Translates ICMP errors about an answer, so that they reach the endpoint. The kernel's datapath does so only when it commits a connection
-/// (`ovs_ct_nat`).
+/// Translates an ICMP error about a reply, so that it reaches the endpoint. The kernel's datapath
+/// does so only when it commits a connection (`ovs_ct_nat`).
 fn translate_error(then: TableId) -> OfAction {
     OfAction::Ct(Ct {
         commit: true,
@@ -210,7 +225,7 @@ fn learn_late_packets(family: u16) -> OfAction {
     });
     OfAction::Learn(Box::new(Learn {
         table: table::AFFINITY.get(),
-        priority: LATE_PACKETS,
+        priority: priority::BY_STATE,
         hard_timeout: 10,
         delete_learned: true,
         cookie: Cookie::of(&[&"last words", &family]).get().into(),
@@ -220,12 +235,11 @@ fn learn_late_packets(family: u16) -> OfAction {
     }))
 }
 
-/// Priority of the flows for late packets. It is higher than that of any flow of a virtual address in these tables.
-const LATE_PACKETS: u16 = 40_000;
-/// In `ls_in_lb`: bits for a look-up of ended connections, and for its result.
+/// Bits of `reg0` in `ls_in_lb`: the packet goes to a virtual address, it has been looked up among
+/// the late packets, and it is one.
 const REG0: Field = Field::Reg(0);
 const IS_BALANCED: u32 = 1;
-const IS_ASKED: u32 = 1 << 1;
+const IS_CHECKED: u32 = 1 << 1;
 const IS_LATE: u32 = 1 << 2;
 /// `eth_type`.
 const IPV4: u16 = 0x0800;
@@ -237,7 +251,8 @@ const FIN: u16 = 1;
 const SYN: u16 = 1 << 1;
 pub(crate) const RST: u16 = 1 << 2;
 pub(crate) const ACK: u16 = 1 << 4;
-/// Bits of `ct_state` for tracked packets: an answer, a new connection, a known connection, and an error about one.
+/// Bits of `ct_state` for tracked packets: a reply, a new connection, a known connection, and an
+/// error about one.
 const REPLY: u32 = 1 << 5 | 1 << 3;
 const NEW: u32 = 1 << 5 | 1;
 const ESTABLISHED: u32 = 1 << 5 | 1 << 1;

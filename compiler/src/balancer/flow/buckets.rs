@@ -1,28 +1,33 @@
-//! Endpoints as buckets of select groups.
+//! The OpenFlow groups that select an endpoint for a new connection. Each endpoint is a *bucket*,
+//! whose action commits the connection and translates its destination.
 //!
-//! | endpoints | chosen by |
+//! | endpoints | selected by |
 //! | --- | --- |
-//! | 1 | nothing: the hash covers only the destination, which all connections share |
+//! | 1 | nothing: the group is indirect |
 //! | 2 to 256 | the datapath's hash of the 5-tuple, see [`slots`] |
-//! | more, or the row names fields | Open vSwitch's hash of the fields, a datapath flow for each connection |
+//! | more, or the row names fields | `ovs-vswitchd`'s hash of fields, once for each connection |
 //!
-//! For the last kind, Open vSwitch hashes the packet's fields together with each bucket's ID, and takes the highest result. So an additional bucket moves
-//! only its own share of new connections. An ID follows from the endpoint alone, unless two endpoints of a group would have the same.
+//! `ovs-vswitchd` hashes the fields together with each bucket's ID, and takes the highest result.
+//! An ID follows from its endpoint alone, unless two collide. So a new endpoint takes only its own
+//! share of connections from the others.
 //!
-//! Many endpoints are divided by hash into a power of two of groups, and a group above them chooses one. All of these have the same weight. A weight
-//! multiplies the hash, which favours heavier buckets by more than their weight. The datapath's hash cannot serve two levels: both would use the same bits.
+//! More than 256 endpoints are divided by hash into a power of two of groups, and a group above
+//! them selects one. Its buckets have equal weights, although the groups differ in size: a weight
+//! multiplies the hash, which favours a heavy bucket far more than its size justifies. The
+//! datapath's hash cannot serve two levels, because both would use the same bits.
 //!
-//! Invariant: buckets follow from the set of endpoints.
-//! Must not: create a group with more buckets than a dump can contain.
+//! Invariant: the same endpoints give the same buckets, in whatever order they came.
+//! Must not: create a group with more buckets than fit into one message of a dump.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use openflow_rs::{
     Action as OfAction, Bucket, CtFlush, CtTuple, Field, Group, GroupType, Selection,
     SelectionField,
 };
 use uuid::Uuid;
-use weft_expr::{Backend, HashField, Part, Symbol};
+use weft_expr::{Action, Backend, HashField, Part, Symbol};
 
 use super::slots;
 use crate::balancer::model::{Balancer, BalancerGroups, Protocol, Vip};
@@ -33,7 +38,8 @@ use crate::lowering::{resubmit, translate};
 use crate::pipeline::{GroupId, Stage, register, table};
 use crate::unit::draft::Draft;
 
-/// Adds the groups of a virtual address. Returns the one that chooses, or `None` if there are no numbers left.
+/// Adds the groups of a virtual address, and returns the one that flows use. `None` if there are no
+/// endpoints, or no group numbers are left.
 pub(super) fn add(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -42,6 +48,9 @@ pub(super) fn add(
     choice: &Choice,
     scope: &Scope,
 ) -> Option<GroupId> {
+    if endpoints.is_empty() {
+        return None;
+    }
     let numbers = match choice.is_remembered {
         true => endpoints.iter().copied().zip(ids(endpoints)).collect(),
         false => BTreeMap::new(),
@@ -55,25 +64,31 @@ pub(super) fn add(
         } else if !endpoints.is_empty() {
             let id = number(reader, groups, part + 1)?;
             let below = buckets_of(&endpoints, choice, &numbers, groups.stage());
-            let group = select(id, below, choice.by_fields(endpoints.len()));
+            let group = by_fields(id, below, &choice.fields);
             draft.balancer_group(scope, group, ends_with_endpoint(groups.vip()));
             let bucket = u32::try_from(part).map_or(u32::MAX, |part| part + 1);
             buckets.push(Bucket::new(bucket, vec![OfAction::Group(id.get())]));
         }
     }
-    let group = match parts == 0 && choice.is_by_datapath(buckets.len()) {
-        true => select(top, slots::distribute(buckets), Method::Datapath),
-        false => {
-            let method = choice.by_fields(buckets.len());
-            select(top, buckets, method)
-        }
+    let group = match parts == 0 && !choice.is_by_fields && buckets.len() > 1 {
+        true => by_datapath(top, buckets, groups.vip()),
+        false => by_fields(top, buckets, &choice.fields),
     };
     draft.balancer_group(scope, group, ends_with_endpoint(groups.vip()));
     Some(top)
 }
 
-/// Selects the connections to delete from conntrack when an endpoint is removed. `None` for TCP, because its clients notice the removal. For an address
-/// without a port, these are the UDP connections.
+/// Returns the logical action that stands for such a group.
+pub(super) fn action(balancer: &Balancer, endpoints: &Arc<[Backend]>) -> Action {
+    Action::CtLbTo {
+        backends: Arc::clone(endpoints),
+        fields: balancer.fields.clone(),
+        skips_snat: balancer.skips_snat,
+    }
+}
+
+/// Returns the connections that the controller deletes when their endpoint is removed. `None` for
+/// TCP, whose clients notice the removal. For an address without a port, these are the UDP ones.
 fn ends_with_endpoint(vip: Vip) -> Option<CtFlush> {
     let protocol = match vip.port {
         Some((Protocol::Tcp, _)) => return None,
@@ -94,22 +109,21 @@ fn ends_with_endpoint(vip: Vip) -> Option<CtFlush> {
 
 /// The way in which endpoints are chosen, and the marks of their connections.
 pub(super) struct Choice {
-    /// Fields that are hashed, if Open vSwitch hashes fields.
+    /// The fields that `ovs-vswitchd` hashes, if it selects.
     fields: Vec<Field>,
-    /// True if they decide, and not the datapath's hash.
+    /// True if it always selects. Otherwise it does only among more than 256 endpoints.
     is_by_fields: bool,
-    /// The field of the virtual address.
-    destination: Field,
     /// Parts of `ct_mark` that are set.
     marks: &'static [Part],
-    /// True if the clients of endpoints are remembered.
+    /// True if the switch remembers the endpoint of each client (affinity).
     is_remembered: bool,
 }
 
 impl Choice {
     pub(super) fn new(vip: Vip, balancer: &Balancer) -> Choice {
         let is_remembered = balancer.affinity.is_some();
-        // Connections that follow the first one at once may pass before the switch knows the client's endpoint. So they must choose the same one.
+        // A client's second connection may pass before the switch has learned the endpoint of the
+        // first. A hash of the client's address gives both the same one.
         let by_client = [HashField::IpSrc];
         let fields = match is_remembered && balancer.fields.is_empty() {
             true => &by_client[..],
@@ -131,35 +145,10 @@ impl Choice {
         Choice {
             fields: selection(vip, fields),
             is_by_fields: !fields.is_empty(),
-            destination: match vip.address.is_ipv4() {
-                true => Field::Ipv4Dst,
-                false => Field::Ipv6Dst,
-            },
             marks: marks(balancer),
             is_remembered: false,
         }
     }
-
-    /// Returns whether the datapath's hash chooses among this number of buckets.
-    const fn is_by_datapath(&self, buckets: usize) -> bool {
-        !self.is_by_fields && buckets > 1
-    }
-
-    /// The method that hashes fields. A single bucket needs none, and each hashed field multiplies the flows of the datapath.
-    fn by_fields(&self, buckets: usize) -> Method<'_> {
-        match buckets {
-            1 => Method::Fields(std::slice::from_ref(&self.destination)),
-            _ => Method::Fields(&self.fields),
-        }
-    }
-}
-
-/// How a select group chooses a bucket.
-enum Method<'a> {
-    /// By the datapath's hash of the 5-tuple.
-    Datapath,
-    /// By a hash of these fields.
-    Fields(&'a [Field]),
 }
 
 /// Parts of `ct_mark` that are set for connections to a load balancer.
@@ -172,7 +161,7 @@ pub(super) const fn marks(balancer: &Balancer) -> &'static [Part] {
     }
 }
 
-/// The fields that are hashed: `wanted`, or if it is empty those that distinguish connections.
+/// Returns the fields to hash: `wanted`, or if that is empty, those that distinguish connections.
 fn selection(vip: Vip, wanted: &[HashField]) -> Vec<Field> {
     let (source, destination) = match vip.address.is_ipv4() {
         true => (Field::Ipv4Src, Field::Ipv4Dst),
@@ -213,33 +202,51 @@ fn number(reader: &mut Reader<'_>, groups: BalancerGroups, part: usize) -> Optio
     number.and_then(GroupId::balancer)
 }
 
-fn select(id: GroupId, buckets: Vec<Bucket>, method: Method<'_>) -> Group {
+/// Returns a group that selects by the datapath's hash.
+fn by_datapath(id: GroupId, buckets: Vec<Bucket>, vip: Vip) -> Group {
+    // A group that names no method is 40 bytes shorter. Open vSwitch then uses the datapath's hash
+    // too, but with fewer slots, and in userspace without the ports of UDP.
+    let is_tcp = matches!(vip.port, Some((Protocol::Tcp, _)));
+    let is_default = is_tcp && slots::count(buckets.len()) <= slots::WITHOUT_METHOD;
+    Group {
+        id: id.get(),
+        kind: GroupType::Select,
+        buckets: slots::distribute(buckets),
+        selection: (!is_default).then(|| Selection {
+            method: "dp_hash".to_owned(),
+            parameter: 0,
+            fields: Vec::new(),
+        }),
+    }
+}
+
+/// Returns a group that selects by a hash of fields. A single bucket needs no hash, which would
+/// cost a datapath flow for each value of the fields.
+fn by_fields(id: GroupId, buckets: Vec<Bucket>, fields: &[Field]) -> Group {
     let field = |field: &Field| SelectionField {
         field: *field,
         mask: field.all_ones(),
     };
-    let selection = match method {
-        Method::Datapath => Selection {
-            method: "dp_hash".to_owned(),
-            parameter: 0,
-            fields: Vec::new(),
-        },
-        Method::Fields(fields) => Selection {
-            method: "hash".to_owned(),
-            // Hashed too, so that a group and those below it choose differently.
-            parameter: u64::from(id.get()),
-            fields: fields.iter().map(field).collect(),
-        },
+    let selection = Selection {
+        method: "hash".to_owned(),
+        // Hashed too, so that a group and those below it select independently.
+        parameter: u64::from(id.get()),
+        fields: fields.iter().map(field).collect(),
+    };
+    let (kind, selection) = match buckets.len() {
+        1 => (GroupType::Indirect, None),
+        _ => (GroupType::Select, Some(selection)),
     };
     Group {
         id: id.get(),
-        kind: GroupType::Select,
+        kind,
         buckets,
-        selection: Some(selection),
+        selection,
     }
 }
 
-/// Divides endpoints into groups by hash. There is one group if `parts` is 0. If a group is full, the next one takes the endpoint.
+/// Divides endpoints into groups by hash. There is one group if `parts` is 0. If a group is full,
+/// the next one takes the endpoint.
 fn share_out(endpoints: &[Backend], parts: usize) -> Vec<Vec<Backend>> {
     let Ok(count) = u32::try_from(parts.max(1)) else {
         return Vec::new();
@@ -262,7 +269,7 @@ pub(super) fn to_endpoint(endpoint: Backend, marks: &[Part], stage: Stage) -> Of
     translate(endpoint, marks, stage.following().unwrap_or(stage).table())
 }
 
-/// Buckets for connections that are new in a stage. `numbers`: the endpoints with remembered clients.
+/// Returns a bucket for each endpoint. With affinity, `numbers` has the number of each endpoint.
 fn buckets_of(
     endpoints: &[Backend],
     choice: &Choice,
@@ -280,7 +287,7 @@ fn buckets_of(
     buckets.collect()
 }
 
-/// Actions of a bucket if clients keep their endpoint: the switch learns a flow with the endpoint's number.
+/// Returns the actions of a bucket with affinity: the switch learns a flow with the endpoint's number.
 fn remember(number: u32) -> Vec<OfAction> {
     vec![
         OfAction::set(Field::Reg(register::ENDPOINT), number),
@@ -288,7 +295,7 @@ fn remember(number: u32) -> Vec<OfAction> {
     ]
 }
 
-/// A number for each endpoint. It follows from the endpoint alone, unless two endpoints would get the same.
+/// Returns a number for each endpoint. It follows from the endpoint alone, unless two collide.
 pub(super) fn ids(endpoints: &[Backend]) -> Vec<u32> {
     let names: Vec<Uuid> = endpoints.iter().map(|endpoint| name(*endpoint)).collect();
     let mut table = KeyTable::new(IDS);

@@ -1,13 +1,18 @@
-//! Load balancers of a router that is on one node alone. They serve all packets through the router.
+//! Flows of the load balancers that a router lists. They serve all packets through the router,
+//! which has to be on one node alone, because that node tracks the connections.
 //!
 //! ```text
-//!   to a virtual address   lr_in_defrag    reg9[2] = 1; ct_dnat             a known connection: to its endpoint
-//!                          lr_in_dnat      ct.new, to address and port      group ─▶ ct(commit, nat(dst = endpoint)); with affinity as on switches
-//!                          lr_out_snat     reg9[2], lb_force_snat_ip        ct_snat(address): the answer returns to this router
-//!   from an endpoint       lr_out_undnat   ip                               ct_dnat: the source is the virtual address again
+//!   stage          match                        actions
+//!   lr_in_defrag   to a virtual address         reg9[2] = 1; ct_dnat translates known connections
+//!   lr_in_dnat     new, to address and port     group ─▶ ct(commit, nat(dst = endpoint))
+//!   lr_out_snat    reg9[2]                      ct_snat(lb_force_snat_ip)
+//!   lr_out_undnat  any IP packet                ct_dnat: a reply's source = virtual address
 //! ```
 //!
-//! Must not: prefer endpoints by node. Only rows of northd ask for that, and these are listed by switches.
+//! With the router's option `lb_force_snat_ip`, endpoints see that address instead of the client's,
+//! so that their replies return through this router. A load balancer with `skip_snat` is exempt.
+//!
+//! Must not: prefer endpoints by node. Only rows of northd ask for that, and switches list those.
 
 use std::net::IpAddr;
 
@@ -17,15 +22,14 @@ use uuid::Uuid;
 use weft_expr::{Action, Expr, NatSide, Predicate, Symbol, outport};
 
 use super::affinity::Affinity;
-use super::{buckets, complain, reject, set_number, to, to_vip};
+use super::{buckets, owns, priority_of, reject, report, set_number, to, to_vip};
 use crate::balancer::model::{Balancer, BalancerGroups, Responder, Variant, VirtualAddress};
-use crate::balancer::row;
 use crate::cell::{self, ConnectedNetwork, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::nat;
 use crate::pipeline::register::balancing::{SET, is_routed_balanced, keeps_source};
-use crate::pipeline::{Stage, register, zone};
+use crate::pipeline::{Stage, priority, register, zone};
 use crate::topology::residence;
 use crate::unit::announce::{self, Translated};
 use crate::unit::draft::{Draft, NewFlow, Target, datapath_key, physical_flow};
@@ -58,23 +62,34 @@ pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router:
             ports,
         }]
     };
-    nat::flow::answer_back(&mut add, 50, &Predicate::Ip.into());
+    nat::flow::answer_back(&mut add, priority::BALANCED_REPLY, &Predicate::Ip.into());
     let Some(text) = row.options.get(FORCE_SNAT) else {
         return;
     };
     let stays = vec![Action::next()];
-    add(Stage::LrOutSnat, 65_110, keeps_source().is(1), stays);
-    // Fragments show no port in `lr_in_defrag`, but their connection has the mark.
+    add(
+        Stage::LrOutSnat,
+        priority::KEPT_SOURCE,
+        keeps_source().is(1),
+        stays,
+    );
+    // `lr_in_defrag` sees no port in fragments, so it cannot mark them for `skip_snat`. The mark of
+    // their connection serves instead.
     let unmarked = is_routed_balanced().is(1) & keeps_source().is(0) & Symbol::CtSkipSnat.is(1);
     let stage = Stage::LrOutUndnat;
     let again = Action::next_stage(stage.pipeline(), stage.number());
-    add(stage, 200, unmarked, vec![keeps_source().set(1u8), again]);
+    add(
+        stage,
+        priority::KEPT_FRAGMENT,
+        unmarked,
+        vec![keeps_source().set(1u8), again],
+    );
     let mut forced: Vec<(Expr, IpAddr)> = Vec::new();
     if text == "router_ip" {
         for ConnectedNetwork { network, port } in reader.members(cell::ConnectedOf(router)) {
             let router_port = reader.read(cell::RouterPort(port));
             let through = router_port.map(|router_port| outport(router_port.name.clone()));
-            // The first address of each family counts.
+            // A port uses its first address of each family.
             let is_new = |through: &Expr| {
                 let mut known = forced.iter();
                 !known
@@ -111,9 +126,9 @@ pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router:
             through => through & balanced,
         };
         let new = translate(NatSide::Source, Some(address));
-        add(Stage::LrOutSnat, 65_100, matches, new);
+        add(Stage::LrOutSnat, priority::FORCED_SOURCE, matches, new);
         let answer = translate(NatSide::Source, None);
-        add(Stage::LrInUnsnat, 90, to(address), answer);
+        add(Stage::LrInUnsnat, priority::UNSNAT, to(address), answer);
     }
 }
 
@@ -131,9 +146,7 @@ pub(crate) fn compile_balancer(
     draft.own("Load_Balancer", balancer, &read.name);
     let here = residence(reader, router).map(|node| (router, Scope::At(node)));
     for address in &read.addresses {
-        let holder = reader.first(cell::VipClaims(router, address.vip));
-        if let Some(holder) = holder.filter(|holder| *holder != balancer) {
-            complain(reader, balancer, address.vip, holder);
+        if !owns(reader, balancer, address.vip, router) {
             continue;
         }
         if let Some(here) = &here {
@@ -170,7 +183,10 @@ fn reassemble(
     let mut actions = draft.actions(reader, stage, &[is_routed_balanced().set(1u8)]);
     actions.push(OfAction::set(Field::Reg(register::OFPORT), zone));
     actions.extend(whole.actions());
-    draft.physical(scope, physical_flow(stage.table(), 130, matches, actions));
+    draft.physical(
+        scope,
+        physical_flow(stage.table(), priority::VIP_FRAGMENT, matches, actions),
+    );
 }
 
 fn balance(
@@ -181,93 +197,51 @@ fn balance(
     address: &VirtualAddress,
 ) {
     let (vip, endpoints) = (address.vip, &address.endpoints);
-    let datapath = || Datapath::One(DatapathRef::router(*router));
-    let (side, known) = (NatSide::Destination, None);
+    let datapath = Datapath::One(DatapathRef::router(*router));
     let track = Action::CtNat {
-        side,
-        address: known,
+        side: NatSide::Destination,
+        address: None,
         ports: None,
     };
+    // Higher than the priorities of `NAT` rows for the same address.
+    let of_vip = priority_of(vip);
     // Later fragments have no port, so this matches the address alone.
-    let stage = Stage::LrInDefrag;
-    let mark = vec![is_routed_balanced().set(1u8), track.clone()];
-    draft.add(NewFlow {
-        datapath: datapath(),
-        stage,
-        priority: 100,
-        matches: to(vip.address),
-        actions: mark,
-        scope,
-    });
+    let (stage, mark) = (Stage::LrInDefrag, is_routed_balanced().set(1u8));
+    let (matches, actions) = (to(vip.address), vec![mark, track.clone()]);
+    draft.flows(datapath, scope)(stage, priority::ROUTED_TO_VIP, matches, actions);
     if read.skips_snat {
-        let priority = if vip.port.is_some() { 120 } else { 110 };
-        let mark = vec![keeps_source().set(1u8), track];
-        draft.add(NewFlow {
-            datapath: datapath(),
-            stage,
-            priority,
-            matches: to_vip(vip),
-            actions: mark,
-            scope,
-        });
+        let actions = vec![keeps_source().set(1u8), track];
+        draft.flows(datapath, scope)(stage, of_vip, to_vip(vip), actions);
     }
     let stage = Stage::LrInDnat;
-    let matches = Symbol::CtNew.is(1) & to_vip(vip);
-    // Takes precedence over translations of the whole address.
-    let priority = if vip.port.is_some() { 120 } else { 110 };
+    let mut flow = NewFlow {
+        datapath,
+        stage,
+        priority: of_vip,
+        matches: Symbol::CtNew.is(1) & to_vip(vip),
+        actions: Vec::new(),
+        scope,
+    };
     let groups = BalancerGroups::new(balancer, vip, Variant::Router(*router));
-    let how = buckets::Choice::new(vip, read);
-    let group = match endpoints.is_empty() {
-        true => None,
-        false => buckets::add(reader, draft, groups, endpoints, &how, scope),
+    let choice = buckets::Choice::new(vip, read);
+    let Some(group) = buckets::add(reader, draft, groups, endpoints, &choice, scope) else {
+        let refuses = endpoints.is_empty() && read.rejects;
+        flow.actions = vec![if refuses { refuse() } else { Action::Drop }];
+        return draft.add(flow);
     };
-    let Some(group) = group else {
-        let actions = match endpoints.is_empty() && read.rejects {
-            true => vec![refuse()],
-            false => vec![Action::Drop],
-        };
-        draft.add(NewFlow {
-            datapath: datapath(),
-            stage,
-            priority,
-            matches,
-            actions,
-            scope,
-        });
-        return;
-    };
-    let mut actions = Vec::new();
-    if let (Some(timeout), Some(set)) = (read.affinity, set_number(reader, *router)) {
-        let affinity = Affinity {
-            vip,
-            set,
-            stage,
-            timeout,
-            marks: buckets::marks(read),
-        };
+    if let Some(set) = set_number(reader, *router)
+        && let Some(affinity) = Affinity::of(read, vip, set, stage)
+    {
         affinity.learn(draft, scope);
-        affinity.choose(draft, scope, 0, (group, endpoints));
-        actions.extend([SET.set(set), Action::Affinity { timeout }]);
+        let look_up = affinity.select(draft, scope, false, (group, endpoints));
+        flow.actions.extend([SET.set(set), look_up]);
     }
-    actions.push(Action::CtLbTo {
-        backends: endpoints.clone(),
-        fields: read.fields.clone(),
-        skips_snat: read.skips_snat,
-    });
-    draft.add_to(
-        NewFlow {
-            datapath: datapath(),
-            stage,
-            priority,
-            matches,
-            actions,
-            scope,
-        },
-        Target::Group(group),
-    );
+    flow.actions.push(buckets::action(read, endpoints));
+    draft.add_to(flow, Target::Group(group));
 }
 
-/// Refuses the packet, with the virtual address as source. The refusal is not marked as balanced, so it keeps this source.
+/// Returns the action that refuses a packet. The refusal is not marked as balanced, so that
+/// `lr_out_snat` leaves the virtual address as its source.
 fn refuse() -> Action {
     match reject() {
         Action::Replace { with, mut actions } => {
@@ -286,20 +260,15 @@ fn respond(
     (balancer, read): (Uuid, &Balancer),
     address: IpAddr,
 ) {
-    let complain = |reader: &mut Reader<'_>, message: String| {
-        let row = reader.read(cell::BalancerRow(balancer));
-        if let Some(row) = row.cloned() {
-            reader.diagnose(row::diagnostic(&row, "vips", message));
-        }
-    };
+    let report = |reader: &mut Reader<'_>, message| report(reader, balancer, "vips", message);
     match read.responder {
         Responder::None => {}
-        Responder::Reachable => nat::flow::answer(reader, draft, (router, address), complain),
+        Responder::Reachable => nat::flow::answer(reader, draft, (router, address), report),
         Responder::All => {
             let is_of_family = |network: &IpNet| network.addr().is_ipv4() == address.is_ipv4();
             for on in reader.members(cell::ConnectedOf(router)) {
                 if is_of_family(&on.network) {
-                    nat::flow::answer_on(reader, draft, address, on, complain);
+                    nat::flow::answer_on(reader, draft, address, on, report);
                 }
             }
         }

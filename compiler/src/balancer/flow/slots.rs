@@ -1,10 +1,12 @@
-//! Buckets of a group that chooses by the datapath's hash (`dp_hash`).
+//! Weights for the buckets of a group that selects by the datapath's hash (`dp_hash`).
 //!
-//! Open vSwitch gives such a group slots, a power of two of them, and the low bits of the hash choose one. All connections of a slot share a flow of the
-//! datapath, so `ovs-vswitchd` handles the first packet of a slot, not of each connection.
+//! Open vSwitch gives such a group a power of two of *slots*, and assigns each slot to a bucket.
+//! The low bits of the hash select the slot. All connections of a slot share a flow of the datapath,
+//! so `ovs-vswitchd` handles the first packet of each slot, not of each connection.
 //!
-//! Open vSwitch takes as many slots as the smallest weight fits into the sum of all weights, at least 16. With equal weights, 6 of 10 endpoints would get
-//! two slots and 4 would get one. So the weight of one endpoint is divided between two buckets: the smaller one makes for more slots.
+//! The number of slots is the sum of all weights divided by the smallest, rounded up, and at least
+//! 16. With ten equal weights, six endpoints would get two slots and four would get one. So the
+//! weight of one endpoint is divided between two buckets, and the lighter one forces more slots.
 //!
 //! | endpoints | slots | an endpoint has at most |
 //! | --- | --- | --- |
@@ -13,7 +15,7 @@
 //! | 65 to 127 | 256 | half as many more |
 //! | 129 to 255 | 256 | twice as many |
 //!
-//! Must not: change the endpoint of a bucket.
+//! Must not: add a bucket that gains no slots. Every node receives it.
 
 use openflow_rs::Bucket;
 
@@ -22,11 +24,10 @@ pub(super) fn distribute(mut buckets: Vec<Bucket>) -> Vec<Bucket> {
     for bucket in &mut buckets {
         bucket.weight = WEIGHT;
     }
-    let count = buckets.len();
-    if count.is_power_of_two() || count > SLOTS_MAX / 2 {
+    let (count, slots) = (buckets.len(), count(buckets.len()));
+    if slots == count.next_power_of_two().max(SLOTS_MIN) {
         return buckets;
     }
-    let slots = (count * 4).next_power_of_two().clamp(SLOTS_MIN, SLOTS_MAX);
     let part = (usize::from(WEIGHT) * count).div_ceil(slots);
     let part = u16::try_from(part).unwrap_or(WEIGHT / 2);
     // The lowest ID stays the lowest after most changes.
@@ -43,6 +44,15 @@ pub(super) fn distribute(mut buckets: Vec<Bucket>) -> Vec<Bucket> {
     buckets
 }
 
+/// Returns the number of slots for this many endpoints.
+pub(super) fn count(endpoints: usize) -> usize {
+    let for_each = if endpoints.is_power_of_two() { 1 } else { 4 };
+    let wanted = (endpoints * for_each).next_power_of_two();
+    wanted.clamp(SLOTS_MIN, SLOTS_MAX)
+}
+
+/// Most slots of a group that names no selection method. With more, `ovs-vswitchd` would select.
+pub(super) const WITHOUT_METHOD: usize = 64;
 /// Weight of an endpoint.
 const WEIGHT: u16 = 64;
 /// ID of the second bucket of an endpoint. Other buckets have IDs from 1.
@@ -91,6 +101,7 @@ mod tests {
     fn endpoints_have_about_the_same_number_of_slots() {
         for count in 1..=256 {
             let mut taken = slots(&of(count));
+            assert_eq!(taken.iter().sum::<usize>(), super::count(count as usize));
             if taken.len() > count as usize {
                 taken[0] += taken.pop().unwrap();
             }

@@ -1,17 +1,24 @@
-//! The rows of Services, and load balancer groups: the rows that a router or its hosts serve.
+//! The `Load_Balancer` rows of all Services, and the `Load_Balancer_Group` rows that list them.
 //!
-//! Must not: know what rows contain.
+//! Each router has a group for the switches of its pods, and the cluster's router has another for
+//! the switch of its hosts. Switches list only a group, so a new Service changes no switch.
+//!
+//! The groups of the cluster's router also list the *network row*. It has no virtual address, and
+//! names the networks of cluster addresses. With it, the compiler writes one flow for a Service
+//! instead of two for each group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_schema::RowId;
+use weft_schema::internal::SERVICE_NETWORKS;
 use weft_schema::nb::{LoadBalancer, LoadBalancerGroup};
+use weft_schema::{RowId, keys, service};
 
 use crate::index::id::ServiceId;
 use crate::index::row::NbRow;
+use crate::index::settings::Settings;
 
 /// A load balancer group.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,9 +59,39 @@ pub(crate) struct ServiceRows {
     changed: BTreeMap<Uuid, Option<NbRow>>,
     /// Groups that changed since [`ServiceRows::take_groups`].
     changed_groups: BTreeSet<GroupId>,
+    /// The network row, with the groups that list it while they have other members. `None` if the
+    /// networks of Services are not known.
+    network: Option<GroupedRow>,
+}
+
+/// Returns the option of all rows that names the source of packets from a pod to itself.
+pub(super) fn hairpin_option() -> (String, String) {
+    let (ipv4, ipv6) = service::HAIRPIN;
+    ("hairpin_snat_ip".to_owned(), format!("{ipv4} {ipv6}"))
 }
 
 impl ServiceRows {
+    pub(super) fn new(settings: &Settings) -> Self {
+        let networks = settings.service_cidrs.iter();
+        let networks = networks.chain(&settings.reserved_cidrs);
+        let networks: BTreeSet<String> = networks.map(ToString::to_string).collect();
+        let networks = Vec::from_iter(networks).join(" ");
+        let is_known = !networks.is_empty();
+        let row = LoadBalancer {
+            uuid: RowId::<LoadBalancer>::derived(NETWORK_ROW).uuid(),
+            name: NETWORK_ROW.to_owned(),
+            options: [hairpin_option(), (SERVICE_NETWORKS.to_owned(), networks)].into(),
+            external_ids: [(keys::OWNER.to_owned(), keys::OWNER_NORTHD.to_owned())].into(),
+            ..LoadBalancer::default()
+        };
+        let router = || Arc::clone(&settings.router);
+        let groups = [GroupId::Router(router()), GroupId::Hosts(router())];
+        Self {
+            network: is_known.then(|| (row, groups.into())),
+            ..Self::default()
+        }
+    }
+
     /// Replaces the rows of a Service.
     pub(super) fn replace(&mut self, service: &ServiceId, rows: Vec<GroupedRow>) {
         let now = rows.iter().map(|(row, groups)| (row.uuid, groups.clone()));
@@ -96,6 +133,13 @@ impl ServiceRows {
 
     /// Rows that changed since the last call; `None` for those that are gone.
     pub(crate) fn take_changed(&mut self) -> BTreeMap<Uuid, Option<NbRow>> {
+        if let Some((row, groups)) = &self.network
+            && !groups.is_disjoint(&self.changed_groups)
+        {
+            let is_listed = groups.iter().any(|group| self.members.contains_key(group));
+            let wanted = is_listed.then(|| row.clone().into());
+            self.changed.insert(row.uuid, wanted);
+        }
         std::mem::take(&mut self.changed)
     }
 
@@ -116,12 +160,18 @@ impl ServiceRows {
     }
 
     fn group_row(&self, group: &GroupId) -> Option<NbRow> {
-        let members = self.members.get(group)?;
+        let mut members = Vec::from_iter(self.members.get(group)?.iter().copied());
+        if let Some((row, _)) = self.network.as_ref().filter(|it| it.1.contains(group)) {
+            members.insert(members.partition_point(|it| *it < row.uuid), row.uuid);
+        }
         let row = LoadBalancerGroup {
             uuid: group.uuid(),
             name: group.to_string(),
-            load_balancer: members.iter().copied().collect(),
+            load_balancer: members,
         };
         Some(row.into())
     }
 }
+
+/// Name of the network row. No row of a Service begins with an underscore.
+const NETWORK_ROW: &str = "_service-networks";

@@ -154,6 +154,13 @@ fn group(index: &Index, name: &str) -> Vec<String> {
         .map(|row| index.rows()[row].name().to_owned())
         .collect();
     names.sort();
+    // Only the groups of the cluster's router have the network row.
+    let count = names.len();
+    names.retain(|name| name != "_service-networks");
+    assert_eq!(
+        count - names.len(),
+        usize::from(name.starts_with("cluster"))
+    );
     names
 }
 
@@ -220,7 +227,7 @@ fn a_service_is_a_load_balancer_in_the_group_of_its_router() {
 
     index.delete(&ObjectRef::service("shop", "web"));
     let gone = index.translate().changes;
-    assert_eq!(gone.len(), 3, "row, group and switch: {gone:?}");
+    assert_eq!(gone.len(), 4, "both rows, group and switch: {gone:?}");
     assert_eq!(vips(&index), [""; 0]);
 }
 

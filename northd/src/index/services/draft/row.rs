@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use weft_schema::nb::LoadBalancer;
-use weft_schema::service::{self, Placement};
+use weft_schema::service::Placement;
 use weft_schema::{RowId, keys, node_health};
 
 use super::vip::{Clients, View, Vip, node_port_address};
@@ -15,7 +15,7 @@ use crate::index::hosts::health_vip;
 use crate::index::protocol::Protocol;
 use crate::index::rows::owned;
 use crate::index::services::endpoint::{self, Endpoints};
-use crate::index::services::rows::{GroupId, GroupedRow};
+use crate::index::services::rows::{GroupId, GroupedRow, hairpin_option};
 use crate::index::services::spec::{Family, Policy};
 
 impl Draft<'_> {
@@ -146,14 +146,8 @@ impl Draft<'_> {
         placement: &Placement,
     ) -> GroupedRow {
         let name = format!("{}:{}{}", self.id, protocol.name(), view.suffix());
-        let (hairpin4, hairpin6) = service::HAIRPIN;
-        let mut options = BTreeMap::from([
-            ("reject".to_owned(), "true".to_owned()),
-            (
-                "hairpin_snat_ip".to_owned(),
-                format!("{hairpin4} {hairpin6}"),
-            ),
-        ]);
+        let reject = ("reject".to_owned(), "true".to_owned());
+        let mut options = BTreeMap::from([reject, hairpin_option()]);
         if let Some(seconds) = self.spec.affinity {
             options.insert("affinity_timeout".to_owned(), seconds.to_string());
         }
