@@ -274,6 +274,14 @@ async fn series(
     time: Duration,
     fabric: &Fabric,
 ) -> Result<Series> {
+    // When a client reuses a port, the userspace datapath of Open vSwitch 3.1 keeps the translated
+    // port of the old connection reserved. It would run out of ports, and drop new connections.
+    if fabric.datapath() == Datapath::Userspace {
+        client.run(|| std::fs::write("/proc/sys/net/ipv4/ip_local_port_range", "1024 65535"))??;
+        for node in fabric.nodes() {
+            node.appctl("dpctl/flush-conntrack", &[]).await?;
+        }
+    }
     let before = fabric.upcalls().await?;
     let begin = Instant::now();
     let (answered, unanswered) = client.run(|| load::connections(server, time))?;
