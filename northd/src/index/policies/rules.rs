@@ -1,8 +1,9 @@
 //! Builds the `ACL` rows of a parsed policy.
 //!
 //! Each ACL *applies to* a port group: the pods that the policy selects. It matches the *peers* at
-//! the other end by address, and selected pods by the address set of their own group. A
-//! NetworkPolicy that lets `api` and one network reach PostgreSQL on `db` becomes two ACLs:
+//! the other end by address. Peers that are pods have a port group too, and the ACL names its
+//! address set. A NetworkPolicy that lets `api` and one network reach PostgreSQL on `db` becomes
+//! two ACLs:
 //!
 //! ```text
 //!   1001 allow-related  outport == @s_db && ip4.src == {$s_api_ip4, 198.51.100.0/24} && tcp.dst == 5432
