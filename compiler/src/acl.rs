@@ -11,7 +11,7 @@
 //! | `row.rs` | parses the rows, and finds the members of the sets that they name |
 //! | `flow.rs` | writes the flows |
 //!
-//! Must not: import a file of this table from one above it.
+//! Must not: let a file of this table import one that is listed below it.
 
 pub(crate) mod flow;
 pub(crate) mod model;

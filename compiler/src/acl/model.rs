@@ -13,6 +13,10 @@
 //! Open vSwitch evaluates such a term as a *conjunctive match* (ovs-fields(7)). It needs one flow
 //! for each port, address and alternative, instead of one for each combination of them.
 //!
+//! A packet passes the ACLs of its sender in the switch's *ingress* pipeline, and those of its
+//! receiver in the *egress* pipeline. Kubernetes uses these two words the other way round. Within a
+//! stage of a pipeline, a term is evaluated in one [`Step`], such as that of its tier.
+//!
 //! Must not: contain the members of a port group or address set. A new member then changes no ACL.
 
 use std::sync::Arc;
@@ -86,7 +90,7 @@ pub(crate) struct LogicalForm {
     pub(crate) verdict: Vec<Action>,
 }
 
-/// One alternative of an ACL's match, in one step of one stage.
+/// One of the conditions that an ACL's match joins with "or", in one step of one stage.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Term {
     /// Derived from the ACL's UUID. The ID of the conjunctive match is allocated under it.
@@ -96,8 +100,9 @@ pub(crate) struct Term {
     /// The actions for a packet that matches.
     pub(crate) verdict: Vec<Action>,
     pub(crate) residence: Residence,
-    /// The term applies to the ports that are in all of these sets: as senders in ingress, and as
-    /// receivers in egress. If this is empty, it applies to all ports of the owners' switches.
+    /// The term applies to the ports that are in all of these sets: as senders in the ingress
+    /// pipeline, and as receivers in the egress pipeline. If this is empty, it applies to all ports
+    /// of the owners' switches.
     pub(crate) ports: Vec<PortSet>,
     /// The name of the port that must have sent the packet, if a term at the receiver also compares
     /// `inport`.
@@ -184,7 +189,7 @@ pub enum AddressSet {
 
 impl AddressSet {
     /// Returns the part of a set that an address belongs to. A set is hashed into 256 parts, and
-    /// each part is a unit of compilation. So a new member recompiles only the members of its part.
+    /// each part is compiled alone. So a new member recompiles only the members of its part.
     pub(crate) fn part(address: IpNet) -> u8 {
         let octets: u8 = match address {
             IpNet::V4(address) => fold(&address.network().octets()),

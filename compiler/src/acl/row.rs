@@ -5,9 +5,15 @@
 //!                                                          actions of its step (verdict.rs)
 //! ```
 //!
-//! The flows of an ACL are written by several units: the ACL's own, that of each port, and those
-//! of each address set. So this file puts the ACL into the relations `AclsAbout(ports)` and
-//! `AclsNaming(set)`, in which the other units find it. `groups.rs` finds the members of groups.
+//! A *branch* is the part of a match that is evaluated at one place, such as the receiving port. It
+//! is split into *terms*: the ACL matches a packet if any term does. Each term has the ports that
+//! it applies to, and further conditions.
+//!
+//! The flows of an ACL are written by several *units*, which are pieces of the network that are
+//! compiled separately: the ACL itself, each of its ports, and each address set. So this file puts
+//! the ACL into two indexes of the engine (*relations*). A port finds its ACLs in
+//! `AclsAbout(ports)`, and a set finds them in `AclsNaming(set)`. `groups.rs` finds the members of
+//! groups.
 //!
 //! The *owners* of an ACL are the switches and port groups that list it. As in OVN, the ACL of a
 //! port group holds on every switch with a port of the group, unless its match names the group.

@@ -3,11 +3,16 @@
 //! A port to which ACLs apply is *policed*, and has two kinds of flows:
 //!
 //! - Flows that send its packets into the stages with ACLs, which other packets skip ([`enter`]).
-//! - A flow for each term of these ACLs. If the term is a conjunctive match, the flow is its first
-//!   clause: "sent by this port" or "sent to this port". Otherwise it has the whole match and the
-//!   verdict.
+//! - A flow for each *term* of these ACLs. An ACL matches a packet if any of its terms does.
 //!
-//! Kubernetes exempts some packets from policies:
+//! A term that only compares fields with single values is one flow, with the whole match and the
+//! verdict. A term with an address set or a list of values is a *conjunctive match*
+//! (ovs-fields(7)), in which each condition (*clause*) has flows of its own. The port's flow is
+//! then the first clause: "sent by this port" or "sent to this port". `rule.rs` and `set.rs` write
+//! the others.
+//!
+//! Kubernetes exempts some packets from policies. A sender's ACLs before load balancing, which only
+//! users write, are still evaluated.
 //!
 //! | packets | ACLs that are evaluated |
 //! | --- | --- |
@@ -193,7 +198,8 @@ fn enter(
             add(sending, priority::EXEMPT, to_host(), to(Stage::LsInArpRsp));
             continue;
         }
-        // Only the two tiers of administrators are evaluated. If neither decides, the packet passes.
+        // Only the two tiers of administrators are evaluated. If neither decides, the packet
+        // passes.
         for (priority, step, actions) in [
             (priority::HOST_TIERS, Step::Connection, admin.enter(stage)),
             (priority::HOST_TIER_END, admin, baseline.enter(stage)),

@@ -1,7 +1,9 @@
 //! The flows that belong to an ACL itself, and not to one of its ports or address sets.
 //!
-//! A term of the ACL with several conditions is a conjunctive match. For the term
-//! `outport == @db && ip4.src == $web && tcp.dst == 5432`, this file writes two flows:
+//! An ACL matches a packet if any of its *terms* does. A term with an address set or a list of
+//! values is a *conjunctive match* (ovs-fields(7)): each condition is a *clause* with flows of its
+//! own. For the term `outport == @db && ip4.src == $web && tcp.dst == 5432`, this file writes two
+//! flows:
 //!
 //! ```text
 //!   tcp, tcp_dst=5432   conjunction(ID, 3/3)    a clause that names no set

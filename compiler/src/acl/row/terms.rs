@@ -10,11 +10,16 @@
 //!   ports: @db     clause: ip4.src in $web     clause: tcp.dst == 80, or tcp.dst == 443
 //! ```
 //!
-//! A term with clauses becomes a conjunctive match of Open vSwitch, which has two limits. Where a
-//! match exceeds them, it is expanded into more terms or more flows:
+//! A term with clauses becomes a conjunctive match of Open vSwitch, in which each clause has flows
+//! of its own. Two cases do not fit into one such match:
 //!
-//! - An alternative of a clause can name no port, and at most one set.
-//! - No two clauses may test the same field. If they would, sets are replaced by their members.
+//! - An alternative of a clause names a port, or more than one set. Each alternative of that clause
+//!   then becomes a term of its own.
+//! - Two clauses test the same field. Address sets are then replaced by their members, so that the
+//!   normal form can merge the tests.
+//!
+//! Members also replace a set that the match excludes (`!=`), a set in a field that is no IP
+//! address, and a group of senders in an ACL at the receiver.
 //!
 //! Must not: read the members of a set in any other case. The ACL would then be compiled again for
 //! each new member.

@@ -3,7 +3,7 @@
 //!
 //! | `action` | a matching packet |
 //! | --- | --- |
-//! | `allow`, `allow-related` | continues in the next stage, which commits its connection |
+//! | `allow`, `allow-related` | continues, and the stage `stateful` commits its connection |
 //! | `allow-stateless` | continues, and its connection is not committed |
 //! | `pass` | continues with the next tier |
 //! | `drop` | is marked as denied. The stage `stateful` drops it and blocks its connection |
