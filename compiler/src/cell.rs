@@ -1,6 +1,7 @@
 //! The [`table!`] of all cells: everything that weft computes.
 //!
-//! Each row of the table is one kind of cell, in one of four forms:
+//! A *cell* is a cached value, which the [engine](crate::engine) computes again when a cell that it
+//! has read changes. Each row of the table is one kind of cell, in one of four forms:
 //!
 //! ```text
 //! input     Name(fields) -> type of its value;                set by the controller
@@ -9,11 +10,27 @@
 //! computed  Name(fields) -> type of its value = function;     computed by this function
 //! ```
 //!
-//! **The order matters.** A cell reads only cells above it in the table, and puts members only into relations below it. So the position
-//! of a row is its level in the [engine](crate::engine), which asserts both rules.
+//! **The order matters.** A cell reads only cells above it in the table, and puts members only into
+//! relations below it. So the position of a row is its level in the [engine](crate::engine), which
+//! asserts both rules.
 //!
-//! A new kind of cell is one more row, and its function. Each row becomes a type by which the cell is read:
-//! `reader.read(cell::SwitchPort(port))` is an `Option<&Arc<SwitchPort>>`.
+//! A new kind of cell is one more row, and its function. Each row becomes a type by which the cell
+//! is read: `reader.read(cell::SwitchPort(port))` is an `Option<&Arc<SwitchPort>>`. A computed cell
+//! of type `()` exists only for its effects: it fills relations, demands other cells, or reports a
+//! problem.
+//!
+//! The rows use these terms:
+//!
+//! - A *datapath* is a logical switch or router, and its *key* is its number in flows.
+//! - A *domain*, or *component*, is a set of datapaths that router ports join. It is *plain* if the
+//!   destination address alone determines the node of a routed packet.
+//! - A *location prefix* contains only addresses of one node, and unused ones.
+//! - A port *claims* an address that only one port can have. The first claim wins.
+//! - A *localnet* port connects a switch to a physical network.
+//! - An *identity* is a number that pods with the same labels share. ACLs can match it instead of
+//!   their addresses.
+//! - A *unit* is a piece of the network with flows that are compiled together, such as a port.
+//! - A *layer* stores the flows that many nodes share.
 
 mod context;
 mod define;
@@ -54,7 +71,8 @@ pub(crate) type Engine = crate::engine::Engine<Context>;
 /// Something that a cell emits.
 pub(crate) type Emission = crate::engine::Emission<Key, Member, Contribution>;
 
-/// The table, as the argument of the macro `$then`. [`define_cells`](define) makes the types from it, and `program.rs` the calls of the functions.
+/// The table, as the argument of the macro `$then`. [`define_cells`](define) makes the types from
+/// it, and `program.rs` the calls of the functions.
 macro_rules! table {
     ($then:ident) => { $then! {
 
@@ -88,19 +106,20 @@ macro_rules! table {
     input MacBindingRow(binding: Uuid) -> Arc<nb::StaticMacBinding>;
     /// A set of addresses.
     input AddressSetRow(set: Uuid) -> Arc<nb::AddressSet>;
-    /// An access control rule.
+    /// An ACL.
     input AclRow(acl: Uuid) -> Arc<nb::Acl>;
     /// A group of switch ports.
     input PortGroupRow(group: Uuid) -> Arc<nb::PortGroup>;
-    /// A limit for reports about packets.
+    /// A meter, which limits the rate at which ACLs log packets.
     input MeterRow(meter: Uuid) -> Arc<nb::Meter>;
-    /// A threshold of a limit.
+    /// The rate of a meter.
     input MeterBandRow(band: Uuid) -> Arc<nb::MeterBand>;
-    /// True if packets that no access control rule applies to are dropped, on switches with such rules.
+    /// True if packets that match no ACL are dropped, on switches that have ACLs.
     input DefaultDrop -> bool;
     /// True if ARP and ND are answered only for ports that are on a node.
     input AnswersBoundOnly -> bool;
-    /// Settings without effect of a row of any table. Rows without such settings have none.
+    /// The columns and options that a row sets, but that weft does not implement. `None` if there
+    /// are none.
     input UnservedSettings(row: Uuid) -> Arc<model::UnservedSettings>;
 
     // Nodes, and what is connected there.
@@ -113,7 +132,8 @@ macro_rules! table {
     input SystemId(node: NodeName) -> Arc<str>;
     /// The interface of a switch port, by the port's name.
     input Binding(port: Arc<str>) -> node::Binding;
-    /// The port of a node's bridge that connects the physical network of a localnet port, by the localnet port's name.
+    /// The port of a node's bridge that connects the physical network of a localnet port, by the
+    /// localnet port's name.
     input Plug(node: NodeName, port: Arc<str>) -> Ofport;
 
     // Numbers of rows, and relations that rows fill without being parsed.
@@ -130,11 +150,11 @@ macro_rules! table {
     relation AddressSetsNamed(name: Arc<str>) -> Uuid;
     /// Groups of switch ports with a name.
     relation PortGroupsNamed(name: Arc<str>) -> Uuid;
-    /// Limits for reports with a name.
+    /// Meters with a name.
     relation MetersNamed(name: Arc<str>) -> Uuid;
     /// Groups that a switch port is in.
     relation GroupsOfPort(port: Uuid) -> Uuid;
-    /// Switches and groups that list an access control rule.
+    /// Switches and groups that list an ACL.
     relation OwnersOfAcl(acl: Uuid) -> PortSet;
     /// Switches that list a port.
     relation SwitchesOf(port: Uuid) -> Uuid;
@@ -164,7 +184,7 @@ macro_rules! table {
     relation GroupsOf(balancer: Uuid) -> Uuid;
     /// Load balancers that name the networks of Services.
     relation NetworkRows -> Uuid;
-    /// Rows that have a setting without effect.
+    /// Rows that set a column or option that weft does not implement.
     relation RowsWith(setting: &'static Setting) -> Uuid;
 
     // Rows, read one by one.
@@ -187,7 +207,8 @@ macro_rules! table {
     computed Nat(nat: Uuid) -> Arc<nat::Nat> = nat::row::parse;
     /// A load balancer.
     computed Balancer(balancer: Uuid) -> Arc<balancer::Balancer> = balancer::row::parse;
-    /// Requests a number for a set: the load balancers of a switch, and of every other switch that lists the same ones.
+    /// Requests a number for a set: the load balancers of a switch, and of every other switch that
+    /// lists the same ones.
     computed BalancerSet(set: Uuid) -> () = balancer::row::set;
     /// The set of load balancers that a switch has.
     computed BalancerSetOf(switch: Uuid) -> Uuid = balancer::row::set_of;
@@ -252,7 +273,8 @@ macro_rules! table {
     relation ConnectedOf(router: Uuid) -> ConnectedNetwork;
     /// The connected network of a router with this prefix.
     relation ConnectedAt(router: Uuid, prefix: IpNet) -> ConnectedNetwork;
-    /// Sizes of the networks that are connected to a router, each as the first prefix of that length.
+    /// Sizes of the networks that are connected to a router, each as the first prefix of that
+    /// length.
     relation ConnectedSizes(router: Uuid) -> IpNet;
     /// Reasons why a switch can be in no plain domain.
     relation Obstacles(switch: Uuid) -> Obstacle;
@@ -268,19 +290,22 @@ macro_rules! table {
     computed PortShape(port: Uuid) -> () = domain::port_shape;
     /// Ports of a router that prevent a plain domain.
     relation IrregularPorts(router: Uuid) -> Uuid;
-    /// True if the datapaths of a router's domain allow a plain one. Addresses and routes may still prevent it.
+    /// True if the datapaths of a router's domain allow a plain one. Addresses and routes may still
+    /// prevent it.
     computed PlainShape(router: Uuid) -> bool = domain::plain_shape;
     /// A static route.
     computed Route(route: Uuid) -> Arc<route::Route> = route::row::parse;
     /// The longest network of a switch that an address is in.
     computed SubnetOf(switch: Uuid, address: IpAddr) -> ConnectedNetwork = domain::subnet_of;
-    /// Routes of one table for the same prefix, by the same side of a packet. The router stands for its main table, a port for its own.
+    /// Routes of one table for the same prefix, by the same side of a packet. The router stands for
+    /// its main table, a port for its own.
     relation RouteGroup(table: Uuid, side: route::Side, prefix: IpNet) -> Uuid;
     /// Routes of a router with the same next hop.
     relation RoutesVia(router: Uuid, next_hop: IpAddr) -> Uuid;
     /// Routes through a router port.
     relation RoutesThrough(port: Uuid) -> Uuid;
-    /// Prefixes of a router's static routes that do not apply to every packet: they go by source or by route table, or count on one node alone.
+    /// Prefixes of a router's static routes that do not apply to every packet: they go by source or
+    /// by route table, or count on one node alone.
     relation PartialRoutes(router: Uuid) -> IpNet;
     /// Ports and routes which show that a switch has hosts with addresses that no port lists.
     relation UnlistedHosts(switch: Uuid) -> Uuid;
@@ -291,7 +316,7 @@ macro_rules! table {
 
     /// Where a switch port is. Adds its node to every set of nodes that it belongs to.
     computed Place(port: Uuid) -> model::Place = place::place;
-    /// Records that a static route decides about its prefix, so that no location prefix does.
+    /// Records the prefix of a static route, so that no location prefix overrides the route.
     computed StaticPrefix(route: Uuid) -> () = route::row::static_prefix;
     /// Adds the node of a router that is on one node alone to those of its domain.
     computed ResidentNode(router: Uuid) -> () = place::resident_node;
@@ -313,7 +338,8 @@ macro_rules! table {
     relation NodesOfNoSubnet(switch: Uuid) -> NodeName;
     /// Nodes with a port of a switch that may send from any address.
     relation NodesUnguarded(switch: Uuid) -> NodeName;
-    /// Nodes with a port in a subnet that needs flows of its own, because its MAC and addresses do not follow from one number.
+    /// Nodes with a port in a subnet that needs flows of its own, because its MAC and addresses do
+    /// not follow from one number.
     relation NodesApart(switch: Uuid, subnet: IpNet) -> NodeName;
     /// Ports in a subnet with a MAC that does not follow from their address.
     relation Underived(switch: Uuid, subnet: IpNet) -> Uuid;
@@ -328,9 +354,11 @@ macro_rules! table {
     computed FloodReach(switch: Uuid) -> model::FloodReach = flood::reach;
     /// How a subnet of a router port is placed on the nodes.
     computed SubnetPlacement(port: Uuid, subnet: IpNet) -> model::SubnetPlacement = place::subnet_placement;
-    /// Nodes on which a localnet port is in use, each with the port of its bridge that connects the network.
+    /// Nodes on which a localnet port is in use, each with the port of its bridge that connects the
+    /// network.
     computed Plugs(port: Uuid) -> Arc<BTreeMap<NodeName, Ofport>> = localnet::plugs;
-    /// Nodes with a router that asks the ports of a switch for unlisted addresses. `None` if the switch has no such hosts.
+    /// Nodes with a router that asks the ports of a switch for unlisted addresses. `None` if the
+    /// switch has no such hosts.
     computed AskingNodes(switch: Uuid) -> Arc<BTreeSet<NodeName>> = neighbour::asking_nodes;
     /// Adds the nodes and routers of a switch with load balancers to those of its set.
     computed BalancedNodes(switch: Uuid) -> () = balancer::row::nodes;
@@ -342,7 +370,8 @@ macro_rules! table {
     relation SwitchedNetworks(port: Uuid) -> IpNet;
     /// Location prefixes of a node in the domain of a router.
     relation LocationPrefixes(router: Uuid, node: NodeName) -> IpNet;
-    /// Addresses that two ports of the domain of a router have, or that have a host route within a connected network.
+    /// Addresses that two ports of the domain of a router have, or that have a host route within a
+    /// connected network.
     relation DuplicateAddresses(router: Uuid) -> IpAddr;
     /// Nodes on which a localnet port is in use.
     relation NodesOfLocalnet(port: Uuid) -> NodeName;
@@ -364,7 +393,7 @@ macro_rules! table {
 
     // Access control.
 
-    /// Adds a switch port to what its groups stand for: nodes and switches.
+    /// Adds the node, the switch and the identity of a port to the relations of its port groups.
     computed GroupedPort(port: Uuid) -> () = acl::row::grouped_port;
     /// Nodes with a port of a group.
     relation NodesOfGroup(group: Uuid) -> NodeName;
@@ -374,40 +403,41 @@ macro_rules! table {
     relation UnidentifiedOf(group: Uuid) -> Uuid;
     /// Ports of a group with an identity.
     relation PortsOfGroupWith(group: Uuid, identity: identity::Identity) -> Uuid;
-    /// True if labels alone decide about the members of a group.
+    /// True if northd selects the members of a group by their labels alone.
     computed SelectedByLabel(group: Uuid) -> bool = identity::row::is_by_label;
-    /// True if an identity can stand for its ports in a group.
+    /// True if ACLs may match an identity instead of the addresses of its ports, because all of
+    /// these are in the group.
     computed StandsFor(group: Uuid, identity: identity::Identity) -> bool = identity::row::stands_for;
     /// True if all ports of a group have an identity.
     computed IsIdentified(group: Uuid) -> bool = identity::row::covers;
     /// True if a port of a group is on a node.
     computed IsPlaced(group: Uuid) -> bool = acl::row::is_placed;
-    /// An access control rule. `None` if it applies to no port.
+    /// A parsed ACL. `None` if nothing lists it, or if its policy selects no pod on any node.
     computed Acl(acl: Uuid) -> Arc<acl::Acl> = acl::row::read;
-    /// Requires the flows of every port of a switch, because one of its rules names no port.
+    /// Demands the ACL flows of every port of a switch, because an ACL applies to all of them.
     computed PolicedSwitch(switch: Uuid) -> () = acl::row::policed_switch;
-    /// Rules about these ports.
+    /// ACLs that apply to these ports.
     relation AclsAbout(ports: PortSet) -> Uuid;
-    /// Rules on a switch. Only known with [`DefaultDrop`].
+    /// ACLs on a switch. Only filled with [`DefaultDrop`].
     relation AclsOn(switch: Uuid) -> Uuid;
-    /// Rules that name a set of addresses.
+    /// ACLs that name a set of addresses.
     relation AclsNaming(set: acl::AddressSet) -> Uuid;
-    /// The ways in which rules recognize the members of a group.
+    /// The ways in which ACLs recognize the members of a group: by address, or by identity.
     relation UsesOf(group: Uuid) -> acl::Recognition;
-    /// Adds a switch port to the sets of its groups that rules name.
+    /// Adds the addresses of a port to those address sets of its groups that ACLs name.
     computed SetMember(port: Uuid) -> () = acl::row::set_member;
-    /// Addresses in a part of a set.
+    /// Addresses in one of the 256 parts into which a set is hashed.
     relation AddressesIn(set: acl::AddressSet, part: u8) -> IpNet;
-    /// Members in a part of a group's set, as receivers with an identity recognize them.
+    /// Members in a part of a group's set, for the ACLs that may match senders by identity.
     relation SendersIn(set: acl::AddressSet, part: u8) -> identity::Sender;
-    /// Number of a term of a rule, which is a conjunctive match, by the UUID that identifies it.
+    /// ID of the conjunctive match for one term of an ACL, by the term's UUID.
     number TermNumber(term: Uuid) -> u32;
 
     // Flows.
 
     /// The flows of a unit.
     computed CompiledUnit(unit: unit::Unit) -> Arc<unit::CompiledUnit> = unit::compile;
-    /// Nodes with a port that access control rules are about.
+    /// Nodes with a port that ACLs apply to.
     relation PolicedNodes -> NodeName;
     /// The ports of a node that ACLs apply to.
     relation PolicedAt(node: NodeName) -> Uuid;

@@ -1,4 +1,5 @@
-//! Results of the compiler: the flows, groups and meters that each node should have, and what has changed since the last compilation.
+//! Results of the compiler: the flows, groups and meters that each node should have, and what has
+//! changed since the last compilation.
 //!
 //! A flow is encoded once, and all nodes that have it share the encoded bytes. Flows that many
 //! nodes have are also listed once, in a layer (`compilation/layers.rs`).
@@ -85,7 +86,8 @@ impl CompiledFlow {
         self.meter.map(NonZeroU32::get)
     }
 
-    /// Returns whether the flow can create connections in connection tracking. These keep their translation until they end.
+    /// Returns whether the flow can create connections in connection tracking. These keep their
+    /// translation until they end.
     #[must_use]
     pub fn translates(&self) -> bool {
         self.translates
@@ -96,7 +98,8 @@ impl CompiledFlow {
         self.announces
     }
 
-    /// Returns whether the flow has only `conjunction` actions: it is a part of conjunctive matches.
+    /// Returns whether the flow has only `conjunction` actions: it is a part of conjunctive
+    /// matches.
     #[must_use]
     pub fn is_conjunctive(&self) -> bool {
         self.is_conjunctive
@@ -116,14 +119,16 @@ impl CompiledFlow {
     }
 }
 
-/// An encoded group. It contains little else, because a group that floods has a bucket for every other node.
+/// An encoded group. It contains little else, because a group that floods has a bucket for every
+/// other node.
 #[derive(PartialEq, Eq, Debug)]
 pub struct CompiledGroup {
     /// Number of the group.
     pub id: u32,
     add: Bytes,
     uses_groups: bool,
-    /// Connections that have to end when their endpoint leaves the group's buckets. `None` if connections may outlive their endpoint.
+    /// Connections that have to end when their endpoint leaves the group's buckets. `None` if
+    /// connections may outlive their endpoint.
     pub connections: Option<Box<CtFlush>>,
 }
 
@@ -159,7 +164,8 @@ impl CompiledGroup {
         &self.add
     }
 
-    /// Returns a complete OFPT_GROUP_MOD that replaces a group of the same number, with transaction ID 0.
+    /// Returns a complete OFPT_GROUP_MOD that replaces a group of the same number, with transaction
+    /// ID 0.
     ///
     /// # Errors
     /// None in practice: the message is as long as the one that adds the group.
@@ -194,7 +200,8 @@ pub struct CompiledMeter {
 }
 
 impl CompiledMeter {
-    /// Encodes the meter with this number (see [`crate::pipeline::meter`]). Returns `None` if there is none.
+    /// Encodes the meter with this number (see [`crate::pipeline::meter`]). Returns `None` if there
+    /// is none.
     #[must_use]
     pub fn numbered(id: u32) -> Option<CompiledMeter> {
         let meter = meter::meter(id)?;
@@ -241,8 +248,9 @@ pub enum MeterChange {
 
 /// Changes to what a node should have.
 ///
-/// Flows and groups are applied in one bundle: new groups before the flows, removed groups after them. Bundles cannot contain meters, so new meters are
-/// added before the bundle, and unused ones are removed after it.
+/// Flows and groups are applied in one bundle: new groups before the flows, removed groups after
+/// them. Bundles cannot contain meters, so new meters are added before the bundle, and unused ones
+/// are removed after it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct NodeDelta {
     /// Flows, sorted by key.

@@ -1,22 +1,38 @@
-//! An incremental engine: values that are computed from other values, and computed again only when one of those has changed.
+//! An incremental engine: values that are computed from other values, and computed again only when
+//! one of those has changed.
 //!
 //! ```text
 //!   inputs ──▶ computed cells ──members──▶ relations ──▶ computed cells ──▶ …
 //!   (level 0)  read lower levels           sets, counted
 //! ```
 //!
-//! A *cell* is a value under a key. A [`Program`] defines which keys exist and how each is computed. There are three [kinds](Kind):
+//! A *cell* is a value under a key. A [`Program`] defines which keys exist and how each is
+//! computed. There are three [kinds](Kind):
 //!
 //! - An *input* is set from outside.
-//! - A *computed* cell reads other cells through a [`Reader`], which records each read as a dependency. If the new value equals the old
-//!   one, the cells that read it are not computed again (early cut-off).
-//! - A *relation* is a set of members. Computed cells and inputs emit members into it. The engine counts how often each member was
-//!   emitted, so a relation is never recomputed as a whole.
+//! - A *computed* cell reads other cells through a [`Reader`], which records each read as a
+//!   dependency. If the new value equals the old one, the cells that read it are not computed again
+//!   (early cut-off).
+//! - A *relation* is a set of members. Computed cells and inputs emit members into it. The engine
+//!   counts how often each member was emitted, so a relation is never recomputed as a whole.
 //!
-//! Every key has a level, and a cell reads lower levels only. The engine works level by level. So it computes each cell at most once in a run, when
-//! all values that the cell may read are final.
+//! A *run* brings all cells up to date after inputs have changed. Every key has a level, and a cell
+//! reads lower levels only. The engine works level by level. So it computes each cell at most once
+//! in a run, when all values that the cell may read are final.
 //!
-//! A cell lives as long as another cell reads it or something demands it. Invariant: only cells that are alive emit.
+//! Apart from its value, a computation can *emit* three things. Each holds until the cell is
+//! dropped, or is computed again and no longer emits it:
+//!
+//! - A *member* of a relation at a higher level.
+//! - A *demand* for a cell at a higher level, which is then computed although no cell reads it.
+//! - A *contribution* to state that the program keeps outside the cells, such as a request for a
+//!   unique number. The program responds with [consequences](Consequence), such as setting an input
+//!   to that number.
+//!
+//! A computed cell is dropped as soon as nothing reads or demands it. An input also stays while it
+//! has a value, and a relation while it has members.
+//!
+//! Invariant: a dropped cell emits nothing.
 //!
 //! Must not: know any key, or import anything of the program that it runs.
 
@@ -45,7 +61,8 @@ type CellId = u32;
 pub(crate) trait Program: Debug + Sized {
     /// Name of a cell.
     type Key: Clone + Ord + Hash + Debug;
-    /// Value of an input or a computed cell. Clones and comparisons have to be cheap: anything large is behind an `Arc`.
+    /// Value of an input or a computed cell. Clones and comparisons have to be cheap: anything
+    /// large is behind an `Arc`.
     type Value: Clone + PartialEq + Debug;
     /// Member of a relation.
     type Member: Clone + Ord + Debug + 'static;
@@ -63,11 +80,12 @@ pub(crate) trait Program: Debug + Sized {
     /// The kind of the cell under a key.
     fn kind(key: &Self::Key) -> Kind;
 
-    /// Computes a cell. `None` means that there is nothing under the key. The result must depend on the key and on what was read, and on
-    /// nothing else.
+    /// Computes a cell. `None` means that there is nothing under the key. The result must depend on
+    /// the key and on what was read, and on nothing else.
     fn compute(reader: &mut Reader<'_, Self>, key: &Self::Key) -> Option<Self::Value>;
 
-    /// Adds a contribution to the program's own state, or removes it. Returns the consequences for other cells, which the engine applies in order.
+    /// Adds a contribution to the program's own state, or removes it. Returns the consequences for
+    /// other cells, which the engine applies in order.
     fn contribute(
         &mut self,
         contribution: &Self::Contribution,
@@ -89,7 +107,8 @@ pub(crate) enum Kind {
     Relation,
 }
 
-/// Something that a cell emits. It holds as long as the cell has the value with which it was emitted.
+/// Something that a cell emits. It holds as long as the cell has the value with which it was
+/// emitted.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Emission<Key, Member, Contribution> {
     /// A member of the relation under a key.
@@ -104,7 +123,8 @@ pub(crate) enum Emission<Key, Member, Contribution> {
 pub(crate) type EmissionOf<P> =
     Emission<<P as Program>::Key, <P as Program>::Member, <P as Program>::Contribution>;
 
-/// An emission as its cell keeps it. A key is several times as large as a number, and the emission keeps its target alive.
+/// An emission as its cell stores it. It names its target by ID, which is much smaller than a key.
+/// The ID stays valid, because the emission keeps the target from being dropped.
 type Emitted<P> = Emission<CellId, <P as Program>::Member, Box<<P as Program>::Contribution>>;
 
 /// A consequence of a contribution.
@@ -133,21 +153,24 @@ pub(crate) struct Engine<P: Program> {
     program: P,
     cells: Cells<Cell<P>>,
     free: Vec<CellId>,
-    /// Slots that became free in this run. They are not reused before its end, because queues may still name them.
+    /// Slots that became free in this run. They are not reused before its end, because queues may
+    /// still name them.
     freed: Vec<CellId>,
     index: Index,
     /// By level: the cells that may have to change.
     queues: Vec<Vec<CellId>>,
     /// No queue below this level has a cell.
     lowest: usize,
-    /// The members that this run has added or removed, by relation, each with its [`Tally::since`] before the run. `None` if it was no member then.
+    /// The members that this run has added or removed, by relation, each with its [`Tally::since`]
+    /// before the run. `None` if it was no member then.
     touched_members: FxHashMap<CellId, Members<P::Member, Option<u32>>>,
     /// Number of the current run.
     now: u32,
     diagnostics: BTreeMap<P::Diagnostic, usize>,
     /// The diagnostics of the few cells that have any.
     diagnosed: FxHashMap<CellId, Vec<P::Diagnostic>>,
-    /// Diagnostics that were added or removed since [`Engine::take_diagnostics`], and whether they existed before.
+    /// Diagnostics that were added or removed since [`Engine::take_diagnostics`], and whether they
+    /// existed before.
     touched_diagnostics: BTreeMap<P::Diagnostic, bool>,
     computed: usize,
 }
@@ -217,7 +240,8 @@ impl<P: Program> Engine<P> {
         &mut self.program
     }
 
-    /// Sets an input. `difference` gets the old and the new value, and returns the emissions that are new, and those that have ended.
+    /// Sets an input. `difference` gets the old and the new value, and returns the emissions that
+    /// are new, and those that have ended.
     pub(crate) fn set_input(
         &mut self,
         key: P::Key,
@@ -278,8 +302,9 @@ impl<P: Program> Engine<P> {
         cells.filter_map(|cell| cell.key.as_ref().zip(cell.content.value()))
     }
 
-    /// Runs `read` in the place of a cell's computation, after a run. The cell keeps its value, its dependencies and its emissions.
-    /// `None` if there is no such cell.
+    /// Calls `read` after a run, with the reader that the cell under `key` would get. This lets a
+    /// caller derive details that the cell does not store. The cell keeps its value, its
+    /// dependencies and its emissions. Returns `None` if there is no such cell.
     pub(crate) fn reread<T>(
         &mut self,
         key: &P::Key,
@@ -356,7 +381,8 @@ impl<P: Program> Engine<P> {
         self.replace_reads(id, reads);
         self.replace_diagnostics(id, diagnostics);
         let mut emitted: Vec<Emitted<P>> = emitted.into_iter().map(|it| self.resolve(it)).collect();
-        // Contributions sort last. So none can drop a target before its member or demand has arrived.
+        // Contributions sort last. So none can drop a target before its member or demand has
+        // arrived.
         emitted.sort();
         emitted.dedup();
         let before = std::mem::take(&mut self.cell_mut(id).emitted);
@@ -372,7 +398,8 @@ impl<P: Program> Engine<P> {
         self.emit_all(added, removed);
     }
 
-    /// Replaces the recorded reads of a cell, and unregisters it from cells that it no longer reads. [`Reader`] has registered it with the new ones.
+    /// Replaces the recorded reads of a cell, and unregisters it from cells that it no longer
+    /// reads. [`Reader`] has registered it with the new ones.
     fn replace_reads(&mut self, id: CellId, reads: CellSet) {
         let old = std::mem::take(&mut self.cell_mut(id).reads);
         let is_gone = |read: &CellId| !reads.contains(*read);
@@ -411,7 +438,8 @@ impl<P: Program> Engine<P> {
         }
     }
 
-    /// Applies emissions that are new or have ended. New ones are first: otherwise a cell might be dropped that a new one demands again.
+    /// Applies emissions that are new or have ended. New ones are first: otherwise a cell might be
+    /// dropped that a new one demands again.
     fn emit_all(&mut self, added: Vec<Emitted<P>>, removed: Vec<Emitted<P>>) {
         added.into_iter().for_each(|it| self.apply(it, true));
         removed.into_iter().for_each(|it| self.apply(it, false));
@@ -453,7 +481,8 @@ impl<P: Program> Engine<P> {
         let Content::Members(members) = &mut cell.content else {
             unreachable!("members are emitted into relations only");
         };
-        // Most relations are filled before their first reader comes. No cell has to learn about that.
+        // Most relations are filled before any cell reads them. Then no reader has to be queued,
+        // and the change is not recorded.
         if is_added && !cell.is_queued && cell.readers.is_empty() {
             let (count, since) = (0, now);
             members.get_or_insert(member, Tally { count, since }).count += 1;
@@ -461,7 +490,8 @@ impl<P: Program> Engine<P> {
         }
         let touched = self.touched_members.entry(id).or_default();
         let was = members.get(&member).map(|tally| tally.since);
-        // A member that is removed and added again within one run keeps its age, which decides about precedence.
+        // A member that is removed and added again within one run keeps its age. The program may
+        // prefer the oldest member.
         let since = touched.get_or_insert(member.clone(), was).unwrap_or(now);
         let tally = members.get_or_insert(member.clone(), Tally { count: 0, since });
         tally.count = match is_added {
@@ -541,7 +571,8 @@ impl<P: Program> Engine<P> {
         id
     }
 
-    /// Returns the cell under a key for a reader at a higher level. Computes it first if it is queued.
+    /// Returns the cell under a key for a reader at a higher level. Computes it first if it is
+    /// queued.
     fn current(&mut self, key: P::Key) -> CellId {
         let id = self.intern(key);
         let cell = self.cell(id);
@@ -551,7 +582,8 @@ impl<P: Program> Engine<P> {
         id
     }
 
-    /// Drops a cell that nothing reads or demands, unless it is an input with a value or a relation with members.
+    /// Drops a cell that nothing reads or demands, unless it is an input with a value or a relation
+    /// with members.
     fn drop_if_dead(&mut self, id: CellId) {
         let cell = self.cell(id);
         let Some(key) = &cell.key else { return };
@@ -561,7 +593,8 @@ impl<P: Program> Engine<P> {
                 !members.is_empty() || self.touched_members.contains_key(&id)
             }
             Content::Absent => false,
-            // An input is kept, because its value comes from outside. A computed value can be computed again.
+            // An input is kept, because its value comes from outside. A computed value can be
+            // computed again.
             Content::Value(_) => P::kind(key) == Kind::Input,
         };
         if !is_used && !is_needed {

@@ -1,7 +1,9 @@
-//! State that the computations of all cells share: options, the numbers that rows are assigned, locations of addresses, and counters.
+//! State that the computations of all cells share: options, the numbers that rows are assigned,
+//! locations of addresses, and counters.
 //!
-//! Cells contribute to it, and other cells change as a result. For example, a row requests a number, and the cell with its number is set. Or a port
-//! contributes its address and node, and the location prefixes of its router change.
+//! Cells contribute to it, and other cells change as a result. For example, a row requests a
+//! number, and the cell with its number is set. Or a port contributes its address and node, and the
+//! location prefixes of its router change.
 //!
 //! Must not: depend on the order of contributions.
 

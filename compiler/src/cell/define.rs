@@ -1,4 +1,9 @@
-//! Makes the types of the cells from the rows of their table.
+//! The macros that turn the table of cells in `cell.rs` into types.
+//!
+//! The engine knows one type of key and one type of value, so `Key` and `Value` are enums with a
+//! variant for each row. Each row also becomes a struct, such as `cell::SwitchPort(port)`. Its
+//! implementation of [`Holding`] or [`Relation`] names the type of its value or its members. So
+//! code that reads a cell gets that type, and never matches on the enums.
 
 use super::{Entry, Key, Value};
 

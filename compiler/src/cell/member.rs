@@ -1,6 +1,10 @@
-//! Members of relations.
+//! The types that relations can contain.
 //!
-//! Must not: hold more than identifies the member, because there are very many.
+//! A *relation* is a set that cells put members into, such as the nodes with a port of a switch.
+//! The engine stores the members of all relations as one enum, [`Member`]. [`Entry`] converts
+//! between that enum and the type that a relation declares.
+//!
+//! Must not: store more in a member than identifies it, because there are very many.
 
 use std::net::IpAddr;
 
@@ -29,7 +33,8 @@ pub(crate) struct ConnectedNetwork {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Joined(pub(crate) Uuid, pub(crate) Uuid);
 
-/// A port that claims something which only one port can have. Router ports take precedence over switch ports.
+/// A port that claims something which only one port can have. Router ports take precedence over
+/// switch ports.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Claim {
     RouterPort(Uuid),

@@ -1,4 +1,9 @@
-//! Typed access to cells: each kind of cell is read and emitted by its own type.
+//! Typed access to cells, for the function that computes one of them: the *current cell*.
+//!
+//! `reader.read(cell::SwitchPort(port))` returns the value of another cell. The engine records the
+//! read, and computes the current cell again when that value changes. The effects of `put`,
+//! `demand` and `contribute` last until the current cell is dropped, or is computed again without
+//! that call.
 //!
 //! Must not: return anything that the engine has not recorded as read.
 
@@ -37,7 +42,8 @@ impl<'a> Reader<'a> {
         self.each(relation).cloned().collect()
     }
 
-    /// The members of a relation, sorted, without a copy. Nothing else can be read until the iterator is dropped.
+    /// The members of a relation, sorted, without a copy. Nothing else can be read until the
+    /// iterator is dropped.
     pub(crate) fn each<R: Relation>(&mut self, relation: R) -> impl Iterator<Item = &R::Member> {
         let members = self.relation(relation.into()).keys();
         members.filter_map(R::Member::of)
@@ -58,8 +64,8 @@ impl<'a> Reader<'a> {
         self.relation(relation.into()).is_empty()
     }
 
-    /// The member of a relation that takes precedence over the others: the lowest. With [`Options::is_first_come`] it is the oldest of those
-    /// with the lowest rank.
+    /// The member of a relation that takes precedence over the others: the lowest. With
+    /// [`Options::is_first_come`] it is the oldest of those with the lowest rank.
     pub(crate) fn first<R: Relation>(&mut self, relation: R) -> Option<R::Member> {
         let is_first_come = self.options().is_first_come;
         let members = self.relation(relation.into());
@@ -87,17 +93,17 @@ impl<'a> Reader<'a> {
         rows.into_iter().map(|(_, row)| row).collect()
     }
 
-    /// Puts a member into a relation, for as long as the cell has the value that is being computed.
+    /// Puts a member into a relation.
     pub(crate) fn put<R: Relation>(&mut self, relation: R, member: R::Member) {
         self.emit(Emission::member(relation, member));
     }
 
-    /// Demands a cell, for as long as the cell has the value that is being computed.
+    /// Makes the engine compute another cell and keep it up to date, even if no cell reads it.
     pub(crate) fn demand(&mut self, cell: impl Into<Key>) {
         self.emit(Emission::demand(cell));
     }
 
-    /// Adds something to the [context](Context), for as long as the cell has the value that is being computed.
+    /// Adds a request or a fact to the [context](Context), such as the request for a number.
     pub(crate) fn contribute(&mut self, contribution: Contribution) {
         self.emit(Emission::Contribution(contribution));
     }

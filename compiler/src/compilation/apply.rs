@@ -1,6 +1,11 @@
-//! Applies the parts of changed units that are in no layer to the [`NodeState`] of each node.
+//! Updates the [`NodeState`] of each node after a unit has changed.
 //!
-//! Must not: touch a flow that a node keeps.
+//! A *unit* is a piece of the network with flows that are compiled together, such as a port. Once
+//! it is *placed*, its flows and groups are divided into *parts*, each with a list of nodes. This
+//! file compares the old parts with the new ones, and adds and removes entries on those nodes.
+//! Flows that many nodes share are in layers instead, which `layers.rs` updates.
+//!
+//! Must not: remove and add all flows of a changed unit. Each would have to be compared again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -129,7 +134,8 @@ fn carry_over(contributor: &Contributor, old: &PlacedUnit, new: &PlacedUnit, sta
             state.remove(contributor, flow);
             removed.insert(flow.key());
         }
-        // A unit may contain two equal flows. Removing one of them removes both, so the other is added again.
+        // A unit may contain two equal flows. Removing one of them removes both, so the other is
+        // added again.
         let is_to_put = |flow: &&&Arc<CompiledFlow>| {
             !known.contains(&address(flow)) || removed.contains(flow.key())
         };

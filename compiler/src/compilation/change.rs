@@ -1,6 +1,11 @@
-//! The change of one node in one compilation: its own flows one by one, and its layers as a whole.
+//! The change of one node in one compilation.
 //!
-//! Must not: read a layer, unless the caller asks for every flow.
+//! A node has flows of its own, and *layers*: sets of flows that it shares with other nodes.
+//! Changes of its own flows are listed one by one. For its layers, only the versions before and
+//! after the compilation are kept, so a changed layer costs little for each node.
+//! [`NodeChange::expanded`] lists the flows of layers too.
+//!
+//! Must not: read the flows of a layer, except in [`NodeChange::expanded`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,9 @@
 //! The generation of a node's ACLs: a hash of all its flows in the stages that evaluate policies.
 //!
-//! Connections store the generation that their verdict is from (`acl/flow/reply.rs`). It covers
-//! rules, ports and members of sets alike, so no unit can compute it.
+//! A tracked connection stores the generation under which the ACLs last evaluated it. If the node's
+//! generation differs, the connection is evaluated again (`acl/flow/reply.rs`). The hash covers the
+//! flows of ACLs, ports and address sets, which are compiled separately. So it is computed here,
+//! from the node's final flows.
 //!
 //! Invariant: equal flows have the same generation, so a restart changes none.
 //! Must not: read all flows of a node after a change.

@@ -1,6 +1,11 @@
-//! A layer as one node has it: entries that many nodes share, without a few hidden ones.
+//! One node's view of a layer.
 //!
-//! Invariant: no key is visible in two layers of a node, or in a layer and in its own entries.
+//! A *layer* stores flows or groups (*entries*) once for all the nodes that have them. A node may
+//! need something else under a few of the layer's keys, for example because it has its own flow
+//! with the same match and priority. These keys are *hidden* for that node, and all others are
+//! *visible*.
+//!
+//! Invariant: on one node, a key is visible in at most one layer, and then no own entry has it.
 
 use std::hash::Hash;
 use std::sync::Arc;

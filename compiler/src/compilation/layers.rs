@@ -1,12 +1,16 @@
-//! Layers: the flows and groups of a wide set of nodes, stored once for all of them.
+//! Layers: the flows and groups that many nodes share, stored once for all of them.
 //!
 //! ```text
-//!   shared parts of units ──▶ offers ──publish──▶ one version of each layer ──▶ every node of the layer
+//!   shared parts of units ──▶ offers ──publish──▶ a new version of the layer ──▶ its nodes
 //! ```
 //!
-//! A layer is named by its set, such as "the nodes of this domain", and not by the nodes in it. So
-//! a new node places no unit again, and a Service costs the same memory for any number of nodes.
-//! `unit/placement.rs` decides which sets are wide.
+//! A *unit* is a piece of the network that is compiled alone, such as a load balancer. Each flow or
+//! group that it has for a layer is an *offer*. At the end of a compilation, each changed layer
+//! *publishes* a new version, with one offer for each key. The nodes refer to that version.
+//!
+//! A layer is identified by a description of its nodes, such as "all nodes with ACLs", and not by
+//! their list. So a new node changes no unit, and a Service costs the same memory for any number of
+//! nodes. `unit/placement.rs` decides which sets of nodes have a layer.
 //!
 //! Must not: keep anything for each pair of entry and node.
 

@@ -1,12 +1,18 @@
-//! The desired flows, groups and meters of one node, and their changes since the last compilation: the diff stage.
+//! The desired flows, groups and meters of one node, and their changes since the last compilation.
 //!
-//! A node has layers, which it shares with other nodes, and its own flows and groups.
+//! A node has its own flows and groups, and *layers* of them that it shares with other nodes.
 //!
-//! Several units may contribute flows with the same key, and so may several logical flows of one unit. All contributions are kept, and one flow is
-//! effective. If all are parts of conjunctive matches, the effective flow combines them. If these are very many, it becomes several flows with keys of their own.
-//! Otherwise rows contradict each other, and the flow of the unit that sorts first is effective, so the result does not depend on the order of changes.
+//! A switch holds one flow for each *key*: table, priority and match. But several *units* (pieces
+//! of the network that are compiled separately) may contribute flows with the same key, and one
+//! unit may contribute several. The key's *slot* keeps all contributions, and determines the
+//! *effective* flows that the switch gets:
 //!
-//! Invariant: the effective flows of a key are a function of the set of contributions. Must not: depend on history.
+//! - If all contributions have only `conjunction` actions, one flow combines these. If they are too
+//!   many for one flow, they are *divided* among several flows with keys of their own.
+//! - Otherwise rows contradict each other. Among the flows with other actions, that of the unit
+//!   that sorts first is effective.
+//!
+//! Invariant: the effective flows depend only on the set of contributions, and not on their order.
 
 mod overlay;
 mod parts;
@@ -41,11 +47,13 @@ pub struct NodeState {
     has_moved: bool,
     /// As of the last compilation.
     layers: Arc<NodeLayers>,
-    /// Contributions to `flows` that are from layers.
+    /// Flows of layers that were copied into `flows`, because the node hides their keys in its
+    /// layers (`overlay.rs`).
     borrowed: FxHashMap<EncodedKey, (Contributor, Arc<CompiledFlow>)>,
     /// The node's own flows.
     flows: Slots,
-    /// Keys that only divided flows have, with the key of the slot, as of the last compilation.
+    /// For each divided flow with a key of its own, the key of its slot. As of the last
+    /// compilation.
     divided: FxHashMap<EncodedKey, EncodedKey>,
     /// The node's own groups. A group has one unit and one scope, so no layer has their numbers.
     groups: BTreeMap<u32, Arc<CompiledGroup>>,
@@ -206,7 +214,8 @@ impl NodeState {
         }
     }
 
-    /// Updates the meters after changes to these flows, and returns the meters that are new or no longer used.
+    /// Updates the meters after changes to these flows, and returns the meters that are new or no
+    /// longer used.
     fn count_meters(&mut self, touched: &TouchedFlows, layers: &Layers) -> Vec<MeterChange> {
         let mut shifts: BTreeMap<u32, isize> = BTreeMap::new();
         let of_layers = self.layer_ids.iter().flat_map(|id| layers.meters(*id));

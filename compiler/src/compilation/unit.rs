@@ -1,4 +1,9 @@
-//! Units: pieces of the network with flows that are compiled together, and the result for each.
+//! Units, and the two results that the compiler computes for each.
+//!
+//! A *unit* is a piece of the network with flows that are compiled together, such as a port. In its
+//! [`CompiledUnit`], each flow has a *scope* that describes its nodes, such as "the nodes with a
+//! port of this switch". Its [`PlacedUnit`] resolves the scopes. Each becomes a [`Part`] with a
+//! list of nodes, or a [`SharedPart`] for a *layer*, which stores flows once for many nodes.
 
 use std::sync::Arc;
 
@@ -45,11 +50,11 @@ pub enum Unit {
     RouterBalancer(Uuid, Uuid),
     /// A translation of a router.
     Nat(Uuid),
-    /// An access control rule.
+    /// An ACL.
     Acl(Uuid),
-    /// The part of a switch port in access control rules.
+    /// The flows that apply ACLs to one switch port.
     PolicedPort(Uuid),
-    /// A part of a set of addresses that access control rules name.
+    /// One of the 256 parts of an address set that ACLs name.
     AddressSet(AddressSet, u8),
     /// A next hop's MAC that is configured (`Static_MAC_Binding`).
     MacBinding(Uuid),
@@ -81,7 +86,8 @@ pub(crate) struct CompiledUnit {
 }
 
 impl PartialEq for CompiledUnit {
-    /// Compares flows and groups by address in memory, which is cheap. Unchanged ones keep their address.
+    /// Compares flows and groups by address in memory, which is cheap. Unchanged ones keep their
+    /// address.
     fn eq(&self, other: &CompiledUnit) -> bool {
         self.logical == other.logical
             && self.trace_keys == other.trace_keys

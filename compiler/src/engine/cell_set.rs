@@ -1,6 +1,8 @@
-//! A set of cells, such as those that read a cell: an array while there are few, and a hash set once there are many.
+//! A set of cells, such as those that read a cell: an array while there are few, and a hash set
+//! once there are many.
 //!
-//! Both cases are common: one cell with ten thousand readers, and ten thousand cells with one reader each.
+//! Both cases are common: one cell with ten thousand readers, and ten thousand cells with one
+//! reader each.
 //!
 //! Must not: take more than two words, because every cell has two sets.
 

@@ -1,7 +1,10 @@
-//! Finds the cell under a key. It stores only the cells' numbers and hashes, because the keys are in the cells, and a copy of each would take much memory.
+//! The hash table that finds a cell by its key. It stores only the cells' numbers and hashes,
+//! because the keys are in the cells, and a copy of each would take much memory.
 //!
-//! In a large network, most of a look-up's time is spent waiting for memory. So keys that differ only in their variant are neighbours in the table: a
-//! computation reads several cells about the same row.
+//! In a large network, a look-up spends most of its time on cache misses. A key is an enum, and a
+//! computation often reads several variants with the same fields, such as `SwitchPort(port)` and
+//! `Place(port)`. So the position in the table depends only on the fields, and such keys are stored
+//! next to each other.
 
 use std::hash::{Hash, Hasher};
 
@@ -50,7 +53,8 @@ impl Index {
     }
 }
 
-/// The hash of a key. Its variants count only in the highest 7 bits, by which the table tells neighbours apart.
+/// The hash of a key. The key's enum variant changes only the highest 7 bits. The table uses these
+/// to distinguish adjacent entries, and the lowest bits to choose the position.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(super) struct KeyHash(u32);
 

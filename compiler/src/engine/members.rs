@@ -1,6 +1,8 @@
-//! A sorted map from members to values: a single entry, a vector while it is small, and a tree once it is large.
+//! A sorted map from members to values: a single entry, a vector while it is small, and a tree once
+//! it is large.
 //!
-//! Most relations have one member. The smallest B-tree reserves space for eleven, which is too much for a hundred thousand relations.
+//! Most relations have one member. The smallest B-tree reserves space for eleven, which is too much
+//! for a hundred thousand relations.
 
 use std::collections::BTreeMap;
 
@@ -134,7 +136,8 @@ impl<M, V> Default for Members<M, V> {
 }
 
 impl<M: Ord, V: PartialEq> PartialEq for Members<M, V> {
-    /// Compares the entries, because equal maps may differ in form: one that was large once stays a tree.
+    /// Compares the entries, because equal maps may differ in form: one that was large once stays a
+    /// tree.
     fn eq(&self, other: &Self) -> bool {
         self.len() == other.len() && self.iter().eq(other.iter())
     }

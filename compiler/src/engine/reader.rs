@@ -48,7 +48,8 @@ impl<'a, P: Program> Reader<'a, P> {
         &mut self.engine.program
     }
 
-    /// The value that the cell had before, so that unchanged parts of it can be shared. The new value must not depend on it otherwise.
+    /// The value that the cell had before, so that unchanged parts of it can be shared. The new
+    /// value must not depend on it otherwise.
     pub(crate) fn old(&self) -> Option<&'a P::Value> {
         self.old
     }

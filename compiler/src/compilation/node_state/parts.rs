@@ -1,9 +1,15 @@
-//! Parts of conjunctive matches that have one match in common, combined to as few flows as possible.
+//! Combines the `conjunction` actions of flows that have the same match.
 //!
-//! A switch has one flow for each match, and a flow has a maximum size. So many parts are divided among flows that match the same packets, and differ in bits of
-//! `metadata` that are always 0. Open vSwitch looks at all of them (ovs-fields(7)).
+//! A flow with such an action (a *part*) serves one clause of a conjunctive match (ovs-fields(7)).
+//! For example, if 100 ACLs name the same address, the flow for that address needs 100 parts. A
+//! switch holds only one flow for each match and priority, so they have to be combined.
 //!
-//! Invariant: a part more or less changes one flow, except when the number of flows doubles or halves.
+//! A flow also has a maximum size. So very many parts are divided among flows that match the same
+//! packets. Their matches differ only in which bits of `metadata` they test, and these bits are
+//! always 0. Open vSwitch evaluates all of these flows.
+//!
+//! Invariant: adding or removing a part changes one flow, unless the number of flows doubles or
+//! halves.
 
 use std::sync::Arc;
 
@@ -11,7 +17,7 @@ use openflow_rs::{Action, Field, Flow, Match};
 
 use crate::compilation::CompiledFlow;
 
-/// Returns the flows that together are parts of all the conjunctive matches that these flows are parts of.
+/// Returns flows that together have all `conjunction` actions of `flows`, which have the same key.
 pub(super) fn combined<'a>(
     flows: impl Iterator<Item = &'a Arc<CompiledFlow>>,
 ) -> Vec<Arc<CompiledFlow>> {
@@ -40,7 +46,8 @@ pub(super) fn combined<'a>(
     }
 }
 
-/// Divides the parts among 2 to the power of `bits` flows. Returns `None` if one of them gets too long.
+/// Divides the parts among 2 to the power of `bits` flows. Returns `None` if one of them gets too
+/// long.
 fn divided(first: &Flow, parts: &[(u32, u8, u8)], bits: u32) -> Option<Vec<Arc<CompiledFlow>>> {
     let mut shares = vec![Vec::new(); 1usize.checked_shl(bits).unwrap_or(1)];
     for (id, clause, n) in parts.iter().copied() {
@@ -68,7 +75,8 @@ fn divided(first: &Flow, parts: &[(u32, u8, u8)], bits: u32) -> Option<Vec<Arc<C
     Some(shares.filter_map(flow).collect())
 }
 
-/// A match of the same packets that a switch tells from those with other numbers.
+/// Returns a match for the same packets as `matches`. Each `number` gives another mask for
+/// `metadata`, so the switch stores a separate flow for it.
 fn variant(matches: &Match, number: u32) -> Match {
     let differing = u128::from(number) << KEY_BITS;
     let (value, mask) = matches

@@ -1,6 +1,11 @@
-//! The own flows of a node, by key. A *slot* holds all contributions with one key.
+//! The flows of a node that are in no shared layer, by key (table, priority and match).
 //!
-//! Must not: store a key, or take more than three words for a slot with one flow. There is one for
+//! Several units of compilation may *contribute* a flow with the same key, but a switch holds only
+//! one. A *slot* keeps all contributions with one key, and computes the *effective* flows that the
+//! switch gets. That is the first ordinary flow. If all have only `conjunction` actions, `parts.rs`
+//! combines them.
+//!
+//! Must not: store a key, or take more than 24 bytes for a slot with one flow. There is one for
 //! nearly every flow of every node, and its flow contains the key.
 
 use std::collections::BTreeMap;
@@ -152,7 +157,8 @@ impl Slot {
         }
     }
 
-    /// Returns the unit of the effective flow. If that combines the flows of several units, returns the first of these.
+    /// Returns the unit of the effective flow. If that combines the flows of several units, returns
+    /// the first of these.
     pub(super) fn contributor(&self) -> Option<&Unit> {
         let all = match self {
             Slot::One(_, _, unit, _) => return Some(unit),
@@ -177,7 +183,8 @@ impl Contributions {
     fn effective(&self) -> &[Arc<CompiledFlow>] {
         let find = || {
             let mut ordinary = self.all.values().filter(|flow| !flow.is_conjunctive());
-            // The actions of an ordinary flow run even if no conjunctive match is complete, so it comes first.
+            // The actions of an ordinary flow run even if no conjunctive match is complete, so it
+            // comes first.
             match ordinary.next() {
                 Some(flow) => vec![Arc::clone(flow)],
                 None => parts::combined(self.all.values()),
