@@ -36,6 +36,7 @@ mod health;
 pub mod host;
 mod host_interface;
 mod install;
+mod legacy;
 pub mod link;
 mod machine;
 pub mod netns;

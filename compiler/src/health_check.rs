@@ -10,7 +10,6 @@
 
 mod flow;
 mod probe;
-mod renamed;
 mod row;
 
 pub use probe::{Answer, HealthCheck, MAC, Response, SOURCE_PORTS, SOURCE_PORTS_MASK, Token};

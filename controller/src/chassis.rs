@@ -223,15 +223,6 @@ impl Chassis {
         ]
     }
 
-    /// Handles an event, and returns the actions to execute.
-    pub fn handle(&mut self, event: Event, now: Instant) -> Vec<Effect> {
-        let (effects, _) = self.handle_incrementally(event, now);
-        effects
-            .into_iter()
-            .map(|it| self.with_all_claims(it))
-            .collect()
-    }
-
     /// Adds the current claims to an effect of [`Chassis::handle_incrementally`].
     pub(crate) fn with_all_claims(&self, effect: Effect) -> Effect {
         match effect {

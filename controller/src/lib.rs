@@ -46,6 +46,7 @@ mod examination;
 mod health;
 mod health_check;
 mod inspector;
+mod legacy;
 mod mailbox;
 mod main_loop;
 mod node;

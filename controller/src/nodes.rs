@@ -114,13 +114,6 @@ impl NodeSpec {
         }
     }
 
-    /// Renamed.
-    #[must_use]
-    #[deprecated(note = "renamed to controller_target")]
-    pub fn meeting(&self) -> Option<ControllerTarget> {
-        self.controller_target()
-    }
-
     /// Returns the `Controller` row that the integration bridge needs. `None` for a unix socket, which always exists.
     ///
     /// The bridge listens only on the address that the controller connects to, so that pods cannot reach it on another one. If the nodes file

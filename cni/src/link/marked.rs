@@ -31,20 +31,6 @@ pub struct Marked {
 }
 
 impl Links {
-    /// Renamed.
-    ///
-    /// # Errors
-    /// As [`Links::route_marked`].
-    #[deprecated(note = "renamed to route_marked")]
-    pub async fn lead(
-        &self,
-        marked: Marked,
-        name: &str,
-        gateway: (IpAddr, Mac),
-    ) -> Result<(), Error> {
-        self.route_marked(marked, name, gateway).await
-    }
-
     /// Routes marked packets of the node itself to a gateway with this Ethernet address, through an interface that is up.
     ///
     /// # Errors
@@ -72,15 +58,6 @@ impl Links {
             }
             _ => Ok(()),
         }
-    }
-
-    /// Renamed.
-    ///
-    /// # Errors
-    /// As [`Links::remove_marked_rules`].
-    #[deprecated(note = "renamed to remove_marked_rules")]
-    pub async fn lead_no_longer(&self, marked: Marked) -> Result<(), Error> {
-        self.remove_marked_rules(marked).await
     }
 
     /// Removes the rules of [`Links::route_marked`].

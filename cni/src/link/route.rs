@@ -58,15 +58,6 @@ impl RouteEntry {
 }
 
 impl Links {
-    /// Renamed.
-    ///
-    /// # Errors
-    /// As [`Links::route_entries`].
-    #[deprecated(note = "renamed to route_entries")]
-    pub async fn ways(&self) -> Result<Vec<RouteEntry>, Error> {
-        self.route_entries().await
-    }
-
     /// Returns the routes of the main table that have exactly one outgoing interface.
     ///
     /// # Errors

@@ -113,12 +113,6 @@ impl Identities {
         }
     }
 
-    /// Renamed.
-    #[deprecated(note = "renamed to report")]
-    pub fn say(&mut self, node: &NodeName, said: ReportedIdentity) {
-        self.report(node, said);
-    }
-
     /// Returns an address that the nodes file has for this node and for no other.
     #[must_use]
     pub fn address_of(&self, node: &NodeName) -> Option<IpAddr> {

@@ -1,0 +1,42 @@
+//! Methods that only earlier programs call. Each is a view of the one that has replaced it.
+//!
+//! Must not: be used by weft itself.
+
+use std::net::IpAddr;
+
+use crate::error::Error;
+use crate::link::{Links, Mac, Marked, RouteEntry};
+
+impl Links {
+    /// Renamed.
+    ///
+    /// # Errors
+    /// As [`Links::route_marked`].
+    #[deprecated(note = "renamed to route_marked")]
+    pub async fn lead(
+        &self,
+        marked: Marked,
+        name: &str,
+        gateway: (IpAddr, Mac),
+    ) -> Result<(), Error> {
+        self.route_marked(marked, name, gateway).await
+    }
+
+    /// Renamed.
+    ///
+    /// # Errors
+    /// As [`Links::remove_marked_rules`].
+    #[deprecated(note = "renamed to remove_marked_rules")]
+    pub async fn lead_no_longer(&self, marked: Marked) -> Result<(), Error> {
+        self.remove_marked_rules(marked).await
+    }
+
+    /// Renamed.
+    ///
+    /// # Errors
+    /// As [`Links::route_entries`].
+    #[deprecated(note = "renamed to route_entries")]
+    pub async fn ways(&self) -> Result<Vec<RouteEntry>, Error> {
+        self.route_entries().await
+    }
+}

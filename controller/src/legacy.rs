@@ -1,0 +1,39 @@
+//! Methods that only earlier programs call. Each is a view of the one that has replaced it.
+//!
+//! Must not: be on the path of `weft run`.
+
+use std::time::Instant;
+
+use weft_compiler::NodeName;
+
+use crate::chassis::{Chassis, Effect, Event};
+use crate::cluster::identity::{Identities, ReportedIdentity};
+use crate::nodes::{ControllerTarget, NodeSpec};
+
+impl Chassis {
+    /// Handles an event, and returns the actions to execute.
+    pub fn handle(&mut self, event: Event, now: Instant) -> Vec<Effect> {
+        let (effects, _) = self.handle_incrementally(event, now);
+        effects
+            .into_iter()
+            .map(|it| self.with_all_claims(it))
+            .collect()
+    }
+}
+
+impl Identities {
+    /// Renamed.
+    #[deprecated(note = "renamed to report")]
+    pub fn say(&mut self, node: &NodeName, said: ReportedIdentity) {
+        self.report(node, said);
+    }
+}
+
+impl NodeSpec {
+    /// Renamed.
+    #[must_use]
+    #[deprecated(note = "renamed to controller_target")]
+    pub fn meeting(&self) -> Option<ControllerTarget> {
+        self.controller_target()
+    }
+}
