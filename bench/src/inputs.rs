@@ -6,15 +6,12 @@ use anyhow::{Context, Result};
 use weft_compiler::pipeline::TUNNEL_OFPORT;
 use weft_compiler::{Binding, Input, Node, NodeName, Ofport};
 use weft_northd::index::{Config, Index, NbRow, RowDelta};
-use weft_schema::internal::settings::{Features, PodBlocks};
+use weft_schema::internal::settings::Features;
 use weft_schema::{keys, nb::Change};
 
 /// Returns an index with the layout of a new Kubernetes cluster.
 pub(crate) fn index(config: Config) -> Result<Index> {
-    let features = Features {
-        pod_blocks: PodBlocks::OfNode,
-        has_multicast: false,
-    };
+    let features = Features::of_new_cluster();
     Ok(weft_northd::internal::index_with(config, features)?)
 }
 

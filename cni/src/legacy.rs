@@ -1,6 +1,4 @@
 //! Methods that only earlier programs call. Each is a view of the one that has replaced it.
-//!
-//! Must not: be used by weft itself.
 
 use std::net::IpAddr;
 

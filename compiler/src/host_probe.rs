@@ -44,7 +44,7 @@ use crate::node::Ofport;
 use crate::packet::kind::Kind;
 use crate::packet::userdata::{family, put_address, take, take_address, take_u16};
 use crate::packet::{Envelope, Ethernet, IP4, IP6, port_unreachable};
-use crate::pipeline::table;
+use crate::pipeline::{priority, table};
 use crate::unit::draft::{Draft, physical_flow};
 
 /// A host, and how to probe it with one address family.
@@ -111,7 +111,7 @@ pub(crate) fn add_flows(draft: &mut Draft, port: &SwitchPort, place: &Place) {
             let matches = matches.exact(Field::InPort, place.ofport.get());
             let flow = physical_flow(
                 table::CLASSIFY,
-                200,
+                priority::CHECK_REPLY,
                 matches,
                 vec![Kind::HostProbe.action(userdata)],
             );

@@ -13,6 +13,7 @@ use crate::cell;
 use crate::compiler::Compiler;
 use crate::lowering::resubmit;
 use crate::node::NodeName;
+use crate::pipeline::priority;
 use crate::pipeline::register::{FLAGS, OFPORT, STEP, TAPPED, access};
 use crate::pipeline::table::{self, TableId};
 use crate::unit::draft::{physical_flow, tunnel_to};
@@ -39,12 +40,17 @@ pub fn of_port(ofport: u16, transport_port: Option<u16>) -> Vec<Flow> {
         [
             physical_flow(
                 table::CLASSIFY,
-                u16::MAX,
+                priority::TAP_SENT,
                 sent,
                 vec![mark, resubmit(table::CLASSIFY)],
             ),
             // Only the default flow is below it, which has the same action.
-            physical_flow(table::DELIVER, 1, received, vec![output]),
+            physical_flow(
+                table::DELIVER,
+                priority::TAP_RECEIVED,
+                received,
+                vec![output],
+            ),
         ]
     });
     flows.collect()
@@ -95,7 +101,7 @@ impl Compiler {
         let mut taps = Vec::from_iter(
             misses
                 .iter()
-                .map(|it| physical_flow(*it, 0, Match::new(), Vec::new())),
+                .map(|it| physical_flow(*it, priority::DEFAULT, Match::new(), Vec::new())),
         );
         let flows = self
             .desired(node)

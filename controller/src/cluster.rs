@@ -289,7 +289,7 @@ impl Cluster {
                 self.install_ports(&node, now.epoch_ms);
             }
             Event::Refused(node, ports) => self.set_refused(&node, ports, now.epoch_ms),
-            Event::Judged(node, endpoints) => self.judged(&node, endpoints),
+            Event::Judged(node, endpoints) => self.set_endpoints(&node, endpoints),
             Event::Compiled(deltas) => self.compiled(deltas, now, &mut effects),
             Event::Unhold => {
                 self.held = false;
@@ -328,7 +328,7 @@ impl Cluster {
         self.send_answers(&mut effects);
         self.send_localnets(&mut effects);
         self.write_back(now.instant, &mut effects);
-        self.northbound.log_complaints(now.instant);
+        self.northbound.log_invalid_rows(now.instant);
         effects
     }
 
@@ -343,7 +343,7 @@ impl Cluster {
         // Past deadlines were handled by an earlier event.
         let writing = self.writing.free_at().into_iter();
         let unhandled = writing.chain(expected).filter(|at| *at > now);
-        unhandled.chain(self.northbound.complaints_due_at()).min()
+        unhandled.chain(self.northbound.log_due_at()).min()
     }
 
     /// Returns whether the caller may pass events of the northbound database. They must wait while a compilation runs.

@@ -154,7 +154,7 @@ impl Northbound {
     }
 
     /// Logs which rows are invalid, as far as the limit allows.
-    pub(crate) fn log_complaints(&mut self, now: Instant) {
+    pub(crate) fn log_invalid_rows(&mut self, now: Instant) {
         while let Some(report) = self.complaints.next_report(now) {
             let InvalidRow(row, complaint) = &*report.problem;
             let withheld = report.withheld;
@@ -166,8 +166,8 @@ impl Northbound {
         }
     }
 
-    /// Returns when [`Northbound::log_complaints`] has more to log.
-    pub(crate) fn complaints_due_at(&self) -> Option<Instant> {
+    /// Returns when [`Northbound::log_invalid_rows`] has more to log.
+    pub(crate) fn log_due_at(&self) -> Option<Instant> {
         self.complaints.due_at()
     }
 

@@ -298,7 +298,7 @@ impl Index {
         self.pods.change_role(&self.settings);
         self.networks.change_role(&self.settings, &self.pods);
         self.addresses.change_role(&self.settings, &self.pods);
-        self.services.suspect_statuses();
+        self.services.mark_statuses_dirty();
     }
 
     /// Confirms that a note was written to its object.

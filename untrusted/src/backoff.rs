@@ -1,6 +1,4 @@
 //! Exponential back-off: the delay before a retry doubles with each failure, up to a maximum.
-//!
-//! Must not: read the clock or create random numbers. The caller passes both.
 
 use std::time::Duration;
 

@@ -1,6 +1,4 @@
 //! The options that the commands which ask a running controller share.
-//!
-//! Must not: execute a command.
 
 use std::path::PathBuf;
 

@@ -18,7 +18,7 @@ use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::model::{Place, SwitchPort};
 use crate::packet::kind::Kind;
-use crate::pipeline::{Stage, register, table};
+use crate::pipeline::{Stage, priority, register, table};
 use crate::unit::draft::{
     Draft, NewFlow, VLAN_MASK, VLAN_PRESENT, datapath_key, physical_flow, port_key,
 };
@@ -94,7 +94,7 @@ fn punt_answers(draft: &mut Draft, check: &HealthCheck, port: &SwitchPort, place
             OfAction::set(Field::Reg(register::INPORT), check.port.get()),
             Kind::HealthCheck.action(userdata),
         ]);
-        let flow = physical_flow(table::CLASSIFY, 200, matches, actions);
+        let flow = physical_flow(table::CLASSIFY, priority::CHECK_REPLY, matches, actions);
         draft.physical(&Scope::At(place.node.clone()), flow);
     };
     let (number, from, to) = match check.endpoint.protocol {
@@ -163,7 +163,7 @@ fn resolve_source(
     draft.add(NewFlow {
         datapath: Datapath::One(DatapathRef::switch(port.switch)),
         stage,
-        priority: 50,
+        priority: priority::ANSWER,
         matches: inport(port.name.clone()) & request,
         actions: answer,
         scope: &Scope::At(place.node.clone()),

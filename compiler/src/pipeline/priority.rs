@@ -235,6 +235,9 @@ priorities! {
 
     // Physical tables.
     "classify" {
+        TAP_SENT          65535 "copies the packets of a port for a capture";
+        PROBE_REPLY       65534 "counts the replies to a probe of `weft doctor`";
+        CHECK_REPLY         200 "sends the reply to a health check or host probe to the controller";
         NESTED_PORT         150 "finds a nested port by its VLAN";
         INGRESS_PORT        100 "finds the port or node that a packet comes from";
     }
@@ -254,6 +257,7 @@ priorities! {
         EGRESS_BY_SENDER    110 "makes an exception to the next two, by the packet's origin";
         EGRESS_BY_NETWORK   105 "reaches a port by the physical network instead of the tunnel";
         EGRESS_PORT         100 "sends to a port or group";
+        TAP_RECEIVED          1 "copies the packets to a port, for a capture";
     }
     "resolved" {
         RESOLVED            110 "continues with a learned MAC";

@@ -85,7 +85,7 @@ stages! {
     LsInIpPortSec     Switch Ingress 1  "ls_in_ip_port_sec"     "drops IP and ARP packets with a source address that the port may not use";
     LsInNdPortSec     Switch Ingress 2  "ls_in_nd_port_sec"     "drops neighbour discovery messages with a MAC or target address that the port may not use";
     LsInPreAcl        Switch Ingress 3  "ls_in_pre_acl"         "sends packets of ports with ACLs before load balancing through connection tracking; marks packets that a node's own host sends";
-    LsInAcl           Switch Ingress 4  "ls_in_acl"             "judges packets by the ACLs before load balancing (from-lport)";
+    LsInAcl           Switch Ingress 4  "ls_in_acl"             "evaluates the ACLs before load balancing (from-lport)";
     LsInPreLb         Switch Ingress 5  "ls_in_pre_lb"          "stores the number of the switch's set of load balancers; learns the MACs of neighbours on physical networks";
     LsInPreStateful   Switch Ingress 6  "ls_in_pre_stateful"    "sends packets to a virtual address through connection tracking; returns answers to a hairpin address to their sender";
     LsInLb            Switch Ingress 12 "ls_in_lb"              "selects an endpoint for each new connection to a virtual address";
@@ -93,7 +93,7 @@ stages! {
     LsInHairpin       Switch Ingress 15 "ls_in_hairpin"         "packets through a load balancer to their own sender: replaces the source with the hairpin address, and returns them by their ingress port";
     LsInPoliced       Switch Ingress 16 "ls_in_policed"         "finds the ports that have ACLs; packets of all others skip the next stages";
     LsInTrack         Switch Ingress 17 "ls_in_track"           "sends packets through connection tracking, unless load balancing has done so";
-    LsInAclAfterLb    Switch Ingress 18 "ls_in_acl_after_lb"    "judges packets by the ACLs after load balancing (from-lport, apply-after-lb)";
+    LsInAclAfterLb    Switch Ingress 18 "ls_in_acl_after_lb"    "evaluates the ACLs after load balancing (from-lport, apply-after-lb)";
     LsInStateful      Switch Ingress 19 "ls_in_stateful"        "keeps allowed connections, and ends those that are denied now";
     LsInArpRsp        Switch Ingress 20 "ls_in_arp_rsp"         "answers ARP requests and neighbour solicitations for the addresses of ports";
     LsInL2Lkup        Switch Ingress 26 "ls_in_l2_lkup"         "finds the egress port by destination MAC";
@@ -118,7 +118,7 @@ stages! {
     LsOutPreLb        Switch Egress  1  "ls_out_pre_lb"         "sends possible answers of endpoints through connection tracking, which restores the virtual address as source";
     LsOutPoliced      Switch Egress  2  "ls_out_policed"        "finds the ports that have ACLs; packets to all others skip the next stages";
     LsOutTrack        Switch Egress  3  "ls_out_track"          "sends packets through connection tracking, unless load balancing has done so";
-    LsOutAcl          Switch Egress  4  "ls_out_acl"            "judges packets by the ACLs (to-lport)";
+    LsOutAcl          Switch Egress  4  "ls_out_acl"            "evaluates the ACLs (to-lport)";
     LsOutStateful     Switch Egress  5  "ls_out_stateful"       "keeps allowed connections, and ends those that are denied now";
     LsOutCheckPortSec Switch Egress  9  "ls_out_check_port_sec" "drops packets that the port may not receive";
     LsOutApplyPortSec Switch Egress  10 "ls_out_apply_port_sec" "sends the packet out of the port";

@@ -256,7 +256,7 @@ fn leave(router_port: &RouterPort, hop: Action) -> Vec<Action> {
     ]
 }
 
-/// Stands for the route of one node, in place of the number of a route in its group. No group is that large.
+/// The route number that stands for the route of a single node. No group has that many routes.
 const ONE_NODE: u16 = 0xffff;
 /// Maximum number of routes in a group.
 const EQUAL_ROUTES_MAX: u16 = 256;

@@ -12,7 +12,7 @@ use weft_expr::{Mac, Packet, Symbol};
 use weft_schema::service::PROBES;
 
 use crate::packet::{Envelope, Ethernet, IP4, IP6};
-use crate::pipeline::table;
+use crate::pipeline::{priority, table};
 use crate::unit::draft::physical_flow;
 
 /// A TCP probe of one address and port.
@@ -63,7 +63,7 @@ impl SynProbe {
             .exact(Field::TcpSrc, self.port)
             .exact(Field::TcpDst, PROBES);
         // Below the tap of a capture, which also sees the answer.
-        physical_flow(table::CLASSIFY, u16::MAX - 1, answers, Vec::new())
+        physical_flow(table::CLASSIFY, priority::PROBE_REPLY, answers, Vec::new())
     }
 
     /// Returns the SYN.

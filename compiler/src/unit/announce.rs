@@ -22,7 +22,7 @@ use crate::lowering::resubmit;
 use crate::model::address::{self, Address};
 use crate::model::{Link, RouterPort};
 use crate::node::NodeName;
-use crate::pipeline::{register, table};
+use crate::pipeline::{priority, register, table};
 use crate::topology::{connected_to, residence, switch_port};
 
 /// Announces addresses of a switch port, if its node has a physical network of the switch.
@@ -62,7 +62,12 @@ pub(super) fn of_port(
             OfAction::set(Field::Reg(register::OUTPORT), localnet.get()),
             resubmit(table::OUTPUT),
         ];
-        let flow = physical_flow(table::ANNOUNCE, 100, announcement.matches(), actions);
+        let flow = physical_flow(
+            table::ANNOUNCE,
+            priority::ENTRY,
+            announcement.matches(),
+            actions,
+        );
         draft.physical(&Scope::At(node.clone()), flow);
     }
 }

@@ -59,20 +59,22 @@ fn switch_port_security(draft: &mut Draft) {
     let bad = Expr::from(Predicate::VlanPresent) | Symbol::EthSrc.bit(40).is(1);
     stage.add(priority::BAD_FRAME, bad, drop_it());
 
-    // Packets that reach this stage have a MAC of their port.
+    // The previous stage has checked the source MAC. Any port may send these packets, which have no
+    // source IP address yet.
     let mut stage = shared(draft, Stage::LsInIpPortSec);
     stage.add(priority::NO_SOURCE, dhcp(), next());
     stage.add(priority::NO_SOURCE, unspecified(), next());
 
     let mut stage = shared(draft, Stage::LsInNdPortSec);
     stage.add(priority::ND_UNREADABLE, unreadable(), drop_it());
-    // A solicitation without a link-layer address cannot contain a wrong one.
+    // A solicitation without the link-layer address option cannot forge a MAC.
     stage.add(priority::ND_BARE, reply::nd_bare_solicitation(), next());
     stage.add(priority::ND_FOREIGN, Predicate::Nd, drop_it());
     stage.otherwise(next());
 
     let mut stage = shared(draft, Stage::LsOutCheckPortSec);
-    // In a frame to a port's own MAC, the port's entries decide.
+    // Broadcast and multicast frames may reach any port. If such an IP packet is in a unicast
+    // frame, the flows of the receiving port decide.
     let to_group = Symbol::EthMcast.is(1) & (to_group4() | to_group6());
     stage.add(priority::TO_GROUP, to_group, vec![Action::Output]);
     stage.otherwise(vec![Action::Output]);
@@ -138,7 +140,8 @@ fn switch_forwarding(draft: &mut Draft) {
     let mut stage = shared(draft, Stage::LsInL2Lkup);
     let flood = vec![Action::outport(FLOOD), Action::Output];
     stage.add(priority::MULTICAST, Symbol::EthMcast.is(1), flood);
-    // Only switches of plain domains have this group. In other domains every node knows every MAC.
+    // Unknown MAC: let the other nodes look it up. Only switches of plain domains have this group.
+    // In other domains every node knows every MAC, so the packet is dropped.
     let elsewhere = vec![Action::outport(ELSEWHERE), Action::Output];
     stage.otherwise(elsewhere);
 }
@@ -162,12 +165,13 @@ fn router_ingress(draft: &mut Draft) {
     let low6 = Constant::prefix(Ipv6Addr::UNSPECIFIED, 127);
     refuse(Symbol::Ip6Src.one_of([low6, prefix6(0xff00, 8)]));
     refuse(Symbol::Ip6Dst.one_of([low6, prefix6(0xff00, 8)]));
-    // Link-local packets stay on their link (RFC 4291 §2.5.6); pings to the router itself come before this.
+    // Link-local packets are not routed (RFC 4291 §2.5.6). Pings to the router's own link-local
+    // address are answered before they get here.
     let link_local = prefix6(0xfe80, 10);
     for address in [Symbol::Ip6Src, Symbol::Ip6Dst] {
         stage.add(priority::LINK_LOCAL, address.is(link_local), drop_it());
     }
-    // Only IP packets are routed.
+    // Other protocols than IP pass here, but no route matches them.
     stage.otherwise(next());
 
     // Without a route: "network unreachable" or "no route to destination" (RFC 792, RFC 4443 §3.1).

@@ -95,14 +95,15 @@ impl Reassembly {
             let (first, later) = (fragment(ANY), fragment(ANY | LATER));
             add(sort, priority::HOLD_LATER, of_copy(later.clone()), hold);
             add(sort, priority::ORIGINAL, later, Vec::new());
-            // `ct` clears `ct_state`. A clone with only `resubmit` restores it, and copies no packet.
+            // `ct` clears `ct_state`, which the stage still needs. A clone that contains only
+            // `resubmit` restores the state afterwards, without copying the packet.
             let release = OfAction::Clone(vec![resubmit(table::RELEASE)]);
             add(sort, priority::ORIGINAL, first, vec![release, resume()]);
             add(table::RELEASE, priority::DEFAULT, ip, vec![wait()]);
         }
         add(sort, priority::DROP_COPY, of_copy(Match::new()), Vec::new());
         add(sort, priority::DEFAULT, Match::new(), vec![resume()]);
-        // The flags of earlier stages stay set, so later stages take precedence.
+        // The flags of earlier stages are still set, so a later stage needs a higher priority.
         let own = Match::new().masked(FLAGS, self.flag(), self.flag());
         let stage = vec![resubmit(self.stage().table())];
         add(table::RESUME, self as u16, own, stage);

@@ -64,8 +64,9 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, ne
     local(reader, draft, router_port.router, own.addr(), home);
     secondary(reader, draft, (port, &router_port), network);
     let priority = route_priority(network, Rank::Connected);
-    // If the whole network is on one node, its location prefix replaces this flow. Otherwise the location prefixes leave out free addresses, and this
-    // flow keeps packets to those from matching a shorter route.
+    // The route can be omitted if one location prefix covers the whole network. Otherwise the
+    // prefixes leave gaps of unused addresses, and packets to these must not fall through to a
+    // shorter route.
     let is_located = is_plain && !is_switched;
     if !is_located || overlap.is_within_route || overlap.is_cut || !is_on_one_node {
         let actions = towards_destination(&router_port, network);
@@ -247,7 +248,8 @@ pub(crate) fn local(
             priority::TO_ROUTER,
             matches,
         ),
-        // This precedes the check of the TTL, which may be 1 in a packet to the router itself.
+        // The priority is above the check of the TTL, which may be 1 in a packet to the router
+        // itself.
         Some(home) => (
             Scope::At(home),
             Stage::LrOutLocate,

@@ -117,7 +117,8 @@ pub(crate) fn send_back(
     let of_host = is_translated() & sent_from(host.into());
     back(priority::MASQUERADE, of_host, to_masquerade);
     back(priority::BACK_TO_HOST, is_translated(), onwards);
-    // After the translation the packet continues in the next stage, which checks lengths. Packets without a limit usually skip it.
+    // After the translation, the packet continues in the next stage, which checks the MTU. Ports
+    // without an MTU normally skip that stage and have no flow in it, so add one.
     let on = vec![check_or_skip(None)];
     let outgoing = outport(router_port.name.clone()) & family;
     add(Stage::LrInChkPktLen, priority::MASQUERADED, outgoing, on);

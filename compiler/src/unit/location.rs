@@ -24,7 +24,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, 
         except: None,
     };
     for prefix in reader.members(cell::LocationPrefixes(router, node.clone())) {
-        // Takes precedence over every route, because no static route decides about an address of the prefix.
+        // It is safe to override all routes, because a location prefix contains no address for
+        // which a static route would forward packets.
         let priority = priority::LOCATION + u16::from(prefix.prefix_len());
         let datapath = Datapath::One(DatapathRef::router(router));
         draft.add_to(

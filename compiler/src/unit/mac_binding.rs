@@ -51,7 +51,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, binding: Uuid)
             nodes: NodeSet::Domain(router_port.router),
             except: None,
         };
-        // The look-up of learned neighbours is between these priorities.
+        // The look-up of learned MACs has a priority between these two.
         let priority = match row.override_dynamic_mac {
             true => priority::HOP_OVERRIDE,
             false => priority::HOP_CONFIGURED,

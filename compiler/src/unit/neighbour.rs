@@ -155,9 +155,9 @@ pub(super) fn look_up(
         resubmit(table::NEIGHBOUR),
         resubmit(table::RESOLVED),
     ];
-    // Everything that is known without a request takes precedence.
+    // The priority is low, so that MACs from the rows of ports win.
     add(resolve, priority::HOP_LEARNED, matches(), actions);
-    // Packets to the router itself that it has not answered are dropped.
+    // Do not ask for the router's own address. Packets to it that get this far are dropped.
     let itself = towards((router, port), own.addr().into());
     add(resolve, priority::HOP_ITSELF, itself, Vec::new());
     let known = matches().exact(asked, 0u8);
@@ -182,7 +182,7 @@ pub(super) fn look_up(
         frag_mtu: 0,
         actions,
     };
-    // This list is short enough to be encoded.
+    // Encoding fails only for lists of actions that are much longer than this one.
     if let Ok(ask) = request.action() {
         add(table::RESOLVED, priority::UNRESOLVED, matches(), vec![ask]);
     }

@@ -263,7 +263,7 @@ impl PortUnit<'_, '_, '_> {
         let (matches, node) = (Symbol::EthDst.is(mac), &self.place.node);
         let (datapath, stage) = (self.datapath, Stage::LsInL2Lkup);
         if self.is_bridged {
-            // The output table has the path, which differs between nodes.
+            // The path differs from node to node, so the flows of the output table choose it.
             let mut add = self.draft.flows(datapath, &known);
             add(stage, priority::KNOWN_MAC, matches, actions);
             return;

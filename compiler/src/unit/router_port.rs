@@ -87,12 +87,13 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
                 let (stage, from) = (Stage::LsInCheckPortSec, inport(name.clone()));
                 let mut add = draft.flows(datapath, outward);
                 add(stage, priority::SOURCE_MAC, from.clone(), vec![past]);
-                // Routers resolve next hops to MACs of ports. If the switch does not find such a MAC, no port has it, so the packet does not go
-                // to other nodes.
+                // A router sends only to MACs that this node knows. If the look-up fails, no port
+                // has the MAC, so do not search for it on other nodes.
                 let stage = Stage::LsInL2Lkup;
                 let drop = || vec![Action::Drop];
                 add(stage, priority::ROUTED_NOWHERE, from.clone(), drop());
-                // A computed MAC may be the router's own.
+                // A MAC that was computed from an IP address may be the router's own. Prevent the
+                // loop.
                 let back = from & Symbol::EthDst.is(router_port.mac);
                 add(stage, priority::ROUTER_TO_ITSELF, back, drop());
             }

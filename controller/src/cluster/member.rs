@@ -86,7 +86,7 @@ impl Cluster {
             self.note_progress(&name);
             self.unreported.remove(&name);
             self.without_localnets.remove(&name);
-            self.unclaimed.suspect(&name);
+            self.unclaimed.mark_dirty(&name);
             self.identities.leave(&name);
             self.zones.forget(&name);
             self.ports.set_claims(&name, &BTreeMap::new());
@@ -235,7 +235,7 @@ impl Cluster {
         };
         if member.facts.replace(facts).is_none() {
             self.unreported.remove(name);
-            self.unclaimed.suspect(name);
+            self.unclaimed.mark_dirty(name);
         }
         member.has_reported = true;
         self.identities.report(name, identity);

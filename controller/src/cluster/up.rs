@@ -29,7 +29,7 @@ impl Unclaimed {
     }
 
     /// Checks the ports again that may be on a node, because it has reported for the first time, or has left.
-    pub(super) fn suspect(&mut self, node: &NodeName) {
+    pub(super) fn mark_dirty(&mut self, node: &NodeName) {
         for node in [Some(node.clone()), None] {
             if self.ports.contains_key(&node) {
                 self.due.insert(node);

@@ -39,7 +39,7 @@ impl Cluster {
         }
     }
 
-    pub(super) fn judged(&mut self, node: &NodeName, endpoints: Vec<(Endpoint, bool)>) {
+    pub(super) fn set_endpoints(&mut self, node: &NodeName, endpoints: Vec<(Endpoint, bool)>) {
         for (endpoint, is_online) in endpoints {
             // Ignore the result of the previous node if the port has moved.
             let bound = self.bound.get(endpoint.port.as_str());

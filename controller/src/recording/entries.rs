@@ -1,8 +1,6 @@
 //! Flows, groups and layers in a recording, in both directions.
 //!
 //! A layer is recorded as its difference from the version that the session had before.
-//!
-//! Must not: record anything that a replay cannot read back.
 
 use std::hash::Hash;
 use std::sync::Arc;

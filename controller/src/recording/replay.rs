@@ -1,6 +1,4 @@
 //! Replays a recording: each session gets the recorded events, and must return the recorded effects.
-//!
-//! Must not: need anything but the recording.
 
 use std::collections::BTreeMap;
 use std::io::BufRead;

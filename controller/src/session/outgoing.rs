@@ -4,8 +4,6 @@
 //!
 //! A whole layer is not even encoded again: all switches get the same bytes, because these always
 //! name the bundle [`LAYER_BUNDLE`] and have the transaction ID [`LAYER_XID`].
-//!
-//! Must not: change the order.
 
 use bytes::Bytes;
 use openflow_rs::internal::append_bundled;

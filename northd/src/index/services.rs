@@ -66,7 +66,7 @@ pub(crate) struct Services {
     selecting: BTreeMap<SelectorId, BTreeSet<ServiceId>>,
     claims: Claims,
     /// Services to look at again.
-    suspects: BTreeSet<ServiceId>,
+    dirty: BTreeSet<ServiceId>,
     /// Services that need an address from a network, and have none. They are tried again when an address in it is released.
     waiting: BTreeMap<IpNet, BTreeSet<ServiceId>>,
     /// Services that may lack an address in their status.
@@ -99,7 +99,7 @@ impl Services {
             backends: BTreeMap::new(),
             selecting: BTreeMap::new(),
             claims: Claims::default(),
-            suspects: BTreeSet::new(),
+            dirty: BTreeSet::new(),
             waiting: BTreeMap::new(),
             unstored: BTreeSet::new(),
             dns: Vec::new(),
@@ -140,7 +140,7 @@ impl Services {
             }
         }
         self.set_spec(&id, spec, labels);
-        self.suspects.insert(id);
+        self.dirty.insert(id);
     }
 
     pub(crate) fn remove(&mut self, id: &ServiceId, labels: &mut Labels, problems: &mut Problems) {
@@ -150,8 +150,8 @@ impl Services {
         self.set_spec(id, None, labels);
         self.rows.replace(id, Vec::new());
         let affected = self.claims.set(id, None, BTreeMap::new());
-        self.suspects.extend(affected);
-        self.suspects.remove(id);
+        self.dirty.extend(affected);
+        self.dirty.remove(id);
         self.stop_waiting(id);
         self.entries.remove(id);
         self.headless.remove(id);
@@ -160,12 +160,12 @@ impl Services {
 
     pub(crate) fn apply_slice(&mut self, slice: &discovery::EndpointSlice) {
         let services = self.slices.apply(slice);
-        self.suspect(services);
+        self.mark_dirty(services);
     }
 
     pub(crate) fn remove_slice(&mut self, namespace: &str, name: &str) {
         let service = self.slices.remove(namespace, name);
-        self.suspect(service);
+        self.mark_dirty(service);
     }
 
     /// Notes that a pod came or changed.
@@ -186,28 +186,28 @@ impl Services {
             None => self.backends.remove(pod),
         };
         if before != backend {
-            self.suspect_pod(pod, labels);
+            self.mark_pod_dirty(pod, labels);
         }
     }
 
     /// Looks again at Services with these selectors, after one has begun or ceased to match a pod.
-    pub(crate) fn suspect_selectors(&mut self, selectors: impl IntoIterator<Item = SelectorId>) {
+    pub(crate) fn mark_selectors_dirty(&mut self, selectors: impl IntoIterator<Item = SelectorId>) {
         for selector in selectors {
             let services = self.selecting.get(&selector).into_iter().flatten();
-            self.suspects.extend(services.cloned());
+            self.dirty.extend(services.cloned());
         }
     }
 
     /// Looks again at Services with endpoints on any of these nodes, and at those that all nodes answer health checks for.
-    pub(crate) fn suspect_nodes(&mut self, nodes: &BTreeSet<Arc<str>>, labels: &Labels) {
+    pub(crate) fn mark_nodes_dirty(&mut self, nodes: &BTreeSet<Arc<str>>, labels: &Labels) {
         let backends = self.backends.iter();
         let on_nodes = backends.filter(|(_, backend)| nodes.contains(&backend.node));
         let selectors = on_nodes
             .flat_map(|(pod, _)| labels.selectors_of(pod))
             .copied();
-        self.suspect_selectors(selectors.collect::<BTreeSet<_>>());
+        self.mark_selectors_dirty(selectors.collect::<BTreeSet<_>>());
         let services: Vec<ServiceId> = self.slices.on_nodes(nodes).collect();
-        self.suspect(services);
+        self.mark_dirty(services);
         let is_checked = |entry: &Entry| {
             entry
                 .spec
@@ -215,62 +215,62 @@ impl Services {
                 .is_some_and(|it| it.health_port.is_some())
         };
         let checked = self.entries.iter().filter(|(_, entry)| is_checked(entry));
-        self.suspects.extend(checked.map(|(id, _)| id.clone()));
+        self.dirty.extend(checked.map(|(id, _)| id.clone()));
     }
 
     /// Looks again at Services that may be on another router now, and at those on routers with other subnets.
-    pub(crate) fn suspect_networks(&mut self, changes: &NetworkChanges, cluster: &Cluster<'_>) {
+    pub(crate) fn mark_networks_dirty(&mut self, changes: &NetworkChanges, cluster: &Cluster<'_>) {
         for network in &changes.networks {
             if let NetworkId::Namespace(namespace) | NetworkId::Tenant(namespace) = network {
-                self.suspect_namespace(namespace);
+                self.mark_namespace_dirty(namespace);
             }
         }
         if !changes.resized.is_empty() {
             let is_there =
                 |id: &&ServiceId| changes.resized.contains(&cluster.router_of(&id.namespace));
-            self.suspects
+            self.dirty
                 .extend(self.entries.keys().filter(is_there).cloned());
         }
     }
 
-    fn suspect_namespace(&mut self, namespace: &str) {
+    fn mark_namespace_dirty(&mut self, namespace: &str) {
         let services = self
             .entries
             .range(ServiceId::new(namespace, "")..)
             .map(|(id, _)| id);
         let services = services.take_while(|id| *id.namespace == *namespace);
-        self.suspects.extend(services.cloned());
+        self.dirty.extend(services.cloned());
     }
 
     /// Looks again at Services that select pods with these ports, which got or lost an address.
-    pub(crate) fn suspect_ports(&mut self, ports: &BTreeSet<PortId>, cluster: &Cluster<'_>) {
+    pub(crate) fn mark_ports_dirty(&mut self, ports: &BTreeSet<PortId>, cluster: &Cluster<'_>) {
         for port in ports {
             let pod = &port.interface.pod;
-            self.suspect_pod(pod, cluster.labels);
+            self.mark_pod_dirty(pod, cluster.labels);
             if port.interface.name.is_some() && cluster.pods.is_tenant(&pod.namespace) {
                 // Their EndpointSlices have another address of the pod, and do not change.
-                self.suspect_namespace(&pod.namespace);
+                self.mark_namespace_dirty(&pod.namespace);
             }
         }
     }
 
-    fn suspect_pod(&mut self, pod: &PodId, labels: &Labels) {
+    fn mark_pod_dirty(&mut self, pod: &PodId, labels: &Labels) {
         if !self.entries.is_empty() {
-            self.suspect_selectors(labels.selectors_of(pod).iter().copied());
+            self.mark_selectors_dirty(labels.selectors_of(pod).iter().copied());
         }
     }
 
-    fn suspect(&mut self, services: impl IntoIterator<Item = ServiceId>) {
+    fn mark_dirty(&mut self, services: impl IntoIterator<Item = ServiceId>) {
         let services = services.into_iter();
         let known = services.filter(|id| self.entries.contains_key(id));
-        self.suspects.extend(known);
+        self.dirty.extend(known);
     }
 
     /// Brings claims, assignments and rows up to date.
     pub(crate) fn translate(&mut self, cluster: &Cluster<'_>, problems: &mut Problems) {
         let mut seen: BTreeSet<ServiceId> = BTreeSet::new();
         // Requests come before assignments. A claim that moves affects other Services.
-        let mut to_claim = std::mem::take(&mut self.suspects);
+        let mut to_claim = std::mem::take(&mut self.dirty);
         while let Some(id) = to_claim.pop_first() {
             let affected = self.claim(&id, cluster).into_iter();
             to_claim.extend(affected.filter(|other| !seen.contains(other)));

@@ -116,7 +116,7 @@ impl Index {
         if !removed.is_empty() {
             self.addresses.mark_dirty(self.pods.on_nodes(&removed));
         }
-        self.services.suspect_nodes(&nodes, &self.labels);
+        self.services.mark_nodes_dirty(&nodes, &self.labels);
     }
 
     fn translate_services(
@@ -125,10 +125,10 @@ impl Index {
         networks: &NetworkChanges,
         ports: &BTreeSet<PortId>,
     ) -> Vec<Note> {
-        self.services.suspect_selectors(selected.keys().copied());
+        self.services.mark_selectors_dirty(selected.keys().copied());
         let cluster = cluster!(self);
-        self.services.suspect_networks(networks, &cluster);
-        self.services.suspect_ports(ports, &cluster);
+        self.services.mark_networks_dirty(networks, &cluster);
+        self.services.mark_ports_dirty(ports, &cluster);
         self.services.translate(&cluster, &mut self.problems);
         self.services.take_notes(&cluster)
     }

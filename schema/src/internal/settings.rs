@@ -46,6 +46,17 @@ pub struct Features {
     pub has_multicast: bool,
 }
 
+impl Features {
+    /// Returns the features of a cluster that has never run the first release.
+    #[must_use]
+    pub const fn of_new_cluster() -> Features {
+        Features {
+            pod_blocks: PodBlocks::OfNode,
+            has_multicast: false,
+        }
+    }
+}
+
 /// The owner of the blocks from which pods get their addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodBlocks {

@@ -93,7 +93,7 @@ fn sender(draft: &mut Draft) {
     };
     let number = [KEY.copy_from(Symbol::EthSrc.bits(0, 31))];
     let probe = Symbol::ArpSpa.is(Ipv4Addr::UNSPECIFIED);
-    // A port without an address has a MAC.
+    // These packets have no source IP address yet, so the key is taken from the MAC.
     for (matches, kind) in [(dhcp(), 0), (unspecified(), 0), (probe, IS_IPV4)] {
         ask(priority::DERIVED_NO_SOURCE, matches, &number, kind);
     }
@@ -125,16 +125,18 @@ fn sender_again(draft: &mut Draft) {
     stage.add(priority::ARP_SENDER, first() & Predicate::Arp, check);
 
     let on = || vec![behind(Stage::LsInNdPortSec)];
-    // The same rule as for other ports, see `defaults`.
+    // Open vSwitch cannot parse these messages, so they are dropped, as for other ports.
     let unreadable = first() & unreadable();
     stage.add(priority::ND_UNREADABLE, unreadable, vec![Action::Drop]);
     let bare = first() & reply::nd_bare_solicitation();
     stage.add(priority::ND_BARE, bare, on());
     let sll = [says(Symbol::NdSll), number(Symbol::NdSll)];
-    // Only ports with IPv6 addresses solicit with their MAC, and these also have a link-local address.
+    // The message has no IP address to check here. Asking for the link-local address checks the MAC
+    // in the option, and that the port has IPv6.
     let check = again(&sll, IS_LINK_LOCAL);
     stage.add(priority::ND_SENDER, first() & Predicate::NdNs, check);
-    // Without the option an advertisement only names its target.
+    // An advertisement must be for the port's own address. If it has no option with a MAC, the
+    // frame's source MAC is checked instead.
     for (has_option, priority, of_link_local) in [
         (false, priority::NA_BARE, priority::NA_BARE_LINK_LOCAL),
         (true, priority::ND_SENDER, priority::NA_LINK_LOCAL),
@@ -170,7 +172,8 @@ fn responder(draft: &mut Draft) {
     let asked6 = Predicate::NdNs;
     let check = own(Symbol::NdTarget, Symbol::NdTarget.bits(0, 31), IS_IPV6);
     shared(draft, stage).add(priority::ANSWER_DERIVED, asked6, check);
-    // A port gets no answer about itself: its probes for duplicates must reach other ports with its address.
+    // A port gets no reply for its own address. Such a request is a probe for duplicates, and has
+    // to reach other ports that may have the address.
     let asks = || Asker::Responder.asks();
     shared(draft, Stage::LsInOwnThen).add(priority::OWN_ADDRESS, asks(), vec![behind(stage)]);
     shared(draft, Stage::LsInOwn).add(priority::DEFAULT, asks(), vec![call(Stage::LsInPortLkup)]);
@@ -192,7 +195,8 @@ fn responder(draft: &mut Draft) {
     ]);
     answer.extend(reply::turn_back());
     shared(draft, stage).add(priority::DERIVED_ENTRY, asks() & Predicate::Arp, answer);
-    // The answer is made in the stage of all answers. The MAC is already in the register.
+    // A shared flow of `ls_in_arp_rsp` completes the advertisement. It takes the MAC from the
+    // register, where the look-up has left it.
     let mut turn = vec![question().set(reply::ND_HOST >> 16)];
     turn.extend(reply::nd_turn_computed(
         Pipeline::Ingress,

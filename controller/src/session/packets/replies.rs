@@ -4,8 +4,6 @@
 //! ```text
 //!   packet-in { packet, registers, Request } ──▶ packet-out { new packet, same registers, the request's actions }
 //! ```
-//!
-//! Must not: keep state.
 
 use std::time::Instant;
 

@@ -135,7 +135,7 @@ impl Drafting<'_, '_> {
         let applies_to = self.group(self.selector, None);
         let verdict = Verdict {
             action: Action::Deny,
-            priority: 1000,
+            priority: ISOLATION,
             tier: NAMESPACED,
         };
         self.add(applies_to, Vec::new(), "", Predicate::Ip.into(), verdict);
@@ -533,11 +533,13 @@ const FAMILIES: [Family; 2] = [
 /// The verdict for every rule of a NetworkPolicy. It outranks the ACL that isolates the pods.
 const ALLOWED: Verdict = Verdict {
     action: Action::Allow,
-    priority: 1001,
+    priority: ISOLATION + 1,
     tier: NAMESPACED,
 };
 /// ACL priority of step 0 in a cluster-wide policy that has the priority 0.
 const TOP: i64 = 30_000;
+/// Priority of the ACL that isolates the pods of a NetworkPolicy.
+const ISOLATION: i64 = 1000;
 /// Number of ACL priorities that are reserved for each priority of a cluster-wide policy.
 pub(super) const STEPS: usize = 25;
 /// Longest name of an ACL that the northbound schema allows, in characters.

@@ -37,7 +37,7 @@ impl Status {
 impl Services {
     /// The load balancer addresses to write into each Service's status that is outdated.
     pub(crate) fn take_notes(&mut self, cluster: &Cluster<'_>) -> Vec<Note> {
-        let suspects = std::mem::take(&mut self.unstored);
+        let dirty = std::mem::take(&mut self.unstored);
         if self.settings.records == Records::Rows {
             return Vec::new();
         }
@@ -53,11 +53,11 @@ impl Services {
                 value: addresses.join(","),
             })
         };
-        suspects.iter().filter_map(note).collect()
+        dirty.iter().filter_map(note).collect()
     }
 
     /// Compares the status of every Service in the next [`Services::take_notes`].
-    pub(crate) fn suspect_statuses(&mut self) {
+    pub(crate) fn mark_statuses_dirty(&mut self) {
         self.unstored.extend(self.entries.keys().cloned());
     }
 

@@ -8,10 +8,7 @@ fn shared(cidr: &str, records: Records) -> Index {
         records,
         ..Config::default()
     };
-    let features = Features {
-        pod_blocks: PodBlocks::OfNode,
-        has_multicast: false,
-    };
+    let features = Features::of_new_cluster();
     let mut index = Index::with(config, features, Vec::new()).unwrap();
     index.set_nodes(["n1", "n2"]);
     index

@@ -44,7 +44,7 @@ tables! {
         "name"                             Served  "`weft trace` shows it";
         "priority"                         Served  "if several ACLs of one priority match, those that deny take precedence";
         "direction"                        Served  "";
-        "match"                            Served  "`outport` only in `to-lport` ACLs. Packets from routers and physical networks are judged only where a port receives them";
+        "match"                            Served  "`outport` only in `to-lport` ACLs. ACLs apply to packets from routers and physical networks only where a port receives them";
         "action"                           Served  "`allow` means `allow-related`";
         "log"                              Served  "in the log of weft's controller, with the words of OVN's";
         "severity"                         Served  "";
