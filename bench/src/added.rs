@@ -1,7 +1,7 @@
 //! One added pod on one node: the time from the commit of its row to the barrier after its flows.
 //!
-//! The interface exists before the row, so that the time covers weft and the switch's flow table, but not the creation of
-//! a device.
+//! The interface exists before the row, so that the time covers weft and the switch's flow table,
+//! but not the creation of a device.
 
 use std::path::Path;
 use std::time::Instant;

@@ -1,6 +1,8 @@
-//! The cost of a starting pod on its node: the CNI plugin, called as a container runtime does, while earlier pods keep running.
+//! The cost of a starting pod on its node: the CNI plugin, called as a container runtime does,
+//! while earlier pods keep running.
 //!
-//! The processor time includes the time that the kernel needs to create devices. It does not include waiting.
+//! The processor time includes the time that the kernel needs to create devices. It does not
+//! include waiting.
 
 use std::fmt::Write as _;
 use std::io::Write as _;

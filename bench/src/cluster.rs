@@ -1,7 +1,8 @@
-//! A whole cluster on one machine: the time until all flows are acknowledged, its memory, and the cost of one added pod.
+//! A whole cluster on one machine: the time until all flows are acknowledged, its memory, and the
+//! cost of one added pod.
 //!
-//! The nodes have their interfaces before the clock starts. This is like restarting the controller of a cluster with
-//! empty flow tables.
+//! The nodes have their interfaces before the clock starts. This is like restarting the controller
+//! of a cluster with empty flow tables.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -65,7 +66,8 @@ pub(crate) async fn from_yaml(weft: &Path, size: Size, report: &mut Report) -> R
     .await
 }
 
-/// Measures the same pods, written as database rows: one router, and a switch with a /24 for each namespace.
+/// Measures the same pods, written as database rows: one router, and a switch with a /24 for each
+/// namespace.
 pub(crate) async fn by_hand(weft: &Path, size: Size, report: &mut Report) -> Result<()> {
     report.title(&format!("by hand, a /24 each: {}", size.text()))?;
     let mut controller = Controller::new(weft, size.nodes)?;

@@ -1,4 +1,5 @@
-//! The compiler alone, on the rows of a running cluster's database: everything from scratch, and one added pod.
+//! The compiler alone, on the rows of a running cluster's database: everything from scratch, and
+//! one added pod.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,6 +1,8 @@
-//! Connections and datagrams per second between pods on two nodes: directly, through a Service and through a policy.
+//! Connections and datagrams per second between pods on two nodes: directly, through a Service and
+//! through a policy.
 //!
-//! This sends real packets, which needs network namespaces. So the program starts itself again in a sandbox, as `weft demo` does.
+//! This sends real packets, which needs network namespaces. So the program starts itself again in a
+//! sandbox, as `weft demo` does.
 
 use std::ffi::OsString;
 use std::fs;

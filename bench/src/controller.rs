@@ -34,7 +34,8 @@ pub(crate) struct Controller {
 }
 
 impl Controller {
-    /// Starts the nodes `n1`, `n2`, … and creates an empty directory of manifests. weft does not run yet.
+    /// Starts the nodes `n1`, `n2`, … and creates an empty directory of manifests. weft does not
+    /// run yet.
     pub(crate) fn new(weft: &Path, count: u8) -> Result<Controller> {
         let nodes = (1..=count)
             .map(|number| Node::start(&format!("n{number}"), &format!("192.0.2.{number}")))
@@ -80,12 +81,14 @@ impl Controller {
         Ok(())
     }
 
-    /// Makes the controller record what it sends to the nodes. Must be called before [`Controller::start`].
+    /// Makes the controller record what it sends to the nodes. Must be called before
+    /// [`Controller::start`].
     pub(crate) fn record(&mut self) {
         self.is_recorded = true;
     }
 
-    /// Stops weft and reads the recording. Returns the bytes that were sent to the switch for each change of its desired state.
+    /// Stops weft and reads the recording. Returns the bytes that were sent to the switch for each
+    /// change of its desired state.
     pub(crate) fn finish(&mut self) -> Result<Vec<usize>> {
         let mut process = self.process.take().context("weft is not running")?;
         let pid = Pid::from_raw(i32::try_from(process.id())?);
@@ -122,7 +125,8 @@ impl Controller {
 
     /// Waits for the database, and monitors which ports are `up`.
     pub(crate) async fn watch(&self) -> Result<Ups> {
-        // The socket exists as soon as weft listens. An earlier connection would fail and start a back-off.
+        // The socket exists as soon as weft listens. An earlier connection would fail and start a
+        // back-off.
         let deadline = Instant::now() + PATIENCE;
         while !self.path("nb.sock").exists() {
             if Instant::now() > deadline {

@@ -1,5 +1,5 @@
-//! Counts the work of each kind of change, from the object to the messages for each node, in a small
-//! and in a larger cluster.
+//! Counts the work of each kind of change, from the object to the messages for each node, in a
+//! small and in a larger cluster.
 //!
 //! Must not: measure time.
 
@@ -108,8 +108,8 @@ impl Cluster {
         self.count(name);
     }
 
-    /// Compiles, and records the cost. Entries and bytes are the most that a node gets, apart from a
-    /// new node. Entries are flows and groups, and bytes are those of the added ones.
+    /// Compiles, and records the cost. Entries and bytes are the most that a node gets, apart from
+    /// a new node. Entries are flows and groups, and bytes are those of the added ones.
     fn count(&mut self, name: &str) {
         let rows = self.index.translate().changes;
         let count = rows.len();

@@ -1,4 +1,5 @@
-//! Every command, the page and a scrape in a very large cluster. A command is timed from the start of its process to its end.
+//! Every command, the page and a scrape in a very large cluster. A command is timed from the start
+//! of its process to its end.
 //!
 //! One machine cannot run a thousand switches. So the same objects are measured twice:
 //!
@@ -84,7 +85,8 @@ async fn time(
     report.times(&format!("{title}, {} kB", bytes.div_ceil(1000)), times)
 }
 
-/// The objects of a namespace: a Service with 10 endpoints, and pods on 20 nodes. There are as many namespaces as nodes.
+/// The objects of a namespace: a Service with 10 endpoints, and pods on 20 nodes. There are as many
+/// namespaces as nodes.
 fn objects(number: usize, nodes: usize) -> impl Iterator<Item = Value> {
     let namespace = format!("ns{number}");
     let first = [

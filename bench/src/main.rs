@@ -1,4 +1,5 @@
-//! The measurements behind the numbers in docs/performance: the cost of single changes, and the size of a whole cluster.
+//! The measurements behind the numbers in docs/performance: the cost of single changes, and the
+//! size of a whole cluster.
 //!
 //! ```text
 //!  rows or YAML ──▶ weft run (the release build, a process of its own) ──▶ nodes: real Open vSwitch, dummy datapaths
@@ -126,7 +127,8 @@ enum Measurement {
     Changes,
     /// Commands such as weft trace, the page and a scrape, in a very large cluster
     Inspect,
-    /// Connections per second between two pods: directly, through a Service and through a policy; needs root
+    /// Connections per second between two pods: directly, through a Service and through a policy;
+    /// needs root
     Connections,
     /// Packets through a Service on weft and on OVN, beside a plain switch; needs root
     Ovn,

@@ -1,4 +1,5 @@
-//! Very many NetworkPolicies: from objects to rows, and to the flows of one node. No socket and no file is involved.
+//! Very many NetworkPolicies: from objects to rows, and to the flows of one node. No socket and no
+//! file is involved.
 
 use std::time::Instant;
 
@@ -33,7 +34,8 @@ pub(crate) fn from_scratch(policies: u32, rounds: u32, report: &mut Report) -> R
     let before = resident()?;
     let mut index = index(pods / ON_NODE + 1)?;
     let mut to_rows = std::time::Duration::ZERO;
-    // Objects arrive one by one, as from a watch. Otherwise the index would reuse their memory unnoticed.
+    // Objects arrive one by one, as from a watch. Otherwise the index would reuse their memory
+    // unnoticed.
     for namespace in 0..namespaces {
         let objects = small_namespace(namespace)?;
         let begin = Instant::now();
@@ -94,7 +96,8 @@ fn copy(row: &NbRow) -> NbRow {
     }
 }
 
-/// Counts the flows of a node whose pods accept workloads on other nodes, with identities and without.
+/// Counts the flows of a node whose pods accept workloads on other nodes, with identities and
+/// without.
 pub(crate) fn peers(report: &mut Report) -> Result<()> {
     report.title(&format!(
         "{ON_NODE} pods on a node, each of which accepts {REPLICAS} pods on other nodes"
@@ -145,7 +148,8 @@ fn pod(namespace: u32, number: u32, app: u32, node: u32) -> Result<Object> {
     Ok(pod.into())
 }
 
-/// A namespace as in Antrea's published measurement: two workloads with two pods each. Each accepts itself, and a third policy denies the rest.
+/// A namespace as in Antrea's published measurement: two workloads with two pods each. Each accepts
+/// itself, and a third policy denies the rest.
 fn small_namespace(namespace: u32) -> Result<Vec<Object>> {
     let node = namespace * APPS / ON_NODE;
     let pods = (0..APPS).map(|number| pod(namespace, number, number % 2, node));

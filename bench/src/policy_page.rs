@@ -1,4 +1,5 @@
-//! Checks that docs/design/network-policy.md shows what northd and the compiler make of its example.
+//! Checks that docs/design/network-policy.md shows what northd and the compiler make of its
+//! example.
 
 use std::fmt::Write as _;
 

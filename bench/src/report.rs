@@ -1,4 +1,5 @@
-//! The printed report: one line for each figure. A series of times is printed as its median and 99th percentile.
+//! The printed report: one line for each figure. A series of times is printed as its median and
+//! 99th percentile.
 
 use std::fmt::Display;
 use std::io::{Write as _, stdout};

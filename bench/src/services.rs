@@ -1,7 +1,8 @@
-//! Services: the cost of one added endpoint in a Service of a thousand, and of compiling ten thousand Services.
+//! Services: the cost of one added endpoint in a Service of a thousand, and of compiling ten
+//! thousand Services.
 //!
-//! The bytes are those sent to the switch, according to the controller's recording. The time is from the commit to
-//! `hv_cfg`, which follows the barrier.
+//! The bytes are those sent to the switch, according to the controller's recording. The time is
+//! from the commit to `hv_cfg`, which follows the barrier.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -134,7 +135,8 @@ pub(crate) fn from_scratch(services: u32, report: &mut Report) -> Result<()> {
     report.title(&format!(
         "Services of {FEW} endpoints, compiled from scratch for two nodes"
     ))?;
-    // Both compilers are kept: the second would reuse freed memory of the first, and the process would not grow.
+    // Both compilers are kept: the second would reuse freed memory of the first, and the process
+    // would not grow.
     let mut kept = Vec::new();
     for count in [services / 2, services] {
         let resident = || process::memory_kib(std::process::id()).map(|(now, _)| now);

@@ -14,7 +14,8 @@ pub(crate) struct Size {
 }
 
 impl Size {
-    /// Returns the namespace (from 0) and the node (from 1) of a pod. Each namespace has equally many pods on each node.
+    /// Returns the namespace (from 0) and the node (from 1) of a pod. Each namespace has equally
+    /// many pods on each node.
     pub(crate) fn place(self, pod: usize) -> (usize, usize) {
         let (namespace, turn) = (pod % self.namespaces, pod / self.namespaces);
         (namespace, turn % usize::from(self.nodes) + 1)

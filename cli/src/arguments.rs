@@ -41,8 +41,8 @@ pub(crate) struct Run {
     #[command(flatten)]
     pub(crate) network: Network,
 
-    /// Address that the northbound database listens on, such as punix:PATH or pssl:PORT:HOST; can be repeated. With --kubernetes, clients can
-    /// only read
+    /// Address that the northbound database listens on, such as punix:PATH or pssl:PORT:HOST; can
+    /// be repeated. With --kubernetes, clients can only read
     #[arg(long, value_name = "REMOTE", default_value = DEFAULT_LISTEN)]
     pub(crate) nb_listen: Vec<Passive>,
 
@@ -140,11 +140,13 @@ pub(crate) struct Controller {
 /// Options for the sessions with the nodes.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Sessions {
-    /// Seconds without a message after which a node is probed; its session ends after a few unanswered probes
+    /// Seconds without a message after which a node is probed; its session ends after a few
+    /// unanswered probes
     #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=300))]
     pub(crate) probe_interval: u64,
 
-    /// Record all events and actions of the node sessions, for replay in a test; the file grows without limit
+    /// Record all events and actions of the node sessions, for replay in a test; the file grows
+    /// without limit
     #[arg(long, value_name = "FILE")]
     pub(crate) record: Option<PathBuf>,
 
@@ -164,7 +166,8 @@ pub(crate) struct Sessions {
 /// Options for the source of objects and nodes: a directory and a nodes file, or an API server.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Source {
-    /// Directory of YAML files with Kubernetes objects, such as Pods, Services and policies (watched)
+    /// Directory of YAML files with Kubernetes objects, such as Pods, Services and policies
+    /// (watched)
     #[arg(
         long,
         value_name = "DIR",
@@ -182,13 +185,14 @@ pub(crate) struct Source {
     )]
     pub(crate) nodes: Option<PathBuf>,
 
-    /// Read objects and nodes from the API server that KUBECONFIG names, or without KUBECONFIG from that of the cluster that weft runs in. weft connects
-    /// to each node over ssl: at its internal address, or else its external one
+    /// Read objects and nodes from the API server that KUBECONFIG names, or without KUBECONFIG from
+    /// that of the cluster that weft runs in. weft connects to each node over ssl: at its internal
+    /// address, or else its external one
     #[arg(long)]
     pub(crate) kubernetes: bool,
 
-    /// URL of the API server, such as https://192.0.2.1:6443; weft authenticates with the service account of its pod. Needed if the kubernetes Service
-    /// works only after weft has started
+    /// URL of the API server, such as https://192.0.2.1:6443; weft authenticates with the service
+    /// account of its pod. Needed if the kubernetes Service works only after weft has started
     #[arg(
         long,
         env = "WEFT_API_SERVER",
@@ -197,16 +201,19 @@ pub(crate) struct Source {
     )]
     pub(crate) api_server: Option<String>,
 
-    /// Address of the node that weft runs on; may be empty. Without --api-server, weft looks for the API server at port 6443 of this address, at the
-    /// node's local proxies, and at KUBERNETES_SERVICE_HOST
+    /// Address of the node that weft runs on; may be empty. Without --api-server, weft looks for
+    /// the API server at port 6443 of this address, at the node's local proxies, and at
+    /// KUBERNETES_SERVICE_HOST
     #[arg(long, value_name = "ADDRESS", requires = "kubernetes")]
     pub(crate) host_ip: Option<HostIp>,
 
-    /// File of weft find-api-server. Without --api-server, weft also looks for the API server at its URLs
+    /// File of weft find-api-server. Without --api-server, weft also looks for the API server at
+    /// its URLs
     #[arg(long, value_name = "FILE", requires = "kubernetes")]
     pub(crate) api_servers_from: Option<PathBuf>,
 
-    /// Record all requests to the API server and its answers, for replay in a test; the file grows without limit, and contains the objects
+    /// Record all requests to the API server and its answers, for replay in a test; the file grows
+    /// without limit, and contains the objects
     #[arg(long, value_name = "FILE", requires = "kubernetes")]
     pub(crate) record_api: Option<PathBuf>,
 }
@@ -219,8 +226,9 @@ impl Source {
     }
 }
 
-/// Options for a replica in the cluster that it serves, with --kubernetes and without --private-key. It keeps CAs, certificates, Leases, and the Jobs
-/// that set nodes up in the cluster.
+/// Options for a replica in the cluster that it serves, with --kubernetes and without
+/// --private-key. It keeps CAs, certificates, Leases, and the Jobs that set nodes up in the
+/// cluster.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Cluster {
     /// Namespace of weft's own Secrets and Jobs
@@ -293,7 +301,8 @@ pub(crate) struct Demo {
     )]
     pub(crate) nodes: u8,
 
-    /// Directory of YAML files with Namespaces, Pods, Deployments and Services [default: two teams and two tenants]
+    /// Directory of YAML files with Namespaces, Pods, Deployments and Services [default: two teams
+    /// and two tenants]
     #[arg(long, value_name = "DIR")]
     pub(crate) manifests: Option<PathBuf>,
 

@@ -17,11 +17,13 @@ pub(crate) struct CleanUp {
     #[arg(long, env = "WEFT_API_SERVER", value_name = "URL")]
     api_server: Option<String>,
 
-    /// Address of the node that weft runs on; may be empty. Without --api-server, weft looks for the API server as weft run does
+    /// Address of the node that weft runs on; may be empty. Without --api-server, weft looks for
+    /// the API server as weft run does
     #[arg(long, value_name = "ADDRESS")]
     host_ip: Option<HostIp>,
 
-    /// File of weft find-api-server. Without --api-server, weft also looks for the API server at its URLs
+    /// File of weft find-api-server. Without --api-server, weft also looks for the API server at
+    /// its URLs
     #[arg(long, value_name = "FILE")]
     api_servers_from: Option<PathBuf>,
 

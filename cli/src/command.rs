@@ -55,7 +55,8 @@ pub(crate) struct Log {
 pub(crate) enum Command {
     #[command(flatten)]
     Inspect(Inspect),
-    /// Before the installation: find the kind of a Kubernetes cluster, what is in the way, and the values to install with
+    /// Before the installation: find the kind of a Kubernetes cluster, what is in the way, and the
+    /// values to install with
     Check(check::Check),
     /// Run everything in one process: read manifests, and install flows on the nodes' switches
     Run(Run),
@@ -63,20 +64,25 @@ pub(crate) enum Command {
     Nb(Nb),
     /// Run only the translation: read manifests, and write rows to a northbound database
     Northd(Northd),
-    /// Run only the controller: read a northbound database, and install flows on the nodes' switches
+    /// Run only the controller: read a northbound database, and install flows on the nodes'
+    /// switches
     Controller(Controller),
     #[command(flatten)]
     Nbctl(nbctl::Invocation),
-    /// List the logical flows that are compiled from a northbound database, like ovn-sbctl lflow-list
+    /// List the logical flows that are compiled from a northbound database, like ovn-sbctl
+    /// lflow-list
     LflowList(LflowList),
-    /// After the controllers are deleted, remove their addresses, conditions and annotations from Services, Nodes and Pods
+    /// After the controllers are deleted, remove their addresses, conditions and annotations from
+    /// Services, Nodes and Pods
     CleanUp(clean_up::CleanUp),
-    /// Write the URL at which this node's kubelet reaches the API server to a file, for --api-servers-from
+    /// Write the URL at which this node's kubelet reaches the API server to a file, for
+    /// --api-servers-from
     FindApiServer(api_server::Find),
     /// Create CAs and certificates for mutual TLS, without Kubernetes
     #[command(subcommand)]
     Pki(Pki),
-    /// Start a small cluster on this machine: nodes with a real Open vSwitch, and pods; test which pods reach each other
+    /// Start a small cluster on this machine: nodes with a real Open vSwitch, and pods; test which
+    /// pods reach each other
     Demo(Demo),
     /// Print a script that completes commands, options and names in bash, zsh or fish
     Completion(completion::Script),

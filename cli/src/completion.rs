@@ -4,9 +4,11 @@
 //! script of `weft completion SHELL` ─▶ weft __complete -- WORDS ─▶ clap's engine ─▶ names from the northbound database
 //! ```
 //!
-//! The value name of an argument, such as `POD` or `SWITCH|ROUTER`, selects the names that it offers.
+//! The value name of an argument, such as `POD` or `SWITCH|ROUTER`, selects the names that it
+//! offers.
 //!
-//! Must not: report that the database is away; offer a name with characters that a shell interprets.
+//! Must not: report that the database is away; offer a name with characters that a shell
+//! interprets.
 
 use std::{collections::BTreeSet, ffi::OsString, path::Path, time::Duration};
 
@@ -60,7 +62,8 @@ pub(crate) fn script(arguments: &Script) -> Result<()> {
     })?)
 }
 
-/// kubectl completes the words of its plugin by running `kubectl_complete-weft`. Turns that into a request to the plugin.
+/// kubectl completes the words of its plugin by running `kubectl_complete-weft`. Turns that into a
+/// request to the plugin.
 pub(crate) fn redirect_kubectl(given: &mut Vec<OsString>) {
     if given
         .first()
@@ -196,7 +199,8 @@ fn source(kind: &str) -> Option<Source> {
     })
 }
 
-/// `NAMESPACE/NAME` of the object of a row. `None` for a pod's secondary interface, which has slashes in its name.
+/// `NAMESPACE/NAME` of the object of a row. `None` for a pod's secondary interface, which has
+/// slashes in its name.
 fn object(row: Record<'_>, key: &str) -> Option<String> {
     let name = row
         .key("external_ids", key)

@@ -7,8 +7,8 @@
 //!                                                                                └─ pods, attached as CNI attaches them
 //! ```
 //!
-//! Invariants: with `--json`, stdout gets exactly one JSON object, even after a failure. The exit status is 0 only if the
-//! report is `ok`. Nothing is left behind.
+//! Invariants: with `--json`, stdout gets exactly one JSON object, even after a failure. The exit
+//! status is 0 only if the report is `ok`. Nothing is left behind.
 //!
 //! Must not: derive the expected result from the network; it comes from the manifests.
 
@@ -127,8 +127,8 @@ fn outside(arguments: &Demo, given: Vec<OsString>) -> Result<Ended> {
     })
 }
 
-/// Binds an abstract socket, which only one process of a network namespace can do. The kernel releases it when the process
-/// ends.
+/// Binds an abstract socket, which only one process of a network namespace can do. The kernel
+/// releases it when the process ends.
 fn only_one(name: &str) -> Result<UnixListener> {
     match UnixListener::bind_addr(&SocketAddr::from_abstract_name(name)?) {
         Ok(claim) => Ok(claim),

@@ -105,7 +105,8 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
     Ok(if is_report { Exit::Fine } else { answer.exit })
 }
 
-/// Asks the controller on this machine. If the database has none, its rows alone answer a trace, and describe a pod.
+/// Asks the controller on this machine. If the database has none, its rows alone answer a trace,
+/// and describe a pod.
 async fn ask_here(target: &Target, query: &Query) -> Result<Snapshot> {
     if matches!(query, Query::Trace(_) | Query::Pod(_)) && target.socket_of_database().is_none() {
         return network::answer(&target.database, query).await;
@@ -163,7 +164,8 @@ pub(crate) fn print_as(answer: &Answer, is_json: bool) -> std::io::Result<()> {
 }
 
 impl Target {
-    /// Returns whether `--db` differs from its default. `OVN_NB_DB` is the default of the controller on this machine too.
+    /// Returns whether `--db` differs from its default. `OVN_NB_DB` is the default of the
+    /// controller on this machine too.
     fn names_other_database(&self) -> bool {
         let is_named = |text: &str| {
             text.parse::<Remote>()
@@ -172,7 +174,8 @@ impl Target {
         !is_named(DEFAULT_CONNECT) && !std::env::var("OVN_NB_DB").is_ok_and(|it| is_named(&it))
     }
 
-    /// The controller's socket. Fails rather than let the default controller answer for another database.
+    /// The controller's socket. Fails rather than let the default controller answer for another
+    /// database.
     fn checked_socket(&self) -> Result<PathBuf> {
         if !self.names_other_database() {
             return Ok(self.socket());

@@ -4,8 +4,8 @@
 //!  kubectl ─▶ kubectl-weft (this program under another name) ─▶ Lease weft: the leader's pod ─▶ kubectl exec: the same command there
 //! ```
 //!
-//! So the database needs no network listener, and the command has the same version as the controller. Commands about the state of nodes ask all
-//! replicas instead (`inspect/replicas.rs`).
+//! So the database needs no network listener, and the command has the same version as the
+//! controller. Commands about the state of nodes ask all replicas instead (`inspect/replicas.rs`).
 //!
 //! Must not: forward a command that changes something or keeps running.
 
@@ -24,8 +24,8 @@ pub(crate) fn is_caller(program: Option<&OsString>) -> bool {
     name == Some(OsStr::new("kubectl-weft"))
 }
 
-/// Splits the arguments into kubectl's own options, such as `--context=other`, and weft's command with its arguments.
-/// Leaves out the program's name.
+/// Splits the arguments into kubectl's own options, such as `--context=other`, and weft's command
+/// with its arguments. Leaves out the program's name.
 pub(crate) fn split(given: &[OsString]) -> (Vec<OsString>, Vec<OsString>) {
     let (mut options, mut rest) = (Vec::new(), Vec::new());
     let mut words = given.iter().skip(1).cloned();
@@ -48,8 +48,8 @@ pub(crate) fn command(options: &[OsString]) -> Command {
     kubectl
 }
 
-/// Replaces this process by `kubectl exec`, which runs the command in the leader's pod. Returns only
-/// after an error.
+/// Replaces this process by `kubectl exec`, which runs the command in the leader's pod. Returns
+/// only after an error.
 pub(crate) fn forward(options: &[OsString], words: &[OsString]) -> Result<()> {
     let kubectl = || command(options);
     let mut lease = kubectl();

@@ -5,8 +5,9 @@
 //!                                       status 0, or one line on stderr and status 1 (2: the command line itself)
 //! ```
 //!
-//! It is a library so that a test binary can act as the program: end-to-end tests start their own executable again, as the init process of a sandbox
-//! and as `weft run`. If the program is called `kubectl-weft`, `kubectl` runs the command in the cluster instead.
+//! It is a library so that a test binary can act as the program: end-to-end tests start their own
+//! executable again, as the init process of a sandbox and as `weft run`. If the program is called
+//! `kubectl-weft`, `kubectl` runs the command in the cluster instead.
 //!
 //! Must not: contain logic that another crate could use. A command parses, calls and prints.
 
@@ -53,9 +54,11 @@ pub use command::Arguments;
 use command::Command;
 use terminal::in_one_line;
 
-/// Runs the command that the arguments name, and returns the exit status. The first argument is the program's name. Errors are printed to stderr.
+/// Runs the command that the arguments name, and returns the exit status. The first argument is the
+/// program's name. Errors are printed to stderr.
 ///
-/// Must be called first in `main`, before any thread starts: a sandbox starts this program again as its init process.
+/// Must be called first in `main`, before any thread starts: a sandbox starts this program again as
+/// its init process.
 pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     if let Some(code) = demo::become_init_if_asked() {
         return code;
@@ -107,7 +110,8 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
                 "info,kube_client=off"
             }
             Command::CleanUp(_) | Command::FindApiServer(_) => "info,kube_client=off",
-            // weft_ovsdb logs errors only: while the demo starts, its servers are not listening yet.
+            // weft_ovsdb logs errors only: while the demo starts, its servers are not listening
+            // yet.
             Command::Demo(_) => "warn,weft_ovsdb=error",
             Command::Check(_) => "off",
             // The command prints its error itself.
@@ -166,8 +170,9 @@ fn on_runtime(command: Command) -> Result<()> {
     })
 }
 
-/// Handles a command line that clap did not accept as a command, and returns the exit status. Help and version go to stdout. An invalid value is reported
-/// in one line, with its flag and the valid values. clap prints all other errors, with the usage.
+/// Handles a command line that clap did not accept as a command, and returns the exit status. Help
+/// and version go to stdout. An invalid value is reported in one line, with its flag and the valid
+/// values. clap prints all other errors, with the usage.
 fn refuse(error: &clap::Error, given: &[OsString]) -> ExitCode {
     if !error.use_stderr() {
         // Ignored: a reader such as `head` may close the pipe early.
@@ -175,7 +180,8 @@ fn refuse(error: &clap::Error, given: &[OsString]) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let line = bad_value(error);
-    // With --json, the demo prints a JSON object even for an invalid command line. Its name may come after global options, so all arguments are searched.
+    // With --json, the demo prints a JSON object even for an invalid command line. Its name may
+    // come after global options, so all arguments are searched.
     if ["demo", "--json"]
         .iter()
         .all(|word| given.iter().any(|argument| argument == word))
@@ -226,8 +232,8 @@ const ERROR_MAX: usize = 8_192;
 /// Exit status for an invalid command line, by convention.
 const USAGE: u8 = 2;
 
-/// Raises the limit of open files. Each node needs two connections, and the usual soft limit, which exists for programs that use select(2), is too low
-/// for a thousand nodes.
+/// Raises the limit of open files. Each node needs two connections, and the usual soft limit, which
+/// exists for programs that use select(2), is too low for a thousand nodes.
 fn allow_many_files() {
     if let Ok((_, most)) = getrlimit(Resource::RLIMIT_NOFILE) {
         // Every process may raise its soft limit to the hard limit.

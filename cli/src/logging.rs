@@ -24,7 +24,8 @@ pub(crate) enum LogFormat {
 
 /// Sends the process's log to stderr.
 ///
-/// `level` is a level such as `info`, or a list of `target=level` in the format of tracing-subscriber's `EnvFilter`.
+/// `level` is a level such as `info`, or a list of `target=level` in the format of
+/// tracing-subscriber's `EnvFilter`.
 ///
 /// # Errors
 /// `level` cannot be parsed.

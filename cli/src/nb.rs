@@ -1,4 +1,5 @@
-//! `weft nb`, which serves the northbound database alone, and connections of other commands to such a database.
+//! `weft nb`, which serves the northbound database alone, and connections of other commands to such
+//! a database.
 
 use std::time::Duration;
 
@@ -58,7 +59,8 @@ fn connect_with(
     options: ConnectOptions,
 ) -> Result<Connection> {
     let options = ConnectOptions {
-        // The database's certificate has no fixed name, so any that the controllers' CA has signed is accepted.
+        // The database's certificate has no fixed name, so any that the controllers' CA has signed
+        // is accepted.
         tls: certificates::northbound(certificates)?.map(|tls| tls.to_anyone()),
         ..options
     };

@@ -4,7 +4,8 @@
 //! arguments ─▶ calls ─▶ one transaction for the rows and columns that they need ─▶ rows ─▶ lines of each call
 //! ```
 //!
-//! `commands.rs` is the table of all commands. Unlike `ovn-nbctl`, weft escapes control characters in every line.
+//! `commands.rs` is the table of all commands. Unlike `ovn-nbctl`, weft escapes control characters
+//! in every line.
 //!
 //! Must not: write to the database.
 

@@ -1,12 +1,13 @@
-//! Compiles a northbound database for inspection: `weft lflow-list`, and `weft trace` without a controller.
+//! Compiles a northbound database for inspection: `weft lflow-list`, and `weft trace` without a
+//! controller.
 //!
 //! ```text
 //! one transaction of selects ─▶ rows ─▶ the compiler, in this process ─▶ a view of logical flows
 //!                                └─ a node for every requested-chassis, and a binding for every port that has one
 //! ```
 //!
-//! Each port is assumed to be on the node that its row requests, and each localnet port on all nodes. Logical flows do not depend on which nodes are
-//! connected, or on their addresses.
+//! Each port is assumed to be on the node that its row requests, and each localnet port on all
+//! nodes. Logical flows do not depend on which nodes are connected, or on their addresses.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -77,7 +78,8 @@ fn compile(inputs: Vec<Input>) -> (Compiler, Compilation) {
     (compiler, compilation)
 }
 
-/// Reads all rows of the database, and places their ports. Those that request no node are on `default_node`.
+/// Reads all rows of the database, and places their ports. Those that request no node are on
+/// `default_node`.
 async fn inputs(database: &Database, default_node: Option<&str>) -> Result<Vec<Input>> {
     let connection = nb::connect_now(database)?;
     let changes = with_hint(&database.db, rows(&connection).await)?;
@@ -122,7 +124,8 @@ fn place(ports: &[&LogicalSwitchPort], default_node: Option<&str>) -> Vec<Input>
             }),
         ));
     }
-    // Localnet ports are assumed to be on every node. Only the nodes themselves know which physical networks they have.
+    // Localnet ports are assumed to be on every node. Only the nodes themselves know which physical
+    // networks they have.
     let localnets = ports.iter().filter(|port| port.kind == "localnet");
     let plug = Ofport::new(PLUG_OFPORT).expect("in the range of OpenFlow ports");
     let plugs: Vec<Input> = localnets
@@ -139,7 +142,8 @@ fn place(ports: &[&LogicalSwitchPort], default_node: Option<&str>) -> Vec<Input>
     for (port, node) in requested {
         let number = last.entry(node).or_default();
         *number = number.saturating_add(1);
-        // `None` if the node has more ports than OpenFlow has numbers. Such a port is treated as if no node had it.
+        // `None` if the node has more ports than OpenFlow has numbers. Such a port is treated as if
+        // no node had it.
         let binding = Ofport::new(*number).map(|ofport| Binding {
             node: NodeName::from(node),
             ofport,
@@ -169,5 +173,6 @@ async fn rows(connection: &Connection) -> Result<Vec<Change>> {
 const UNNAMED_NODE: &str = "its node";
 /// OpenFlow port of localnet ports. Logical flows do not contain it.
 const PLUG_OFPORT: u16 = 64_000;
-/// The nodes' tunnel addresses follow this one, which is reserved (RFC 1112), so no trace names them. They must differ, but appear in no output.
+/// The nodes' tunnel addresses follow this one, which is reserved (RFC 1112), so no trace names
+/// them. They must differ, but appear in no output.
 const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(240, 0, 0, 0);

@@ -1,4 +1,5 @@
-//! Replaces `weft demo` in builds without it. Images do not include the demo, because they have no Open vSwitch.
+//! Replaces `weft demo` in builds without it. Images do not include the demo, because they have no
+//! Open vSwitch.
 
 use std::{ffi::OsString, process::ExitCode};
 

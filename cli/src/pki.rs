@@ -1,4 +1,5 @@
-//! `weft pki`: creates CAs and certificates without Kubernetes, and requests a node's certificate in a cluster.
+//! `weft pki`: creates CAs and certificates without Kubernetes, and requests a node's certificate
+//! in a cluster.
 //!
 //! Must not: print a key.
 

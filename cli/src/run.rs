@@ -28,7 +28,8 @@ pub(crate) async fn run(mut arguments: Run) -> Result<()> {
     });
     serve_status(&mut arguments.sessions, database);
     let certificates = &arguments.certificates;
-    // Without a private key, this process is a replica in the cluster that it serves. The CAs in its Secrets sign the certificate.
+    // Without a private key, this process is a replica in the cluster that it serves. The CAs in
+    // its Secrets sign the certificate.
     if arguments.source.kubernetes && certificates.private_key.is_none() {
         return Ok(weft_replica::run_in_cluster(cluster_config(arguments)?, cancel).await?);
     }
@@ -73,7 +74,8 @@ pub(crate) async fn controller(mut arguments: Controller) -> Result<()> {
     Ok(controller.await?)
 }
 
-/// Chooses a status socket if none was given. `database` is the unix socket of the northbound database.
+/// Chooses a status socket if none was given. `database` is the unix socket of the northbound
+/// database.
 fn serve_status(sessions: &mut Sessions, database: Option<&Path>) {
     if sessions.status_socket.is_none() {
         sessions.status_socket = status::default_socket(database);
@@ -145,7 +147,8 @@ fn northd_config(network: &Network, source: &Source) -> Result<(index::Config, F
             tracing::warn!("{notice}");
         }
     }
-    // In a Kubernetes cluster, kubelets probe their pods from the node's host, so hosts must have a port in the network.
+    // In a Kubernetes cluster, kubelets probe their pods from the node's host, so hosts must have a
+    // port in the network.
     let has_hosts = network.hosts || source.kubernetes;
     index.hosts = has_hosts.then(|| match values.join_cidrs {
         join_cidrs if join_cidrs.is_empty() => HostConfig::default(),

@@ -1,4 +1,5 @@
-//! Handles SIGINT, SIGTERM and SIGHUP: the first signal starts an orderly shutdown, the second ends the process at once.
+//! Handles SIGINT, SIGTERM and SIGHUP: the first signal starts an orderly shutdown, the second ends
+//! the process at once.
 //!
 //! ```text
 //! signal ─▶ cancel token ─▶ all tasks of the command end, and the command awaits them
@@ -10,8 +11,8 @@ use futures::future::OptionFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-/// Returns a token that the first SIGINT, SIGTERM or SIGHUP cancels. A second signal ends the process with status 130.
-/// Under `nohup`, SIGHUP stays ignored.
+/// Returns a token that the first SIGINT, SIGTERM or SIGHUP cancels. A second signal ends the
+/// process with status 130. Under `nohup`, SIGHUP stays ignored.
 ///
 /// # Errors
 /// The process cannot handle signals.
@@ -42,7 +43,8 @@ pub(crate) fn on_signal() -> io::Result<CancellationToken> {
     Ok(cancel)
 }
 
-/// Returns whether this process was started with a signal ignored, as `nohup` does. Returns false if `/proc` cannot be read.
+/// Returns whether this process was started with a signal ignored, as `nohup` does. Returns false
+/// if `/proc` cannot be read.
 fn is_ignored(kind: SignalKind) -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status

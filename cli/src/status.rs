@@ -1,6 +1,8 @@
-//! The status socket: where it is by default, and `weft status --json` and `--ready`, which read it.
+//! The status socket: where it is by default, and `weft status --json` and `--ready`, which read
+//! it.
 //!
-//! Probes of pods run these two. So they ask one process, and succeed whatever the state of the network is.
+//! Probes of pods run these two. So they ask one process, and succeed whatever the state of the
+//! network is.
 //!
 //! Must not: wait for the controller's main loop.
 
@@ -44,7 +46,8 @@ pub(crate) fn no_answer(socket: &Path) -> String {
     )
 }
 
-/// The status socket of the controller of the database with this unix socket. Each database has another one.
+/// The status socket of the controller of the database with this unix socket. Each database has
+/// another one.
 pub(crate) fn next_to(database: &Path) -> PathBuf {
     match database.ends_with(DATABASE_SOCKET) {
         true => database.with_file_name("status.sock"),
@@ -57,7 +60,8 @@ pub(crate) fn database_beside(socket: &Path) -> PathBuf {
     socket.with_file_name(DATABASE_SOCKET)
 }
 
-/// The socket that a controller serves without `--status-socket`. `None` if it cannot be created, or another controller serves it.
+/// The socket that a controller serves without `--status-socket`. `None` if it cannot be created,
+/// or another controller serves it.
 pub(crate) fn default_socket(database: Option<&Path>) -> Option<PathBuf> {
     let socket = database.map_or_else(|| DEFAULT_SOCKET.into(), next_to);
     let try_out = || {

@@ -4,7 +4,8 @@ use anyhow::{Result, bail};
 use uuid::Uuid;
 use weft_ovsdb::{Connection, Operation, OperationResult, Row};
 
-/// Passes each row to `add`, with its table. All are read in one transaction, so they are consistent.
+/// Passes each row to `add`, with its table. All are read in one transaction, so they are
+/// consistent.
 pub(crate) async fn read(
     connection: &Connection,
     tables: &[&'static str],

@@ -1,6 +1,7 @@
 //! Output to stdout and stderr: handles colours, and readers that close the pipe early.
 //!
-//! Colours are used only on a terminal, and not if `TERM` is `dumb` or `NO_COLOR` is set and not empty (<https://no-color.org>).
+//! Colours are used only on a terminal, and not if `TERM` is `dumb` or `NO_COLOR` is set and not
+//! empty (<https://no-color.org>).
 
 use std::{
     fmt::Display,
@@ -86,8 +87,9 @@ pub(crate) fn write_stdout(text: &str) -> io::Result<()> {
     }
 }
 
-/// Writes lines about rows or nodes to stdout. Their text is not weft's, so control characters are escaped. Line feeds and tabs stay, because they separate
-/// lines and columns: callers escape those in names with [`printable`].
+/// Writes lines about rows or nodes to stdout. Their text is not weft's, so control characters are
+/// escaped. Line feeds and tabs stay, because they separate lines and columns: callers escape those
+/// in names with [`printable`].
 ///
 /// # Errors
 /// See [`write_stdout`].
@@ -110,7 +112,8 @@ pub(crate) fn write_stderr(text: &str) {
     let _ = io::stderr().lock().write_all(text.as_bytes());
 }
 
-/// Returns an error and its causes in one line. Skips a cause that the previous message already contains.
+/// Returns an error and its causes in one line. Skips a cause that the previous message already
+/// contains.
 pub(crate) fn in_one_line(error: &anyhow::Error) -> String {
     let mut messages: Vec<String> = Vec::new();
     for cause in error.chain() {

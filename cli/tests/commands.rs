@@ -1,6 +1,7 @@
 //! The program as users run it: its output, its exit status, and its errors for invalid input.
 //!
-//! The output is compared with that of the real `ovn-nbctl`. The tests write only to temporary folders.
+//! The output is compared with that of the real `ovn-nbctl`. The tests write only to temporary
+//! folders.
 
 use std::{
     fs,
@@ -344,7 +345,8 @@ fn with_json_a_demo_that_cannot_run_prints_one_object() {
     }
 }
 
-/// As root, the test drops its privileges first. The program is copied to a folder that all users can read.
+/// As root, the test drops its privileges first. The program is copied to a folder that all users
+/// can read.
 #[test]
 fn a_demo_without_root_is_refused_in_one_line() {
     let folder = tempfile::tempdir_in("/tmp").expect("a temporary folder");

@@ -1,6 +1,8 @@
-//! A northbound database in a file: acknowledged transactions survive `kill -9`, a full disk is reported, and all rows exist after a restart.
+//! A northbound database in a file: acknowledged transactions survive `kill -9`, a full disk is
+//! reported, and all rows exist after a restart.
 //!
-//! The results are compared with `ovsdb-tool`. The tests write only to a temporary folder, which includes a small file system for the full disk.
+//! The results are compared with `ovsdb-tool`. The tests write only to a temporary folder, which
+//! includes a small file system for the full disk.
 
 use std::{
     collections::BTreeSet,
@@ -167,7 +169,8 @@ async fn names(connection: &Connection) -> BTreeSet<String> {
     }
 }
 
-/// Sends transactions from several clients until all are sent or the server is killed. Returns the acknowledged ones.
+/// Sends transactions from several clients until all are sent or the server is killed. Returns the
+/// acknowledged ones.
 async fn send(
     place: &Place,
     todo: &[String],
@@ -428,7 +431,8 @@ fn after_a_restart_northd_rewrites_no_row_and_rows_of_users_still_exist() {
         );
     }
 
-    // Rows of a removed manifest are deleted, with ports that users added to them. Other rows of users stay.
+    // Rows of a removed manifest are deleted, with ports that users added to them. Other rows of
+    // users stay.
     fs::remove_file(place.path("manifests/one.yaml")).expect("removed");
     let server = place.start(WEFT, &run);
     let start = Instant::now();

@@ -1,4 +1,5 @@
-//! A replica with an API server that refuses it, as during an installation that is still incomplete.
+//! A replica with an API server that refuses it, as during an installation that is still
+//! incomplete.
 
 use std::{fs, process::Stdio, time::Duration};
 

@@ -1,5 +1,5 @@
-//! The northbound database over the network: `weft nb` on `pssl:` and `ptcp:`, with certificates of `weft pki`. Its clients are the real
-//! `ovn-nbctl` and weft's own commands.
+//! The northbound database over the network: `weft nb` on `pssl:` and `ptcp:`, with certificates of
+//! `weft pki`. Its clients are the real `ovn-nbctl` and weft's own commands.
 
 use std::{
     fs::{self, File},
@@ -11,7 +11,8 @@ use std::{
 const WEFT: &str = env!("CARGO_BIN_EXE_weft");
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// `weft nb` on two free ports, and a directory of `weft pki`. The server is killed when the test ends.
+/// `weft nb` on two free ports, and a directory of `weft pki`. The server is killed when the test
+/// ends.
 struct World {
     folder: tempfile::TempDir,
     server: Option<Child>,

@@ -26,9 +26,11 @@ pub struct Answer {
     pub mac: Mac,
     /// Its addresses with their prefix lengths, in the controller's order.
     pub addresses: Vec<IpNet>,
-    /// The default gateways. Usually one of each family, but a port with addresses in several networks has more.
+    /// The default gateways. Usually one of each family, but a port with addresses in several
+    /// networks has more.
     pub gateways: Vec<IpAddr>,
-    /// Destinations that are routed through this interface. Empty means all: it has the default route.
+    /// Destinations that are routed through this interface. Empty means all: it has the default
+    /// route.
     pub peers: Vec<IpNet>,
     /// Its MTU, in bytes.
     pub mtu: u32,
@@ -37,7 +39,8 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// Reads the answer from `Interface.external_ids`. `None` while it is incomplete or its flows are not installed.
+    /// Reads the answer from `Interface.external_ids`. `None` while it is incomplete or its flows
+    /// are not installed.
     ///
     /// # Errors
     /// A value cannot be parsed, so waiting longer would not help.

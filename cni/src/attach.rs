@@ -5,12 +5,12 @@
 //! └──────────────── undone when a later step fails ────────────────┘
 //! ```
 //!
-//! The host end's name is derived from sandbox and interface, so a repeated call finds what an earlier one created.
-//! The functions here run in the network namespace of the node.
+//! The host end's name is derived from sandbox and interface, so a repeated call finds what an
+//! earlier one created. The functions here run in the network namespace of the node.
 //!
 //! Invariants:
-//! - Only one port keeps an `iface-id`: the transaction that adds a port removes older ones, and a second transaction removes those that concurrent
-//!   calls have added.
+//! - Only one port keeps an `iface-id`: the transaction that adds a port removes older ones, and a
+//!   second transaction removes those that concurrent calls have added.
 //! - A failed call removes only what it created itself.
 //!
 //! Must not: bring up the pod's end before `ovn-installed`.
@@ -55,9 +55,11 @@ pub struct Attach {
     pub uid: String,
     /// Container ID of the pod's sandbox.
     pub sandbox: String,
-    /// Name of the CNI network, which [`collect`](crate::collect) finds the interface by. Empty outside of CNI.
+    /// Name of the CNI network, which [`collect`](crate::collect) finds the interface by. Empty
+    /// outside of CNI.
     pub network: String,
-    /// The node's end of the pod's first interface, if this is a secondary interface: both are detached together. Otherwise empty.
+    /// The node's end of the pod's first interface, if this is a secondary interface: both are
+    /// detached together. Otherwise empty.
     pub with: String,
     /// Limits for what the pod sends and receives.
     pub bandwidth: Bandwidth,
@@ -78,7 +80,8 @@ pub struct Attached {
     pub addresses: Vec<IpNet>,
     /// The pod's default gateways.
     pub gateways: Vec<IpAddr>,
-    /// Gateways of the default routes through this interface. A family is missing if another interface has its default route.
+    /// Gateways of the default routes through this interface. A family is missing if another
+    /// interface has its default route.
     pub default_routes: Vec<IpAddr>,
     /// The pod's MTU, in bytes.
     pub mtu: u32,
@@ -93,7 +96,8 @@ pub struct Attached {
 pub(crate) enum Destinations {
     /// All, by a default route.
     All,
-    /// These networks, without host bits. Used for the node's own interface, and if the pod has its default route on another one.
+    /// These networks, without host bits. Used for the node's own interface, and if the pod has its
+    /// default route on another one.
     Networks(Vec<IpNet>),
 }
 
@@ -154,7 +158,8 @@ async fn try_attach(
     if bridge.datapath_type == "netdev" {
         prepare_for_userspace(&netns, attach, host)?;
     }
-    // The node's end is only a port of the bridge. With IPv6 it would send packets of its own to the pod.
+    // The node's end is only a port of the bridge. With IPv6 it would send packets of its own to
+    // the pod.
     set_ipv6_setting(host, "disable_ipv6", "1")?;
     node.up(host).await?;
 
@@ -227,8 +232,8 @@ fn set_ipv4_setting(interface: &str, setting: &str, value: &str) -> Result<(), E
     })
 }
 
-/// Keeps the node's network stack from answering or routing the pod's packets: with the userspace datapath it receives a copy of each. Also makes the pod
-/// compute checksums itself.
+/// Keeps the node's network stack from answering or routing the pod's packets: with the userspace
+/// datapath it receives a copy of each. Also makes the pod compute checksums itself.
 fn prepare_for_userspace(netns: &Netns, attach: &Attach, host: &str) -> Result<(), Error> {
     for (setting, value) in [("arp_ignore", "8"), ("rp_filter", "1"), ("forwarding", "0")] {
         set_ipv4_setting(host, setting, value)?;
@@ -243,8 +248,9 @@ fn prepare_for_userspace(netns: &Netns, attach: &Attach, host: &str) -> Result<(
         })
 }
 
-/// Adds the port to the integration bridge, unless it exists, and removes ports that are in its way or have lost their interface. Returns the row of
-/// the interface, and whether this call created it.
+/// Adds the port to the integration bridge, unless it exists, and removes ports that are in its way
+/// or have lost their interface. Returns the row of the interface, and whether this call created
+/// it.
 pub(crate) async fn ensure_port(
     ovsdb: &mut LocalOvsdb,
     attach: &Attach,
@@ -323,8 +329,9 @@ pub(crate) async fn ensure_port(
                 |_| "no row".to_owned(),
             )
             .await?;
-        // Another call may have added a port since the first look. Rows that appear together with this call's row are older than it, so of two
-        // concurrent calls the later one keeps its port.
+        // Another call may have added a port since the first look. Rows that appear together with
+        // this call's row are older than it, so of two concurrent calls the later one keeps its
+        // port.
         let older: Vec<Port> = older;
         if !older.is_empty() {
             ovsdb.transact(ovs::remove_ports(bridge, &older)).await?;
@@ -418,11 +425,13 @@ async fn configure(
         {
             set_ipv6_setting(&name, "disable_ipv6", "0")?;
         }
-        // The controller assigns all addresses, so router advertisements are ignored. Another pod on the switch could send one to add an address or a route.
-        // The link-local address is derived from the MAC, because port security expects that.
+        // The controller assigns all addresses, so router advertisements are ignored. Another pod
+        // on the switch could send one to add an address or a route. The link-local address is
+        // derived from the MAC, because port security expects that.
         set_ipv6_setting(&name, "accept_ra", "0")?;
         set_ipv6_setting(&name, "addr_gen_mode", "0")?;
-        // Neighbours may remember another MAC for these addresses, so the kernel announces them when the interface comes up.
+        // Neighbours may remember another MAC for these addresses, so the kernel announces them
+        // when the interface comes up.
         set_ipv4_setting(&name, "arp_notify", "1")?;
         set_ipv6_setting(&name, "ndisc_notify", "1")?;
         links.set_addresses(&name, &answer.addresses).await?;
@@ -444,7 +453,8 @@ async fn configure(
     .await
 }
 
-/// Adds a default route of each family that has none through another interface, and returns their gateways.
+/// Adds a default route of each family that has none through another interface, and returns their
+/// gateways.
 async fn set_default_routes(
     links: &Links,
     name: &str,
@@ -476,7 +486,8 @@ async fn set_default_routes(
     Ok(gateways)
 }
 
-/// Returns the routes to networks. Skips a network if the interface has no address or gateway of its family.
+/// Returns the routes to networks. Skips a network if the interface has no address or gateway of
+/// its family.
 pub(crate) fn routes(addresses: &[IpNet], gateways: &[IpAddr], networks: &[IpNet]) -> Vec<Route> {
     let of = |to: &IpNet| {
         let is_of_family = |address: &IpAddr| address.is_ipv4() == to.addr().is_ipv4();
@@ -529,7 +540,8 @@ where
     })?
 }
 
-/// MTU of both ends of a veth pair until the controller's answer arrives: the minimum of IPv6. While an interface's MTU is larger than its port's,
-/// the controller enforces the port's by flows, which this avoids.
+/// MTU of both ends of a veth pair until the controller's answer arrives: the minimum of IPv6.
+/// While an interface's MTU is larger than its port's, the controller enforces the port's by flows,
+/// which this avoids.
 const INITIAL_MTU: u32 = 1280;
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(3);

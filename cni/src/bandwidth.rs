@@ -5,10 +5,11 @@
 //! pod ◀── eth0 ══ host end ◀── Port.qos, linux-htb             ◀── br-int
 //! ```
 //!
-//! `ovs-vswitchd` configures the queues of all its interfaces, and overwrites at its next start what other programs set there. So the limits are in
-//! its database.
+//! `ovs-vswitchd` configures the queues of all its interfaces, and overwrites at its next start
+//! what other programs set there. So the limits are in its database.
 //!
-//! Must not: leave a row of `QoS` behind when its port is removed. OVSDB does not delete unused rows of that table.
+//! Must not: leave a row of `QoS` behind when its port is removed. OVSDB does not delete unused
+//! rows of that table.
 
 use std::collections::BTreeMap;
 
@@ -33,8 +34,8 @@ pub struct Bandwidth {
 pub struct Limit {
     /// Bits per second. Must not be 0.
     pub rate: u64,
-    /// Bits that may exceed the rate at once. Applies only to what the pod sends, and is adjusted to between 80 % and 100 % of one second's worth of the
-    /// rate.
+    /// Bits that may exceed the rate at once. Applies only to what the pod sends, and is adjusted
+    /// to between 80 % and 100 % of one second's worth of the rate.
     pub burst: u64,
 }
 
@@ -43,7 +44,8 @@ pub(crate) fn impose(bandwidth: &Bandwidth, port: &Port, interface: Uuid) -> Vec
     let mut operations = Vec::new();
     if let Some(limit) = bandwidth.from_pod {
         let kilobits = |bits: u64| i64::try_from(bits.div_ceil(1000)).unwrap_or(i64::MAX);
-        // A policer drops packets. With a smaller burst than ovs-vswitchd.conf.db(5) recommends, TCP stays far below the rate.
+        // A policer drops packets. With a smaller burst than ovs-vswitchd.conf.db(5) recommends,
+        // TCP stays far below the rate.
         let burst_min = limit.rate.saturating_mul(4) / 5;
         let policing = Policing {
             uuid: interface,
@@ -74,7 +76,8 @@ pub(crate) fn lift(port: &Port) -> [Operation; 2] {
     let mut own = Map::new();
     own.insert(PORT.into(), port.name.as_str().into());
     [
-        // The port's row exists until the end of the transaction, and its reference would keep the row of `QoS`.
+        // The port's row exists until the end of the transaction, and its reference would keep the
+        // row of `QoS`.
         Operation::Update {
             table: Shaping::NAME.into(),
             conditions: vec![Condition::uuid(port.uuid())],

@@ -61,7 +61,8 @@ pub async fn check(check: &Check) -> Result<(), Error> {
         let port = state.ports_where(own).first().copied()?;
         port.interfaces.first().copied()
     };
-    // Wait, because a port has no flows for a moment after a restart of the controller or the switch.
+    // Wait, because a port has no flows for a moment after a restart of the controller or the
+    // switch.
     ovsdb
         .wait(
             Awaited::Answer,

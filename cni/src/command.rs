@@ -1,4 +1,5 @@
-//! The program's command line: parses arguments, calls the library, and prints an error in one line.
+//! The program's command line: parses arguments, calls the library, and prints an error in one
+//! line.
 
 mod node;
 
@@ -20,7 +21,8 @@ use crate::{health, install::Chosen, plugin};
 
 /// weft-cni: sets a node up for weft, and is its CNI plugin. It does not stay running.
 ///
-/// Container runtimes call it without arguments: CNI_COMMAND and other variables are set, and the network's configuration is on standard input.
+/// Container runtimes call it without arguments: CNI_COMMAND and other variables are set, and the
+/// network's configuration is on standard input.
 #[derive(Debug, Parser)]
 #[command(
     name = "weft-cni",
@@ -60,7 +62,8 @@ enum Command {
     Health(HealthArguments),
 }
 
-/// Answer one health check of an external load balancer; its TCP connection is standard input, as with inetd
+/// Answer one health check of an external load balancer; its TCP connection is standard input, as
+/// with inetd
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   weft-cni health              started for each connection to port 10256
@@ -71,10 +74,12 @@ struct HealthArguments {
     check: bool,
 }
 
-/// Set this node up: configure its name and tunnel address in Open vSwitch, and connect the host to pods and Services
+/// Set this node up: configure its name and tunnel address in Open vSwitch, and connect the host to
+/// pods and Services
 ///
-/// Waits for the controller, which creates the integration bridge and assigns the host's addresses. Can be run again at any
-/// time: it repairs what is missing and changes nothing else. Must be run again after a reboot.
+/// Waits for the controller, which creates the integration bridge and assigns the host's addresses.
+/// Can be run again at any time: it repairs what is missing and changes nothing else. Must be run
+/// again after a reboot.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   weft-cni setup --node n1 --encap-ip 192.0.2.1
@@ -109,7 +114,8 @@ struct SetupArguments {
     #[arg(long = "service-cidr", value_name = "CIDR,…", value_delimiter = ',', default_values = ["10.96.0.0/16", "fd77:6566:7400:3::/112"])]
     service_cidrs: Vec<IpNet>,
 
-    /// Networks of load balancer addresses; Services get their packets even if a program such as kube-vip gives this node the address
+    /// Networks of load balancer addresses; Services get their packets even if a program such as
+    /// kube-vip gives this node the address
     #[arg(long = "external-cidr", value_name = "CIDR,…", value_delimiter = ',')]
     external_cidrs: Vec<IpNet>,
 
@@ -125,15 +131,18 @@ struct SetupArguments {
     #[arg(long, value_name = "FIRST-LAST", default_value = "30000-32767", value_parser = parse_ports)]
     node_ports: RangeInclusive<u16>,
 
-    /// Also install this program as a CNI plugin, and the network configuration that makes container runtimes use it
+    /// Also install this program as a CNI plugin, and the network configuration that makes
+    /// container runtimes use it
     #[arg(long)]
     plugin: bool,
 
-    /// Directory with the CNI plugins loopback and portmap, which are installed if the node lacks them; needs a static /bin/busybox
+    /// Directory with the CNI plugins loopback and portmap, which are installed if the node lacks
+    /// them; needs a static /bin/busybox
     #[arg(long, value_name = "DIRECTORY", requires = "plugin")]
     stock_plugins: Option<PathBuf>,
 
-    /// Socket of ovsdb-server for the plugin, if this command sees it at another path [default: --ovsdb]
+    /// Socket of ovsdb-server for the plugin, if this command sees it at another path [default:
+    /// --ovsdb]
     #[arg(long, value_name = "SOCKET", requires = "plugin")]
     plugin_ovsdb: Option<PathBuf>,
 
@@ -156,7 +165,8 @@ enum FirewallMode {
     Manual,
 }
 
-/// Undo what setup did to the host: the plugin and its network, the interface, routes, settings and packet filter table
+/// Undo what setup did to the host: the plugin and its network, the interface, routes, settings and
+/// packet filter table
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   weft-cni uninstall")]
@@ -170,11 +180,13 @@ struct UninstallArguments {
 
 #[derive(Args, Debug)]
 struct PluginDirectories {
-    /// Directory of the container runtime's CNI plugins [default: the runtime's with --host-root, or /opt/cni/bin]
+    /// Directory of the container runtime's CNI plugins [default: the runtime's with --host-root,
+    /// or /opt/cni/bin]
     #[arg(long, value_name = "DIRECTORY")]
     plugin_dir: Option<PathBuf>,
 
-    /// Directory of the container runtime's network configurations [default: the runtime's with --host-root, or /etc/cni/net.d]
+    /// Directory of the container runtime's network configurations [default: the runtime's with
+    /// --host-root, or /etc/cni/net.d]
     #[arg(long, value_name = "DIRECTORY")]
     network_dir: Option<PathBuf>,
 }
@@ -191,7 +203,8 @@ impl PluginDirectories {
 
 #[derive(Args, Debug)]
 struct NodeFiles {
-    /// The node's root directory, such as / or its mount in a container; weft-cni then asks the container runtime for its directories, and opens the firewall
+    /// The node's root directory, such as / or its mount in a container; weft-cni then asks the
+    /// container runtime for its directories, and opens the firewall
     #[arg(long, value_name = "DIRECTORY")]
     host_root: Option<PathBuf>,
 
@@ -222,8 +235,9 @@ impl NodeFiles {
     }
 }
 
-/// Runs the program: parses the arguments, of which the first is the program's name, runs the command, and prints an error. Without arguments, as
-/// container runtimes call it, it is the CNI plugin.
+/// Runs the program: parses the arguments, of which the first is the program's name, runs the
+/// command, and prints an error. Without arguments, as container runtimes call it, it is the CNI
+/// plugin.
 pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     let arguments: Vec<OsString> = arguments.into_iter().collect();
     if arguments.len() < 2 && plugin::is_called() {

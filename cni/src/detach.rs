@@ -1,8 +1,10 @@
-//! Removal of pods' interfaces: of one pod that has ended, or of all that a CNI network no longer uses.
+//! Removal of pods' interfaces: of one pod that has ended, or of all that a CNI network no longer
+//! uses.
 //!
 //! Both functions run in the network namespace of the node.
 //!
-//! Must not: need the pod's network namespace or a record. [`detach`] must not need Open vSwitch either.
+//! Must not: need the pod's network namespace or a record. [`detach`] must not need Open vSwitch
+//! either.
 
 use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
@@ -45,9 +47,11 @@ pub struct Collect {
     pub patience: Duration,
 }
 
-/// Detaches a pod's interface. With the first interface, it also detaches the secondary ones. Succeeds if the interface does not exist.
+/// Detaches a pod's interface. With the first interface, it also detaches the secondary ones.
+/// Succeeds if the interface does not exist.
 ///
-/// If Open vSwitch does not answer, only the veth pair is removed. The next attachment on this node removes the port.
+/// If Open vSwitch does not answer, only the veth pair is removed. The next attachment on this node
+/// removes the port.
 ///
 /// # Errors
 /// The kernel refused to remove the veth pair.
@@ -72,10 +76,12 @@ pub async fn detach(detach: &Detach) -> Result<(), Error> {
     links.delete(&host).await
 }
 
-/// Removes the interfaces of attachments that a network no longer has, and returns the names of their host interfaces.
+/// Removes the interfaces of attachments that a network no longer has, and returns the names of
+/// their host interfaces.
 ///
 /// # Errors
-/// Open vSwitch did not remove the ports, or the kernel refused to remove some interfaces. In the second case, all others are removed.
+/// Open vSwitch did not remove the ports, or the kernel refused to remove some interfaces. In the
+/// second case, all others are removed.
 pub async fn collect(collect: &Collect) -> Result<Vec<String>, Vec<Error>> {
     let attached: BTreeSet<String> = collect
         .attached
@@ -103,7 +109,8 @@ pub async fn collect(collect: &Collect) -> Result<Vec<String>, Vec<Error>> {
     }
 }
 
-/// Removes and returns the ports with an interface that `is_wanted` accepts. Waits until `ovs-vswitchd` has released their devices.
+/// Removes and returns the ports with an interface that `is_wanted` accepts. Waits until
+/// `ovs-vswitchd` has released their devices.
 pub(crate) async fn remove_ports(
     ovsdb: &mut LocalOvsdb,
     mut is_wanted: impl FnMut(&Interface) -> bool,

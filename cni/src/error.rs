@@ -61,7 +61,8 @@ pub enum Error {
         /// The state at the deadline.
         seen: String,
     },
-    /// Open vSwitch could not use the interface, or the interface's row was removed during the attachment.
+    /// Open vSwitch could not use the interface, or the interface's row was removed during the
+    /// attachment.
     #[error("Open vSwitch refused interface {interface}: {message}")]
     Refused {
         /// The host end.
@@ -93,7 +94,8 @@ pub enum Error {
         /// Its value now.
         found: String,
     },
-    /// A kernel setting, or the file that records the original settings, could not be read or written.
+    /// A kernel setting, or the file that records the original settings, could not be read or
+    /// written.
     #[error("{action}")]
     File {
         /// The file, with the value if it was to be written.
@@ -102,7 +104,8 @@ pub enum Error {
         #[source]
         source: io::Error,
     },
-    /// weft's network is installed, but container runtimes use another one, because its file comes first by name.
+    /// weft's network is installed, but container runtimes use another one, because its file comes
+    /// first by name.
     #[error(
         "pods get another network: remove it, then delete {} on this node",
         list(files)

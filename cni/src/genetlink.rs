@@ -1,8 +1,8 @@
 //! A minimal client for generic netlink: it looks up a family's number and sends single commands.
 //!
-//! Each request has one acknowledgement, over a blocking socket with a receive timeout. It exists because the ioctl
-//! alternative needs `unsafe`, and nodes do not always have the `ethtool` program.
-//! Source: `linux/netlink.h`, `linux/genetlink.h`.
+//! Each request has one acknowledgement, over a blocking socket with a receive timeout. It exists
+//! because the ioctl alternative needs `unsafe`, and nodes do not always have the `ethtool`
+//! program. Source: `linux/netlink.h`, `linux/genetlink.h`.
 
 use std::{io, os::fd::AsRawFd, time::Duration};
 
@@ -35,8 +35,8 @@ pub fn family(name: &str) -> io::Result<u16> {
         })
 }
 
-/// Sends one command in the calling thread's network namespace. Returns the attributes of the answer, which are empty if
-/// the kernel only acknowledged.
+/// Sends one command in the calling thread's network namespace. Returns the attributes of the
+/// answer, which are empty if the kernel only acknowledged.
 ///
 /// # Errors
 /// The kernel's error.

@@ -1,4 +1,5 @@
-//! Answers one health check of an external load balancer, with the status codes and counts of kube-proxy.
+//! Answers one health check of an external load balancer, with the status codes and counts of
+//! kube-proxy.
 //!
 //! | connection | answer |
 //! | --- | --- |
@@ -6,8 +7,8 @@
 //! | `/healthz` | 503 if the node is being deleted, or its switch forwards nothing |
 //! | `/livez` | 200 |
 //!
-//! A listener such as inetd starts a process for each connection. For `/healthz`, that process sends a check of its own through the switch, to a virtual
-//! address that counts the node itself.
+//! A listener such as inetd starts a process for each connection. For `/healthz`, that process
+//! sends a check of its own through the switch, to a virtual address that counts the node itself.
 //!
 //! Must not: stay running, need privileges, or repeat anything of a request in its answer.
 
@@ -54,7 +55,8 @@ pub(crate) async fn answer() -> io::Result<()> {
     Ok(())
 }
 
-/// Asks the switch whether load balancers should use this node. An answer also shows that the host delivers checks to count addresses.
+/// Asks the switch whether load balancers should use this node. An answer also shows that the host
+/// delivers checks to count addresses.
 pub(crate) async fn is_eligible() -> io::Result<bool> {
     let to = SocketAddr::new(node_ports()?, service::HEALTH_PORT);
     let exchange = async {
@@ -120,7 +122,8 @@ async fn respond(
     response(&method, status, "", &body)
 }
 
-/// Returns the method, and the path without its query. `None` if the request is invalid, incomplete or too long.
+/// Returns the method, and the path without its query. `None` if the request is invalid, incomplete
+/// or too long.
 async fn read_request(client: impl AsyncRead + Unpin) -> Option<(String, String)> {
     let (mut client, mut bytes) = (client.take(LENGTH_MAX), Vec::new());
     while client.read_buf(&mut bytes).await.ok()? > 0 {

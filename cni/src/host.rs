@@ -1,15 +1,17 @@
-//! The host side of a node: an interface into the cluster's network, routes, kernel settings and one packet filter table.
+//! The host side of a node: an interface into the cluster's network, routes, kernel settings and
+//! one packet filter table.
 //!
 //! ```text
 //! pods, services ◀── br-int ── weftXXXXXXXXXX ── weft0 ── routes: cluster, services, join, 169.254.77.2 and .3
 //!                                                         └─ nftables `inet weft`, kernel settings
 //! ```
 //!
-//! Packets to node ports go to 169.254.77.2. If the endpoint of a Service is outside the cluster, the host's own requests to it come back from
-//! 169.254.77.3.
+//! Packets to node ports go to 169.254.77.2. If the endpoint of a Service is outside the cluster,
+//! the host's own requests to it come back from 169.254.77.3.
 //!
-//! `weft0` is attached like a pod's interface: its name is written to the local OVSDB, and the controller answers with addresses. Open vSwitch does
-//! the load balancing, so the host side is static: it does not change with Services, and needs no running process.
+//! `weft0` is attached like a pod's interface: its name is written to the local OVSDB, and the
+//! controller answers with addresses. Open vSwitch does the load balancing, so the host side is
+//! static: it does not change with Services, and needs no running process.
 //!
 //! Invariants:
 //! - A second set-up changes nothing, and the removal restores the node's previous state.
@@ -56,11 +58,13 @@ pub struct HostSetup {
     pub cluster_cidrs: Vec<IpNet>,
     /// Networks of the hosts' addresses.
     pub join_cidrs: Vec<IpNet>,
-    /// Networks of the Services' addresses: cluster addresses, and pools of load balancer addresses.
+    /// Networks of the Services' addresses: cluster addresses, and pools of load balancer
+    /// addresses.
     pub service_cidrs: Vec<IpNet>,
     /// Range of node ports. Ports of the node's own programs in this range stay theirs.
     pub node_ports: RangeInclusive<u16>,
-    /// File that records the original kernel settings. It must not survive a reboot, since the settings do not either.
+    /// File that records the original kernel settings. It must not survive a reboot, since the
+    /// settings do not either.
     pub record: PathBuf,
     /// Time limit for the attachment of `weft0`.
     pub patience: Duration,
@@ -112,7 +116,8 @@ pub struct HostUninstall {
     pub patience: Duration,
 }
 
-/// Creates or repairs the host side, and returns the configuration of `weft0`. Runs in the network namespace of the node.
+/// Creates or repairs the host side, and returns the configuration of `weft0`. Runs in the network
+/// namespace of the node.
 ///
 /// # Errors
 /// The step that failed. The earlier steps stay, and another call completes the rest.
@@ -180,8 +185,8 @@ pub(crate) async fn set_up_host_with(
     Ok(attached)
 }
 
-/// Routes answers back through weft0 if the request came through it with a client's own address. Only the load balancer behind weft0 can translate
-/// them back.
+/// Routes answers back through weft0 if the request came through it with a client's own address.
+/// Only the load balancer behind weft0 can translate them back.
 async fn route_answers(attached: &Attached) -> Result<(), Error> {
     let links = open_links()?;
     let (ipv4, ipv6) = service::ANSWERS;
@@ -209,7 +214,8 @@ async fn update_database(setup: &HostSetup, overlap: Option<String>) -> Result<(
     Ok(())
 }
 
-/// Removes what [`set_up_host`] created: interface, routes, filter and settings. Tries every step, and ignores what does not exist.
+/// Removes what [`set_up_host`] created: interface, routes, filter and settings. Tries every step,
+/// and ignores what does not exist.
 ///
 /// # Errors
 /// The first step that failed.
@@ -245,7 +251,8 @@ fn trunc(networks: Vec<IpNet>) -> Vec<IpNet> {
 
 /// Name of the host's interface into the cluster's network.
 pub const INTERFACE: &str = "weft0";
-/// Answers to clients outside the cluster that kept their own address. The packet filter marks them.
+/// Answers to clients outside the cluster that kept their own address. The packet filter marks
+/// them.
 const ANSWERS: Marked = Marked {
     mark: 0x7765_6674,
     table: 177,

@@ -1,6 +1,8 @@
-//! The plugin's files on a node: its program, and the network configuration that makes container runtimes use it.
+//! The plugin's files on a node: its program, and the network configuration that makes container
+//! runtimes use it.
 //!
-//! Invariant: the program exists for as long as the network configuration does. It is written first and removed last.
+//! Invariant: the program exists for as long as the network configuration does. It is written first
+//! and removed last.
 //!
 //! Must not: touch another plugin's files.
 
@@ -42,16 +44,19 @@ pub struct PluginFiles {
 
 /// Installs this program as a plugin, and a network configuration that uses it.
 ///
-/// The stock plugin `portmap` handles the host ports of pods. It is part of the network if the node has it.
+/// The stock plugin `portmap` handles the host ports of pods. It is part of the network if the node
+/// has it.
 ///
 /// # Errors
-/// A file could not be read or written. Or everything is installed, but container runtimes use [another network](Error::OtherNetwork).
+/// A file could not be read or written. Or everything is installed, but container runtimes use
+/// [another network](Error::OtherNetwork).
 pub async fn install_plugin(files: &PluginFiles, ovsdb: &Path) -> Result<(), Error> {
     let installation = Installation::read(ovsdb, Vec::new(), None, Place::Alone)?;
     installation.install(&files.into(), None).await
 }
 
-/// The content of the plugin's files. It is read in the set-up's container, and written on the node.
+/// The content of the plugin's files. It is read in the set-up's container, and written on the
+/// node.
 pub(crate) struct Installation {
     program: Vec<u8>,
     stock: Option<StockPlugins>,
@@ -149,8 +154,8 @@ impl From<&PluginFiles> for Chosen {
     }
 }
 
-/// Returns the versions of the CNI specification that a plugin supports. Empty if it is not installed.
-/// It runs with this user and group ID, if there is one.
+/// Returns the versions of the CNI specification that a plugin supports. Empty if it is not
+/// installed. It runs with this user and group ID, if there is one.
 async fn versions_of(plugin: &Path, user: Option<u32>) -> Vec<String> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
@@ -183,7 +188,8 @@ fn network(ovsdb: &Path, networks: &[IpNet], portmap: &[String]) -> String {
         }
     }
     let mut plugins = vec![plugin];
-    // A runtime uses the newest listed version that it knows, so every plugin must support each of them.
+    // A runtime uses the newest listed version that it knows, so every plugin must support each of
+    // them.
     let mut versions = VERSIONS.to_vec();
     if portmap.iter().any(|version| version == VERSION) {
         versions.retain(|version| portmap.iter().any(|other| other == version));

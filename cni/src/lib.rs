@@ -7,11 +7,13 @@
 //! ```
 //!
 //! Invariants:
-//! - A pod's interface is brought up only after `ovn-installed`, so flows exist for the pod's first packet.
+//! - A pod's interface is brought up only after `ovn-installed`, so flows exist for the pod's first
+//!   packet.
 //! - Every function can be repeated: it adds what is missing and removes what is left over.
 //! - Nothing stays running, and the plugin uses no server but the node's own Open vSwitch.
 //!
-//! [`main_from`] is the program `weft-cni`: the plugin when a container runtime calls it, and otherwise a small command line.
+//! [`main_from`] is the program `weft-cni`: the plugin when a container runtime calls it, and
+//! otherwise a small command line.
 //!
 //! Must not: connect to Kubernetes or to the controller, or depend on OpenFlow.
 #![cfg_attr(

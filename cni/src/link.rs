@@ -1,7 +1,8 @@
 //! Interfaces, addresses and routes of one network namespace, over rtnetlink.
 //!
-//! A [`Links`] stays in the namespace of the thread that opened it. Changes can be repeated, except the creation of an interface: they skip what is
-//! already done, and removals ignore what no longer exists.
+//! A [`Links`] stays in the namespace of the thread that opened it. Changes can be repeated, except
+//! the creation of an interface: they skip what is already done, and removals ignore what no longer
+//! exists.
 
 mod alias;
 mod diverted;
@@ -146,7 +147,8 @@ impl Links {
     /// # Errors
     /// The kernel's error.
     pub async fn find(&self, name: &str) -> Result<Option<Link>, Error> {
-        // By name rather than from a list: a node has hundreds of interfaces, and every change starts with a lookup.
+        // By name rather than from a list: a node has hundreds of interfaces, and every change
+        // starts with a lookup.
         let request = self.handle.link().get().match_name(name.to_owned());
         match request.execute().try_next().await {
             Ok(message) => Ok(message.as_ref().map(Link::from_message)),
@@ -287,7 +289,8 @@ impl Links {
             .map_err(|error| link_error(action, name, error))
     }
 
-    /// Returns the addresses of all interfaces, including link-local ones, each with the interface's index.
+    /// Returns the addresses of all interfaces, including link-local ones, each with the
+    /// interface's index.
     ///
     /// # Errors
     /// The kernel's error.
@@ -324,11 +327,12 @@ impl Links {
             .collect())
     }
 
-    /// Sets the addresses of an interface. Removes all others, except loopback and link-local IPv6 addresses.
+    /// Sets the addresses of an interface. Removes all others, except loopback and link-local IPv6
+    /// addresses.
     ///
-    /// These IPv6 addresses skip duplicate address detection: they are assigned, hence unique, and the pod could not send
-    /// for a second while one is tentative. Duplicate detection still applies to the link-local address and to addresses
-    /// that the pod adds itself.
+    /// These IPv6 addresses skip duplicate address detection: they are assigned, hence unique, and
+    /// the pod could not send for a second while one is tentative. Duplicate detection still
+    /// applies to the link-local address and to addresses that the pod adds itself.
     ///
     /// # Errors
     /// The kernel's error.
@@ -453,7 +457,8 @@ impl Link {
     }
 }
 
-/// Sets an IPv6 setting of an interface in the calling thread's network namespace. Does nothing on a kernel without IPv6.
+/// Sets an IPv6 setting of an interface in the calling thread's network namespace. Does nothing on
+/// a kernel without IPv6.
 ///
 /// # Errors
 /// The setting exists and refuses the value.

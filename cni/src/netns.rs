@@ -1,8 +1,8 @@
 //! Network namespaces: creates, opens and enters them.
 //!
-//! Each thread has its own network namespace. So a namespace is always entered on a new thread, which ends afterwards, and
-//! no thread of a runtime ever changes its namespace. A socket stays in the namespace of the thread that opened it,
-//! wherever it is used later.
+//! Each thread has its own network namespace. So a namespace is always entered on a new thread,
+//! which ends afterwards, and no thread of a runtime ever changes its namespace. A socket stays in
+//! the namespace of the thread that opened it, wherever it is used later.
 //!
 //! Must not: change the namespace of the calling thread.
 
@@ -88,7 +88,8 @@ impl Netns {
         Netns::open(path)
     }
 
-    /// Removes the file of [`Netns::create`]. The namespace ends with its last process, socket or handle.
+    /// Removes the file of [`Netns::create`]. The namespace ends with its last process, socket or
+    /// handle.
     ///
     /// # Errors
     /// The file exists and cannot be removed.
@@ -121,8 +122,8 @@ impl Netns {
         })?
     }
 
-    /// Runs asynchronous code in the namespace, on a new thread with its own runtime. If the returned future is dropped, the
-    /// code is dropped at its next await.
+    /// Runs asynchronous code in the namespace, on a new thread with its own runtime. If the
+    /// returned future is dropped, the code is dropped at its next await.
     ///
     /// # Errors
     /// The namespace cannot be entered, or the code panicked.

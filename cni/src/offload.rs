@@ -1,16 +1,17 @@
 //! Disables transmit checksum offload.
 //!
-//! A pod's kernel leaves checksums to its device. A veth forwards such packets unchanged, and the kernel datapath completes
-//! them. Open vSwitch's userspace datapath reads the veth through a packet socket, and would send them with incomplete
-//! checksums. So with a userspace bridge, the pod's kernel computes them itself.
-//! Source: `Documentation/networking/ethtool-netlink.rst`, FEATURES_SET (Linux 5.7).
+//! A pod's kernel leaves checksums to its device. A veth forwards such packets unchanged, and the
+//! kernel datapath completes them. Open vSwitch's userspace datapath reads the veth through a
+//! packet socket, and would send them with incomplete checksums. So with a userspace bridge, the
+//! pod's kernel computes them itself. Source: `Documentation/networking/ethtool-netlink.rst`,
+//! FEATURES_SET (Linux 5.7).
 
 use std::io;
 
 use crate::genetlink::{family, nested, request, string};
 
-/// Disables transmit checksum offload of an interface in the calling thread's network namespace. The kernel then disables
-/// segmentation offload too, which depends on it.
+/// Disables transmit checksum offload of an interface in the calling thread's network namespace.
+/// The kernel then disables segmentation offload too, which depends on it.
 ///
 /// # Errors
 /// The kernel's error.

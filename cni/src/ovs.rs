@@ -1,4 +1,5 @@
-//! A client of the local OVSDB. It keeps a copy of four tables, which a monitor updates, and waits for changes in them.
+//! A client of the local OVSDB. It keeps a copy of four tables, which a monitor updates, and waits
+//! for changes in them.
 //!
 //! Must not: poll, or write columns that the caller did not change.
 
@@ -41,7 +42,8 @@ pub(crate) struct LocalOvsdb {
 }
 
 impl LocalOvsdb {
-    /// Creates a client that connects at the first wait, and retries while the socket does not exist. The deadline is `timeout` from now.
+    /// Creates a client that connects at the first wait, and retries while the socket does not
+    /// exist. The deadline is `timeout` from now.
     pub(crate) fn new(path: &Path, timeout: Duration) -> LocalOvsdb {
         let started = Instant::now();
         LocalOvsdb {
@@ -58,7 +60,8 @@ impl LocalOvsdb {
         }
     }
 
-    /// Waits until `look` returns a value. At the deadline, the error contains the state as text from `describe`.
+    /// Waits until `look` returns a value. At the deadline, the error contains the state as text
+    /// from `describe`.
     pub(crate) async fn wait<T>(
         &mut self,
         awaited: Awaited,
@@ -146,7 +149,8 @@ impl State {
         self.root.values().next()
     }
 
-    /// Returns the integration bridge: the one that `external_ids:ovn-bridge` names, or else `br-int`.
+    /// Returns the integration bridge: the one that `external_ids:ovn-bridge` names, or else
+    /// `br-int`.
     pub(crate) fn integration_bridge(&self) -> Option<&Bridge> {
         let name = self
             .open_vswitch()?
@@ -181,7 +185,8 @@ impl State {
     }
 }
 
-/// Returns the operations that remove ports from a bridge, with their bandwidth limits. OVSDB then deletes the unused rows.
+/// Returns the operations that remove ports from a bridge, with their bandwidth limits. OVSDB then
+/// deletes the unused rows.
 pub(crate) fn remove_ports(bridge: Uuid, ports: &[Port]) -> Vec<Operation> {
     let uuids: Vec<Uuid> = ports.iter().map(Port::uuid).collect();
     let unlimited = ports.iter().flat_map(bandwidth::lift);
@@ -201,8 +206,9 @@ pub(crate) fn add_port(bridge: Uuid, port: Uuid) -> Operation {
     mutate(Bridge::NAME, bridge, "ports", Mutator::Insert, &[port])
 }
 
-/// Returns the operations that increment `next_cfg` and read its new value. `ovs-vswitchd` has applied the transaction once
-/// `cur_cfg` reaches this value. Other programs increment it too, so the value is only known from the result.
+/// Returns the operations that increment `next_cfg` and read its new value. `ovs-vswitchd` has
+/// applied the transaction once `cur_cfg` reaches this value. Other programs increment it too, so
+/// the value is only known from the result.
 pub(crate) fn raise_generation(open_vswitch: &OpenVSwitch) -> [Operation; 2] {
     let conditions = || vec![Condition::uuid(open_vswitch.uuid())];
     let raise = Mutation {

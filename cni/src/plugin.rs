@@ -46,7 +46,8 @@ pub(crate) fn is_called() -> bool {
 /// Executes the command in the environment, and prints the answer.
 pub(crate) fn main() -> ExitCode {
     let mut input = Vec::new();
-    // A terminal is not read, so that users need not press Ctrl-D after `CNI_COMMAND=VERSION weft-cni`.
+    // A terminal is not read, so that users need not press Ctrl-D after
+    // `CNI_COMMAND=VERSION weft-cni`.
     let read = match io::stdin().is_terminal() {
         true => Ok(0),
         false => io::stdin().read_to_end(&mut input),
@@ -100,7 +101,8 @@ fn answer(
     outcome
 }
 
-/// Waits a moment for connections to close, since ovsdb-server logs a warning for each that is aborted.
+/// Waits a moment for connections to close, since ovsdb-server logs a warning for each that is
+/// aborted.
 async fn close_connections() {
     let metrics = tokio::runtime::Handle::current().metrics();
     let mut ticks = tokio::time::interval(Duration::from_millis(1));
@@ -172,7 +174,8 @@ async fn add(attachment: &Attachment, configuration: &Configuration) -> Result<V
     Ok(result.unwrap_or_default())
 }
 
-/// Returns an error if the container already has an interface of this name, as CNI requires, or if its network namespace cannot be used.
+/// Returns an error if the container already has an interface of this name, as CNI requires, or if
+/// its network namespace cannot be used.
 fn refuse_taken_name(attachment: &Attachment) -> Result<(), Failure> {
     let path = attachment.netns()?;
     let netns = Netns::open(path).map_err(|error| match error.kind() {
@@ -206,7 +209,8 @@ fn refuse_taken_name(attachment: &Attachment) -> Result<(), Failure> {
             ),
         )
     })?;
-    // Multus calls ADD again for a secondary interface, which was attached together with the first one.
+    // Multus calls ADD again for a secondary interface, which was attached together with the first
+    // one.
     let host = host_interface_name(&attachment.container, name);
     let is_attached = !attachment.is_first() && nix::net::if_::if_nametoindex(&*host).is_ok();
     match is_there && !is_attached {
@@ -263,7 +267,8 @@ async fn collect_garbage(configuration: &Configuration) -> Result<(), Failure> {
     }
 }
 
-/// Limit for the removal of interfaces. Short, so that a pod can end while Open vSwitch does not answer.
+/// Limit for the removal of interfaces. Short, so that a pod can end while Open vSwitch does not
+/// answer.
 const DEL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Short, because the runtime waits, and the pod does not benefit.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(50);

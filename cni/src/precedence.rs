@@ -1,8 +1,10 @@
-//! Network configurations that container runtimes use instead of weft's, such as one that a removed network has left behind.
+//! Network configurations that container runtimes use instead of weft's, such as one that a removed
+//! network has left behind.
 //!
-//! containerd and CRI-O use the first file of a directory by name, in byte order. They skip directories and files with other endings. containerd does not skip a
-//! file that it cannot read: it then attaches no pod. So the content of a file does not matter here, with one exception: a plugin such as Multus comes first on
-//! purpose, and passes pods on to weft.
+//! containerd and CRI-O use the first file of a directory by name, in byte order. They skip
+//! directories and files with other endings. containerd does not skip a file that it cannot read:
+//! it then attaches no pod. So the content of a file does not matter here, with one exception: a
+//! plugin such as Multus comes first on purpose, and passes pods on to weft.
 //!
 //! Must not: change or remove a file, because another program may still need it or write it again.
 
@@ -15,7 +17,8 @@ use serde_json::Value;
 
 use crate::{Error, replace::failed};
 
-/// Returns the network configurations that come before `own` in its directory, in the order in which runtimes find them.
+/// Returns the network configurations that come before `own` in its directory, in the order in
+/// which runtimes find them.
 pub(crate) fn earlier_networks(own: &Path) -> Result<Vec<PathBuf>, Error> {
     let mut earlier = other_networks(own)?;
     earlier.retain(|path| path.file_name() < own.file_name());
@@ -40,7 +43,8 @@ pub(crate) fn other_networks(own: &Path) -> Result<Vec<PathBuf>, Error> {
     Ok(others)
 }
 
-/// Returns whether runtimes read a file of this name. [`Path::extension`] differs from them: it finds none in `.conf`.
+/// Returns whether runtimes read a file of this name. [`Path::extension`] differs from them: it
+/// finds none in `.conf`.
 fn is_network(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
     ENDINGS.iter().any(|ending| name.ends_with(ending))

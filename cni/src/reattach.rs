@@ -5,9 +5,11 @@
 //! set-up    alias ─▶ the same port again ─▶ the controller installs its flows         (the pod still has its addresses and routes)
 //! ```
 //!
-//! The alias disappears with the interface, so the removal leaves no file behind, and a reboot leaves no alias.
+//! The alias disappears with the interface, so the removal leaves no file behind, and a reboot
+//! leaves no alias.
 //!
-//! Must not: enter a pod. If a pod would need other settings, it is not attached, and the controller reports it.
+//! Must not: enter a pod. If a pod would need other settings, it is not attached, and the
+//! controller reports it.
 
 use std::{collections::BTreeSet, path::Path, time::Duration};
 
@@ -28,8 +30,9 @@ use crate::{
 
 /// Writes onto each pod's interface which port it has.
 ///
-/// It leaves out pods with a bandwidth limit, because the alias has no place for it, and they must not run without.
-/// It also leaves out pods with secondary interfaces: after the removal, only the address in a pod's status is known.
+/// It leaves out pods with a bandwidth limit, because the alias has no place for it, and they must
+/// not run without. It also leaves out pods with secondary interfaces: after the removal, only the
+/// address in a pod's status is known.
 pub(crate) async fn record_ports(ovsdb: &Path, patience: Duration) -> Result<(), Error> {
     let mut ovsdb = LocalOvsdb::new(ovsdb, patience);
     let pods = ovsdb
@@ -105,7 +108,8 @@ struct Recorded {
 }
 
 impl Recorded {
-    /// Returns the alias for an interface. `None` if it is not a pod's, or the text would be too long.
+    /// Returns the alias for an interface. `None` if it is not a pod's, or the text would be too
+    /// long.
     fn write(interface: &Interface, datapath: &str) -> Option<String> {
         let id = |key| interface.external_ids.get(key).map(String::as_str);
         // Only interfaces of CNI have a network.

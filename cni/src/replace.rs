@@ -1,6 +1,7 @@
 //! Replaces files atomically, so that a reader never sees part of the contents.
 //!
-//! Must not: write a file that is already correct, because other programs watch these files for changes.
+//! Must not: write a file that is already correct, because other programs watch these files for
+//! changes.
 
 use std::{
     fs::{self, OpenOptions},
@@ -41,7 +42,8 @@ fn try_replace(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     if let Some(directory) = path.parent() {
         fs::create_dir_all(directory)?;
     }
-    // Container runtimes select network configurations by their ending. They must not read an unfinished one.
+    // Container runtimes select network configurations by their ending. They must not read an
+    // unfinished one.
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".new");
     let new = path.with_file_name(name);

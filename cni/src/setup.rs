@@ -1,7 +1,8 @@
 //! The one-time set-up of a node: writes the settings that a controller needs into the local OVSDB.
 //!
-//! These are the keys that OVN's documentation requires, so a node that is set up for OVN already has them. One more key is weft's own: the MTU of the
-//! interface with the tunnel address, from which the pods' MTU is derived.
+//! These are the keys that OVN's documentation requires, so a node that is set up for OVN already
+//! has them. One more key is weft's own: the MTU of the interface with the tunnel address, from
+//! which the pods' MTU is derived.
 //!
 //! Must not: create or change a bridge. The controller does that.
 
@@ -25,15 +26,18 @@ pub struct Setup {
     pub system_id: String,
     /// Address that other nodes send tunnel packets to. An interface of this node must have it.
     pub encap_ip: IpAddr,
-    /// Type of the integration bridge's datapath: `system` or `netdev`. `None` uses Open vSwitch's default, the kernel's.
+    /// Type of the integration bridge's datapath: `system` or `netdev`. `None` uses Open vSwitch's
+    /// default, the kernel's.
     pub datapath_type: Option<String>,
-    /// Maximum length of packets to other nodes, in bytes. Limited to the MTU of the interface with the tunnel address, which `None` uses.
+    /// Maximum length of packets to other nodes, in bytes. Limited to the MTU of the interface with
+    /// the tunnel address, which `None` uses.
     pub mtu: Option<u16>,
     /// Time limit for the local OVSDB.
     pub patience: Duration,
 }
 
-/// Writes the node's settings to `Open_vSwitch.external_ids`, if they differ. Runs in the network namespace of the node.
+/// Writes the node's settings to `Open_vSwitch.external_ids`, if they differ. Runs in the network
+/// namespace of the node.
 ///
 /// # Errors
 /// No interface has the tunnel address, or the local OVSDB does not answer in time.

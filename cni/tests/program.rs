@@ -1,4 +1,5 @@
-//! The program `weft-cni` itself. Because of this test `cargo test` builds it, which `xtask/tests/release.rs` needs.
+//! The program `weft-cni` itself. Because of this test `cargo test` builds it, which
+//! `xtask/tests/release.rs` needs.
 
 use std::process::Command;
 

@@ -1,4 +1,5 @@
-//! `weft-compiler`: northbound rows in, OpenFlow for each node out, and the interpreter for logical flows.
+//! `weft-compiler`: northbound rows in, OpenFlow for each node out, and the interpreter for logical
+//! flows.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;

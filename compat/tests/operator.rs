@@ -53,7 +53,8 @@ futures! {
     ) -> impl Future<Output = ()> + Send;
 }
 
-/// Replicas of two versions run side by side during an upgrade. They must agree on which of them keeps a node.
+/// Replicas of two versions run side by side during an upgrade. They must agree on which of them
+/// keeps a node.
 #[test]
 fn every_version_assigns_a_node_to_the_same_replica() {
     let standing = Standing {

@@ -1,4 +1,5 @@
-//! `weft-schema`: typed rows of `OVN_Northbound` and `Open_vSwitch`, and the keys that are stored in them.
+//! `weft-schema`: typed rows of `OVN_Northbound` and `Open_vSwitch`, and the keys that are stored
+//! in them.
 
 use weft_ovsdb::{Atom, AtomType, ColumnType, Operation, TableSchema};
 use weft_schema::{ColumnError, RowId, Table, column, health, keys, nb, service, table};

@@ -1,4 +1,5 @@
-//! Opens what the first release (commit e269841) has stored in a cluster, on nodes and on disk. `docs/reference/formats.md` lists all formats.
+//! Opens what the first release (commit e269841) has stored in a cluster, on nodes and on disk.
+//! `docs/reference/formats.md` lists all formats.
 //!
 //! | file | content |
 //! | --- | --- |

@@ -65,7 +65,8 @@ impl AclLog {
         })
     }
 
-    /// The report as a line, in the words of OVN's log: `name="db:in0", verdict=drop, severity=info, direction=to-lport: tcp 10.0.0.1:4242 > 10.0.0.2:80`.
+    /// The report as a line, in the words of OVN's log: `name="db:in0", verdict=drop,
+    /// severity=info, direction=to-lport: tcp 10.0.0.1:4242 > 10.0.0.2:80`.
     #[must_use]
     pub fn line(&self, packet: &[u8]) -> String {
         let (verdict, severity) = (self.verdict.name(), self.severity.name());

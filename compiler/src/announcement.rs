@@ -1,6 +1,7 @@
 //! Gratuitous ARP requests (RFC 5227 §2.3), which show a physical network where an address is now.
 //!
-//! Each flow of [`table::ANNOUNCE`] matches one such request, and sends it to its network. So a session creates the packet from the flow alone.
+//! Each flow of [`table::ANNOUNCE`] matches one such request, and sends it to its network. So a
+//! session creates the packet from the flow alone.
 
 use std::net::Ipv4Addr;
 

@@ -1,4 +1,5 @@
-//! Health checks of load balancer endpoints: from the rows to the packets that a node exchanges with an endpoint.
+//! Health checks of load balancer endpoints: from the rows to the packets that a node exchanges
+//! with an endpoint.
 //!
 //! ```text
 //!   rows ──row.rs──▶ endpoints to check ──flow.rs──▶ a flow at the endpoint's port: controller(userdata = HealthCheck)
@@ -6,7 +7,8 @@
 //!     └──row.rs──▶ offline endpoints, which get no connections ◀── written into the row by the controller
 //! ```
 //!
-//! `schema/src/health_check.rs` describes the rows, and `controller/src/health_check.rs` how the results are stored.
+//! `schema/src/health_check.rs` describes the rows, and `controller/src/health_check.rs` how the
+//! results are stored.
 
 mod flow;
 mod probe;

@@ -8,15 +8,18 @@
 //!   host:30000     → source:285 ◀───────────── the host works
 //! ```
 //!
-//! The host treats a probe like a pod's packet to a node port. So one exchange needs the address and the routes of `weft0`, forwarding, and the packet
-//! filter, and it needs nothing on the node that only serves probes. The source is an address of the pods' network that no pod has. Probes pass no table
-//! after the first one.
+//! The host treats a probe like a pod's packet to a node port. So one exchange needs the address
+//! and the routes of `weft0`, forwarding, and the packet filter, and it needs nothing on the node
+//! that only serves probes. The source is an address of the pods' network that no pod has. Probes
+//! pass no table after the first one.
 //!
 //! If the exchange is not completed, what does arrive names the cause ([`Sighting`]).
 //!
-//! The flows for the two packets from the host also describe the probe ([`HostProbe`]), as with health checks of endpoints.
+//! The flows for the two packets from the host also describe the probe ([`HostProbe`]), as with
+//! health checks of endpoints.
 //!
-//! Wire format: version, opcode, family, a zero byte, then the fields of [`HostProbe`] with fixed widths.
+//! Wire format: version, opcode, family, a zero byte, then the fields of [`HostProbe`] with fixed
+//! widths.
 //!
 //! Invariant: decoding accepts any bytes and never panics.
 #![cfg_attr(
@@ -186,8 +189,9 @@ impl HostProbe {
 
     /// Returns the node port of the probe with this number.
     ///
-    /// Each probe needs another port. The host's connection tracking remembers translations, so it would continue them without the packet filter. And a
-    /// program of the node may have one of the ports.
+    /// Each probe needs another port. The host's connection tracking remembers translations, so it
+    /// would continue them without the packet filter. And a program of the node may have one of the
+    /// ports.
     #[must_use]
     pub fn port(&self, number: u32) -> u16 {
         let (first, last) = self.ports;
@@ -209,7 +213,8 @@ impl HostProbe {
         self.datagram(self.node_ports(), port, PORT)
     }
 
-    /// Returns the frame of an echo request. Its answer shows that the host has its address, and a route to the source.
+    /// Returns the frame of an echo request. Its answer shows that the host has its address, and a
+    /// route to the source.
     #[must_use]
     pub fn ping(&self) -> Option<Vec<u8>> {
         let echo_request = if self.source.is_ipv4() { 8 } else { 128 };
@@ -224,7 +229,8 @@ impl HostProbe {
         vec![Action::Output(PortNo(self.ofport.get().into()))]
     }
 
-    /// Returns the actions that send a probe to the host, and a copy of it back to the controller. The copy shows that the switch has executed them.
+    /// Returns the actions that send a probe to the host, and a copy of it back to the controller.
+    /// The copy shows that the switch has executed them.
     #[must_use]
     pub fn probe_actions(&self) -> Vec<Action> {
         let mut actions = self.output_actions();
@@ -279,12 +285,14 @@ impl HostProbe {
 
 /// Source port of probes.
 const PORT: u16 = service::PROBES;
-/// Distance between the node ports of consecutive probes. A prime number, so that all ports have their turn.
+/// Distance between the node ports of consecutive probes. A prime number, so that all ports have
+/// their turn.
 const STRIDE: u32 = 7919;
-/// Smallest range of node ports for probes, less one. In a smaller one, a port would be used again while the host's connection tracking remembers it.
+/// Smallest range of node ports for probes, less one. In a smaller one, a port would be used again
+/// while the host's connection tracking remembers it.
 const PORTS_MIN: u16 = 31;
-/// TTL of probes: the host can forward them once. A host without its address would otherwise return them until the TTL expires, or send them on to
-/// other networks.
+/// TTL of probes: the host can forward them once. A host without its address would otherwise return
+/// them until the TTL expires, or send them on to other networks.
 const HOPS: u8 = 2;
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
-//! Inputs of the compiler: northbound rows, nodes, and the interfaces that logical ports are bound to.
+//! Inputs of the compiler: northbound rows, nodes, and the interfaces that logical ports are bound
+//! to.
 //!
-//! Each input contains the complete current state of one object, and replaces the previous input for that object. Inputs may arrive in any order.
+//! Each input contains the complete current state of one object, and replaces the previous input
+//! for that object. Inputs may arrive in any order.
 
 use std::sync::Arc;
 
@@ -18,12 +20,14 @@ pub enum Input {
     /// Whether this controller owns the node (`true`, the default) or another one does. Flows are
     /// computed only for the nodes that it owns.
     Kept(NodeName, bool),
-    /// The logical switch port with this name is bound to an interface on a node. `None`: it no longer is.
+    /// The logical switch port with this name is bound to an interface on a node. `None`: it no
+    /// longer is.
     Binding(Arc<str>, Option<Binding>),
     /// On this node, the localnet port with this name reaches its physical network through this
     /// OpenFlow port. `None`: it no longer does.
     Plug(NodeName, Arc<str>, Option<Ofport>),
-    /// The node has this `system-id`, by which routers and gateway ports may name it. `None`: it has none.
+    /// The node has this `system-id`, by which routers and gateway ports may name it. `None`: it
+    /// has none.
     SystemId(NodeName, Option<Arc<str>>),
 }
 
@@ -38,12 +42,14 @@ pub struct Options {
     /// that one can be computed from the other. Without this option the network behaves the same,
     /// with more flows.
     pub derived_ports: bool,
-    /// Logical flows are kept after lowering, for [`Compiler::view`](crate::Compiler::view). They take more memory than everything else, so a controller,
-    /// which does not need them, disables this option.
+    /// Logical flows are kept after lowering, for [`Compiler::view`](crate::Compiler::view). They
+    /// take more memory than everything else, so a controller, which does not need them, disables
+    /// this option.
     pub keeps_logical_flows: bool,
-    /// If rows contradict each other, such as two ports with the same address, the row that was compiled first keeps its claim. So a bad row does not
-    /// disturb existing ones. Without this option, and among rows that arrive together, the row with the lowest UUID wins, so that the result depends on
-    /// the rows alone.
+    /// If rows contradict each other, such as two ports with the same address, the row that was
+    /// compiled first keeps its claim. So a bad row does not disturb existing ones. Without this
+    /// option, and among rows that arrive together, the row with the lowest UUID wins, so that the
+    /// result depends on the rows alone.
     pub is_first_come: bool,
 }
 

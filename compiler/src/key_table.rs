@@ -93,7 +93,8 @@ impl KeyTable {
         };
         changed.insert(row, None);
         self.holders.remove(&key);
-        // Rows that waited for this key may take it, the lowest UUID first, and free their own keys in turn.
+        // Rows that waited for this key may take it, the lowest UUID first, and free their own keys
+        // in turn.
         let mut freed = BTreeSet::from([key]);
         while let Some(key) = freed.pop_first() {
             let Some(next) = self
@@ -175,7 +176,8 @@ mod tests {
         fn keys_depend_only_on_the_current_rows_and_not_on_removed_ones(
             steps in prop::collection::vec((0u128..40, any::<bool>()), 0..120),
         ) {
-            // Few keys, so that rows often want the same one. More keys than rows, so that every row gets one.
+            // Few keys, so that rows often want the same one. More keys than rows, so that every
+            // row gets one.
             let mut table = KeyTable::new(48);
             let mut keys: BTreeMap<Uuid, Option<u32>> = BTreeMap::new();
             let mut rows = BTreeSet::new();

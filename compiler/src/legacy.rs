@@ -16,7 +16,8 @@ pub enum Punt {
     Reject,
     /// The packet is an endpoint's answer to a health check, or a host's answer to a probe.
     Monitor,
-    /// The packet's next hop is a neighbour that no port lists, and the neighbour's MAC is not known yet.
+    /// The packet's next hop is a neighbour that no port lists, and the neighbour's MAC is not
+    /// known yet.
     Neighbour,
     /// An ACL reports the packet.
     Log,
@@ -27,7 +28,8 @@ pub enum Punt {
 pub struct MeterSpec {
     /// The packets that it limits.
     pub punt: Punt,
-    /// Meter number. It must be small, because a datapath has few meters (Open vSwitch's userspace datapath: 65,536).
+    /// Meter number. It must be small, because a datapath has few meters (Open vSwitch's userspace
+    /// datapath: 65,536).
     pub id: u32,
     /// Packets per second.
     pub rate: u32,

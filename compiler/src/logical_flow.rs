@@ -132,7 +132,8 @@ pub struct LogicalFlow {
 }
 
 impl LogicalFlow {
-    /// Returns the cookie of the lowered flows. Two logical flows may have the same cookie. That can confuse readers of a dump, but has no other effect.
+    /// Returns the cookie of the lowered flows. Two logical flows may have the same cookie. That
+    /// can confuse readers of a dump, but has no other effect.
     #[must_use]
     pub fn cookie(&self) -> Cookie {
         let (stage, priority, matches) = (&self.stage, &self.priority, &self.matches);
@@ -173,7 +174,8 @@ impl fmt::Display for LogicalFlow {
 
 /// Resolves names for lowering.
 ///
-/// The compiler's implementation records the rows that each call reads, so a flow is lowered again only if one of these rows changes.
+/// The compiler's implementation records the rows that each call reads, so a flow is lowered again
+/// only if one of these rows changes.
 pub trait Names {
     /// Key of the datapath a flow belongs to.
     fn datapath(&mut self, datapath: DatapathRef) -> Option<crate::pipeline::DatapathKey>;

@@ -14,8 +14,8 @@
 //! The flows of one datapath match its key in `metadata`. A flow for all switches or for all
 //! routers matches no key, because switches and routers have separate tables.
 //!
-//! Invariants: the lowered flows match exactly the packets that the logical flow matches (tested with random packets). The same logical flow lowers to
-//! the same flows on every node.
+//! Invariants: the lowered flows match exactly the packets that the logical flow matches (tested
+//! with random packets). The same logical flow lowers to the same flows on every node.
 
 mod action;
 mod conntrack;
@@ -101,14 +101,16 @@ pub struct Lowered {
 /// A conjunctive match.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Conjunction {
-    /// Unique identifier. It is derived from the logical flow, so every compilation gives the same one.
+    /// Unique identifier. It is derived from the logical flow, so every compilation gives the same
+    /// one.
     pub identity: Uuid,
     /// The ID in the flows (`conj_id`), a hash of `identity`. If two conjunctive matches get the
     /// same ID, placement later changes one of them.
     pub number: u32,
 }
 
-/// Translates a logical flow into OpenFlow flows. Returns none if the flow can match no packet, because it names a port that does not exist.
+/// Translates a logical flow into OpenFlow flows. Returns none if the flow can match no packet,
+/// because it names a port that does not exist.
 ///
 /// # Errors
 /// If the match is invalid or too large, or if an action names something that does not exist.
@@ -164,7 +166,8 @@ impl Lowering<'_> {
         self.lowered.flows.push(flow.canonical());
     }
 
-    /// Returns the match of a conjunct. `None` if it names a port that does not exist, because no packet can match that.
+    /// Returns the match of a conjunct. `None` if it names a port that does not exist, because no
+    /// packet can match that.
     fn matches(&self, conjunct: &Conjunct, names: &mut dyn Names) -> Option<Match> {
         let mut matches = self.base.clone();
         for (symbol, name) in conjunct.ports() {
@@ -184,7 +187,8 @@ impl Lowering<'_> {
         Some(matches)
     }
 
-    /// Adds a conjunctive match (ovs-fields(7)): a flow for each member of each set, and a flow that matches `conj_id` and runs the actions.
+    /// Adds a conjunctive match (ovs-fields(7)): a flow for each member of each set, and a flow
+    /// that matches `conj_id` and runs the actions.
     fn product(&mut self, product: &Product, actions: &[OfAction], names: &mut dyn Names) {
         let mut clauses = Vec::new();
         for dimension in &product.dimensions {

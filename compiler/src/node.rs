@@ -64,10 +64,12 @@ impl fmt::Display for Ofport {
 /// A node with a configured bridge.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Node {
-    /// The node's address for tunnels: destination of the packets that other nodes send, and source of its own.
+    /// The node's address for tunnels: destination of the packets that other nodes send, and source
+    /// of its own.
     pub encap_ip: IpAddr,
-    /// OpenFlow port of the tunnel, as the node reports it. Flows do not use this value: they always name
-    /// [`TUNNEL_OFPORT`](crate::pipeline::TUNNEL_OFPORT), which the controller requests on every node.
+    /// OpenFlow port of the tunnel, as the node reports it. Flows do not use this value: they
+    /// always name [`TUNNEL_OFPORT`](crate::pipeline::TUNNEL_OFPORT), which the controller requests
+    /// on every node.
     pub tunnel_ofport: Ofport,
 }
 

@@ -1,4 +1,5 @@
-//! Requests to the controller to create a packet. A request is the `userdata` of a flow's `controller` action.
+//! Requests to the controller to create a packet. A request is the `userdata` of a flow's
+//! `controller` action.
 //!
 //! ```text
 //!   icmp4 { icmp4.type = 11; icmp4.code = 0; ip4.dst = ip4.src; …; next(ingress, 11); }
@@ -7,9 +8,11 @@
 //!   controller(userdata = Request { opcode, message, mtu, actions }) ───┴▶ session: creates the packet from the one that it received
 //! ```
 //!
-//! The request contains everything that the controller needs, as in OVN. So the controller can answer without knowing the logical network.
+//! The request contains everything that the controller needs, as in OVN. So the controller can
+//! answer without knowing the logical network.
 //!
-//! Wire format: version, opcode, ICMP type and ICMP code (1 byte each), frag_mtu (2 bytes), 2 zero bytes, then the actions as in OpenFlow.
+//! Wire format: version, opcode, ICMP type and ICMP code (1 byte each), frag_mtu (2 bytes), 2 zero
+//! bytes, then the actions as in OpenFlow.
 //!
 //! To refuse a packet, for a Service without endpoints or an ACL's `reject`, use
 //! `reject { outport = inport; flags.loopback = 1; output; };` or `reject { next(…); };`.

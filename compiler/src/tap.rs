@@ -1,9 +1,11 @@
-//! Taps: temporary flows that copy packets to the controller, for `weft capture`, `weft drops --sample` and `weft doctor`.
+//! Taps: temporary flows that copy packets to the controller, for `weft capture`,
+//! `weft drops --sample` and `weft doctor`.
 //!
-//! Each function returns flows that treat all packets but probes as the pipeline does without them. The controller puts the action that
-//! copies in front, and adds cookie and timeout.
+//! Each function returns flows that treat all packets but probes as the pipeline does without them.
+//! The controller puts the action that copies in front, and adds cookie and timeout.
 //!
-//! Must not: return the key of a compiled flow, or repeat actions that depend on rows. Rows may change while a tap exists.
+//! Must not: return the key of a compiled flow, or repeat actions that depend on rows. Rows may
+//! change while a tap exists.
 
 mod syn_probe;
 
@@ -20,7 +22,8 @@ use crate::unit::draft::{physical_flow, tunnel_to};
 
 pub use syn_probe::SynProbe;
 
-/// Returns flows for the packets from and to an OpenFlow port. `transport_port`: only TCP, UDP and SCTP from or to this port.
+/// Returns flows for the packets from and to an OpenFlow port. `transport_port`: only TCP, UDP and
+/// SCTP from or to this port.
 #[must_use]
 pub fn of_port(ofport: u16, transport_port: Option<u16>) -> Vec<Flow> {
     let filters = transport_port.map_or_else(|| vec![Match::new()], with_port);
@@ -76,7 +79,8 @@ fn with_port(port: u16) -> Vec<Match> {
     [of_family(0x0800), of_family(0x86dd)].concat()
 }
 
-/// Returns the flow for probes of tunnels. They travel under key 0, which no datapath has, so a node without this flow drops them.
+/// Returns the flow for probes of tunnels. They travel under key 0, which no datapath has, so a
+/// node without this flow drops them.
 #[must_use]
 pub fn of_probes() -> Flow {
     let probes = Match::new()
@@ -94,8 +98,8 @@ pub fn read_probe(frame: &[u8]) -> Option<(&str, usize)> {
 }
 
 impl Compiler {
-    /// Returns flows for the packets that a node drops: those that match nothing in the tables `misses`, and those that ACLs deny in
-    /// the tables `denials`.
+    /// Returns flows for the packets that a node drops: those that match nothing in the tables
+    /// `misses`, and those that ACLs deny in the tables `denials`.
     #[must_use]
     pub fn drop_taps(&self, node: &NodeName, misses: &[TableId], denials: &[TableId]) -> Vec<Flow> {
         let mut taps = Vec::from_iter(
@@ -128,7 +132,8 @@ impl Compiler {
         taps
     }
 
-    /// Returns a probe with a payload of at least `length` bytes. `None` if the receiver has no tunnel address.
+    /// Returns a probe with a payload of at least `length` bytes. `None` if the receiver has no
+    /// tunnel address.
     #[must_use]
     pub fn tunnel_probe(&self, from: &NodeName, to: &NodeName, length: u16) -> Option<PacketOut> {
         let address = self.engine().get(cell::Node(to.clone()))?.encap_ip;
@@ -151,7 +156,8 @@ impl Compiler {
     }
 }
 
-/// Narrows a tap to packets that differ from a flow in a bit of a register. Among flows of one priority, a switch may choose any.
+/// Narrows a tap to packets that differ from a flow in a bit of a register. Among flows of one
+/// priority, a switch may choose any.
 fn beside(tap: Flow, flow: &Flow) -> Vec<Flow> {
     if (tap.table, tap.priority) != (flow.table, flow.priority) {
         return vec![tap];

@@ -1,7 +1,8 @@
-//! Lowered flows in a real Open vSwitch: it accepts them, and their actions have the same effect as in the interpreter.
+//! Lowered flows in a real Open vSwitch: it accepts them, and their actions have the same effect as
+//! in the interpreter.
 //!
-//! Only these tests compare bytes. So only they find a wrong field number, a missing prerequisite, an action that the datapath runs differently, and a
-//! checksum that is not updated.
+//! Only these tests compare bytes. So only they find a wrong field number, a missing prerequisite,
+//! an action that the datapath runs differently, and a checksum that is not updated.
 #![allow(
     clippy::disallowed_methods,
     reason = "the crate is pure; this test of it runs Open vSwitch"
@@ -78,7 +79,8 @@ fn text(priority: u16, matches: &str, actions: &str) -> Vec<Flow> {
     )
 }
 
-/// Starts a switch with these flows. Packets from its ports enter [`STAGE`], and the output table sends packets to the port in `outport`.
+/// Starts a switch with these flows. Packets from its ports enter [`STAGE`], and the output table
+/// sends packets to the port in `outport`.
 fn with_flows(flows: &[Vec<Flow>]) -> Switch {
     let set = |field: OfField, value: u128| OfAction::SetField {
         field,
@@ -172,7 +174,8 @@ fn ip6(proto: u8, ttl: u8, more: &[(Symbol, Constant)], payload: &[u8]) -> Frame
     frame(&fields, payload)
 }
 
-/// Sends a frame into port 1. Returns the frame that the switch sends, without padding, and its port.
+/// Sends a frame into port 1. Returns the frame that the switch sends, without padding, and its
+/// port.
 #[track_caller]
 fn answer(switch: &Switch, sent: &Frame) -> (u16, Frame) {
     let (port, bytes) = switch.send(1, &sent.build());
@@ -279,7 +282,8 @@ fn a_neighbour_solicitation_is_answered_in_two_flows() {
         ],
     );
     assert_eq!(answer(&switch, &solicitation), (1, expected));
-    // Without the option there is no room for the MAC of an answer. So the message goes to the owner of the address, like a probe for duplicates.
+    // Without the option there is no room for the MAC of an answer. So the message goes to the
+    // owner of the address, like a probe for duplicates.
     let bare = changed(
         &solicitation,
         &[(Symbol::NdOptionsType, 0.into()), (Symbol::NdSll, 0.into())],
@@ -455,7 +459,8 @@ fn the_switch_refuses_actions_without_their_prerequisites() {
     ];
     let mut flows = text(50, "nd_ns", "icmp6.type = 136;");
     assert_eq!(switch.add(&flows), Ok(()));
-    // This is why an answer takes two flows: only a flow that matches advertisements may write nd_tll.
+    // This is why an answer takes two flows: only a flow that matches advertisements may write
+    // nd_tll.
     let tll = OfAction::SetField {
         field: OfField::NdTll,
         value: 5,

@@ -1,7 +1,7 @@
 //! When the controller reconnects to a node: its parameters for the common back-off.
 //!
-//! Invariant: only a connection that lasted for [`Backoff::STABLE`] resets the wait. So a peer that accepts and closes
-//! connections at once causes no more attempts than one that refuses them.
+//! Invariant: only a connection that lasted for [`Backoff::STABLE`] resets the wait. So a peer that
+//! accepts and closes connections at once causes no more attempts than one that refuses them.
 
 use std::time::{Duration, Instant};
 
@@ -36,8 +36,9 @@ impl Backoff {
         self.connected_at = Some(now);
     }
 
-    /// Records a failed attempt or the end of a connection, and returns the wait. `random` is in `0.0..1.0` and shortens the
-    /// wait by up to half, so that many nodes that failed together do not reconnect at the same moment.
+    /// Records a failed attempt or the end of a connection, and returns the wait. `random` is in
+    /// `0.0..1.0` and shortens the wait by up to half, so that many nodes that failed together do
+    /// not reconnect at the same moment.
     pub fn failed(&mut self, now: Instant, random: f64) -> Duration {
         if let Some(since) = self.connected_at.take()
             && now.saturating_duration_since(since) >= Self::STABLE

@@ -1,4 +1,5 @@
-//! The OVSDB side of one node: reads the configuration of its Open vSwitch, and writes the controller's part of it.
+//! The OVSDB side of one node: reads the configuration of its Open vSwitch, and writes the
+//! controller's part of it.
 //!
 //! ```text
 //!             ┌────────────────────────── Chassis ───────────────────────────┐
@@ -9,18 +10,20 @@
 //!             └──────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! A pure state machine: `handle(event, now)` returns effects. Each transaction is the difference between the desired rows
-//! and the last known ones, so manual changes and deletions are reverted.
+//! A pure state machine: `handle(event, now)` returns effects. Each transaction is the difference
+//! between the desired rows and the last known ones, so manual changes and deletions are reverted.
 //!
 //! Invariants:
-//! - At most one transaction is in flight, and its operations are safe even if the rows have changed since it was planned.
+//! - At most one transaction is in flight, and its operations are safe even if the rows have
+//!   changed since it was planned.
 //! - `ovn-installed` is never removed.
 //! - An event visits only the interfaces that it changes (`rows.rs`, `claims.rs`).
 //! - Facts stay valid after a disconnect, because the switch continues to forward.
-//! - Problems that change all the time are reported at a limited rate, and the latest ones are reported in the end.
+//! - Problems that change all the time are reported at a limited rate, and the latest ones are
+//!   reported in the end.
 //!
-//! Must not: do IO, read the clock, or change other bridges than the integration bridge. Exceptions are patch ports to it, and weft's own rows on a
-//! bridge that was the integration bridge before.
+//! Must not: do IO, read the clock, or change other bridges than the integration bridge. Exceptions
+//! are patch ports to it, and weft's own rows on a bridge that was the integration bridge before.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -58,13 +61,15 @@ mod rows;
 pub enum Event {
     /// The node's database has changed.
     Database(weft_ovsdb::Event),
-    /// New answers for interfaces, which replace earlier ones. `None`: nothing more is written to the interface, which keeps its last values.
+    /// New answers for interfaces, which replace earlier ones. `None`: nothing more is written to
+    /// the interface, which keeps its last values.
     Answers(Vec<(Uuid, Option<Answer>)>),
     /// The list of all localnet ports has changed.
     Localnets(Arc<Localnets>),
     /// Whether the node's identity is confirmed. Otherwise nothing is written.
     Believed(bool),
-    /// The transaction in flight ended, with an error's text if it failed. Its changes were reported before.
+    /// The transaction in flight ended, with an error's text if it failed. Its changes were
+    /// reported before.
     TransactionEnded(Result<(), String>),
     /// The time of [`Chassis::deadline`] was reached.
     Tick,
@@ -73,7 +78,8 @@ pub enum Event {
 /// An action that the caller must execute.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Execute this transaction, and answer with [`Event::TransactionEnded`]. There is at most one at a time.
+    /// Execute this transaction, and answer with [`Event::TransactionEnded`]. There is at most one
+    /// at a time.
     Transact(Vec<Operation>),
     /// Publish the changed facts.
     Facts(Arc<Facts>),
@@ -100,7 +106,8 @@ pub struct Facts {
     pub underlay_mtu: u16,
     /// Interfaces of the integration bridge that claim logical switch ports.
     pub claims: BTreeMap<Uuid, Claim>,
-    /// Localnet ports that are connected to their physical network, each with its port on the integration bridge.
+    /// Localnet ports that are connected to their physical network, each with its port on the
+    /// integration bridge.
     pub plugs: BTreeMap<Arc<str>, Ofport>,
 }
 
@@ -234,7 +241,8 @@ impl Chassis {
         }
     }
 
-    /// Like [`Chassis::handle`], but [`Effect::Facts`] has no claims. Their changes are returned beside it.
+    /// Like [`Chassis::handle`], but [`Effect::Facts`] has no claims. Their changes are returned
+    /// beside it.
     pub(crate) fn handle_incrementally(
         &mut self,
         event: Event,
@@ -324,8 +332,8 @@ impl Chassis {
             self.current_facts(plan.bridge_name, plan.tunnel, plan.exists, &mut problems);
         let mut fence = fence::check(&self.rows, self.configuration.term, &mut problems);
         if fence::is_newer(&self.rows, &mut problems) {
-            // Without a bridge, the controller does not connect to the switch. Without an address, other nodes exchange no packets with this one, which may
-            // use other tunnel options.
+            // Without a bridge, the controller does not connect to the switch. Without an address,
+            // other nodes exchange no packets with this one, which may use other tunnel options.
             (facts.bridge_ready, facts.encap_ip, facts.tunnel) = (false, None, None);
             fence = Fence::Lost;
         }
@@ -336,7 +344,8 @@ impl Chassis {
                 Fence::Held | Fence::Lost => Vec::new(),
             };
             let is_kept = operations.is_empty();
-            // The bridge first, in a separate transaction: answers are written only to interfaces of a correctly configured bridge.
+            // The bridge first, in a separate transaction: answers are written only to interfaces
+            // of a correctly configured bridge.
             if operations.is_empty() {
                 operations = plan.operations;
             }
@@ -371,7 +380,8 @@ impl Chassis {
         changes
     }
 
-    /// Reports problems that are new, as many as the limit allows. The others follow later if they still exist.
+    /// Reports problems that are new, as many as the limit allows. The others follow later if they
+    /// still exist.
     fn report_problems(
         &mut self,
         problems: &BTreeSet<String>,
@@ -438,7 +448,8 @@ impl Chassis {
     }
 }
 
-/// Returns the node's tunnel address: from the nodes file, or else the first of `external_ids:ovn-encap-ip`.
+/// Returns the node's tunnel address: from the nodes file, or else the first of
+/// `external_ids:ovn-encap-ip`.
 fn encap_ip(
     rows: &Rows,
     configuration: &Configuration,
@@ -478,7 +489,8 @@ fn encap_ip(
     parsed
 }
 
-/// Converts a port number. `None` if flows cannot use it: it is not positive, or reserved by OpenFlow.
+/// Converts a port number. `None` if flows cannot use it: it is not positive, or reserved by
+/// OpenFlow.
 fn ofport(number: i64) -> Option<Ofport> {
     u16::try_from(number).ok().and_then(Ofport::new)
 }

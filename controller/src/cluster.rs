@@ -1,4 +1,5 @@
-//! The state of all nodes, ports and generations. It makes every decision that affects more than one node.
+//! The state of all nodes, ports and generations. It makes every decision that affects more than
+//! one node.
 //!
 //! ```text
 //!  NB rows ───────▶ northbound ─┐                              ┌─▶ compile(inputs) ─▶ deltas ─▶ node sessions
@@ -7,19 +8,23 @@
 //!  answers, up, ovn-installed, sb_cfg, hv_cfg ◀──── acknowledged generations (barriers) ◀───────────┘
 //! ```
 //!
-//! - A *generation* is the number of a compilation. A node has reached generation `g` once it has acknowledged the last generation up
-//!   to `g` that changed something for it.
+//! - A *generation* is the number of a compilation. A node has reached generation `g` once it has
+//!   acknowledged the last generation up to `g` that changed something for it.
 //! - A *claim* is an interface on a node that names a logical switch port.
-//! - An *answer* is the configuration that the controller writes to the interface that got the port: addresses, gateways, MTU.
+//! - An *answer* is the configuration that the controller writes to the interface that got the
+//!   port: addresses, gateways, MTU.
 //!
 //! Invariants:
-//! - Nothing is compiled before the whole northbound database is read, and nothing is sent to a node before its own ports are read. Otherwise the
-//!   controller would remove flows of objects that it does not know yet.
-//! - `ovn-installed` and `up` are set when the node has acknowledged a generation with the port's flows, unless it refuses one of them.
-//! - If several controllers share the nodes, each configures the nodes that it keeps, and reads the databases of the others.
+//! - Nothing is compiled before the whole northbound database is read, and nothing is sent to a
+//!   node before its own ports are read. Otherwise the controller would remove flows of objects
+//!   that it does not know yet.
+//! - `ovn-installed` and `up` are set when the node has acknowledged a generation with the port's
+//!   flows, unless it refuses one of them.
+//! - If several controllers share the nodes, each configures the nodes that it keeps, and reads the
+//!   databases of the others.
 //! - An event about a port or a node visits no other node, unless it changes something there.
-//! - An unreachable node keeps its ports, because its switch continues to forward. If it was unreachable when the controller started, its ports are
-//!   derived from the northbound database.
+//! - An unreachable node keeps its ports, because its switch continues to forward. If it was
+//!   unreachable when the controller started, its ports are derived from the northbound database.
 //!
 //! Must not: do IO, read the clock, or wait.
 
@@ -74,7 +79,8 @@ mod zones;
 pub enum Event {
     /// The northbound database has changed.
     Northbound(weft_ovsdb::Event),
-    /// The transaction of [`Effect::Write`] ended, with an error's text if it failed. Its changes were reported before.
+    /// The transaction of [`Effect::Write`] ended, with an error's text if it failed. Its changes
+    /// were reported before.
     Written(Result<(), String>),
     /// The list of nodes has changed.
     Nodes(Nodes),
@@ -114,19 +120,24 @@ pub enum Effect {
     Start(NodeName, NodeSpec),
     /// End the sessions of a node. Its flows stay.
     Stop(NodeName),
-    /// Compile these inputs, and answer with [`Event::Compiled`]. There is at most one compilation at a time.
+    /// Compile these inputs, and answer with [`Event::Compiled`]. There is at most one compilation
+    /// at a time.
     Compile(Vec<Input>),
-    /// Send changes to a node, after flushing these conntrack zones. With a generation of `None`, hold the changes back until one follows.
+    /// Send changes to a node, after flushing these conntrack zones. With a generation of `None`,
+    /// hold the changes back until one follows.
     Deliver(NodeName, NodeDelta, BTreeSet<Ofport>, Option<u64>),
-    /// Write these answers to a node's interfaces. `None`: stop writing to the interface, which keeps its last values.
+    /// Write these answers to a node's interfaces. `None`: stop writing to the interface, which
+    /// keeps its last values.
     Answer(NodeName, Vec<(Uuid, Option<Answer>)>),
-    /// Start or stop writing to a node's database. Nothing is written while a node's identity is in doubt.
+    /// Start or stop writing to a node's database. Nothing is written while a node's identity is in
+    /// doubt.
     Believe(NodeName, bool),
     /// Send the list of all localnet ports to a node.
     Localnets(NodeName, Arc<Localnets>),
     /// Connect to a node's bridge of this name at once, because it was just created.
     Dial(NodeName, String),
-    /// Execute a transaction on the northbound database, and answer with [`Event::Written`]. There is at most one at a time.
+    /// Execute a transaction on the northbound database, and answer with [`Event::Written`]. There
+    /// is at most one at a time.
     Write(Vec<Operation>),
 }
 
@@ -135,7 +146,8 @@ pub enum Effect {
 pub enum Link {
     /// Connected. `hv_cfg` waits for its acknowledgements.
     Up,
-    /// Not connected. `hv_cfg` waits for it only for a short time after its sessions were started, or while it waits for its turn.
+    /// Not connected. `hv_cfg` waits for it only for a short time after its sessions were started,
+    /// or while it waits for its turn.
     Down,
 }
 
@@ -176,7 +188,8 @@ pub struct Cluster {
     nb_known: bool,
     /// See [`Cluster::hold`].
     held: bool,
-    /// True once the northbound database has its contents: it has contained a network, a client has set `nb_cfg`, or [`Event::Unhold`] has arrived.
+    /// True once the northbound database has its contents: it has contained a network, a client has
+    /// set `nb_cfg`, or [`Event::Unhold`] has arrived.
     is_filled: bool,
     /// True while the first compilation waits for nodes that have not reported yet.
     awaits_nodes: bool,
@@ -251,7 +264,8 @@ impl Default for Cluster {
 }
 
 impl Cluster {
-    /// Prevents compilations until [`Event::Unhold`], because the northbound database is still being filled.
+    /// Prevents compilations until [`Event::Unhold`], because the northbound database is still
+    /// being filled.
     pub fn hold(&mut self) {
         self.held = true;
     }
@@ -346,7 +360,8 @@ impl Cluster {
         unhandled.chain(self.northbound.log_due_at()).min()
     }
 
-    /// Returns whether the caller may pass events of the northbound database. They must wait while a compilation runs.
+    /// Returns whether the caller may pass events of the northbound database. They must wait while
+    /// a compilation runs.
     #[must_use]
     pub fn takes_northbound(&self) -> bool {
         !self.compiling
@@ -363,8 +378,8 @@ impl Cluster {
         self.ports.refusals(port)
     }
 
-    /// Returns three values of `nb_cfg`: the latest that is compiled, that all nodes of this controller have acknowledged, and that the nodes of all controllers
-    /// have acknowledged.
+    /// Returns three values of `nb_cfg`: the latest that is compiled, that all nodes of this
+    /// controller have acknowledged, and that the nodes of all controllers have acknowledged.
     #[must_use]
     pub fn progress(&self) -> [Option<i64>; 3] {
         let cfg = |stamp: Option<Stamp>| stamp.map(|stamp| stamp.cfg);
@@ -372,8 +387,8 @@ impl Cluster {
         [cfg(sb_cfg), self.reached, cfg(hv_cfg)]
     }
 
-    /// Returns whether the interface of a node's host is attached. `None` if that is not known, if another controller keeps the node, or if hosts take no
-    /// part in the network.
+    /// Returns whether the interface of a node's host is attached. `None` if that is not known, if
+    /// another controller keeps the node, or if hosts take no part in the network.
     #[must_use]
     pub fn has_host(&self, node: &NodeName) -> Option<bool> {
         let member = self.members.get(node)?;

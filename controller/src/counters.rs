@@ -1,4 +1,5 @@
-//! Reads the counters of a switch: dropped packets, bytes in tunnels, packets for the controller, and the traffic of one port.
+//! Reads the counters of a switch: dropped packets, bytes in tunnels, packets for the controller,
+//! and the traffic of one port.
 //!
 //! | request (OpenFlow 1.5 §7.3.5) | gives |
 //! | --- | --- |
@@ -7,7 +8,8 @@
 //! | `OFPMP_PORT_STATS` | traffic of the tunnel port, or of a pod |
 //! | `OFPMP_METER_STATS` | packets that were sent to the controller, or limited |
 //!
-//! Requests have transaction ID 0, which no request of a session has. A switch answers in order, so the meters end a round.
+//! Requests have transaction ID 0, which no request of a session has. A switch answers in order, so
+//! the meters end a round.
 
 use bytes::Bytes;
 use openflow_rs::internal::Statistics;

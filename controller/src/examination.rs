@@ -212,7 +212,8 @@ impl Switch {
         Ok(())
     }
 
-    /// Two orders, because Open vSwitch accepts a flow with a meter that it has refused, and then copies without a limit.
+    /// Two orders, because Open vSwitch accepts a flow with a meter that it has refused, and then
+    /// copies without a limit.
     async fn open(
         &self,
         id: u64,

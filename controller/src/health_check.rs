@@ -1,4 +1,5 @@
-//! Results of health checks: writes offline endpoints to `Load_Balancer_Health_Check.external_ids:weft-offline`.
+//! Results of health checks: writes offline endpoints to
+//! `Load_Balancer_Health_Check.external_ids:weft-offline`.
 //!
 //! ```text
 //! results of the nodes, ports that are down ─▶ offline endpoints of each check − row ─▶ one mutation of the row ─▶ compiler, users
@@ -184,7 +185,8 @@ mod tests {
         }
     }
 
-    /// Writes the row, checks that no operation is left, and returns the offline endpoints in the row.
+    /// Writes the row, checks that no operation is left, and returns the offline endpoints in the
+    /// row.
     fn written(results: &mut Results, down: &[&str]) -> String {
         let is_down = |port: &str| down.contains(&port);
         let operations = results.write_back(is_down);

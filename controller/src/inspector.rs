@@ -14,7 +14,8 @@ use weft_inspect::{Query, Snapshot};
 
 use crate::examination::Visit;
 
-/// A handle for queries to a controller; see [`Controller::inspector`](crate::Controller::inspector).
+/// A handle for queries to a controller; see
+/// [`Controller::inspector`](crate::Controller::inspector).
 #[derive(Clone, Debug)]
 pub struct Inspector {
     requests: mpsc::Sender<Request>,
@@ -30,7 +31,8 @@ pub(crate) struct Request {
 #[derive(Debug, Default)]
 pub(crate) struct Reply {
     pub(crate) snapshot: Snapshot,
-    /// For each node that the verdict depends on. Its session would notice a silence only after two probe intervals.
+    /// For each node that the verdict depends on. Its session would notice a silence only after two
+    /// probe intervals.
     pub(crate) signs_of_life: Vec<(String, oneshot::Receiver<Traffic>)>,
     /// The traffic of the pod. It is requested first, so it arrives before its node's sign of life.
     pub(crate) traffic: Option<oneshot::Receiver<Traffic>>,
@@ -44,7 +46,8 @@ impl Inspector {
         (Inspector { requests }, received)
     }
 
-    /// Returns what the controller knows about a query. A trace waits for the running compilation. `None` if the controller has ended.
+    /// Returns what the controller knows about a query. A trace waits for the running compilation.
+    /// `None` if the controller has ended.
     pub async fn ask(&self, query: Query) -> Option<Snapshot> {
         let mut snapshot = self.gather(query).await?;
         if !snapshot.exam.samples.is_empty() {

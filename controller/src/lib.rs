@@ -1,4 +1,5 @@
-//! The controller: binds logical switch ports to interfaces, and installs compiled flows on all nodes, over OVSDB and OpenFlow.
+//! The controller: binds logical switch ports to interfaces, and installs compiled flows on all
+//! nodes, over OVSDB and OpenFlow.
 //!
 //! ```text
 //!   northbound database            nodes (file, API)               each node
@@ -12,12 +13,13 @@
 //! ```
 //!
 //! - [`cluster`]: the state of all nodes. It makes every decision that affects more than one node.
-//! - [`chassis`] and [`session`]: the OVSDB and the OpenFlow side of one node. Like [`cluster`], they are pure state
-//!   machines: they take events and the time, and return effects.
+//! - [`chassis`] and [`session`]: the OVSDB and the OpenFlow side of one node. Like [`cluster`],
+//!   they are pure state machines: they take events and the time, and return effects.
 //! - [`recording`]: records and replays the events of sessions.
 //! - `main_loop` and `node`: the tasks that convert bytes to events and effects to bytes.
 //!
-//! Invariants: an unreachable or slow node does not delay others. When the controller stops, all flows stay installed.
+//! Invariants: an unreachable or slow node does not delay others. When the controller stops, all
+//! flows stay installed.
 //!
 //! Must not: depend on Kubernetes, or create flows, which is the compiler's job.
 
@@ -80,12 +82,15 @@ pub struct Config {
     pub nodes: watch::Receiver<Nodes>,
     /// Options of the compiler.
     pub compiler: weft_compiler::Options,
-    /// Unix socket that serves the [`Status`], if any. It answers each connection with one line of JSON.
+    /// Unix socket that serves the [`Status`], if any. It answers each connection with one line of
+    /// JSON.
     pub status_socket: Option<PathBuf>,
-    /// A line for each problem of an object that the rows follow from, if another part of the program knows them. The [`Status`] has them.
+    /// A line for each problem of an object that the rows follow from, if another part of the
+    /// program knows them. The [`Status`] has them.
     pub problems: Option<watch::Receiver<Vec<String>>>,
-    /// Becomes true once another part of the program has filled the northbound database, which starts empty. Until then, or until the sender is dropped, no
-    /// node is changed. `None`: the database is complete at the start.
+    /// Becomes true once another part of the program has filled the northbound database, which
+    /// starts empty. Until then, or until the sender is dropped, no node is changed. `None`: the
+    /// database is complete at the start.
     pub northbound_ready: Option<watch::Receiver<bool>>,
     /// Other controllers that share the nodes, if there are any.
     pub others: Option<Others>,
@@ -93,10 +98,11 @@ pub struct Config {
     /// compiles their flows. `None`: it is never paused.
     #[doc(hidden)]
     pub paused: Option<watch::Receiver<bool>>,
-    /// Idle time after which a node is probed. The session ends after a silence of twice this time over OVSDB, and of five times this time over
-    /// OpenFlow.
+    /// Idle time after which a node is probed. The session ends after a silence of twice this time
+    /// over OVSDB, and of five times this time over OpenFlow.
     pub probe: Duration,
-    /// Certificates for nodes that are reached over `ssl:`: the controller's own, and the CA of the nodes.
+    /// Certificates for nodes that are reached over `ssl:`: the controller's own, and the CA of the
+    /// nodes.
     pub tls: Option<Tls>,
     /// File that records every event and effect of the node sessions, if any; see [`recording`].
     pub record: Option<PathBuf>,
@@ -125,12 +131,14 @@ impl Config {
     }
 }
 
-/// Progress of the controllers that share the nodes. An `nb_cfg` must stand for the same contents in all of their databases.
+/// Progress of the controllers that share the nodes. An `nb_cfg` must stand for the same contents
+/// in all of their databases.
 #[derive(Clone, Debug)]
 pub struct Others {
     /// Receives the latest `nb_cfg` that all nodes of this controller have acknowledged.
     pub own: watch::Sender<i64>,
-    /// The latest `nb_cfg` that all nodes of the other controllers have acknowledged; `i64::MAX` if there are no others.
+    /// The latest `nb_cfg` that all nodes of the other controllers have acknowledged; `i64::MAX` if
+    /// there are no others.
     pub theirs: watch::Receiver<i64>,
 }
 

@@ -1,8 +1,9 @@
 //! Mailboxes between the main loop and the tasks of a node.
 //!
-//! Each node has two: one with flows for the OpenFlow session, and one with answers and localnet ports for the OVSDB session. The main loop never waits,
-//! so a slow or unreachable node delays no other. A new entry replaces the previous one of the same key, so any number of changes to ten flows is ten
-//! entries.
+//! Each node has two: one with flows for the OpenFlow session, and one with answers and localnet
+//! ports for the OVSDB session. The main loop never waits, so a slow or unreachable node delays no
+//! other. A new entry replaces the previous one of the same key, so any number of changes to ten
+//! flows is ten entries.
 //!
 //! Must not: hold more than one entry of a key.
 
@@ -44,7 +45,8 @@ impl<T: Default> Mailbox<T> {
         self.filled.notify_one();
     }
 
-    /// Waits for contents, and takes all of them. Cancel-safe: contents stay in the mailbox until they are returned.
+    /// Waits for contents, and takes all of them. Cancel-safe: contents stay in the mailbox until
+    /// they are returned.
     pub(crate) async fn take(&self) -> T {
         self.filled.notified().await;
         std::mem::take(&mut *self.lock())
@@ -75,7 +77,8 @@ pub struct Delivery {
     pub generation: Option<u64>,
     /// True if the session may read its switch now.
     pub(crate) has_turn: bool,
-    /// True if the switch has taken a portion of a long bundle, so that it cannot have answered yet.
+    /// True if the switch has taken a portion of a long bundle, so that it cannot have answered
+    /// yet.
     pub(crate) is_taking: bool,
     /// True if this connection has had a tap (`taps.rs`).
     pub(crate) has_taps: bool,
@@ -113,9 +116,11 @@ impl Delivery {
 /// Contents for the OVSDB session.
 #[derive(Debug, Default)]
 pub(crate) struct Instructions {
-    /// Answers to write to interfaces. `None`: nothing more is written to the interface, which keeps its last values.
+    /// Answers to write to interfaces. `None`: nothing more is written to the interface, which
+    /// keeps its last values.
     pub answers: BTreeMap<Uuid, Option<Answer>>,
-    /// New value, if changed: true if the node's identity is confirmed, so that its database may be written.
+    /// New value, if changed: true if the node's identity is confirmed, so that its database may be
+    /// written.
     pub is_trusted: Option<bool>,
     /// The list of localnet ports, if changed.
     pub localnets: Option<Arc<Localnets>>,

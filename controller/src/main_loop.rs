@@ -8,10 +8,11 @@
 //!  compiled ◀──────────────────────────┴──────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! [`Wake`] lists everything that can wake the loop. While a compilation runs, northbound events stay in the monitor, which
-//! merges them. All other events are handled.
+//! [`Wake`] lists everything that can wake the loop. While a compilation runs, northbound events
+//! stay in the monitor, which merges them. All other events are handled.
 //!
-//! At shutdown, the nodes' tasks end first, without changing a flow. Then the loop awaits the write-back, for up to 2 s, and the compilation.
+//! At shutdown, the nodes' tasks end first, without changing a flow. Then the loop awaits the
+//! write-back, for up to 2 s, and the compilation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -159,7 +160,8 @@ async fn monitor(northbound: &Connection) -> Result<Monitor, Error> {
 async fn wait_until_filled(mut ready: watch::Receiver<bool>, northbound: Connection) {
     // If the sender was dropped, nothing more is written.
     let _dropped = ready.wait_for(|ready| *ready).await.map(drop);
-    // The answer to an empty transaction arrives after all earlier changes. After a disconnect, the monitor reads all rows again.
+    // The answer to an empty transaction arrives after all earlier changes. After a disconnect, the
+    // monitor reads all rows again.
     let _answered = northbound.transact(Vec::new()).await;
 }
 
@@ -173,7 +175,8 @@ struct Main {
     /// Result of the last write-back, until its changes have arrived by the monitor.
     written: Option<Result<(), String>>,
     nodes: BTreeMap<NodeName, NodeTasks>,
-    /// Nodes with new tasks that have not received the compiled flows yet, because a compilation runs.
+    /// Nodes with new tasks that have not received the compiled flows yet, because a compilation
+    /// runs.
     unseeded: Vec<NodeName>,
     /// The changed layers of the last compilation, until they are delivered with its deltas.
     layers: BTreeMap<NodeName, Arc<NodeLayers>>,
@@ -181,8 +184,9 @@ struct Main {
     refusals: Refusals,
     /// Problems of northbound rows that the compiler has found.
     problems: ProblemQueue<Diagnostic>,
-    /// Reports of refused flows that arrived during a compilation, and later acknowledgements of the same nodes. Only the compiler knows the owners of
-    /// flows. Bounded, because nodes get no new flows until the compilation has ended.
+    /// Reports of refused flows that arrived during a compilation, and later acknowledgements of
+    /// the same nodes. Only the compiler knows the owners of flows. Bounded, because nodes get no
+    /// new flows until the compilation has ended.
     deferred: Vec<NodeReport>,
     leaving: JoinSet<()>,
     incarnations: u64,
@@ -351,7 +355,8 @@ impl Main {
         self.handle(Event::Northbound(event));
     }
 
-    /// Reports the result of a write-back, after all of its changes were handled. Otherwise the next one would repeat them.
+    /// Reports the result of a write-back, after all of its changes were handled. Otherwise the
+    /// next one would repeat them.
     fn take_written(&mut self, monitor: &mut Monitor) {
         while self.cluster.takes_northbound()
             && let Some(outcome) = self.written.take()
@@ -501,7 +506,8 @@ impl Main {
         self.seed();
     }
 
-    /// Sends all compiled flows to newly started tasks, before any delta. Does nothing during a compilation, and is called again after it.
+    /// Sends all compiled flows to newly started tasks, before any delta. Does nothing during a
+    /// compilation, and is called again after it.
     fn seed(&mut self) {
         let Some(compiler) = &self.compiler else {
             return;
@@ -573,7 +579,8 @@ impl Main {
             took_us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX),
             "compiled"
         );
-        // New tasks get the state after this compilation. Its delta, which follows, changes nothing for them.
+        // New tasks get the state after this compilation. Its delta, which follows, changes nothing
+        // for them.
         self.seed();
         self.layers = layers;
         self.handle(Event::Compiled(compilation.changed));
@@ -584,7 +591,8 @@ impl Main {
         Ok(())
     }
 
-    /// Logs changed problems of rows, as far as the limit allows. The others follow at [`ProblemQueue::due_at`].
+    /// Logs changed problems of rows, as far as the limit allows. The others follow at
+    /// [`ProblemQueue::due_at`].
     fn log_problems(&mut self) {
         while let Some(report) = self.problems.next_report(Instant::now()) {
             let ProblemReport {
@@ -697,13 +705,15 @@ impl Main {
                 status.changes = totals.changes;
                 status.bundles = totals.bundles;
                 status.reads = totals.reads;
-                // At the start, a node reports its ports before the database has the host's. Its first flows follow later.
+                // At the start, a node reports its ports before the database has the host's. Its
+                // first flows follow later.
                 self.set_host(&node, None);
             }
         }
     }
 
-    /// Updates the status of a node's host, and logs when it stops answering. `found` is the result of a probe.
+    /// Updates the status of a node's host, and logs when it stops answering. `found` is the result
+    /// of a probe.
     fn set_host(&mut self, node: &NodeName, found: Option<HostStatus>) {
         let has_host = self.cluster.has_host(node);
         let Some(status) = self.current.nodes.get_mut(node.as_str()) else {

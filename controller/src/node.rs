@@ -6,8 +6,8 @@
 //!              └ Mailbox<Delivery> ─────▶ openflow task (session.rs) ◀─▶ ovs-vswitchd  ┘    mpsc, bounded
 //! ```
 //!
-//! The main loop never waits for a node, because mailboxes merge their contents. If the channel of reports is full, a node's
-//! tasks wait and stop reading from their peers.
+//! The main loop never waits for a node, because mailboxes merge their contents. If the channel of
+//! reports is full, a node's tasks wait and stop reading from their peers.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -79,7 +79,8 @@ pub(crate) enum Report {
     },
 }
 
-/// A report, and the node that it is about. `incarnation` distinguishes the node's current tasks from earlier ones.
+/// A report, and the node that it is about. `incarnation` distinguishes the node's current tasks
+/// from earlier ones.
 #[derive(Debug)]
 pub(crate) struct NodeReport {
     pub(crate) node: NodeName,
@@ -92,7 +93,8 @@ pub(crate) struct NodeReport {
 pub(crate) struct SessionSettings<'a> {
     pub(crate) recorder: Option<&'a Recorder>,
     pub(crate) probe: Duration,
-    /// Certificates for nodes that are reached over `ssl:`. Each node's certificate must contain its name.
+    /// Certificates for nodes that are reached over `ssl:`. Each node's certificate must contain
+    /// its name.
     pub(crate) tls: Option<&'a Tls>,
     pub(crate) shared: &'a Shared,
 }
@@ -210,7 +212,8 @@ struct TaskSettings {
 struct Reporter {
     node: NodeName,
     incarnation: u64,
-    /// If it is full, the task waits. The main loop reads reports without waiting for anything else.
+    /// If it is full, the task waits. The main loop reads reports without waiting for anything
+    /// else.
     reports: mpsc::Sender<NodeReport>,
     cancel: CancellationToken,
 }

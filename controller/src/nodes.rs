@@ -13,11 +13,13 @@
 //!     encapIp: 192.0.2.3                            # other nodes know it before n3 has connected
 //! ```
 //!
-//! Flows are installed again when a node changes between `pssl:` and another kind of address. Open vSwitch deletes them when it gets its first
-//! controller to connect to, and when it loses the last one.
+//! Flows are installed again when a node changes between `pssl:` and another kind of address. Open
+//! vSwitch deletes them when it gets its first controller to connect to, and when it loses the last
+//! one.
 //!
-//! The file is watched. If a new version is invalid, the previous one stays in use, and its error is logged once until it changes. A file without a
-//! list is invalid: it is more likely truncated than meant to remove all nodes.
+//! The file is watched. If a new version is invalid, the previous one stays in use, and its error
+//! is logged once until it changes. A file without a list is invalid: it is more likely truncated
+//! than meant to remove all nodes.
 //!
 //! Invariants: names and addresses are unique within a file.
 
@@ -44,23 +46,28 @@ pub type Nodes = BTreeMap<NodeName, NodeSpec>;
 /// Addresses of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeSpec {
-    /// Address of the node's OVSDB server: `unix:PATH`, `tcp:HOST:PORT` or `ssl:HOST:PORT`. With `pssl:PORT` the node connects to the controller.
+    /// Address of the node's OVSDB server: `unix:PATH`, `tcp:HOST:PORT` or `ssl:HOST:PORT`. With
+    /// `pssl:PORT` the node connects to the controller.
     pub ovsdb: Remote,
-    /// Address of the integration bridge's OpenFlow server. `None`: [`NodeSpec::openflow`] derives it.
+    /// Address of the integration bridge's OpenFlow server. `None`: [`NodeSpec::openflow`] derives
+    /// it.
     pub openflow: Option<Remote>,
-    /// Address that other nodes send tunnel packets to. Takes precedence over the node's own `external_ids:ovn-encap-ip`.
+    /// Address that other nodes send tunnel packets to. Takes precedence over the node's own
+    /// `external_ids:ovn-encap-ip`.
     pub encap_ip: Option<IpAddr>,
     /// Which controller keeps the node, if several share the nodes.
     pub charge: Keeper,
 }
 
-/// Which controller keeps a node. If several controllers share the nodes, one installs the node's flows, and the others only read its database.
+/// Which controller keeps a node. If several controllers share the nodes, one installs the node's
+/// flows, and the others only read its database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Keeper {
     /// This controller, which is the only one.
     #[default]
     Alone,
-    /// This controller, which took the node over in this term. The node refuses writes of controllers that kept it in earlier terms.
+    /// This controller, which took the node over in this term. The node refuses writes of
+    /// controllers that kept it in earlier terms.
     Since(u64),
     /// Another controller.
     Others,
@@ -90,8 +97,9 @@ impl Keeper {
 impl NodeSpec {
     /// Returns the OpenFlow address of `bridge` on this node.
     ///
-    /// The default for a unix OVSDB socket is `BRIDGE.mgmt` in the same folder, which `ovs-vswitchd` creates. Otherwise it is port 6653 (assigned by
-    /// IANA) of the OVSDB server's host, or of the controller if the node connects to it.
+    /// The default for a unix OVSDB socket is `BRIDGE.mgmt` in the same folder, which
+    /// `ovs-vswitchd` creates. Otherwise it is port 6653 (assigned by IANA) of the OVSDB server's
+    /// host, or of the controller if the node connects to it.
     #[must_use]
     pub fn openflow(&self, bridge: &str) -> Remote {
         match (&self.openflow, &self.ovsdb) {
@@ -114,10 +122,12 @@ impl NodeSpec {
         }
     }
 
-    /// Returns the `Controller` row that the integration bridge needs. `None` for a unix socket, which always exists.
+    /// Returns the `Controller` row that the integration bridge needs. `None` for a unix socket,
+    /// which always exists.
     ///
-    /// The bridge listens only on the address that the controller connects to, so that pods cannot reach it on another one. If the nodes file
-    /// has a host name instead of an address, the bridge listens on all addresses.
+    /// The bridge listens only on the address that the controller connects to, so that pods cannot
+    /// reach it on another one. If the nodes file has a host name instead of an address, the bridge
+    /// listens on all addresses.
     #[must_use]
     pub fn controller_target(&self) -> Option<ControllerTarget> {
         let (scheme, host, port) = match self.openflow("") {
@@ -149,7 +159,8 @@ impl NodeSpec {
         })
     }
 
-    /// Returns the node's addresses in the file: the one for tunnels, and the one that the controller connects to.
+    /// Returns the node's addresses in the file: the one for tunnels, and the one that the
+    /// controller connects to.
     #[must_use]
     pub fn addresses(&self) -> BTreeSet<IpAddr> {
         let dialled = match &self.ovsdb {
@@ -169,7 +180,8 @@ impl NodeSpec {
 /// How a switch and its controller connect: the contents of a `Controller` row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControllerTarget {
-    /// Target of the row, such as `ptcp:6653:192.0.2.1`. `None`: the switch connects to the controller, at the address of its managers.
+    /// Target of the row, such as `ptcp:6653:192.0.2.1`. `None`: the switch connects to the
+    /// controller, at the address of its managers.
     pub target: Option<String>,
     /// Port of the target. An existing row with the same port and direction is sufficient.
     pub port: u16,
@@ -362,8 +374,8 @@ fn read(path: &Path, writers: &Writers) -> Result<Option<Nodes>, NodesError> {
     parse(path, &text).map(Some)
 }
 
-/// Publishes the nodes of a file: now, and whenever it changes. Ends when all receivers are dropped. Needs a tokio
-/// runtime.
+/// Publishes the nodes of a file: now, and whenever it changes. Ends when all receivers are
+/// dropped. Needs a tokio runtime.
 ///
 /// # Errors
 /// The file is invalid at the start, or its directory cannot be watched.

@@ -1,4 +1,5 @@
-//! A copy of the northbound database: converts row changes to inputs of the compiler, and computes the columns that the controller writes.
+//! A copy of the northbound database: converts row changes to inputs of the compiler, and computes
+//! the columns that the controller writes.
 //!
 //! ```text
 //! monitor ──▶ rows (shared with the database) ──▶ nb::Change ──▶ compiler
@@ -9,8 +10,9 @@
 //! up, sb_cfg, hv_cfg: wanted − rows ──▶ one transaction
 //! ```
 //!
-//! Invariants: an invalid row is reported once and ignored, without effect on others. Columns that the controller writes itself (`up`, `sb_cfg`, …)
-//! are not passed to the compiler, since each acknowledgement would cause a compilation.
+//! Invariants: an invalid row is reported once and ignored, without effect on others. Columns that
+//! the controller writes itself (`up`, `sb_cfg`, …) are not passed to the compiler, since each
+//! acknowledgement would cause a compilation.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -96,7 +98,8 @@ pub struct Northbound {
     seen: Option<Stamp>,
     /// Ports with another value of `up` in the database.
     up_pending: BTreeSet<Uuid>,
-    /// Rows that were missing when the database came back without a network. They stay in use until a client writes a new network.
+    /// Rows that were missing when the database came back without a network. They stay in use until
+    /// a client writes a new network.
     remembered: BTreeSet<RowKey>,
     health_checks: health_check::Results,
 }
@@ -171,8 +174,9 @@ impl Northbound {
         self.complaints.due_at()
     }
 
-    /// Returns whether these are the rows of a server that has restarted without its contents. If clients had deleted all rows, the known `NB_Global` row
-    /// would remain. A new `NB_Global` row is no network: `ovn-nbctl` adds one if it is missing, even for `show`.
+    /// Returns whether these are the rows of a server that has restarted without its contents. If
+    /// clients had deleted all rows, the known `NB_Global` row would remain. A new `NB_Global` row
+    /// is no network: `ovn-nbctl` adds one if it is missing, even for `show`.
     fn is_of_another(&self, rows: &[RowChange]) -> bool {
         let is_known = |row: &RowChange| self.known.contains_key(&key_of(row));
         has_network(self.known.keys().map(|(table, _)| table))
@@ -198,13 +202,15 @@ impl Northbound {
         }
     }
 
-    /// Returns `nb_cfg`, which clients increment to wait for the nodes. `None` without an `NB_Global` row.
+    /// Returns `nb_cfg`, which clients increment to wait for the nodes. `None` without an
+    /// `NB_Global` row.
     #[must_use]
     pub fn nb_cfg(&self) -> Option<i64> {
         self.global.as_ref().map(|row| row.nb_cfg)
     }
 
-    /// Records the time of a new `nb_cfg`, in milliseconds since the epoch. It is written with `sb_cfg`.
+    /// Records the time of a new `nb_cfg`, in milliseconds since the epoch. It is written with
+    /// `sb_cfg`.
     pub(crate) fn stamp_nb_cfg(&mut self, at_ms: i64) {
         if self.seen.map(|seen| seen.cfg) != self.nb_cfg() {
             self.seen = self.nb_cfg().map(|cfg| Stamp { cfg, at_ms });
@@ -268,7 +274,8 @@ impl Northbound {
         self.ports.get(self.port_names.get(port)?)?.stored_up
     }
 
-    /// Returns the transaction that updates `up`, offline endpoints, `sb_cfg` and `hv_cfg`. Empty if they are correct.
+    /// Returns the transaction that updates `up`, offline endpoints, `sb_cfg` and `hv_cfg`. Empty
+    /// if they are correct.
     #[must_use]
     pub fn write_back(&mut self, progress: &Progress) -> Vec<Operation> {
         let mut operations = Vec::new();
@@ -580,7 +587,8 @@ fn key_of(row: &RowChange) -> RowKey {
     (row.table.clone(), row.uuid)
 }
 
-/// Returns whether one of these tables describes a network. The excluded ones configure the database itself.
+/// Returns whether one of these tables describes a network. The excluded ones configure the
+/// database itself.
 fn has_network<'a>(mut tables: impl Iterator<Item = &'a Arc<str>>) -> bool {
     tables.any(|table| ![NbGlobal::NAME, Connection::NAME, Ssl::NAME].contains(&&**table))
 }

@@ -1,4 +1,5 @@
-//! Assigns logical switch ports to interfaces of nodes: compares the nodes' claims with the terms of the northbound database.
+//! Assigns logical switch ports to interfaces of nodes: compares the nodes' claims with the terms
+//! of the northbound database.
 //!
 //! ```text
 //! Interface rows of each node ──claims──▶ ┌───────┐
@@ -8,9 +9,11 @@
 //!
 //! Invariants:
 //! - A node can claim ports only for its own interfaces.
-//! - A logical port has at most one holder, which keeps it as long as its claim is valid. Later claims are refused, with one
-//!   exception: an interface that already had the port's flows when this controller first read it takes the port from one that had none.
-//! - `options:requested-chassis` limits a port to one node, and `options:iface-id-ver` to one incarnation.
+//! - A logical port has at most one holder, which keeps it as long as its claim is valid. Later
+//!   claims are refused, with one exception: an interface that already had the port's flows when
+//!   this controller first read it takes the port from one that had none.
+//! - `options:requested-chassis` limits a port to one node, and `options:iface-id-ver` to one
+//!   incarnation.
 //! - Work is proportional to the number of changed claims and terms.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -22,7 +25,8 @@ use weft_compiler::{NodeName, Ofport};
 
 use crate::visits::CountedMap;
 
-/// An interface of a node that claims a logical switch port (`external_ids:iface-id`) and has an OpenFlow port.
+/// An interface of a node that claims a logical switch port (`external_ids:iface-id`) and has an
+/// OpenFlow port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
     /// Name of the logical switch port, from `external_ids:iface-id`.
@@ -35,8 +39,9 @@ pub struct Claim {
     pub ofport: Ofport,
     /// The assigned MTU, in bytes, if the interface accepts longer packets. Flows then enforce it.
     pub enforced_mtu: Option<u16>,
-    /// True if the port's flows were installed when this controller first read the interface (`external_ids:ovn-installed`). On a node that another
-    /// controller keeps: true if they are installed now.
+    /// True if the port's flows were installed when this controller first read the interface
+    /// (`external_ids:ovn-installed`). On a node that another controller keeps: true if they are
+    /// installed now.
     pub is_installed: bool,
 }
 
@@ -152,11 +157,13 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// All claims and terms. [`Ports::settle`] evaluates the changes of [`Ports::set_claims`] and [`Ports::set_terms`].
+/// All claims and terms. [`Ports::settle`] evaluates the changes of [`Ports::set_claims`] and
+/// [`Ports::set_terms`].
 #[derive(Debug, Default)]
 pub struct Ports {
     terms: CountedMap<Arc<str>, Terms>,
-    /// Claims by port, sorted. A vector, because nearly all ports have one claim, and a tree would allocate space for eleven.
+    /// Claims by port, sorted. A vector, because nearly all ports have one claim, and a tree would
+    /// allocate space for eleven.
     claims: CountedMap<Arc<str>, Rivals>,
     /// The port that each interface of a node claims.
     nodes: HashMap<NodeName, CountedMap<Uuid, Arc<str>>>,
@@ -352,7 +359,8 @@ impl Ports {
                 None => good.push((node, row, claim)),
             }
         }
-        // After a restart the interface that held the port keeps it, in whatever order nodes report.
+        // After a restart the interface that held the port keeps it, in whatever order nodes
+        // report.
         let had = good.iter().find(|(_, _, claim)| claim.is_installed);
         let holds = |bound: &&Bound| {
             let mut good = good.iter();

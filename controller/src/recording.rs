@@ -4,12 +4,13 @@
 //! session tasks ─Track─▶ lines (mpsc, bounded) ─▶ one thread ─▶ FILE          FILE ─▶ replay: same events, same effects?
 //! ```
 //!
-//! Each line is a JSON object with the session (`node`, `life`, `side`), the nanoseconds since the recording started (`at`), an event, and its
-//! effects. `life` distinguishes earlier and later sessions with a node. OpenFlow messages and flows are bytes in hexadecimal, and rows are OVSDB's
+//! Each line is a JSON object with the session (`node`, `life`, `side`), the nanoseconds since the
+//! recording started (`at`), an event, and its effects. `life` distinguishes earlier and later
+//! sessions with a node. OpenFlow messages and flows are bytes in hexadecimal, and rows are OVSDB's
 //! JSON (RFC 7047 §5.1).
 //!
-//! Invariants: the lines of a session are in order, and contain everything that its state depends on. A recording contains the
-//! nodes' databases and flows, but no keys or certificates.
+//! Invariants: the lines of a session are in order, and contain everything that its state depends
+//! on. A recording contains the nodes' databases and flows, but no keys or certificates.
 //!
 //! Must not: affect the sessions, or be on by default, because the file grows without limit.
 
@@ -53,7 +54,8 @@ impl Recorder {
     /// Starts a recording. Overwrites an existing file.
     pub(crate) fn create(path: &Path) -> io::Result<Recorder> {
         let mut file = io::BufWriter::new(std::fs::File::create(path)?);
-        // If it is full, the session waits for the disk. A recording with missing lines cannot be replayed.
+        // If it is full, the session waits for the disk. A recording with missing lines cannot be
+        // replayed.
         let (lines, mut taken) = mpsc::channel::<Vec<u8>>(LINES);
         let writer = tokio::task::spawn_blocking(move || {
             while let Some(line) = taken.blocking_recv() {
@@ -114,7 +116,8 @@ impl Track {
         };
         let mut bytes = serde_json::to_vec(&line).expect("all keys of a line are strings");
         bytes.push(b'\n');
-        // Fails if the writer has ended, for example because the disk is full. `finish` reports this, and the sessions continue.
+        // Fails if the writer has ended, for example because the disk is full. `finish` reports
+        // this, and the sessions continue.
         let _disk_full = self.lines.send(bytes).await;
     }
 }

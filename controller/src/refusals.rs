@@ -1,11 +1,13 @@
-//! Refused flows and groups, grouped by the object that they belong to. Logs one line for each object, and returns the affected ports.
+//! Refused flows and groups, grouped by the object that they belong to. Logs one line for each
+//! object, and returns the affected ports.
 //!
 //! ```text
 //!  session: keys of flows and groups ──▶ compiler: their objects ──▶ one line per node and object · ports that are not up
 //! ```
 //!
-//! Invariant: a line is logged when flows of an object are refused for the first time, and when this ends, but not at every retry. The lines about each node
-//! are limited; the status has all objects.
+//! Invariant: a line is logged when flows of an object are refused for the first time, and when
+//! this ends, but not at every retry. The lines about each node are limited; the status has all
+//! objects.
 //!
 //! Must not: grow with anything but the number of refused flows and groups.
 
@@ -52,8 +54,9 @@ impl fmt::Display for Refused {
 }
 
 impl Refusals {
-    /// Replaces the refused flows and groups of a node, and logs the changes. Returns the affected logical switch ports. `subject_of` returns the object of a
-    /// flow or group, or `None` if it was deleted.
+    /// Replaces the refused flows and groups of a node, and logs the changes. Returns the affected
+    /// logical switch ports. `subject_of` returns the object of a flow or group, or `None` if it
+    /// was deleted.
     pub(crate) fn replace(
         &mut self,
         node: &NodeName,

@@ -1,4 +1,5 @@
-//! The OpenFlow side of one node: installs the desired flows on its switch, and keeps them in place.
+//! The OpenFlow side of one node: installs the desired flows on its switch, and keeps them in
+//! place.
 //!
 //! ```text
 //! Connected ─▶ features ─▶ option map ─▶ read flows, groups, meters ─▶ Ready ◀─────────────┐
@@ -8,20 +9,27 @@
 //!              (zones flushed) meters │ bundle: open, groups, flows, group deletions, commit │ meter deletions, barrier
 //! ```
 //!
-//! A pure state machine: [`Session::handle`] takes an event and the time, and returns effects. Its events are decoded messages, timers and changes of the
-//! desired flows, so a session can be recorded and replayed.
+//! A pure state machine: [`Session::handle`] takes an event and the time, and returns effects. Its
+//! events are decoded messages, timers and changes of the desired flows, so a session can be
+//! recorded and replayed.
 //!
 //! Invariants:
 //! - At most one bundle is in flight. Later changes are merged by key and sent with the next one.
-//! - A bundle is applied atomically. It adds groups before the flows that use them, and removes them after these flows, because deleting a group
-//!   deletes its flows too. Meters cannot be in a bundle: they are added before it, and deleted once no flow uses them.
-//! - A port's conntrack zone is flushed before its first flows are sent, and connections end with the flow or group that translates them.
+//! - A bundle is applied atomically. It adds groups before the flows that use them, and removes
+//!   them after these flows, because deleting a group deletes its flows too. Meters cannot be in a
+//!   bundle: they are added before it, and deleted once no flow uses them.
+//! - A port's conntrack zone is flushed before its first flows are sent, and connections end with
+//!   the flow or group that translates them.
 //! - A packet-in is answered at once or not at all, and scheduled packets wait until the switch has
 //!   all flows ([`packets`]).
-//! - A switch that asks for too many echoes, or does not finish its lists of flows, groups and meters, is disconnected.
-//! - Flows are sent only when the desired flows are known, and the switch was read since it connected.
-//! - If several controllers share the nodes, the previous controller of this node can no longer write to it.
-//! - Flows and groups that the switch refuses are reported and skipped. All others are applied. Refused ones are retried with increasing delays.
+//! - A switch that asks for too many echoes, or does not finish its lists of flows, groups and
+//!   meters, is disconnected.
+//! - Flows are sent only when the desired flows are known, and the switch was read since it
+//!   connected.
+//! - If several controllers share the nodes, the previous controller of this node can no longer
+//!   write to it.
+//! - Flows and groups that the switch refuses are reported and skipped. All others are applied.
+//!   Refused ones are retried with increasing delays.
 //!
 //! Must not: do IO, read the clock, or depend on other nodes.
 
@@ -128,7 +136,8 @@ pub enum Note {
         /// Number of these that are wrong or not needed.
         stale: usize,
     },
-    /// The switch has an entry that cannot be decoded, or too many that are not weft's. One bundle deletes everything and sends it again.
+    /// The switch has an entry that cannot be decoded, or too many that are not weft's. One bundle
+    /// deletes everything and sends it again.
     Unreadable,
     /// A bundle was acknowledged.
     Applied {
@@ -219,7 +228,8 @@ enum Phase {
 }
 
 impl Session {
-    /// Creates a session that is not connected. Only the controller with the latest `term` can write to the switch. `None`: any controller can.
+    /// Creates a session that is not connected. Only the controller with the latest `term` can
+    /// write to the switch. `None`: any controller can.
     #[must_use]
     pub fn new(probe: Duration, term: Option<u64>, now: Instant) -> Session {
         Session {
@@ -322,7 +332,8 @@ impl Session {
                     } else {
                         self.probe
                     };
-                // Pending requests have a deadline of their own, because a switch may send other messages and never answer.
+                // Pending requests have a deadline of their own, because a switch may send other
+                // messages and never answer.
                 let overdue = self.is_waiting().then(|| self.answered + self.timeout());
                 let silence = overdue.map_or(silence, |overdue| overdue.min(silence));
                 let unread = matches!(phase, Phase::Reading(_)).then(|| self.read_until());
@@ -385,7 +396,8 @@ impl Session {
         }
         let xid = self.take_xid();
         effects.push(Effect::Send(request::features(xid)));
-        // Needed for asynchronous messages, which Open vSwitch disables by default if it has accepted the connection.
+        // Needed for asynchronous messages, which Open vSwitch disables by default if it has
+        // accepted the connection.
         effects.push(Effect::Send(request::set_config(self.take_xid())));
         effects.push(Effect::Send(disturbance::watch_groups(self.take_xid())));
         effects.push(Effect::Send(request::packet_in_format(self.take_xid())));
@@ -463,7 +475,8 @@ impl Session {
                     reading.take_in(xid, reply, ledgers, &mut self.connections);
                     self.end_reading(effects);
                 } else if now >= self.read_until() {
-                    // After an entry that cannot be decoded, the rest of the list is not needed. It must end all the same.
+                    // After an entry that cannot be decoded, the rest of the list is not needed. It
+                    // must end all the same.
                     self.close_unread(effects);
                 }
             }
@@ -574,7 +587,8 @@ impl Session {
                     effects.push(Effect::Note(Note::StrayError(what)));
                     self.meters.refuse(&meter, error.to_string());
                 }
-                // The group itself may be valid, but the switch has other buckets than expected. The whole group is sent next.
+                // The group itself may be valid, but the switch has other buckets than expected.
+                // The whole group is sent next.
                 bundle::Fault::Buckets(group) => self.groups.distrust(&group.id),
                 bundle::Fault::Bundle => {}
                 bundle::Fault::Stray => {
@@ -672,9 +686,11 @@ fn after(xid: u32) -> u32 {
 
 /// Timeout in probe intervals. A large bundle keeps a switch busy for seconds.
 const TIMEOUT_PROBES: u32 = 5;
-/// Time for a switch to list its flows, groups and meters, in timeouts. Each part of the list has the timeout of any answer.
+/// Time for a switch to list its flows, groups and meters, in timeouts. Each part of the list has
+/// the timeout of any answer.
 const READ_TIMEOUTS: u32 = 4;
-/// Most bytes of echo replies in each [`ECHOES_PERIOD`]. Enough for one of any length. A switch sends an empty one every few seconds.
+/// Most bytes of echo replies in each [`ECHOES_PERIOD`]. Enough for one of any length. A switch
+/// sends an empty one every few seconds.
 const ECHOES_MAX: usize = 64 << 10;
 const ECHOES_PERIOD: Duration = Duration::from_secs(1);
 

@@ -1,6 +1,7 @@
 //! The status of a running controller: connections and numbers of flows, for each node.
 //!
-//! It is published on a watch channel. [`serve`] answers each connection to a unix socket with one line of JSON.
+//! It is published on a watch channel. [`serve`] answers each connection to a unix socket with one
+//! line of JSON.
 //!
 //! Must not: contain anything that grows with the number of flows.
 
@@ -19,10 +20,12 @@ use weft_compiler::NodeName;
 pub struct Status {
     /// Number of compilations since the start.
     pub generation: u64,
-    /// Last compiled `NB_Global.nb_cfg`. With Kubernetes, this is the latest `resourceVersion` that the rows include.
+    /// Last compiled `NB_Global.nb_cfg`. With Kubernetes, this is the latest `resourceVersion` that
+    /// the rows include.
     #[serde(default)]
     pub sb_cfg: i64,
-    /// Latest `nb_cfg` that all connected nodes have acknowledged, including those of other controllers.
+    /// Latest `nb_cfg` that all connected nodes have acknowledged, including those of other
+    /// controllers.
     #[serde(default)]
     pub hv_cfg: i64,
     /// Number of logical switch ports that are bound to an interface.
@@ -31,13 +34,15 @@ pub struct Status {
     pub ports_installed: usize,
     /// Status of every node, by name.
     pub nodes: BTreeMap<String, NodeStatus>,
-    /// A line for each problem of a Kubernetes object. At most a hundred, then their number. Only the status socket has them.
+    /// A line for each problem of a Kubernetes object. At most a hundred, then their number. Only
+    /// the status socket has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,
 }
 
 impl Status {
-    /// Copies the totals of `current` and its status of these nodes. Returns whether anything has changed.
+    /// Copies the totals of `current` and its status of these nodes. Returns whether anything has
+    /// changed.
     pub(crate) fn update(&mut self, current: &Status, nodes: &BTreeSet<NodeName>) -> bool {
         let known = std::mem::take(&mut self.nodes);
         let totals = Status {
@@ -71,7 +76,8 @@ pub struct NodeStatus {
     pub is_kept: bool,
     /// True if the node's OVSDB server is connected and its contents were read.
     pub ovsdb: bool,
-    /// Why the OVSDB server cannot be reached, or else the switch. Empty if both can, or if the node waits for its turn.
+    /// Why the OVSDB server cannot be reached, or else the switch. Empty if both can, or if the
+    /// node waits for its turn.
     #[serde(default)]
     pub trouble: String,
     /// True if the node's switch is connected.
@@ -92,11 +98,13 @@ pub struct NodeStatus {
     pub refused: Vec<String>,
     /// Number of groups that the node has.
     pub groups_installed: usize,
-    /// Number of flows and groups that were added, replaced or removed since the node's session was started.
+    /// Number of flows and groups that were added, replaced or removed since the node's session was
+    /// started.
     pub changes: u64,
     /// Number of acknowledged bundles since the node's session was started.
     pub bundles: u64,
-    /// Number of times that the switch's flows were read: after each connection, and when another program has changed flows.
+    /// Number of times that the switch's flows were read: after each connection, and when another
+    /// program has changed flows.
     pub reads: u64,
 }
 
@@ -114,7 +122,8 @@ impl NodeStatus {
 
 const NO_SESSION: &str = "no session with its switch; a firewall may block TCP port 6653 (firewall-cmd --add-port=6653/tcp, or ufw allow 6653/tcp); the controllers' log has the reason";
 
-/// Whether a node's host has its interface `weft0`, and everything else that the node's set-up creates.
+/// Whether a node's host has its interface `weft0`, and everything else that the node's set-up
+/// creates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HostStatus {
@@ -137,7 +146,8 @@ impl HostStatus {
     }
 }
 
-/// Answers every connection to the unix socket `path` with the status as one line of JSON, until cancelled.
+/// Answers every connection to the unix socket `path` with the status as one line of JSON, until
+/// cancelled.
 ///
 /// # Errors
 /// The socket cannot be opened.
@@ -180,8 +190,8 @@ pub(crate) async fn serve_all(
         }
         let mut line = serde_json::to_vec(&current).unwrap_or_default();
         line.push(b'\n');
-        // Clients are served one after the other, so one that does not read must not block the next. The line fits the socket's buffer, except with thousands
-        // of nodes.
+        // Clients are served one after the other, so one that does not read must not block the
+        // next. The line fits the socket's buffer, except with thousands of nodes.
         let written =
             tokio::time::timeout(std::time::Duration::from_secs(5), stream.write_all(&line)).await;
         if !matches!(written, Ok(Ok(()))) {

@@ -1,6 +1,8 @@
-//! Orders of examinations on a session's connection: requests to the switch, and taps that copy packets.
+//! Orders of examinations on a session's connection: requests to the switch, and taps that copy
+//! packets.
 //!
-//! They share that connection because some switches cannot be dialled. The session only learns that there are taps, and then ignores their entries in its reads.
+//! They share that connection because some switches cannot be dialled. The session only learns that
+//! there are taps, and then ignores their entries in its reads.
 //!
 //! | event | removes the tap |
 //! | --- | --- |
@@ -9,7 +11,8 @@
 //! | the connection ends | the next session, for which its flows and its meter are stale |
 //! | no controller returns | the hard timeout of its flows |
 //!
-//! Must not: do IO, install a flow before its meter is confirmed, or keep an unbounded amount of a switch's data.
+//! Must not: do IO, install a flow before its meter is confirmed, or keep an unbounded amount of a
+//! switch's data.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -204,12 +207,14 @@ impl Taps {
         encoded.flatten().collect()
     }
 
-    /// Returns whether this connection has had a tap. Entries of taps on its switch are then not stale.
+    /// Returns whether this connection has had a tap. Entries of taps on its switch are then not
+    /// stale.
     pub(crate) fn was_used(&self) -> bool {
         self.was_used
     }
 
-    /// Takes a message of `length` bytes, or the reason why it cannot be decoded. Returns it if it is for the session.
+    /// Takes a message of `length` bytes, or the reason why it cannot be decoded. Returns it if it
+    /// is for the session.
     pub(crate) fn take(
         &mut self,
         xid: u32,

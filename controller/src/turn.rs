@@ -1,12 +1,13 @@
-//! Serializes transactions to a monitored database: each is planned after the changes of the previous one have arrived.
+//! Serializes transactions to a monitored database: each is planned after the changes of the
+//! previous one have arrived.
 //!
 //! ```text
 //! Free ──begin──▶ InFlight ──committed──▶ Free
 //!                     └──────refused──▶ Paused ──time──▶ Free
 //! ```
 //!
-//! The result of a transaction must be reported after its changes have arrived by the monitor ([`weft_ovsdb::Monitor::told`]). Otherwise the next
-//! transaction would repeat them.
+//! The result of a transaction must be reported after its changes have arrived by the monitor
+//! ([`weft_ovsdb::Monitor::told`]). Otherwise the next transaction would repeat them.
 
 use std::time::{Duration, Instant};
 
@@ -40,7 +41,8 @@ impl Turn {
         }
     }
 
-    /// Returns the state after a transaction. `pause` is the time until the next one, if it was refused.
+    /// Returns the state after a transaction. `pause` is the time until the next one, if it was
+    /// refused.
     pub(crate) fn ended(now: Instant, pause: Option<Duration>) -> Turn {
         pause.map_or(Turn::Free, |pause| Turn::Paused(now + pause))
     }

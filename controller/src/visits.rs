@@ -1,4 +1,5 @@
-//! Counts the ports, nodes and flows that an event visits, for tests that bound the work of an event.
+//! Counts the ports, nodes and flows that an event visits, for tests that bound the work of an
+//! event.
 
 use std::borrow::Borrow;
 use std::collections::HashMap;
@@ -6,8 +7,8 @@ use std::hash::Hash;
 
 /// A map of ports or nodes. Each entry that is looked up or passed counts as a visit.
 ///
-/// It is a hash table, because a search in a tree of all ports mostly waits for memory. The order of
-/// its entries differs between runs.
+/// It is a hash table, because a search in a tree of all ports mostly waits for memory. The order
+/// of its entries differs between runs.
 #[derive(Debug)]
 pub(crate) struct CountedMap<K, V>(HashMap<K, V>);
 

@@ -54,7 +54,8 @@ impl Bench {
         bench
     }
 
-    /// Like [`Bench::start`], but with a database of this schema in a real `ovsdb-server`, and without a controller.
+    /// Like [`Bench::start`], but with a database of this schema in a real `ovsdb-server`, and
+    /// without a controller.
     pub(crate) fn on_ovsdb_server(nodes: &[(&str, &str)], schema: &DatabaseSchema) -> Bench {
         let mut bench = Bench::new(nodes, Northbound::Real(None));
         bench.make_database(schema);
@@ -122,7 +123,8 @@ impl Bench {
         bench
     }
 
-    /// Starts nodes with one installed port each (`port-NODE`, `p-NODE`), on a switch `ls` with a router.
+    /// Starts nodes with one installed port each (`port-NODE`, `p-NODE`), on a switch `ls` with a
+    /// router.
     pub(crate) async fn with_ports(names: &[&str]) -> Bench {
         let addresses: Vec<String> = (1..=names.len())
             .map(|index| format!("192.0.2.{index}"))

@@ -1,7 +1,8 @@
 //! The controller with real Open vSwitch daemons, and a northbound database in this process.
 //!
-//! Each test has its own nodes, database and nodes file, and ends with [`Bench::audit`]: a second controller reads the
-//! switches and must find nothing to change. Every controller is recorded, and its recording is replayed when it ends.
+//! Each test has its own nodes, database and nodes file, and ends with [`Bench::audit`]: a second
+//! controller reads the switches and must find nothing to change. Every controller is recorded, and
+//! its recording is replayed when it ends.
 
 mod bench;
 mod refusals;
@@ -77,7 +78,8 @@ async fn the_integration_bridge_can_be_replaced_by_another() {
     );
     let table = "Logical_Switch_Port";
     bench.await_nb(table, "p-n1", "up", "false").await;
-    // And back, while the other bridge is deleted in the same transaction. The tunnel port is created again.
+    // And back, while the other bridge is deleted in the same transaction. The tunnel port is
+    // created again.
     let back = ["remove", "Open_vSwitch", ".", "external_ids", "ovn-bridge"];
     let gone = ["--", "del-br", "br-other"];
     node.vsctl(&[&["--no-wait"], &back[..], &gone[..]].concat());
@@ -200,7 +202,8 @@ async fn manual_changes_of_a_nodes_database_are_reverted() {
     node.await_column("Interface", "weft-tunnel", "options:key=flow");
     node.vsctl(&["--no-wait", "del-port", "weft-tunnel"]);
     node.await_column("Interface", "weft-tunnel", "ofport=65000");
-    // Open vSwitch deletes all flows when the fail mode changes. A port that is added again has its flows again.
+    // Open vSwitch deletes all flows when the fail mode changes. A port that is added again has its
+    // flows again.
     bench.await_flows(0, &before).await;
     bench.audit().await;
 }
@@ -387,7 +390,8 @@ async fn a_node_with_the_identity_of_another_gets_no_flow_and_affects_no_other()
 async fn a_node_recovers_from_a_deleted_bridge_and_a_killed_switch() {
     let mut bench = Bench::with_ports(&["n1"]).await;
     let before = (bench.nodes[0].flows(), bench.nodes[0].groups());
-    // Flows contain the port's number, and Open vSwitch may assign another one when the port is added again.
+    // Flows contain the port's number, and Open vSwitch may assign another one when the port is
+    // added again.
     let number = bench.nodes[0].vsctl(&["get", "Interface", "port-n1", "ofport"]);
     bench.nodes[0].vsctl(&["--no-wait", "del-br", "br-int"]);
     bench.nodes[0].await_column("Interface", "weft-tunnel", "ofport=65000");
@@ -553,8 +557,9 @@ async fn the_controller_creates_icmp_errors_for_routers_and_returns_them_through
     bench.audit().await;
 }
 
-/// Replays the events of an earlier build. If effects have changed for a good reason, create a new recording:
-/// `WEFT_KEEP_RECORDING=$PWD/controller/tests/recordings/one-node.jsonl cargo test -p weft-controller --test main a_node_recovers`.
+/// Replays the events of an earlier build. If effects have changed for a good reason, create a new
+/// recording: `WEFT_KEEP_RECORDING=$PWD/controller/tests/recordings/one-node.jsonl cargo test -p
+/// weft-controller --test main a_node_recovers`.
 #[test]
 fn a_replayed_recording_has_the_same_effects() {
     let file = std::fs::File::open(concat!(

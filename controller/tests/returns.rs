@@ -24,7 +24,8 @@ async fn a_br_int_of_another_program_is_not_changed() {
     let has = node.ofctl_on("br-weft", "dump-flows", &["table=0"]);
     assert!(has.contains("in_port="), "{has}");
     assert_eq!(node.flows(), before);
-    // If the integration bridge changes while the switch is connected, the flows move to the new one.
+    // If the integration bridge changes while the switch is connected, the flows move to the new
+    // one.
     let back = ["remove", "Open_vSwitch", ".", "external_ids", "ovn-bridge"];
     node.vsctl(&[&["--no-wait", "del-br", "br-weft", "--"], &back[..]].concat());
     node.attach("port1", "p1");

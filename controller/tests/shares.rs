@@ -1,4 +1,5 @@
-//! Two controllers that share the nodes: one keeps a node and the other reads it. An outdated controller cannot change it.
+//! Two controllers that share the nodes: one keeps a node and the other reads it. An outdated
+//! controller cannot change it.
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
 //! The audit that ends every case on real switches.
 //!
-//! - Every switch holds what a new compiler computes from the current rows and bindings. No flow is missing or stale.
+//! - Every switch holds what a new compiler computes from the current rows and bindings. No flow is
+//!   missing or stale.
 //! - The logs have no unexpected warnings or errors.
 //! - No network namespace, veth or port row of a removed pod is left.
 //!
@@ -9,8 +10,8 @@
 //!                                          node's switch ─▶ state ┴▶ equal? if not, print the difference with ovs-ofctl
 //! ```
 //!
-//! The computed flows are loaded into a separate Open vSwitch, the scratch switch. So Open vSwitch itself normalises both
-//! sides, and a mistake in weft's parser of dumps cannot hide a difference.
+//! The computed flows are loaded into a separate Open vSwitch, the scratch switch. So Open vSwitch
+//! itself normalises both sides, and a mistake in weft's parser of dumps cannot hide a difference.
 //!
 //! Must not: rely on the controller's own state.
 
@@ -45,7 +46,8 @@ use crate::switch_state::{SwitchState, exchange, read_state};
 #[derive(Debug)]
 pub struct Auditor {
     scratch: Node,
-    /// By node: the messages that were computed last, and the state of the scratch switch after them.
+    /// By node: the messages that were computed last, and the state of the scratch switch after
+    /// them.
     known: Mutex<BTreeMap<String, (Vec<u8>, SwitchState)>>,
 }
 
@@ -106,8 +108,8 @@ impl Auditor {
         }
     }
 
-    /// Returns whether every node holds what `compiler` has computed. This starts no program, because that is slow on an
-    /// emulated processor.
+    /// Returns whether every node holds what `compiler` has computed. This starts no program,
+    /// because that is slow on an emulated processor.
     ///
     /// # Errors
     /// The same as [`Auditor::differences`].
@@ -137,7 +139,8 @@ impl Auditor {
         Ok(true)
     }
 
-    /// Lists the flows, groups and meters that nodes lack or should not have, compared with what `compiler` has computed.
+    /// Lists the flows, groups and meters that nodes lack or should not have, compared with what
+    /// `compiler` has computed.
     ///
     /// # Errors
     /// If a switch does not answer, or rejects a computed message.
@@ -206,7 +209,8 @@ fn messages(computed: Option<&NodeState>) -> anyhow::Result<Vec<u8>> {
     Ok(messages)
 }
 
-/// Returns the messages that empty a switch. Flows are deleted first, so that no flow uses a group or meter when it is deleted.
+/// Returns the messages that empty a switch. Flows are deleted first, so that no flow uses a group
+/// or meter when it is deleted.
 fn delete_everything() -> anyhow::Result<Vec<u8>> {
     let flows = Message::FlowMod(Box::new(FlowMod::delete_all())).encode(0)?;
     let groups = Message::GroupMod(GroupMod::delete(ALL_GROUPS)).encode(0)?;
@@ -430,12 +434,14 @@ async fn interfaces(node: &Node, name: &NodeName) -> anyhow::Result<Vec<Input>> 
 const SCRATCH: &str = "audit";
 /// Texts of expected log lines, each with its reason.
 const EXPECTED: &[&str] = &[
-    // A client disconnects from ovsdb-server while an update is on its way. ovs-vsctl and the CNI plugin do so when they are done.
+    // A client disconnects from ovsdb-server while an update is on its way. ovs-vsctl and the CNI
+    // plugin do so when they are done.
     "|jsonrpc|WARN|unix#",
     "|reconnect|WARN|unix#",
     // ovs-ofctl disconnects while the switch still sends to it.
     "|rconn|WARN|br-int<->unix#",
-    // A switch that has just started has no tunnel option map yet, and drops the packets of its peers.
+    // A switch that has just started has no tunnel option map yet, and drops the packets of its
+    // peers.
     "|ofproto_dpif_xlate|WARN|Invalid Geneve tunnel metadata",
     // Nor does it know its tunnel port before it has read its database.
     "|WARN|receive tunnel port not found",
@@ -455,7 +461,8 @@ const EXPECTED: &[&str] = &[
     "|timeval|WARN|",
     "|timeval(",
     "|WARN|blocked ",
-    // A switch takes longer than two seconds to create its bridge. Losing an established connection gives another message.
+    // A switch takes longer than two seconds to create its bridge. Losing an established connection
+    // gives another message.
     "switch is not reachable; trying again",
 ];
 

@@ -9,7 +9,8 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, ChildStdout, Command};
 use weft_fabric::patience::scaled;
 
-/// A browser with one tab. It ends when dropped. Every method fails if Chromium has ended, refuses a call or does not answer.
+/// A browser with one tab. It ends when dropped. Every method fails if Chromium has ended, refuses
+/// a call or does not answer.
 #[derive(Debug)]
 pub struct Browser {
     process: Child,

@@ -1,7 +1,9 @@
-//! Compares the report of a Ginkgo suite, such as Kubernetes' `e2e.test`, with the expected results.
+//! Compares the report of a Ginkgo suite, such as Kubernetes' `e2e.test`, with the expected
+//! results.
 //!
-//! Every test has to pass, except for those in a list of lines: `skip REGEX`, and `fail TEXT` for a test with that text in its name.
-//! `pass NUMBER` is the least number of tests that pass, since tests can also skip themselves.
+//! Every test has to pass, except for those in a list of lines: `skip REGEX`, and `fail TEXT` for a
+//! test with that text in its name. `pass NUMBER` is the least number of tests that pass, since
+//! tests can also skip themselves.
 //!
 //! Must not: accept a run that was cut short, or that ran nothing.
 

@@ -1,6 +1,7 @@
 //! Tools for tests on real switches, in addition to the fabric itself (`weft-fabric`).
 //!
-//! - [`audit`]: what the switches hold equals a compilation from scratch, and nothing is left behind.
+//! - [`audit`]: what the switches hold equals a compilation from scratch, and nothing is left
+//!   behind.
 //! - [`browser`]: a headless Chromium.
 //! - [`steady`]: a stream of packets that counts the lost ones.
 //! - [`stand_in`]: a node without a network, for tests that need Open vSwitch but no packets.

@@ -1,7 +1,7 @@
 //! A node without a network: a real `ovsdb-server` and `ovs-vswitchd` in a temporary directory.
 //!
-//! Its datapath is Open vSwitch's dummy (`--enable-dummy=override`). Everything above it is real, OpenFlow and OVSDB
-//! included, and no network device of the machine is touched.
+//! Its datapath is Open vSwitch's dummy (`--enable-dummy=override`). Everything above it is real,
+//! OpenFlow and OVSDB included, and no network device of the machine is touched.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -21,7 +21,8 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts both daemons and waits until they answer. Writes `encap_ip` into `external_ids`, as the node set-up does.
+    /// Starts both daemons and waits until they answer. Writes `encap_ip` into `external_ids`, as
+    /// the node set-up does.
     pub fn start(name: &str, encap_ip: &str) -> Node {
         let directory = tempfile::Builder::new()
             .prefix("weft-node-")
@@ -133,7 +134,8 @@ impl Node {
         ]);
     }
 
-    /// Attaches many interfaces in one transaction. Each has a name, an `iface-id` and an optional `iface-id-ver`.
+    /// Attaches many interfaces in one transaction. Each has a name, an `iface-id` and an optional
+    /// `iface-id-ver`.
     pub fn attach_many(&self, interfaces: impl Iterator<Item = (String, String, Option<String>)>) {
         let mut words: Vec<String> = Vec::new();
         for (interface, iface_id, version) in interfaces {
@@ -191,7 +193,8 @@ impl Node {
         end(&mut self.ovsdb);
     }
 
-    /// Waits until a column satisfies a condition of `ovs-vsctl wait-until`. A failure prints the table.
+    /// Waits until a column satisfies a condition of `ovs-vsctl wait-until`. A failure prints the
+    /// table.
     pub fn await_column(&self, table: &str, record: &str, condition: &str) {
         let database = format!("--db=unix:{}", text(&self.directory.path().join("db.sock")));
         let outcome = command(self.directory.path(), "ovs-vsctl")

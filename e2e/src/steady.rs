@@ -120,7 +120,8 @@ impl Steady {
     /// Ends the stream, waits for outstanding replies, and returns the result.
     pub async fn stop(mut self) -> Tally {
         self.cancel.cancel();
-        // After a panic, which was printed, this returns a tally without packets. Callers reject that.
+        // After a panic, which was printed, this returns a tally without packets. Callers reject
+        // that.
         (&mut self.task).await.unwrap_or_default()
     }
 }

@@ -1,10 +1,12 @@
-//! The state of a switch, as the bytes of its own answers. Comparing two switches this way is cheap enough to do often.
+//! The state of a switch, as the bytes of its own answers. Comparing two switches this way is cheap
+//! enough to do often.
 //!
 //! ```text
 //!   HELLO, requests, BARRIER ──▶ switch ──▶ frames ──▶ entries without counters, in order
 //! ```
 //!
-//! Open vSwitch encodes its flows for every answer, so equal flows have equal bytes on all switches.
+//! Open vSwitch encodes its flows for every answer, so equal flows have equal bytes on all
+//! switches.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +26,8 @@ pub(crate) struct SwitchState {
     entries: BTreeSet<(usize, Vec<u8>)>,
 }
 
-/// Reads the flows, groups and meters of the integration bridge, without the flows that it has learnt itself.
+/// Reads the flows, groups and meters of the integration bridge, without the flows that it has
+/// learnt itself.
 pub(crate) async fn read_state(switch: &Node) -> anyhow::Result<SwitchState> {
     let mut requests = Vec::new();
     for body in [
@@ -46,7 +49,8 @@ pub(crate) async fn read_state(switch: &Node) -> anyhow::Result<SwitchState> {
     Ok(state)
 }
 
-/// Sends encoded messages to a switch. Returns its replies once it has processed all; each starts at the type field.
+/// Sends encoded messages to a switch. Returns its replies once it has processed all; each starts
+/// at the type field.
 pub(crate) async fn exchange(switch: &Node, messages: &[u8]) -> anyhow::Result<Vec<Vec<u8>>> {
     timeout(scaled(PATIENCE), exchange_without_timeout(switch, messages))
         .await
@@ -85,7 +89,8 @@ async fn exchange_without_timeout(switch: &Node, messages: &[u8]) -> anyhow::Res
 }
 
 impl SwitchState {
-    /// Adds the entries of a multipart reply. Its type is at offset 7, its entries start at offset 15.
+    /// Adds the entries of a multipart reply. Its type is at offset 7, its entries start at
+    /// offset 15.
     fn add(&mut self, message: &[u8]) -> anyhow::Result<()> {
         let kind = number(message, 7)?;
         let mut rest = message.get(15..).context("no entries")?;
@@ -104,7 +109,8 @@ impl SwitchState {
     }
 }
 
-/// Returns a flow without its counters. `struct ofp15_flow_desc` has 24 bytes, the match, the counters and the instructions.
+/// Returns a flow without its counters. `struct ofp15_flow_desc` has 24 bytes, the match, the
+/// counters and the instructions.
 fn without_counters(flow: &[u8]) -> anyhow::Result<Vec<u8>> {
     // Both lengths are without the padding to 8 bytes.
     let matched = 24 + number(flow, 26)?.next_multiple_of(8);
@@ -117,8 +123,8 @@ fn without_counters(flow: &[u8]) -> anyhow::Result<Vec<u8>> {
     Ok(parts.concat())
 }
 
-/// Returns a group with sorted buckets, if it is a select group: their order has no meaning there. `struct
-/// ofp15_group_desc_stats` has 16 bytes, the buckets and the properties.
+/// Returns a group with sorted buckets, if it is a select group: their order has no meaning there.
+/// `struct ofp15_group_desc_stats` has 16 bytes, the buckets and the properties.
 fn in_order(group: &[u8]) -> anyhow::Result<Vec<u8>> {
     let end = 16 + number(group, 8)?;
     let (head, selection) = (group.get(..16), group.get(end..));

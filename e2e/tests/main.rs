@@ -5,8 +5,8 @@
 //!                                                └─▶ this program again, as `weft`, so the binary is never stale
 //! ```
 //!
-//! After its time limit a case is killed with everything that it started. The output of a failed case (flows, rows, logs)
-//! is printed.
+//! After its time limit a case is killed with everything that it started. The output of a failed
+//! case (flows, rows, logs) is printed.
 
 use std::{
     env,
@@ -139,9 +139,10 @@ fn run_inside() -> ExitCode {
     }
 }
 
-/// Runs this case on one processor if the datapath is the kernel's. That datapath sends unknown packets to Open vSwitch
-/// through one queue for each processor, so packets from two processors can overtake each other. The cases rely on their
-/// order: they send a ping after a packet to know that the packet has passed.
+/// Runs this case on one processor if the datapath is the kernel's. That datapath sends unknown
+/// packets to Open vSwitch through one queue for each processor, so packets from two processors can
+/// overtake each other. The cases rely on their order: they send a ping after a packet to know that
+/// the packet has passed.
 fn keep_order() -> nix::Result<()> {
     if Datapath::of_this_machine() == Datapath::Userspace {
         return Ok(());
@@ -162,7 +163,8 @@ fn fail(message: &str) -> ExitCode {
 }
 
 const SUMMARY_LINES: usize = 12;
-/// Selects cases: `both` for those that run on both datapaths, or a list of names and files such as `l2,l3`.
+/// Selects cases: `both` for those that run on both datapaths, or a list of names and files such as
+/// `l2,l3`.
 const ONLY: &str = "WEFT_CASES";
 /// Name of the case that the worker runs.
 const CASE: &str = "WEFT_CASE";

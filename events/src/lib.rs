@@ -35,8 +35,9 @@ impl Events {
 
     /// Reports a problem of an object.
     ///
-    /// `reason` is one word in `CamelCase`. `note` describes the problem and the remedy. It may contain text of a node or user: control characters are
-    /// escaped, and it is cut after 256 characters.
+    /// `reason` is one word in `CamelCase`. `note` describes the problem and the remedy. It may
+    /// contain text of a node or user: control characters are escaped, and it is cut after 256
+    /// characters.
     pub async fn warn(&self, object: &ObjectReference, reason: &str, note: &str) {
         let event = Event {
             type_: EventType::Warning,
@@ -53,8 +54,9 @@ impl Events {
 
     /// Reports a problem of the object with this kind, namespace and name.
     ///
-    /// `kubectl describe` selects Events by UID, so the object's UID is read first. Nothing is reported if the object does not
-    /// exist, or if weft reports no Events for its kind. The namespace is ignored for a Node and a Namespace.
+    /// `kubectl describe` selects Events by UID, so the object's UID is read first. Nothing is
+    /// reported if the object does not exist, or if weft reports no Events for its kind. The
+    /// namespace is ignored for a Node and a Namespace.
     pub async fn warn_of(
         &self,
         (kind, namespace, name): (&str, &str, &str),
@@ -74,8 +76,9 @@ impl Events {
             .await;
     }
 
-    /// Reports a problem of an object of another project. `api_version` is `GROUP/VERSION`. The namespace is empty for a kind
-    /// without namespaces. Nothing is reported if the object does not exist.
+    /// Reports a problem of an object of another project. `api_version` is `GROUP/VERSION`. The
+    /// namespace is empty for a kind without namespaces. Nothing is reported if the object does not
+    /// exist.
     pub async fn warn_of_foreign(
         &self,
         api_version: &str,
@@ -122,13 +125,15 @@ impl Events {
     }
 }
 
-/// Returns a value for the Event's field `action`, with a hash of the note. Without the hash, Events with different notes and
-/// the same object and reason would be merged, and only the first note would be kept.
+/// Returns a value for the Event's field `action`, with a hash of the note. Without the hash,
+/// Events with different notes and the same object and reason would be merged, and only the first
+/// note would be kept.
 fn action(note: &str) -> String {
     let mut hasher = DefaultHasher::new();
     note.hash(&mut hasher);
     format!("Configure{:016x}", hasher.finish())
 }
 
-/// Maximum length of a note in characters. The API server accepts 1,024 bytes, and a character has up to four.
+/// Maximum length of a note in characters. The API server accepts 1,024 bytes, and a character has
+/// up to four.
 const NOTE_MAX: usize = 256;

@@ -1,21 +1,25 @@
 //! Actions of logical flows, and how Rust code builds them.
 //!
-//! The actions of a list run in order. `next` and `output` pass a copy of the packet, in its current state, to another stage.
-//! The actions after them change only the flow's own copy, as in OVN.
+//! The actions of a list run in order. `next` and `output` pass a copy of the packet, in its
+//! current state, to another stage. The actions after them change only the flow's own copy, as in
+//! OVN.
 //!
 //! These actions exist only in weft:
 //!
-//! - `forward("node");` continues in the egress pipeline of this datapath on another node. The tunnel header carries the
-//!   datapath's key and no ports; the receiving node finds the port.
-//! - `deliver("datapath", "port");` enters the egress pipeline of another datapath on this node, with `outport` set to a port
-//!   of that datapath. Registers, flags and `inport` are cleared.
-//! - `locate("switch", "port");` is `deliver` to the port of the switch that has the packet's destination address. `port` is
-//!   the switch port that is joined to the router port by which the packet leaves; it identifies the switch.
-//! - `lb_affinity(300);` before `ct_lb_mark(backends=…);` sends a returning client to the endpoint that it used before.
+//! - `forward("node");` continues in the egress pipeline of this datapath on another node. The
+//!   tunnel header carries the datapath's key and no ports; the receiving node finds the port.
+//! - `deliver("datapath", "port");` enters the egress pipeline of another datapath on this node,
+//!   with `outport` set to a port of that datapath. Registers, flags and `inport` are cleared.
+//! - `locate("switch", "port");` is `deliver` to the port of the switch that has the packet's
+//!   destination address. `port` is the switch port that is joined to the router port by which the
+//!   packet leaves; it identifies the switch.
+//! - `lb_affinity(300);` before `ct_lb_mark(backends=…);` sends a returning client to the endpoint
+//!   that it used before.
 //!
-//! `icmp4 { … };`, `icmp6 { … };`, `tcp_reset { … };` and `reject { … };` are OVN's. They create a new packet in response to the
-//! current one ([`Replacement`]) and run the actions between the braces on it. The current packet continues unchanged.
-//! Between these braces, `icmp4.frag_mtu = N;` sets the MTU that the ICMP error reports.
+//! `icmp4 { … };`, `icmp6 { … };`, `tcp_reset { … };` and `reject { … };` are OVN's. They create a
+//! new packet in response to the current one ([`Replacement`]) and run the actions between the
+//! braces on it. The current packet continues unchanged. Between these braces,
+//! `icmp4.frag_mtu = N;` sets the MTU that the ICMP error reports.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -47,24 +51,28 @@ impl Pipeline {
 
 /// A new packet that is created in response to the current one.
 ///
-/// Some packets must not be answered (RFC 1122 §3.2.2, RFC 1812 §4.3.2.7, RFC 4443 §2.4): ICMP errors, fragments after the first,
-/// packets to a multicast or broadcast address, and packets from a source that is not a single host. A TCP reset is not answered
-/// with another one (RFC 9293 §3.5.2). In these cases no packet is created and the actions between the braces do not run.
+/// Some packets must not be answered (RFC 1122 §3.2.2, RFC 1812 §4.3.2.7, RFC 4443 §2.4): ICMP
+/// errors, fragments after the first, packets to a multicast or broadcast address, and packets from
+/// a source that is not a single host. A TCP reset is not answered with another one (RFC 9293
+/// §3.5.2). In these cases no packet is created and the actions between the braces do not run.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Replacement {
-    /// `icmp4`: an ICMP error that quotes the packet. Unless the actions assign another type and code, it reports destination
-    /// host unreachable. It has the addresses of the original packet and a TTL of 255.
+    /// `icmp4`: an ICMP error that quotes the packet. Unless the actions assign another type and
+    /// code, it reports destination host unreachable. It has the addresses of the original packet
+    /// and a TTL of 255.
     Icmp4,
     /// `icmp4_error`: the same as `icmp4`. In OVN only this one quotes the packet; in weft both do.
     Icmp4Error,
-    /// `icmp6`: an ICMPv6 error that quotes the packet. Unless the actions assign another type and code, it reports address
-    /// unreachable (type 1, code 3).
+    /// `icmp6`: an ICMPv6 error that quotes the packet. Unless the actions assign another type and
+    /// code, it reports address unreachable (type 1, code 3).
     Icmp6,
     /// `icmp6_error`: the same as `icmp6`.
     Icmp6Error,
-    /// `tcp_reset`: a reset of the connection. It has the original addresses, and source and destination port exchanged.
+    /// `tcp_reset`: a reset of the connection. It has the original addresses, and source and
+    /// destination port exchanged.
     TcpReset,
-    /// `reject`: a reset for TCP, and port unreachable for other protocols. Ethernet and IP addresses are exchanged.
+    /// `reject`: a reset for TCP, and port unreachable for other protocols. Ethernet and IP
+    /// addresses are exchanged.
     Reject,
 }
 
@@ -107,15 +115,16 @@ impl Replacement {
 /// One action.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Action {
-    /// `next;`, `next(5);`, `next(pipeline=egress, table=5);`: continues in the following stage, or in the given one.
+    /// `next;`, `next(5);`, `next(pipeline=egress, table=5);`: continues in the following stage, or
+    /// in the given one.
     Next {
         /// Pipeline of the stage. `None` is this flow's own. Set only together with `table`.
         pipeline: Option<Pipeline>,
         /// Number of the stage in its pipeline. `None` is the following stage.
         table: Option<u8>,
     },
-    /// `output;`: in the ingress pipeline, continues in the egress pipeline on the node that has `outport`. In the egress
-    /// pipeline, sends the packet out of `outport`.
+    /// `output;`: in the ingress pipeline, continues in the egress pipeline on the node that has
+    /// `outport`. In the egress pipeline, sends the packet out of `outport`.
     Output,
     /// `drop;`: drops the packet. Must be the only action of its list.
     Drop,
@@ -154,10 +163,12 @@ pub enum Action {
         /// The right side.
         right: Part,
     },
-    /// `ip.ttl--;`: decrements the TTL. If it was 0 or 1, the packet is dropped and the remaining actions do not run.
+    /// `ip.ttl--;`: decrements the TTL. If it was 0 or 1, the packet is dropped and the remaining
+    /// actions do not run.
     DecrementTtl,
-    /// `reg8[16..31] = select(0, 1, 2);`: writes one of these numbers, and continues in the following stage. The choice depends
-    /// on a hash of addresses, protocol and ports, and all numbers are equally likely. Must be the last action of its list.
+    /// `reg8[16..31] = select(0, 1, 2);`: writes one of these numbers, and continues in the
+    /// following stage. The choice depends on a hash of addresses, protocol and ports, and all
+    /// numbers are equally likely. Must be the last action of its list.
     Select {
         /// The bits that are written.
         destination: Part,
@@ -178,29 +189,31 @@ pub enum Action {
         /// The actions for the new packet. They contain no other `Replace`.
         actions: Vec<Action>,
     },
-    /// `icmp4.frag_mtu = 1400;` and `icmp6.frag_mtu = 1400;`: sets the MTU that an ICMP error reports. Allowed only in
-    /// [`Action::Replace`].
+    /// `icmp4.frag_mtu = 1400;` and `icmp6.frag_mtu = 1400;`: sets the MTU that an ICMP error
+    /// reports. Allowed only in [`Action::Replace`].
     FragMtu {
         /// [`Replacement::Icmp4`] or [`Replacement::Icmp6`].
         error: Replacement,
         /// MTU in bytes, including the IP header.
         mtu: u16,
     },
-    /// `ct_lb_mark;`: sends the packet through connection tracking, which translates packets of known connections, and continues
-    /// in the following stage. The zone is that of `inport` in the ingress pipeline, and that of `outport` in the egress pipeline.
+    /// `ct_lb_mark;`: sends the packet through connection tracking, which translates packets of
+    /// known connections, and continues in the following stage. The zone is that of `inport` in the
+    /// ingress pipeline, and that of `outport` in the egress pipeline.
     CtLb,
-    /// `ct_next;`: sends the packet through connection tracking, which translates nothing, and continues in the following stage. The
-    /// zone is the same as for `ct_lb_mark;`.
+    /// `ct_next;`: sends the packet through connection tracking, which translates nothing, and
+    /// continues in the following stage. The zone is the same as for `ct_lb_mark;`.
     CtNext,
-    /// `ct_commit { ct_mark.blocked = 0; ct_label.label = reg3; };`: keeps the connection in the same zone, with this mark and label.
-    /// A router keeps it in the zone of `ct_snat`.
+    /// `ct_commit { ct_mark.blocked = 0; ct_label.label = reg3; };`: keeps the connection in the
+    /// same zone, with this mark and label. A router keeps it in the zone of `ct_snat`.
     CtCommit {
         /// True if the connection has been denied.
         is_blocked: bool,
         /// The bits that the label is copied from. `None` leaves the label as it is.
         label: Option<Part>,
     },
-    /// `log(name="db:in0", severity=info, verdict=drop);`: reports the packet in the controller's log. The packet continues.
+    /// `log(name="db:in0", severity=info, verdict=drop);`: reports the packet in the controller's
+    /// log. The packet continues.
     Log {
         /// Name of the rule that applies to the packet.
         name: Arc<str>,
@@ -213,8 +226,9 @@ pub enum Action {
     },
     /// `ct_clear;`: clears the connection tracking state of the packet.
     CtClear,
-    /// `ct_lb_mark(backends=10.0.0.1:80,10.0.0.2:80; hash_fields="ip_src,ip_dst"; skip_snat);`: sends a new connection to one of
-    /// the endpoints, chosen by hash, and continues in the following stage. Must be the last action of its list.
+    /// `ct_lb_mark(backends=10.0.0.1:80,10.0.0.2:80; hash_fields="ip_src,ip_dst"; skip_snat);`:
+    /// sends a new connection to one of the endpoints, chosen by hash, and continues in the
+    /// following stage. Must be the last action of its list.
     CtLbTo {
         /// The endpoints to choose from.
         backends: Arc<[Backend]>,
@@ -223,38 +237,45 @@ pub enum Action {
         /// `skip_snat`: sets `ct_mark.skip_snat` for all packets of the connection.
         skips_snat: bool,
     },
-    /// `lb_affinity(300);` (only in weft): the `ct_lb_mark(backends=…);` after it sends a client to the endpoint of its previous
-    /// connection, if that endpoint is still listed and the timeout has not passed.
+    /// `lb_affinity(300);` (only in weft): the `ct_lb_mark(backends=…);` after it sends a client to
+    /// the endpoint of its previous connection, if that endpoint is still listed and the timeout
+    /// has not passed.
     Affinity {
-        /// Time for which the endpoint is remembered after the client's last new connection, in seconds.
+        /// Time for which the endpoint is remembered after the client's last new connection, in
+        /// seconds.
         timeout: NonZeroU16,
     },
-    /// `ct_snat;` and `ct_dnat;`: sends the packet through connection tracking in one of the datapath's NAT zones, which
-    /// translates packets of known connections, and continues in the following stage.
+    /// `ct_snat;` and `ct_dnat;`: sends the packet through connection tracking in one of the
+    /// datapath's NAT zones, which translates packets of known connections, and continues in the
+    /// following stage.
     ///
-    /// `ct_snat(192.0.2.1);` also gives a new connection this source address; `ct_dnat` sets the destination.
-    /// `ct_snat(192.0.2.1, 1024-32767);` also gives it a port of this range.
+    /// `ct_snat(192.0.2.1);` also gives a new connection this source address; `ct_dnat` sets the
+    /// destination. `ct_snat(192.0.2.1, 1024-32767);` also gives it a port of this range.
     CtNat {
         /// The NAT zone, and the address that is translated.
         side: NatSide,
         /// The translated address of a new connection. `None` translates known connections only.
         address: Option<IpAddr>,
-        /// First and last translated port. A port within the range is kept. Set only together with `address`.
+        /// First and last translated port. A port within the range is kept. Set only together with
+        /// `address`.
         ports: Option<(u16, u16)>,
     },
-    /// `forward("node");` (only in weft): continues in the egress pipeline of this datapath on another node.
+    /// `forward("node");` (only in weft): continues in the egress pipeline of this datapath on
+    /// another node.
     Forward {
         /// Name of the node.
         node: Arc<str>,
     },
-    /// `deliver("datapath", "port");` (only in weft): continues in the egress pipeline of another datapath.
+    /// `deliver("datapath", "port");` (only in weft): continues in the egress pipeline of another
+    /// datapath.
     Deliver {
         /// Name of the logical switch or router.
         datapath: Arc<str>,
         /// Name of its port, which becomes `outport`.
         port: Arc<str>,
     },
-    /// `locate("switch", "port");` (only in weft): delivers to the port of the switch that has the destination address.
+    /// `locate("switch", "port");` (only in weft): delivers to the port of the switch that has the
+    /// destination address.
     Locate {
         /// Name of the logical switch.
         datapath: Arc<str>,
@@ -417,8 +438,9 @@ impl Action {
         }
     }
 
-    /// `outport = inport;`: selects the port by which the packet came in as its output port. A packet leaves by that port only if
-    /// `flags.loopback` is set too; [`reply::turn_back`](crate::reply::turn_back) returns all actions that send a packet back.
+    /// `outport = inport;`: selects the port by which the packet came in as its output port. A
+    /// packet leaves by that port only if `flags.loopback` is set too;
+    /// [`reply::turn_back`](crate::reply::turn_back) returns all actions that send a packet back.
     #[must_use]
     pub const fn turn_back() -> Action {
         Action::MovePort {

@@ -1,7 +1,8 @@
-//! A conjunction of masked field values and port names: the match of one flow. It may also refer to sets by name.
+//! A conjunction of masked field values and port names: the match of one flow. It may also refer to
+//! sets by name.
 //!
-//! Invariants: no mask is 0, and no value has bits outside its mask or field. So two conjuncts that match the same packets are
-//! equal.
+//! Invariants: no mask is 0, and no value has bits outside its mask or field. So two conjuncts that
+//! match the same packets are equal.
 
 use std::fmt;
 use std::sync::Arc;
@@ -39,7 +40,8 @@ impl Reference {
 /// Required values of fields and ports. The default requires nothing and so matches every packet.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Conjunct {
-    /// Sorted by field. A map would be slower: conjuncts have few fields, and very many are created.
+    /// Sorted by field. A map would be slower: conjuncts have few fields, and very many are
+    /// created.
     fields: Vec<(Field, Masked)>,
     /// Sorted by symbol.
     ports: Vec<(PortSymbol, Arc<str>)>,
@@ -115,7 +117,8 @@ impl Conjunct {
             .map(|(_, name)| name)
     }
 
-    /// Adds a requirement for a field. Returns `false` if it contradicts an earlier one, so that no packet matches any more.
+    /// Adds a requirement for a field. Returns `false` if it contradicts an earlier one, so that no
+    /// packet matches any more.
     pub(crate) fn narrow(&mut self, field: Field, masked: Masked) -> bool {
         if masked.mask == 0 {
             return true;
@@ -159,7 +162,8 @@ impl Conjunct {
             && ports.all(|(symbol, name)| self.narrow_port(*symbol, name))
     }
 
-    /// Returns whether a packet meets all requirements. A conjunct that refers to sets holds for no packet, because their members are unknown here.
+    /// Returns whether a packet meets all requirements. A conjunct that refers to sets holds for no
+    /// packet, because their members are unknown here.
     #[must_use]
     pub fn holds(&self, packet: &Packet) -> bool {
         self.references.is_empty()
@@ -201,7 +205,8 @@ impl Conjunct {
                 .all(|reference| other.references.binary_search(reference).is_ok())
     }
 
-    /// Returns the requirements that all `members` have in common, or `None` if there are no members.
+    /// Returns the requirements that all `members` have in common, or `None` if there are no
+    /// members.
     pub(crate) fn shared(members: &[Conjunct]) -> Option<Conjunct> {
         let (first, others) = members.split_first()?;
         let mut shared = first.clone();
@@ -301,5 +306,6 @@ impl fmt::Display for Conjunct {
     }
 }
 
-/// Number of conjuncts above which only duplicates are removed. Comparing all pairs would cost more than it saves in flows.
+/// Number of conjuncts above which only duplicates are removed. Comparing all pairs would cost more
+/// than it saves in flows.
 const MAX_COMPARED: usize = 256;

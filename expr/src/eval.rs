@@ -1,6 +1,7 @@
 //! Evaluation of expressions on a packet, and the actions that only change the packet.
 //!
-//! The [`Packet`] here is a record of field values, not bytes. The interpreter in `weft-compiler` converts Ethernet frames.
+//! The [`Packet`] here is a record of field values, not bytes. The interpreter in `weft-compiler`
+//! converts Ethernet frames.
 //!
 //! Invariant: a value never exceeds the width of its field.
 
@@ -15,11 +16,13 @@ use crate::symbol::{Field, Part, PortSymbol, Predicate, Symbol};
 
 /// The members of address sets and port groups.
 pub trait Sets {
-    /// Returns the addresses of `$name` that are `width` bits wide (32, 48 or 128), or `None` if the set does not exist.
+    /// Returns the addresses of `$name` that are `width` bits wide (32, 48 or 128), or `None` if
+    /// the set does not exist.
     fn address_set(&self, name: &str, width: u8) -> Option<Vec<Constant>>;
     /// Returns the ports of `@name`, or `None` if the group does not exist.
     fn port_group(&self, name: &str) -> Option<Vec<Arc<str>>>;
-    /// Returns true if a normal form keeps this set by its name, as a [`Reference`], and does not list the members.
+    /// Returns true if a normal form keeps this set by its name, as a [`Reference`], and does not
+    /// list the members.
     fn is_kept(&self, _reference: &Reference) -> bool {
         false
     }
@@ -102,7 +105,8 @@ impl Packet {
         }
     }
 
-    /// Returns the length of the Ethernet frame in bytes, without VLAN tag. 0 stands for a short packet of unknown length.
+    /// Returns the length of the Ethernet frame in bytes, without VLAN tag. 0 stands for a short
+    /// packet of unknown length.
     #[must_use]
     pub const fn length(&self) -> u16 {
         self.length
@@ -118,7 +122,8 @@ impl Packet {
         self.fields.iter().map(|(field, value)| (*field, *value))
     }
 
-    /// Runs an action that only changes the packet. For any other action it returns [`Applied::Elsewhere`].
+    /// Runs an action that only changes the packet. For any other action it returns
+    /// [`Applied::Elsewhere`].
     pub fn apply(&mut self, action: &Action) -> Applied {
         match action {
             Action::Assign { destination, value } => self.set(*destination, *value),
@@ -147,7 +152,8 @@ impl Packet {
                 destination,
                 length,
             } => self.set(*destination, u8::from(self.length > *length)),
-            // These change the payload, which is not a field, or how a later action works, or nothing.
+            // These change the payload, which is not a field, or how a later action works, or
+            // nothing.
             Action::FragMtu { .. } | Action::Affinity { .. } | Action::Log { .. } => {}
             Action::CtClear => {
                 self.set_field(Field::CtState, 0);
@@ -253,7 +259,8 @@ impl Expr {
         self.holds_negated(packet, sets, false)
     }
 
-    /// Evaluates the expression, or its negation. Negation inverts the comparisons and keeps their prerequisites.
+    /// Evaluates the expression, or its negation. Negation inverts the comparisons and keeps their
+    /// prerequisites.
     fn holds_negated(&self, packet: &Packet, sets: &dyn Sets, negated: bool) -> bool {
         match self {
             Expr::True => !negated,
@@ -357,8 +364,9 @@ impl Predicate {
 }
 
 impl Action {
-    /// Returns the condition that a packet must meet for these actions: the prerequisites of the symbols that they read and
-    /// write. A flow with these actions applies only to packets that meet both its match and this condition.
+    /// Returns the condition that a packet must meet for these actions: the prerequisites of the
+    /// symbols that they read and write. A flow with these actions applies only to packets that
+    /// meet both its match and this condition.
     #[must_use]
     pub fn prerequisites(actions: &[Action]) -> Expr {
         let parts = actions.iter().flat_map(|action| {

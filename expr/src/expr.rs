@@ -2,15 +2,17 @@
 //!
 //! Invariants, which the parser and all constructors here keep:
 //!
-//! - [`Expr::And`] and [`Expr::Or`] have at least two members. None of these is a constant or of the same variant.
+//! - [`Expr::And`] and [`Expr::Or`] have at least two members. None of these is a constant or of
+//!   the same variant.
 //! - [`Expr::Not`] contains neither a constant nor another `Not`.
 //! - No list of operands is empty.
 //!
-//! So each expression has exactly one text, and parsing this text returns the same expression. Code outside this crate uses the
-//! constructors instead of the variants.
+//! So each expression has exactly one text, and parsing this text returns the same expression. Code
+//! outside this crate uses the constructors instead of the variants.
 //!
-//! A comparison implies the prerequisites of its symbol: `tcp.dst == 80` holds for no UDP packet, and neither does
-//! `!(tcp.dst == 80)`. As in OVN, negation inverts the comparison and keeps the prerequisites.
+//! A comparison implies the prerequisites of its symbol: `tcp.dst == 80` holds for no UDP packet,
+//! and neither does `!(tcp.dst == 80)`. As in OVN, negation inverts the comparison and keeps the
+//! prerequisites.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::{BitAnd, BitOr, Not};
@@ -32,7 +34,8 @@ pub enum Expr {
     Or(Vec<Expr>),
     /// The negation of an expression. Built with `!`.
     Not(Box<Expr>),
-    /// A comparison of a field with constants. `==` holds if any operand is equal, and `!=` if none is.
+    /// A comparison of a field with constants. `==` holds if any operand is equal, and `!=` if none
+    /// is.
     Compare {
         /// The bits that are compared.
         part: Part,
@@ -52,7 +55,8 @@ pub enum Expr {
     },
     /// A named condition, such as `ip4`.
     Predicate(Predicate),
-    /// `is_chassis_resident("name")`: the port is on the node that handles the packet. False until [`Expr::with_residence`] replaces it.
+    /// `is_chassis_resident("name")`: the port is on the node that handles the packet. False until
+    /// [`Expr::with_residence`] replaces it.
     Resident(Arc<str>),
 }
 
@@ -138,7 +142,8 @@ impl Constant {
         }
     }
 
-    /// Creates an IPv4 or IPv6 prefix. A length above the width of the address means the whole address.
+    /// Creates an IPv4 or IPv6 prefix. A length above the width of the address means the whole
+    /// address.
     #[must_use]
     pub fn prefix(address: impl Into<IpAddr>, length: u8) -> Constant {
         let (bits, width) = match address.into() {
@@ -194,7 +199,8 @@ macro_rules! constant_from {
 }
 constant_from!(u8, u16, u32, u64, u128);
 
-// Without this, `Symbol::TcpDst.is(80)` would not compile: the type of a literal without suffix defaults to i32.
+// Without this, `Symbol::TcpDst.is(80)` would not compile: the type of a literal without suffix
+// defaults to i32.
 impl From<i32> for Constant {
     /// # Panics
     /// If the number is negative, because fields of packets never are.
@@ -287,8 +293,8 @@ impl Expr {
         }
     }
 
-    /// Returns a comparison. A mask that covers the whole part is dropped. Without operands, `!=` is always true and any other
-    /// relation is always false.
+    /// Returns a comparison. A mask that covers the whole part is dropped. Without operands, `!=`
+    /// is always true and any other relation is always false.
     #[must_use]
     pub fn compare(part: impl Into<Part>, relation: Relation, operands: Vec<Operand>) -> Expr {
         let part = part.into();
@@ -445,7 +451,8 @@ impl PortSymbol {
 macro_rules! comparisons {
     ($type:ty) => {
         impl $type {
-            /// `self == value`. If the constant has a mask, such as a [`Constant::prefix`], only those bits are compared.
+            /// `self == value`. If the constant has a mask, such as a [`Constant::prefix`], only
+            /// those bits are compared.
             #[must_use]
             pub fn is(self, value: impl Into<Constant>) -> Expr {
                 Expr::compare(self, Relation::Equal, vec![Operand::Constant(value.into())])

@@ -1,6 +1,7 @@
 //! Splits text into tokens, and notes the column of each.
 //!
-//! Invariants: columns count characters from 1. Time and memory are linear in the length of the text, which is limited.
+//! Invariants: columns count characters from 1. Time and memory are linear in the length of the
+//! text, which is limited.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
@@ -193,7 +194,8 @@ impl<'a> Lexer<'a> {
     }
 
     fn sign(&mut self, first: char) -> Result<Token, Problem> {
-        // Long signs come first, because `<` is also the start of `<=` and `<->`. `End` marks half of an operator: an error.
+        // Long signs come first, because `<` is also the start of `<=` and `<->`. `End` marks half
+        // of an operator: an error.
         const SIGNS: [(&str, Token); 24] = [
             ("<->", Token::Sign(Sign::Exchange)),
             ("==", Token::Relation(Relation::Equal)),
@@ -378,8 +380,8 @@ fn is_word(character: char) -> bool {
     character.is_ascii_alphanumeric() || matches!(character, '_' | '.')
 }
 
-/// Returns whether a number starts here: a digit, a colon, or hexadecimal digits with a colon after them. `fe80::1` and `::1` are
-/// numbers; `eth` and `fee` are words.
+/// Returns whether a number starts here: a digit, a colon, or hexadecimal digits with a colon after
+/// them. `fe80::1` and `::1` are numbers; `eth` and `fee` are words.
 fn starts_integer(text: &str) -> bool {
     match text.chars().next() {
         Some(first) if first.is_ascii_digit() => true,
@@ -391,7 +393,8 @@ fn starts_integer(text: &str) -> bool {
     }
 }
 
-/// Returns the address with port that starts here, and its length in bytes. Examines at most [`MAX_ENDPOINT`] bytes.
+/// Returns the address with port that starts here, and its length in bytes. Examines at most
+/// [`MAX_ENDPOINT`] bytes.
 fn endpoint(text: &str) -> Option<(SocketAddr, usize)> {
     if !text.starts_with(|first: char| first == '[' || first.is_ascii_digit()) {
         return None;

@@ -1,4 +1,5 @@
-//! OVN's match and action language: symbols, expressions, actions, their text and their normal forms.
+//! OVN's match and action language: symbols, expressions, actions, their text and their normal
+//! forms.
 //!
 //! ```text
 //!   text ──parse──▶ Expr ──normalize──▶ [Conjunct] ──(weft-compiler)──▶ OpenFlow matches
@@ -6,8 +7,9 @@
 //!                    └────── eval ──────────┘   both hold for the same packets
 //! ```
 //!
-//! The language is that of the columns `match` and `actions` of `Logical_Flow` in ovn-sb(5), so an ACL match written for OVN
-//! has the same meaning here. weft adds a few symbols and actions; [`symbol`] and [`action`] list them.
+//! The language is that of the columns `match` and `actions` of `Logical_Flow` in ovn-sb(5), so an
+//! ACL match written for OVN has the same meaning here. weft adds a few symbols and actions;
+//! [`symbol`] and [`action`] list them.
 //!
 //! Rust code builds expressions without text:
 //!
@@ -20,7 +22,8 @@
 //! assert_eq!(Action::list(&[Symbol::EthDst.copy_from(Symbol::EthSrc), Action::next()]), "eth.dst = eth.src; next;");
 //! ```
 //!
-//! Must not: do IO, read the clock, or know the tables, registers and ports of OpenFlow. The compiler knows those.
+//! Must not: do IO, read the clock, or know the tables, registers and ports of OpenFlow. The
+//! compiler knows those.
 #![cfg_attr(
     not(test),
     deny(

@@ -1,5 +1,5 @@
-//! Normal form: the expression as matches of single flows. It is a disjunction of conjunctions of masked field values, and
-//! includes all prerequisites.
+//! Normal form: the expression as matches of single flows. It is a disjunction of conjunctions of
+//! masked field values, and includes all prerequisites.
 //!
 //! ```text
 //!   Expr ──▶ Tree: no negation, predicates and sets expanded, `<` and the like converted to prefixes
@@ -7,8 +7,9 @@
 //!                  └──▶ factor:    [Conjunct] + [Product]    a product takes one flow for each member, not for each combination
 //! ```
 //!
-//! Invariants: the result holds for exactly the packets for which the expression holds (tested with random ones). It is sorted
-//! and has no duplicates. If it is not very long, no member covers another. Its size, and the time to compute it, are limited.
+//! Invariants: the result holds for exactly the packets for which the expression holds (tested with
+//! random ones). It is sorted and has no duplicates. If it is not very long, no member covers
+//! another. Its size, and the time to compute it, are limited.
 
 use std::sync::{Arc, LazyLock};
 
@@ -36,10 +37,12 @@ pub enum NormalizeError {
     /// The port group `@name` does not exist.
     #[error("port group {0:?} does not exist; create it or remove @{0} from the match")]
     UnknownPortGroup(Arc<str>),
-    /// An invalid comparison. The parser refuses these, so only expressions built in Rust can contain one.
+    /// An invalid comparison. The parser refuses these, so only expressions built in Rust can
+    /// contain one.
     #[error(transparent)]
     Type(#[from] TypeError),
-    /// The expression is nested too deeply. The parser refuses such text, so this concerns only expressions built in Rust.
+    /// The expression is nested too deeply. The parser refuses such text, so this concerns only
+    /// expressions built in Rust.
     #[error("the match is nested deeper than the limit of {limit} levels; simplify it")]
     TooDeep {
         /// Highest number of levels that is allowed.
@@ -61,8 +64,8 @@ pub struct NormalForm {
 pub struct Product {
     /// The requirements that all members of all dimensions have in common.
     pub common: Conjunct,
-    /// At least two sets of at least two members; one, if `common` refers to a set. Each member includes `common`. Apart from `common`, no two dimensions test the
-    /// same field.
+    /// At least two sets of at least two members; one, if `common` refers to a set. Each member
+    /// includes `common`. Apart from `common`, no two dimensions test the same field.
     pub dimensions: Vec<Vec<Conjunct>>,
 }
 
@@ -122,11 +125,11 @@ pub fn factor_both(
     Ok(form)
 }
 
-/// Adds an expression to a conjunct if it is a plain conjunction of equalities. Most expressions are, so this fast path saves
-/// building a [`Tree`].
+/// Adds an expression to a conjunct if it is a plain conjunction of equalities. Most expressions
+/// are, so this fast path saves building a [`Tree`].
 ///
-/// Returns `false` for any other expression, and for one that is invalid or might match no packet. The conjunct is then
-/// incomplete and must not be used.
+/// Returns `false` for any other expression, and for one that is invalid or might match no packet.
+/// The conjunct is then incomplete and must not be used.
 fn narrow(conjunct: &mut Conjunct, expr: &Expr) -> bool {
     match expr {
         Expr::True => true,
@@ -170,7 +173,8 @@ fn narrow_by_predicate(conjunct: &mut Conjunct, predicate: Predicate) -> bool {
     });
     match CONJUNCTS.get(predicate as usize).map(Vec::as_slice) {
         Some([one]) => conjunct.narrow_by(one),
-        // The conjunct may already imply one of the alternatives: `ip` adds nothing to a conjunct that requires IPv4.
+        // The conjunct may already imply one of the alternatives: `ip` adds nothing to a conjunct
+        // that requires IPv4.
         Some(several) => several.iter().any(|one| one.covers(conjunct)),
         None => false,
     }
@@ -184,7 +188,8 @@ enum Tree {
 }
 
 impl Tree {
-    /// Joins members by `&&` or `||`. The members of a negated expression are negated already, so it exchanges the operators.
+    /// Joins members by `&&` or `||`. The members of a negated expression are negated already, so
+    /// it exchanges the operators.
     fn join(members: Vec<Tree>, negated: bool, is_and: bool) -> Tree {
         if is_and != negated {
             Tree::And(members)
@@ -340,8 +345,8 @@ fn alternatives_tree(part: Part, alternatives: &[(u128, u128)]) -> Tree {
 
 /// Returns a tree for the values that equal none of the constants.
 ///
-/// If all constants are prefixes, it lists the prefixes that cover the remaining values. Otherwise it requires, for each
-/// constant, that at least one bit differs.
+/// If all constants are prefixes, it lists the prefixes that cover the remaining values. Otherwise
+/// it requires, for each constant, that at least one bit differs.
 fn unequal_tree(part: Part, constants: &[(u128, u128)]) -> Tree {
     let prefixes: Option<Vec<(u128, u8)>> = constants
         .iter()
@@ -370,8 +375,8 @@ fn prefix_mask(length: u8, width: u8) -> u128 {
     ones(width) & !ones(width.saturating_sub(length))
 }
 
-/// Adds to `around` the fewest prefixes that cover the rest of `value`/`length` without `prefixes`. Each of `prefixes` must lie
-/// within `value`/`length` or contain it.
+/// Adds to `around` the fewest prefixes that cover the rest of `value`/`length` without `prefixes`.
+/// Each of `prefixes` must lie within `value`/`length` or contain it.
 fn excluding(
     prefixes: &[(u128, u8)],
     width: u8,
@@ -499,14 +504,16 @@ fn flatten(members: &[Tree], dimensions: &mut Vec<Vec<Conjunct>>) -> Result<(), 
     Ok(())
 }
 
-/// Adds a conjunction of disjunctions to `form`: as a [`Product`] if this takes clearly fewer flows, and else as conjuncts.
+/// Adds a conjunction of disjunctions to `form`: as a [`Product`] if this takes clearly fewer
+/// flows, and else as conjuncts.
 fn factor_product(
     mut dimensions: Vec<Vec<Conjunct>>,
     form: &mut NormalForm,
 ) -> Result<(), NormalizeError> {
     let mut common = Conjunct::default();
     loop {
-        // Requirements that all members of a dimension share apply to the whole product, and so narrow the other dimensions.
+        // Requirements that all members of a dimension share apply to the whole product, and so
+        // narrow the other dimensions.
         let before = common.clone();
         for dimension in &mut dimensions {
             *dimension = minimized(
@@ -527,7 +534,8 @@ fn factor_product(
         if common != before {
             continue;
         }
-        // Conjunctive matches require that dimensions test different fields, so merge two that test the same one.
+        // Conjunctive matches require that dimensions test different fields, so merge two that test
+        // the same one.
         match overlapping(&dimensions, &common) {
             None => break,
             Some((one, other)) => {
@@ -540,7 +548,8 @@ fn factor_product(
     let sizes = dimensions.iter().map(Vec::len);
     let product = sizes.clone().fold(1usize, usize::saturating_mul);
     let sum = sizes.fold(1usize, usize::saturating_add);
-    // Addresses of a set by its name take a conjunctive match in any case. One for the whole product is better than one for each of its members.
+    // Addresses of a set by its name take a conjunctive match in any case. One for the whole
+    // product is better than one for each of its members.
     let is_set = |reference: &Reference| matches!(reference, Reference::Addresses(..));
     let has_set = |conjunct: &Conjunct| conjunct.references().any(is_set);
     // Otherwise each port of a group would get a flow for each member.
@@ -587,7 +596,8 @@ fn overlapping(dimensions: &[Vec<Conjunct>], common: &Conjunct) -> Option<(usize
 pub const MAX_CONJUNCTS: usize = 8_192;
 /// Limit for the number of pairs that one step combines.
 const MAX_PAIRS: usize = 1 << 20;
-/// Number of flows up to which a product is expanded. A conjunctive match would save few flows here, and costs a second look-up.
+/// Number of flows up to which a product is expanded. A conjunctive match would save few flows
+/// here, and costs a second look-up.
 const SMALL_PRODUCT: usize = 16;
 /// Limit for the depth of an expression. Parsed text stays far below it.
 const MAX_DEPTH: usize = 500;

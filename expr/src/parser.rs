@@ -1,9 +1,11 @@
 //! Parser for expressions and actions. Its errors name the column and suggest a correction.
 //!
-//! ovn-sb(5) defines the grammar (`Logical_Flow`, columns `match` and `actions`). Mixing `&&` and `||` requires parentheses, and so
-//! does `!` before a comparison. A range is written `a <= field <= b`.
+//! ovn-sb(5) defines the grammar (`Logical_Flow`, columns `match` and `actions`). Mixing `&&` and
+//! `||` requires parentheses, and so does `!` before a comparison. A range is written
+//! `a <= field <= b`.
 //!
-//! Invariants: the length of the text and the depth of recursion are limited. Parsing printed text returns the same value.
+//! Invariants: the length of the text and the depth of recursion are limited. Parsing printed text
+//! returns the same value.
 
 mod actions;
 mod error;
@@ -19,7 +21,8 @@ use crate::type_check::{TypeError, check_comparison, check_predicate};
 /// Parses a match expression.
 ///
 /// # Errors
-/// If the text is not a valid expression. The message names the column and the problem, and suggests a correction if it can.
+/// If the text is not a valid expression. The message names the column and the problem, and
+/// suggests a correction if it can.
 pub fn parse_match(text: &str) -> Result<Expr, ParseError> {
     let mut parser = Parser::new(text)?;
     let expr = parser.expression(0, false)?;
@@ -115,7 +118,8 @@ impl<'a> Parser<'a> {
         self.error_at(self.column(), Problem::Unexpected { found, wanted })
     }
 
-    /// `negated` is whether the expression is inside an odd number of `!`. Nominal fields cannot be negated.
+    /// `negated` is whether the expression is inside an odd number of `!`. Nominal fields cannot be
+    /// negated.
     fn expression(&mut self, depth: usize, negated: bool) -> Result<Expr, ParseError> {
         let first = self.primary(depth, negated)?;
         let operator = match self.peek() {
@@ -210,7 +214,8 @@ impl<'a> Parser<'a> {
         Ok(Expr::Resident(port.into()))
     }
 
-    /// Parses a comparison that starts with a constant, such as `80 == tcp.dst` or `1024 <= tcp.dst <= 49151`, or a lone `0` or `1`.
+    /// Parses a comparison that starts with a constant, such as `80 == tcp.dst` or
+    /// `1024 <= tcp.dst <= 49151`, or a lone `0` or `1`.
     fn constants_first(&mut self, negated: bool) -> Result<Expr, ParseError> {
         let constants = self.constants()?;
         let Token::Relation(relation) = *self.peek() else {
@@ -396,7 +401,8 @@ impl<'a> Parser<'a> {
                 Some(mask) => Constant::masked(literal.value, mask),
                 None => Constant::new(literal.value),
             };
-            // Check each constant by itself, so that the error names its column and not that of the whole comparison.
+            // Check each constant by itself, so that the error names its column and not that of the
+            // whole comparison.
             let operand = [Operand::Constant(constant)];
             match check_comparison(part, Relation::Equal, &operand, false) {
                 Err(error @ (TypeError::TooWide { .. } | TypeError::NotMaskable(_))) => {
@@ -410,8 +416,8 @@ impl<'a> Parser<'a> {
         Ok(Expr::compare(part, relation, operands))
     }
 
-    /// Refuses an address of another kind than the field, such as an IPv4 address for `eth.src`. The bits might fit, but it is
-    /// surely a mistake.
+    /// Refuses an address of another kind than the field, such as an IPv4 address for `eth.src`.
+    /// The bits might fit, but it is surely a mistake.
     fn check_form(&self, part: Part, literal: Literal, column: usize) -> Result<(), ParseError> {
         let is_address = |format| matches!(format, Format::Ethernet | Format::Ip4 | Format::Ip6);
         let wanted = part.symbol().info().format;

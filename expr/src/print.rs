@@ -1,4 +1,5 @@
-//! Text of expressions and actions. Each value has exactly one text, and parsing this text returns the same value.
+//! Text of expressions and actions. Each value has exactly one text, and parsing this text returns
+//! the same value.
 
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -16,7 +17,8 @@ impl fmt::Display for Expr {
             Expr::False => f.write_str("0"),
             Expr::And(members) => joined(f, members, " && "),
             Expr::Or(members) => joined(f, members, " || "),
-            // The parser requires parentheses between `!` and a comparison. A name reads better without.
+            // The parser requires parentheses between `!` and a comparison. A name reads better
+            // without.
             Expr::Not(inner) if is_bare_name(inner) => write!(f, "!{inner}"),
             Expr::Not(inner) => write!(f, "!({inner})"),
             Expr::Compare { part, .. } if is_bare_name(self) => write!(f, "{part}"),
@@ -48,7 +50,8 @@ impl fmt::Display for Expr {
     }
 }
 
-/// Returns whether an expression prints as a single name: a predicate, or a one-bit field compared with 1.
+/// Returns whether an expression prints as a single name: a predicate, or a one-bit field compared
+/// with 1.
 fn is_bare_name(expr: &Expr) -> bool {
     match expr {
         Expr::Predicate(_) | Expr::Resident(_) => true,
@@ -111,14 +114,16 @@ fn constant(f: &mut fmt::Formatter<'_>, part: Part, constant: Constant) -> fmt::
     }
 }
 
-/// Returns the prefix length of a mask of `width` bits, or `None` if the ones are not contiguous from the top.
+/// Returns the prefix length of a mask of `width` bits, or `None` if the ones are not contiguous
+/// from the top.
 fn prefix_length(mask: u128, width: u8) -> Option<u32> {
     let length = mask.count_ones();
     let zeros = u32::from(width).checked_sub(length)?;
     (mask.trailing_zeros() == zeros || (length == 0 && mask == 0)).then_some(length)
 }
 
-/// Returns whether the value of a register prints as an IPv4 address. Values above 0.255.255.255 do.
+/// Returns whether the value of a register prints as an IPv4 address. Values above 0.255.255.255
+/// do.
 fn is_address(value: u128) -> bool {
     value > 0x00ff_ffff
 }

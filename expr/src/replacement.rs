@@ -1,13 +1,15 @@
 //! Fields of the packets that a [`Replacement`] creates. `weft trace` and the tests use them.
 //!
-//! In a running network the controller creates the actual packet. Both must agree on which packets get no answer.
+//! In a running network the controller creates the actual packet. Both must agree on which packets
+//! get no answer.
 
 use crate::action::Replacement;
 use crate::eval::Packet;
 use crate::symbol::{Field, Symbol};
 
 impl Packet {
-    /// Returns the packet that is created in response to this one, or `None` if it must not be answered.
+    /// Returns the packet that is created in response to this one, or `None` if it must not be
+    /// answered.
     #[must_use]
     pub fn replaced(&self, with: Replacement) -> Option<Packet> {
         if !self.may_be_answered() {

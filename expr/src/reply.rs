@@ -1,7 +1,9 @@
-//! Flows that answer ARP requests, neighbour solicitations and pings in place of the host, by turning the request into the reply.
+//! Flows that answer ARP requests, neighbour solicitations and pings in place of the host, by
+//! turning the request into the reply.
 //!
-//! ARP and ping take one flow. A neighbour advertisement takes two, because Open vSwitch lets a flow write `nd.tll` only if it
-//! matches advertisements. The first flow stores the MAC in a register, so that all addresses share the second one:
+//! ARP and ping take one flow. A neighbour advertisement takes two, because Open vSwitch lets a
+//! flow write `nd.tll` only if it matches advertisements. The first flow stores the MAC in a
+//! register, so that all addresses share the second one:
 //!
 //! ```text
 //!   nd_ns && nd.sll == 0                next;
@@ -9,12 +11,14 @@
 //!   flags.nd_reply && nd_na && xreg4…   nd.options_type = 2; nd.reserved = …; nd.tll = xreg4; addresses; output;
 //! ```
 //!
-//! A solicitation without a source link-layer option has no room for the target's, so a flow of higher priority (the first line)
-//! passes it on unanswered. That flow matches the address in the option and not the option's type, because the kernel datapath
-//! does not report the type when it revalidates a cached flow. `flags.nd_reply` distinguishes a half-finished answer from an
+//! A solicitation without a source link-layer option has no room for the target's, so a flow of
+//! higher priority (the first line) passes it on unanswered. That flow matches the address in the
+//! option and not the option's type, because the kernel datapath does not report the type when it
+//! revalidates a cached flow. `flags.nd_reply` distinguishes a half-finished answer from an
 //! advertisement that a host has sent.
 //!
-//! Every answer ends by sending the packet back to its port (`outport = inport; flags.loopback = 1; output;`).
+//! Every answer ends by sending the packet back to its port
+//! (`outport = inport; flags.loopback = 1; output;`).
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -56,15 +60,18 @@ pub fn nd_solicitation(address: Ipv6Addr) -> Expr {
     Predicate::NdNs & Symbol::NdTarget.is(address)
 }
 
-/// Matches a neighbour solicitation that cannot be answered in place, because it has no room for a link-layer address.
+/// Matches a neighbour solicitation that cannot be answered in place, because it has no room for a
+/// link-layer address.
 ///
-/// Probes for duplicate addresses never have room (RFC 4861 §4.3), so a reply to `::` is never needed.
+/// Probes for duplicate addresses never have room (RFC 4861 §4.3), so a reply to `::` is never
+/// needed.
 #[must_use]
 pub fn nd_bare_solicitation() -> Expr {
     Predicate::NdNs & Symbol::NdSll.is(Mac::default())
 }
 
-/// Actions of the first flow for the reply that the target is at `mac`. `reserved` is [`ND_HOST`] or [`ND_ROUTER`].
+/// Actions of the first flow for the reply that the target is at `mac`. `reserved` is [`ND_HOST`]
+/// or [`ND_ROUTER`].
 #[must_use]
 pub fn nd_turn(mac: Mac, reserved: u32, pipeline: Pipeline, table: u8) -> Vec<Action> {
     let known = u128::from(reserved >> 16) << 48 | u128::from(mac.to_bits());
@@ -73,8 +80,8 @@ pub fn nd_turn(mac: Mac, reserved: u32, pipeline: Pipeline, table: u8) -> Vec<Ac
     actions
 }
 
-/// Like [`nd_turn`], for a packet that already has `xreg4` set: the MAC in the low 48 bits, and the upper half of [`ND_HOST`] or
-/// [`ND_ROUTER`] above it.
+/// Like [`nd_turn`], for a packet that already has `xreg4` set: the MAC in the low 48 bits, and the
+/// upper half of [`ND_HOST`] or [`ND_ROUTER`] above it.
 #[must_use]
 pub fn nd_turn_computed(pipeline: Pipeline, table: u8) -> Vec<Action> {
     // The solicitation becomes an advertisement, and passes the same stage again.
@@ -152,8 +159,9 @@ pub fn ping6_answer() -> Vec<Action> {
 
 /// Sends an ICMP error about an IPv4 packet to its source, through the router's own routing.
 ///
-/// The source address of the error must be that of the port by which it leaves (RFC 1812 §4.3.2.4). That port is not known yet, so
-/// the address is 0.0.0.0 for now. `table` is the number of the routing stage.
+/// The source address of the error must be that of the port by which it leaves (RFC 1812 §4.3.2.4).
+/// That port is not known yet, so the address is 0.0.0.0 for now. `table` is the number of the
+/// routing stage.
 #[must_use]
 pub fn router_error4(kind: u8, code: u8, table: u8) -> Action {
     error4((kind, code), None, table)
@@ -165,8 +173,8 @@ pub fn router_error6(kind: u8, code: u8, table: u8) -> Action {
     error6((kind, code), None, table)
 }
 
-/// Sends a router's errors about packets that are longer than `mtu` bytes, including the IP header: fragmentation needed for IPv4
-/// (RFC 1191), and packet too big for IPv6 (RFC 4443 §3.2).
+/// Sends a router's errors about packets that are longer than `mtu` bytes, including the IP header:
+/// fragmentation needed for IPv4 (RFC 1191), and packet too big for IPv6 (RFC 4443 §3.2).
 #[must_use]
 pub fn router_too_long(mtu: u16, table: u8) -> [Action; 2] {
     [
@@ -175,8 +183,8 @@ pub fn router_too_long(mtu: u16, table: u8) -> [Action; 2] {
     ]
 }
 
-/// Like [`router_too_long`], but sends the errors out of the port by which the packet came in. Their source is the packet's
-/// destination, because a switch has no address of its own.
+/// Like [`router_too_long`], but sends the errors out of the port by which the packet came in.
+/// Their source is the packet's destination, because a switch has no address of its own.
 #[must_use]
 pub fn sender_too_long(mtu: u16) -> [Action; 2] {
     let back = |source: Symbol, destination: Symbol| {
@@ -228,7 +236,8 @@ fn error(error: Replacement, message: [Action; 2], mtu: Option<u16>, then: Vec<A
     Action::replace(error, actions.collect())
 }
 
-/// Routes the error from the start. `reg8` still has the next hop that was chosen for the original packet, so it is cleared.
+/// Routes the error from the start. `reg8` still has the next hop that was chosen for the original
+/// packet, so it is cleared.
 fn route_again(table: u8) -> [Action; 3] {
     [
         Symbol::Reg8.set(0u8),

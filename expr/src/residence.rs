@@ -25,7 +25,8 @@ impl Expr {
         }
     }
 
-    /// Returns the expression for nodes where every [`Expr::Resident`] is true, or for those where each is false.
+    /// Returns the expression for nodes where every [`Expr::Resident`] is true, or for those where
+    /// each is false.
     #[must_use]
     pub fn with_residence(&self, is_resident: bool) -> Expr {
         let all = |members: &[Expr]| -> Vec<Expr> {

@@ -3,7 +3,8 @@
 use crate::expr::Expr;
 
 impl Expr {
-    /// Returns the negation, with `!` only before names. Comparisons are inverted, and their prerequisites stay required.
+    /// Returns the negation, with `!` only before names. Comparisons are inverted, and their
+    /// prerequisites stay required.
     #[must_use]
     pub fn negated(&self) -> Expr {
         match self {
@@ -46,8 +47,8 @@ impl Expr {
 
     /// Returns an equivalent expression without redundant members.
     ///
-    /// `!` remains only before names, duplicate members of `&&` and `||` are removed, and so are members that another one implies:
-    /// `a && (a || b)` becomes `a`.
+    /// `!` remains only before names, duplicate members of `&&` and `||` are removed, and so are
+    /// members that another one implies: `a && (a || b)` becomes `a`.
     #[must_use]
     pub fn simplified(&self) -> Expr {
         match self.without_negation() {

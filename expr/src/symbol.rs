@@ -1,13 +1,14 @@
 //! Names that matches and actions use: packet fields, registers and predicates.
 //!
 //! - A [`Field`] is storage. No two fields hold the same bits of a packet.
-//! - A [`Symbol`] is a name for adjacent bits of one field: `reg3` is the low 32 bits of the field `XxReg0`. It also has a level of
-//!   measurement, a prerequisite and a format for its constants.
+//! - A [`Symbol`] is a name for adjacent bits of one field: `reg3` is the low 32 bits of the field
+//!   `XxReg0`. It also has a level of measurement, a prerequisite and a format for its constants.
 //! - A [`Part`] is a symbol or some of its bits, such as `eth.dst[40]`.
 //!
-//! One table defines all symbols, and another all predicates. Names, widths and prerequisites are those of ovn-sb(5). weft adds
-//! `nd.reserved`, `nd.options_type` and `flags.nd_reply`, which flows need to create a neighbour advertisement, and `origin.host`,
-//! which marks packets that a node's own host sends.
+//! One table defines all symbols, and another all predicates. Names, widths and prerequisites are
+//! those of ovn-sb(5). weft adds `nd.reserved`, `nd.options_type` and `flags.nd_reply`, which flows
+//! need to create a neighbour advertisement, and `origin.host`, which marks packets that a node's
+//! own host sends.
 //!
 //! Invariant: a symbol lies within its field (tested).
 
@@ -27,7 +28,8 @@ pub enum Field {
     /// `reg8` and `reg9`, with `reg8` in the highest bits.
     XReg4,
     Flags,
-    /// What is known about the sender. It stays with the packet from datapath to datapath, but not to another node.
+    /// What is known about the sender. It stays with the packet from datapath to datapath, but not
+    /// to another node.
     Origin,
     PktMark,
     CtState,
@@ -36,7 +38,8 @@ pub enum Field {
     EthSrc,
     EthDst,
     EthType,
-    /// VLAN tag control information. Bit 12 is set if the packet has a tag; without one the field is 0.
+    /// VLAN tag control information. Bit 12 is set if the packet has a tag; without one the field
+    /// is 0.
     VlanTci,
     IpProto,
     IpDscp,
@@ -196,7 +199,8 @@ pub struct SymbolInfo {
     pub level: Level,
     /// Access of actions.
     pub access: Access,
-    /// Condition that a packet must meet to have this symbol. `None` means that every packet has it.
+    /// Condition that a packet must meet to have this symbol. `None` means that every packet has
+    /// it.
     pub prerequisite: Option<Predicate>,
     /// Format in which its constants are printed.
     pub format: Format,
@@ -350,7 +354,8 @@ macro_rules! predicates {
                 match self { $(Predicate::$variant => $expansion,)* }
             }
 
-            /// Returns [`Level::Ordinal`] if the predicate can be negated. It cannot if its expansion tests a nominal field.
+            /// Returns [`Level::Ordinal`] if the predicate can be negated. It cannot if its
+            /// expansion tests a nominal field.
             #[must_use]
             pub const fn level(self) -> Level {
                 match self { $(Predicate::$variant => Level::$level,)* }
@@ -428,7 +433,8 @@ impl Symbol {
         self.info().width
     }
 
-    /// Returns the bits `low` to `high` of the symbol, both included. Bit 0 is the least significant.
+    /// Returns the bits `low` to `high` of the symbol, both included. Bit 0 is the least
+    /// significant.
     ///
     /// # Panics
     /// If the symbol does not have these bits. Use [`Part::new`] for ranges that come from input.
@@ -486,7 +492,8 @@ pub struct Part {
 }
 
 impl Part {
-    /// Returns the bits `low` to `high` of `symbol`, both included, or `None` if the symbol does not have them.
+    /// Returns the bits `low` to `high` of `symbol`, both included, or `None` if the symbol does
+    /// not have them.
     #[must_use]
     pub const fn new(symbol: Symbol, low: u8, high: u8) -> Option<Part> {
         if low > high || high >= symbol.width() {

@@ -1,5 +1,5 @@
-//! Property tests with random expressions and packets: printing, parsing, evaluation, negation, simplification and normal forms
-//! agree with each other.
+//! Property tests with random expressions and packets: printing, parsing, evaluation, negation,
+//! simplification and normal forms agree with each other.
 
 use std::sync::Arc;
 
@@ -390,7 +390,8 @@ proptest! {
         }
     }
 
-    /// Random packets rarely match a long expression, so this test derives packets from its normal form.
+    /// Random packets rarely match a long expression, so this test derives packets from its normal
+    /// form.
     #[test]
     fn a_packet_that_meets_a_conjunct_meets_the_expression(expr in expr(), base in packet()) {
         for conjunct in normalize(&expr, &Fixture).unwrap_or_default().iter().take(50) {

@@ -1,4 +1,5 @@
-//! The parser: texts that it accepts, error messages for those that it refuses, and limits for hostile input.
+//! The parser: texts that it accepts, error messages for those that it refuses, and limits for
+//! hostile input.
 
 use weft_expr::{Action, Expr, ParseError, parse_actions, parse_match};
 

@@ -1,10 +1,12 @@
-//! Which pods should reach each other, according to the manifests alone. So a fault of the network cannot change the expected result.
+//! Which pods should reach each other, according to the manifests alone. So a fault of the network
+//! cannot change the expected result.
 //!
-//! - Pods reach each other if their namespaces are on the same router. A namespace without `weft.dev/router` is on the
-//!   cluster's router. Router names are unique in the cluster.
+//! - Pods reach each other if their namespaces are on the same router. A namespace without
+//!   `weft.dev/router` is on the cluster's router. Router names are unique in the cluster.
 //! - A TCP or UDP probe also needs a container port with that number and protocol.
-//! - A port of a Service answers pods on the router of the Service's namespace, if a selected pod listens on the target port.
-//!   If only some of the selected pods listen, the outcome depends on which pod is chosen, so nothing is expected.
+//! - A port of a Service answers pods on the router of the Service's namespace, if a selected pod
+//!   listens on the target port. If only some of the selected pods listen, the outcome depends on
+//!   which pod is chosen, so nothing is expected.
 //!
 //! Must not: look at rows, flows or packets.
 
@@ -41,7 +43,8 @@ pub struct ServiceFacts {
     pub has_silent_endpoints: bool,
 }
 
-/// Returns whether a port of a Service should answer a pod; `None` if that depends on the chosen endpoint.
+/// Returns whether a port of a Service should answer a pod; `None` if that depends on the chosen
+/// endpoint.
 #[must_use]
 pub fn is_served(from: &PodFacts, service: &ServiceFacts) -> Option<bool> {
     let has_endpoints = !service.endpoints.is_empty();

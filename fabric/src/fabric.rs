@@ -202,8 +202,8 @@ impl Fabric {
         format!("nodes:\n{nodes}")
     }
 
-    /// Adds a host to the underlay that is not a node. Its interface is `eth0`, with the underlay addresses of `number`,
-    /// which must be greater than the number of nodes.
+    /// Adds a host to the underlay that is not a node. Its interface is `eth0`, with the underlay
+    /// addresses of `number`, which must be greater than the number of nodes.
     ///
     /// # Errors
     /// If a node has this number, or the kernel refuses.
@@ -227,8 +227,8 @@ impl Fabric {
         Ok(netns)
     }
 
-    /// Connects nodes by a second network: an Ethernet segment with this name (at most eight characters). Each node gets an
-    /// interface `eth1` without addresses on it.
+    /// Connects nodes by a second network: an Ethernet segment with this name (at most eight
+    /// characters). Each node gets an interface `eth1` without addresses on it.
     ///
     /// # Errors
     /// If a node does not exist, or the kernel refuses.
@@ -269,7 +269,8 @@ impl Fabric {
             .insert(name.to_owned());
     }
 
-    /// Blocks the underlay between two machines. Both still reach all others, except the machines of other cut pairs.
+    /// Blocks the underlay between two machines. Both still reach all others, except the machines
+    /// of other cut pairs.
     ///
     /// # Errors
     /// If there is no such machine.
@@ -294,7 +295,8 @@ impl Fabric {
         self.reconnect(one, other)
     }
 
-    /// Changes the flag `isolated` of the machines' bridge ports. A Linux bridge forwards no packet from one isolated port to another.
+    /// Changes the flag `isolated` of the machines' bridge ports. A Linux bridge forwards no packet
+    /// from one isolated port to another.
     fn isolate(&self, machines: [&str; 2], is: &str) -> anyhow::Result<()> {
         for machine in machines {
             let port = format!("to-{machine}");
@@ -312,8 +314,9 @@ impl Fabric {
         Ok(())
     }
 
-    /// Restores a node's underlay address after a restart of its switch. With the userspace datapath the address is on a
-    /// device that disappears with the switch; on a real machine its network set-up would restore it.
+    /// Restores a node's underlay address after a restart of its switch. With the userspace
+    /// datapath the address is on a device that disappears with the switch; on a real machine its
+    /// network set-up would restore it.
     ///
     /// # Errors
     /// If the kernel or the switch refuses.
@@ -342,8 +345,9 @@ impl Fabric {
     /// Creates a network namespace with an interface `eth0` on the underlay, and sets it up.
     async fn plug_in(&self, name: &str) -> anyhow::Result<Netns> {
         let netns = Netns::create(Path::new("/run/netns").join(name))?;
-        // Duplicate address detection would end a second later and add a route then. With the userspace datapath, tunnel
-        // packets can be lost while the routes of a node change (docs/reference/datapaths.md).
+        // Duplicate address detection would end a second later and add a route then. With the
+        // userspace datapath, tunnel packets can be lost while the routes of a node change
+        // (docs/reference/datapaths.md).
         netns.run(|| set_ipv6_setting("default", "accept_dad", "0"))??;
         let (peer, port, mtu) = (netns.clone(), format!("to-{name}"), self.mtu);
         let outside = self.underlay.run_async(async move || {

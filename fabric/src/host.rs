@@ -81,7 +81,8 @@ impl Node {
         self.directory().join("host-settings.json")
     }
 
-    /// Connects the node's host network to the cluster. A controller must be running, because it provides the addresses.
+    /// Connects the node's host network to the cluster. A controller must be running, because it
+    /// provides the addresses.
     ///
     /// # Errors
     /// The step that failed.
@@ -138,7 +139,8 @@ impl Fabric {
         let all = [OUTSIDE4.to_string(), OUTSIDE6.to_string()];
         let narrow = match node.datapath() {
             Datapath::Kernel => &all[..],
-            // The userspace datapath damages ICMPv6 "packet too big" errors (docs/reference/datapaths.md).
+            // The userspace datapath damages ICMPv6 "packet too big" errors
+            // (docs/reference/datapaths.md).
             Datapath::Userspace => &all[..1],
         };
         for address in narrow {
@@ -168,7 +170,8 @@ fn addresses(ipv4: Ipv4Addr, ipv6: Ipv6Addr) -> anyhow::Result<[IpNet; 2]> {
     Ok([IpNet::new(ipv4.into(), 24)?, IpNet::new(ipv6.into(), 64)?])
 }
 
-/// MTU of the route to an outside host. It is below the pods' MTU, so that path MTU discovery is needed.
+/// MTU of the route to an outside host. It is below the pods' MTU, so that path MTU discovery is
+/// needed.
 const NARROW: &str = "1300";
 /// The node's interface to an outside host.
 pub const OUTSIDE: &str = "outside0";

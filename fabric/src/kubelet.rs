@@ -4,9 +4,9 @@
 //! NB monitor ─rows─▶ one task: requested pods by port ─starts─▶ a task per start or stop ─report─▶ watch channel
 //! ```
 //!
-//! Level, not edge: after every change the requested pods are compared with the running ones. A failed start is retried
-//! with back-off, as a real kubelet does. If the UID or the addresses of a port change, the pod is replaced, because a
-//! running pod cannot change its addresses.
+//! Level, not edge: after every change the requested pods are compared with the running ones. A
+//! failed start is retried with back-off, as a real kubelet does. If the UID or the addresses of a
+//! port change, the pod is replaced, because a running pod cannot change its addresses.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -186,7 +186,8 @@ impl Loop {
                 }
                 event = next(&mut monitor, &nb, ports) => match event {
                     Some(Event::Snapshot(rows)) => {
-                        // A database without ports has just started. The pods stay until it has been filled.
+                        // A database without ports has just started. The pods stay until it has
+                        // been filled.
                         replaces_all = rows.is_empty();
                         if !replaces_all {
                             self.wanted.clear();
@@ -391,5 +392,6 @@ async fn next(
 }
 
 const ATTACH_PATIENCE: Duration = Duration::from_secs(20);
-/// Base of the retry delay. The delay is twice this value after the first failure, and doubles with each one, up to 32 times this value.
+/// Base of the retry delay. The delay is twice this value after the first failure, and doubles with
+/// each one, up to 32 times this value.
 const REST_FIRST: Duration = Duration::from_millis(100);

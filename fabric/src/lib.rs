@@ -11,7 +11,8 @@
 //! - [`sandbox`]: namespaces that leave nothing behind.
 //! - [`fabric`], [`node`], [`host`], [`management`]: the machines and their networks.
 //! - [`pod`], [`kubelet`], [`responder`]: the pods.
-//! - [`probe`], [`tap`]: packets between pods. [`expectation`], [`policy`]: which of them should arrive.
+//! - [`probe`], [`tap`]: packets between pods. [`expectation`], [`policy`]: which of them should
+//!   arrive.
 //! - [`switch`]: flows and counters of the switches.
 //! - [`patience`]: time limits, longer on a slow machine.
 

@@ -1,5 +1,5 @@
-//! Management connections between a controller and the nodes: a host for the controller on the underlay, and nodes that
-//! listen there or connect to it.
+//! Management connections between a controller and the nodes: a host for the controller on the
+//! underlay, and nodes that listen there or connect to it.
 //!
 //! ```text
 //! host "controller" ──underlay──▶ node: ovsdb-server  pssl:6640 (Manager and SSL rows, as weft pki prints them)
@@ -57,7 +57,8 @@ impl Management {
     /// If a node refuses its certificate, or the host cannot be created.
     pub async fn open(fabric: &Fabric, transport: Transport) -> anyhow::Result<Management> {
         let host = fabric.add_host(HOST, HOST_NUMBER).await?;
-        // A veth leaves checksums to its receiver, and the nodes' userspace datapath does not compute them.
+        // A veth leaves checksums to its receiver, and the nodes' userspace datapath does not
+        // compute them.
         host.run(|| offload::disable_transmit_checksums("eth0"))??;
         let addresses = fabric.nodes().iter();
         let addresses = addresses.map(|node| (node.name().to_owned(), node.encapsulation()));
@@ -149,7 +150,8 @@ impl Management {
             .controller)
     }
 
-    /// Gives a node a new certificate. The files have new names and are set in one transaction, as `weft pki node --renew` recommends.
+    /// Gives a node a new certificate. The files have new names and are set in one transaction, as
+    /// `weft pki node --renew` recommends.
     ///
     /// # Errors
     /// If the node refuses it.
@@ -180,7 +182,8 @@ impl Management {
     }
 }
 
-/// Sets a node's key, certificate and CA, with further `ovs-vsctl` commands (`more`) in the same transaction.
+/// Sets a node's key, certificate and CA, with further `ovs-vsctl` commands (`more`) in the same
+/// transaction.
 ///
 /// # Errors
 /// If `ovs-vsctl` fails.
@@ -200,7 +203,8 @@ const HOST_NUMBER: u8 = 250;
 /// Port on which the nodes' `ovsdb-server` listens.
 pub const PORT: u16 = weft_stream::OVSDB_PORT;
 
-/// Validity of all certificates: longer than any test, and than the time before expiry at which weft starts to warn.
+/// Validity of all certificates: longer than any test, and than the time before expiry at which
+/// weft starts to warn.
 fn period() -> Period {
     Period::days(30)
 }

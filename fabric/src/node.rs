@@ -6,8 +6,9 @@
 //! └── eth0 ── underlay                          └── underlay
 //! ```
 //!
-//! With the userspace datapath, tunnels leave through a bridge that has the underlay address. With the kernel's, the
-//! node's interface keeps it. Nothing else differs. The controller creates the integration bridge.
+//! With the userspace datapath, tunnels leave through a bridge that has the underlay address. With
+//! the kernel's, the node's interface keeps it. Nothing else differs. The controller creates the
+//! integration bridge.
 
 use std::{
     fs,
@@ -47,7 +48,8 @@ pub enum Datapath {
 }
 
 impl Datapath {
-    /// Returns `Kernel` if the kernel has the module `openvswitch`. The query makes the kernel load it.
+    /// Returns `Kernel` if the kernel has the module `openvswitch`. The query makes the kernel load
+    /// it.
     #[must_use]
     pub fn of_this_machine() -> Datapath {
         if genetlink::family("ovs_datapath").is_ok() {
@@ -80,7 +82,8 @@ pub(crate) struct Uplink {
 }
 
 impl Node {
-    /// Starts the daemons of node `number` (1 to 250). Its uplink `eth0` must already be in the namespace.
+    /// Starts the daemons of node `number` (1 to 250). Its uplink `eth0` must already be in the
+    /// namespace.
     pub(crate) async fn start(
         name: &str,
         number: u8,
@@ -127,7 +130,8 @@ impl Node {
         Ok(node)
     }
 
-    /// Starts an Open vSwitch that is connected to nothing: no underlay, no bridges. The audit compares nodes with it.
+    /// Starts an Open vSwitch that is connected to nothing: no underlay, no bridges. The audit
+    /// compares nodes with it.
     ///
     /// # Errors
     /// When a daemon does not start.
@@ -250,7 +254,8 @@ impl Node {
         self.run("ovs-vsctl", &all).await
     }
 
-    /// Reads all rows of the table `Interface`, over a connection that stays open. This is cheaper than `ovs-vsctl`.
+    /// Reads all rows of the table `Interface`, over a connection that stays open. This is cheaper
+    /// than `ovs-vsctl`.
     ///
     /// # Errors
     /// If the database does not answer.
@@ -275,7 +280,8 @@ impl Node {
         Ok(rows.collect::<Result<_, _>>()?)
     }
 
-    /// Runs `ovs-ofctl` with OpenFlow 1.5 and returns its output. The argument `%` stands for the integration bridge.
+    /// Runs `ovs-ofctl` with OpenFlow 1.5 and returns its output. The argument `%` stands for the
+    /// integration bridge.
     ///
     /// # Errors
     /// If it fails; the message has its standard error.
@@ -318,7 +324,8 @@ impl Node {
         gone(&process).await
     }
 
-    /// Kills `ovs-vswitchd`, as a crash would. The userspace datapath stops; the kernel's keeps forwarding known connections.
+    /// Kills `ovs-vswitchd`, as a crash would. The userspace datapath stops; the kernel's keeps
+    /// forwarding known connections.
     ///
     /// # Errors
     /// If it was not running.
@@ -372,8 +379,8 @@ impl Node {
         self.start_daemon("ovsdb-server", &arguments).await
     }
 
-    /// Adds another node to the ARP table of the userspace datapath. That datapath drops the first packet to an unknown
-    /// neighbour; the kernel queues it.
+    /// Adds another node to the ARP table of the userspace datapath. That datapath drops the first
+    /// packet to an unknown neighbour; the kernel queues it.
     pub(crate) async fn introduce(&self, other: &Node) -> anyhow::Result<()> {
         if self.datapath == Datapath::Userspace {
             let (address, mac) = (
@@ -394,7 +401,8 @@ impl Node {
                 .to_string()
         };
         let own = [
-            // The started program ends when its detached daemon is ready, so waiting for its end is enough.
+            // The started program ends when its detached daemon is ready, so waiting for its end is
+            // enough.
             "--detach".to_owned(),
             "--no-chdir".to_owned(),
             format!("--pidfile={}", file("pid")),
@@ -545,7 +553,8 @@ fn search_path() -> String {
 
 const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/sbin:/sbin:/usr/bin:/bin";
 
-/// Waits until the machine has run for ten seconds. Before that, Open vSwitch 3.1.0 opens a datapath that loses every packet (docs/reference/datapaths.md).
+/// Waits until the machine has run for ten seconds. Before that, Open vSwitch 3.1.0 opens a
+/// datapath that loses every packet (docs/reference/datapaths.md).
 async fn await_uptime() -> anyhow::Result<()> {
     let text = fs::read_to_string("/proc/uptime")?;
     let seconds = text.split('.').next().unwrap_or_default().parse();

@@ -1,7 +1,7 @@
 //! Timeouts that take the speed of the machine into account.
 //!
-//! These timeouts detect what hangs; they do not measure speed. On an emulated processor everything takes longer by about
-//! the same factor, which the environment variable `WEFT_TIME_SCALE` gives.
+//! These timeouts detect what hangs; they do not measure speed. On an emulated processor everything
+//! takes longer by about the same factor, which the environment variable `WEFT_TIME_SCALE` gives.
 //!
 //! Must not: scale a time that the product promises.
 

@@ -81,7 +81,8 @@ fn token_of(message: &[u8], kind: u8) -> Option<Token> {
     (*message.first()? == kind).then_some(Token(Uuid::from_slice(bytes).ok()?))
 }
 
-/// Sends echo requests from a network namespace and gives each reply to the caller that waits for it.
+/// Sends echo requests from a network namespace and gives each reply to the caller that waits for
+/// it.
 #[derive(Debug)]
 pub(crate) struct Pinger {
     v4: Option<Arc<UdpSocket>>,
@@ -94,7 +95,8 @@ pub(crate) struct Pinger {
 type Waiting = Mutex<HashMap<Token, oneshot::Sender<Instant>>>;
 
 impl Pinger {
-    /// Opens raw sockets in a network namespace. The IPv6 socket is optional, because the kernel may lack IPv6.
+    /// Opens raw sockets in a network namespace. The IPv6 socket is optional, because the kernel
+    /// may lack IPv6.
     pub(crate) fn open(netns: &Netns) -> io::Result<Pinger> {
         let (v4, v6) = netns.run(|| {
             (
@@ -111,7 +113,8 @@ impl Pinger {
             )
         })?;
         let mut pinger = Pinger {
-            // tokio has no type for raw sockets. `UdpSocket` works, since it only needs a datagram socket.
+            // tokio has no type for raw sockets. `UdpSocket` works, since it only needs a datagram
+            // socket.
             v4: Some(Arc::new(UdpSocket::from_std(v4?.into())?)),
             v6: v6
                 .ok()
@@ -133,7 +136,8 @@ impl Pinger {
         Ok(pinger)
     }
 
-    /// Sends one echo request and waits for its reply. Returns `None` if the request cannot be sent.
+    /// Sends one echo request and waits for its reply. Returns `None` if the request cannot be
+    /// sent.
     pub(crate) async fn ping(&self, address: IpAddr, token: Token) -> Option<Duration> {
         let (socket, kind) = match Family::of(address) {
             Family::Ipv4 => (self.v4.as_ref()?, ECHO_REQUEST_V4),

@@ -1,4 +1,5 @@
-//! A pod of the fabric: a network namespace with a responder, attached by the code of the CNI plugin.
+//! A pod of the fabric: a network namespace with a responder, attached by the code of the CNI
+//! plugin.
 //!
 //! ```text
 //! Pod ─owns─▶ a task that records which probes its interface received
@@ -60,7 +61,8 @@ impl Drop for Pod {
 }
 
 impl Pod {
-    /// Creates the network namespace, attaches it, and starts the responder. If a step fails, the namespace is removed again.
+    /// Creates the network namespace, attaches it, and starts the responder. If a step fails, the
+    /// namespace is removed again.
     ///
     /// # Errors
     /// The step that failed.
@@ -209,7 +211,8 @@ impl Pod {
         Ok(Tap::open(&self.netns, INTERFACE)?)
     }
 
-    /// Sends one echo request and waits for its reply, without a time limit. Returns the round-trip time, or `None` when the request cannot be sent.
+    /// Sends one echo request and waits for its reply, without a time limit. Returns the round-trip
+    /// time, or `None` when the request cannot be sent.
     pub async fn ping(&self, address: IpAddr) -> Option<Duration> {
         self.pinger.ping(address, Token::new()).await
     }
@@ -218,7 +221,8 @@ impl Pod {
         &self.pinger
     }
 
-    /// Waits until the pod's interface has received an echo request with this token, then forgets the token.
+    /// Waits until the pod's interface has received an echo request with this token, then forgets
+    /// the token.
     pub(crate) async fn saw(&self, token: Token) {
         self.seen.wait_for(token).await;
     }
@@ -245,7 +249,8 @@ impl Seen {
     async fn wait_for(&self, token: Token) {
         let mut changed = std::pin::pin!(self.changed.notified());
         loop {
-            // Enabled before the check, so that a token that arrives in between still wakes this task.
+            // Enabled before the check, so that a token that arrives in between still wakes this
+            // task.
             changed.as_mut().enable();
             if self
                 .tokens
@@ -261,7 +266,8 @@ impl Seen {
     }
 }
 
-/// File of the network namespace, named after the port. A second pod on the same port gets a suffix.
+/// File of the network namespace, named after the port. A second pod on the same port gets a
+/// suffix.
 fn netns_path(port: &str, sandbox: &str) -> PathBuf {
     let path = Path::new("/run/netns").join(port);
     if path.exists() {

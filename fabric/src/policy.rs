@@ -1,4 +1,5 @@
-//! Which packets the policies of the manifests let through: a simple model that reads them as written, and judges one packet at a time.
+//! Which packets the policies of the manifests let through: a simple model that reads them as
+//! written, and judges one packet at a time.
 //!
 //! ```text
 //!   a packet passes if it may leave its sender and may reach its receiver

@@ -1,10 +1,12 @@
 //! Probes test whether a packet from one pod reaches another, and whether the answer returns.
 //!
-//! A probe carries a random token. *Reached* means that the intended pod received it and the sender received the answer:
+//! A probe carries a random token. *Reached* means that the intended pod received it and the sender
+//! received the answer:
 //! - ICMP: the intended pod's interface received the token, and an echo reply returned it.
 //! - TCP, UDP: the answer contains the intended pod's name and the token.
 //!
-//! An answer from the sender itself, or from another tenant's pod with the same address, therefore does not count.
+//! An answer from the sender itself, or from another tenant's pod with the same address, therefore
+//! does not count.
 
 use std::{
     io,
@@ -45,8 +47,8 @@ pub struct Outcome {
     pub rtt: Option<Duration>,
 }
 
-/// Sends every probe from every pod to every other pod, in each family that both have. Many run at the same time. The
-/// outcomes are ordered by sender, receiver, probe and family.
+/// Sends every probe from every pod to every other pod, in each family that both have. Many run at
+/// the same time. The outcomes are ordered by sender, receiver, probe and family.
 pub async fn probe_all(pods: &[Arc<Pod>], probes: &[Probe]) -> Vec<Outcome> {
     let pairs = pods
         .iter()
@@ -78,7 +80,8 @@ pub async fn probe_all(pods: &[Arc<Pod>], probes: &[Probe]) -> Vec<Outcome> {
         .await
 }
 
-/// Sends one probe. Returns the round-trip time, or `None` if the pod was not reached within a second.
+/// Sends one probe. Returns the round-trip time, or `None` if the pod was not reached within a
+/// second.
 pub async fn reach(from: &Pod, to: &Pod, probe: Probe, family: Family) -> Option<Duration> {
     let address = to.address(family)?;
     match probe {
@@ -96,8 +99,8 @@ pub async fn reach(from: &Pod, to: &Pod, probe: Probe, family: Family) -> Option
     }
 }
 
-/// Sends a probe to an address from the source port `port` (0: any). Returns the name of the pod that answered, or `None`
-/// if there was no answer within a second.
+/// Sends a probe to an address from the source port `port` (0: any). Returns the name of the pod
+/// that answered, or `None` if there was no answer within a second.
 pub async fn who_answers(
     from: &Pod,
     port: u16,
@@ -172,7 +175,8 @@ async fn reach_udp(from: &Pod, to: &Pod, target: SocketAddr) -> io::Result<Optio
     Ok(answered.map(|(_, rtt)| rtt))
 }
 
-/// Returns the name of the pod that answers at an address, or `None` if none answers within a second.
+/// Returns the name of the pod that answers at an address, or `None` if none answers within a
+/// second.
 pub async fn ask(from: &Pod, target: SocketAddr, transport: Transport) -> Option<String> {
     let answered = match transport {
         Transport::Tcp => timeout(scaled(PATIENCE), ask_tcp(from, target))
@@ -220,8 +224,8 @@ async fn ask_udp(
     exchange(&socket, is_accepted, scaled(PATIENCE) / ATTEMPTS).await
 }
 
-/// Sends tokens, one after another, until an accepted responder answers one of them. Late answers to earlier tokens count.
-/// Answers from other responders are ignored.
+/// Sends tokens, one after another, until an accepted responder answers one of them. Late answers
+/// to earlier tokens count. Answers from other responders are ignored.
 async fn exchange(
     socket: &UdpSocket,
     is_accepted: impl Fn(&str) -> bool,
@@ -252,7 +256,8 @@ async fn exchange(
 
 /// Time limit of one probe.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// The first packet between two nodes can be lost while the underlay address is resolved. The third attempt is for busy machines.
+/// The first packet between two nodes can be lost while the underlay address is resolved. The third
+/// attempt is for busy machines.
 const ATTEMPTS: u32 = 3;
 const AT_A_TIME: usize = 128;
 const REPLY_MAX: u64 = 512;
@@ -273,7 +278,8 @@ mod tests {
         from.connect(to.local_addr().expect("bound"))
             .await
             .expect("connected");
-        // After the second token, answers the first one twice: with another pod's name, then with its own.
+        // After the second token, answers the first one twice: with another pod's name, then with
+        // its own.
         let responder = tokio::spawn(async move {
             let mut tokens = Vec::new();
             let mut buffer = [0; 512];

@@ -1,7 +1,9 @@
-//! A pod's responder: answers on the pod's ports with the pod's name, so that a probe knows which pod it has reached.
+//! A pod's responder: answers on the pod's ports with the pod's name, so that a probe knows which
+//! pod it has reached.
 //!
-//! The answer is `namespace/name TOKEN`. TOKEN is the text that the probe sent, so stale answers are recognised.
-//! Sockets belong to the network namespace in which they were created, so any thread can use them.
+//! The answer is `namespace/name TOKEN`. TOKEN is the text that the probe sent, so stale answers
+//! are recognised. Sockets belong to the network namespace in which they were created, so any
+//! thread can use them.
 //!
 //! ```text
 //! Responder ─owns─▶ a task per socket ─TCP─▶ a task per connection, which ends after one answer or a timeout
@@ -145,7 +147,8 @@ async fn answer_connection(mut stream: TcpStream, name: &str) -> io::Result<()> 
 async fn answer_datagrams(socket: UdpSocket, name: Arc<str>) {
     let mut token = [0; TOKEN_MAX];
     loop {
-        // The error belongs to an earlier answer, to a receiver that no longer exists. The socket still works.
+        // The error belongs to an earlier answer, to a receiver that no longer exists. The socket
+        // still works.
         let Ok((length, sender)) = socket.recv_from(&mut token).await else {
             continue;
         };

@@ -5,15 +5,17 @@
 //!    thread that waits        /proc and /run of its own                       everything else, Open vSwitch included
 //! ```
 //!
-//! The program starts itself again: `main` calls [`become_init_if_asked`] first, and [`is_inside`] distinguishes the
-//! worker from the caller.
+//! The program starts itself again: `main` calls [`become_init_if_asked`] first, and [`is_inside`]
+//! distinguishes the worker from the caller.
 //!
-//! When init ends, the kernel kills all processes of its process namespace. The network namespaces, the mounts and their
-//! files end with the last of them. Init ends when the worker ends, when the thread that waits for init ends
-//! (parent-death signal), or when the caller's end of the pipe closes. The pipe also covers the moments before the signal
-//! is set. So `kill -9` of the caller or of init leaves nothing behind.
+//! When init ends, the kernel kills all processes of its process namespace. The network namespaces,
+//! the mounts and their files end with the last of them. Init ends when the worker ends, when the
+//! thread that waits for init ends (parent-death signal), or when the caller's end of the pipe
+//! closes. The pipe also covers the moments before the signal is set. So `kill -9` of the caller or
+//! of init leaves nothing behind.
 //!
-//! Must not: write outside its own `/run`; need a terminal; change a namespace of the calling thread.
+//! Must not: write outside its own `/run`; need a terminal; change a namespace of the calling
+//! thread.
 
 use std::{
     env,
@@ -70,8 +72,8 @@ pub fn check_privileges() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs init, if this process was started as the init of a sandbox, and returns its status when the sandbox ends. In any
-/// other process it returns `None` at once. `main` must call it first.
+/// Runs init, if this process was started as the init of a sandbox, and returns its status when the
+/// sandbox ends. In any other process it returns `None` at once. `main` must call it first.
 #[must_use]
 pub fn become_init_if_asked() -> Option<ExitCode> {
     let role = env::var_os(ROLE)?;
@@ -97,11 +99,11 @@ pub struct Ended {
     pub has_written: bool,
 }
 
-/// Starts this program again with these arguments in a new sandbox, and waits for its end. SIGINT, SIGTERM and SIGHUP are
-/// forwarded to the worker, which can then shut down in order.
+/// Starts this program again with these arguments in a new sandbox, and waits for its end. SIGINT,
+/// SIGTERM and SIGHUP are forwarded to the worker, which can then shut down in order.
 ///
-/// The worker shares standard error, and has no standard input. It shares standard output if that is a terminal, so that
-/// it can detect the terminal. Otherwise its output is copied.
+/// The worker shares standard error, and has no standard input. It shares standard output if that
+/// is a terminal, so that it can detect the terminal. Otherwise its output is copied.
 ///
 /// # Errors
 /// If namespaces cannot be created; the message has the requirement.
@@ -109,7 +111,8 @@ pub fn run_inside(arguments: impl IntoIterator<Item = OsString>) -> anyhow::Resu
     run_inside_with(arguments, &[], |_| {})
 }
 
-/// Like [`run_inside`], with further environment variables. `on_start` gets the [`host_pid`], and may start threads.
+/// Like [`run_inside`], with further environment variables. `on_start` gets the [`host_pid`], and
+/// may start threads.
 ///
 /// # Errors
 /// As [`run_inside`].
@@ -136,7 +139,8 @@ pub fn run_inside_with(
                 Err(error) => return Err(error),
             };
             let _ = started.send(child.id());
-            // The pipe in `child.stdin` stays open until the child has ended: `wait` would close it.
+            // The pipe in `child.stdin` stays open until the child has ended: `wait` would close
+            // it.
             let lifeline = child.stdin.take();
             let has_written = child.stdout.take().is_some_and(pass_on);
             let status = child.wait();
@@ -175,8 +179,8 @@ pub struct Captured {
     pub is_timed_out: bool,
 }
 
-/// Runs this program with these arguments and environment variables in a new sandbox, and captures its output. After
-/// `time` the whole sandbox is killed.
+/// Runs this program with these arguments and environment variables in a new sandbox, and captures
+/// its output. After `time` the whole sandbox is killed.
 ///
 /// # Errors
 /// If namespaces cannot be created.
@@ -229,8 +233,9 @@ pub async fn run_captured(
     })
 }
 
-/// Starts init in new namespaces. The calling thread must live until init has ended, because the parent-death signal
-/// belongs to the thread. It can start no thread afterwards, because its children are in the new process namespace.
+/// Starts init in new namespaces. The calling thread must live until init has ended, because the
+/// parent-death signal belongs to the thread. It can start no thread afterwards, because its
+/// children are in the new process namespace.
 fn spawn_init(mut command: Command) -> anyhow::Result<Child> {
     unshare(CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWIPC).map_err(
         |error| anyhow::anyhow!("cannot create namespaces: {error}; run on a machine, or in a container that may create them (docker run --privileged)"),
@@ -269,7 +274,8 @@ fn init() -> anyhow::Result<ExitCode> {
     let mut signals = passed_signals();
     signals.add(Signal::SIGCHLD);
     signals.thread_block()?;
-    // The caller's end of this pipe closes whenever the caller ends, also before the parent-death signal was set.
+    // The caller's end of this pipe closes whenever the caller ends, also before the parent-death
+    // signal was set.
     thread::Builder::new()
         .name("lifeline".to_owned())
         .spawn(|| {
@@ -356,8 +362,8 @@ fn exit_code(status: ExitStatus) -> ExitCode {
     )
 }
 
-/// Copies `source` to standard output until it ends. Returns whether it had any data. If standard output is closed, this
-/// closes `source` too, so that its writer gets the usual error.
+/// Copies `source` to standard output until it ends. Returns whether it had any data. If standard
+/// output is closed, this closes `source` too, so that its writer gets the usual error.
 fn pass_on(mut source: impl Read) -> bool {
     let mut stdout = io::stdout().lock();
     let mut buffer = [0; 8192];

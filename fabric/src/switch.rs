@@ -1,4 +1,5 @@
-//! Flows, groups, meters and counters of a node's integration bridge, read with Open vSwitch's own tools.
+//! Flows, groups, meters and counters of a node's integration bridge, read with Open vSwitch's own
+//! tools.
 //!
 //! Must not: read them with weft's code, which is under test.
 
@@ -46,7 +47,8 @@ pub async fn tunnel_counters(node: &Node) -> anyhow::Result<TunnelCounters> {
     let Some(port) = ports.split_whitespace().next() else {
         return Ok(TunnelCounters::default());
     };
-    // Packets of cached datapath flows are added to the counters only when the flows are revalidated.
+    // Packets of cached datapath flows are added to the counters only when the flows are
+    // revalidated.
     node.appctl("revalidator/wait", &[]).await?;
     let text = node.ofctl(&["dump-ports", "%", port]).await?;
     parse_counters(&text).with_context(|| format!("node {}: no counters in {text:?}", node.name()))
@@ -63,8 +65,8 @@ fn parse_counters(text: &str) -> Option<TunnelCounters> {
     })
 }
 
-/// Returns the flows of the integration bridge as `ovs-ofctl` prints them, without counters. Flows that the switch has
-/// learnt itself are left out.
+/// Returns the flows of the integration bridge as `ovs-ofctl` prints them, without counters. Flows
+/// that the switch has learnt itself are left out.
 ///
 /// # Errors
 /// If the switch does not answer.
@@ -76,8 +78,8 @@ pub async fn flows(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     Ok(flows)
 }
 
-/// Returns the groups of the integration bridge as `ovs-ofctl` prints them. The buckets of select groups are sorted,
-/// because their order has no meaning.
+/// Returns the groups of the integration bridge as `ovs-ofctl` prints them. The buckets of select
+/// groups are sorted, because their order has no meaning.
 ///
 /// # Errors
 /// If the switch does not answer.

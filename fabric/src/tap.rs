@@ -1,6 +1,8 @@
-//! A tap on an interface: receives every frame that enters or leaves it, and sends arbitrary frames.
+//! A tap on an interface: receives every frame that enters or leaves it, and sends arbitrary
+//! frames.
 //!
-//! It is a packet socket (packet(7)), created in the interface's network namespace and usable from any thread.
+//! It is a packet socket (packet(7)), created in the interface's network namespace and usable from
+//! any thread.
 
 use std::{
     io,
@@ -43,7 +45,8 @@ pub struct Frame {
 /// A tap on an interface.
 #[derive(Debug)]
 pub struct Tap {
-    /// tokio has no type for packet sockets. `UdpSocket` works, since it only needs a datagram socket.
+    /// tokio has no type for packet sockets. `UdpSocket` works, since it only needs a datagram
+    /// socket.
     socket: UdpSocket,
     interface: usize,
 }
@@ -118,7 +121,8 @@ impl Tap {
         }
     }
 
-    /// Reads a frame. Returns `None` for a frame of another interface, which can arrive before the socket is bound.
+    /// Reads a frame. Returns `None` for a frame of another interface, which can arrive before the
+    /// socket is bound.
     fn receive_into(&self, buffer: &mut [u8]) -> io::Result<Option<Frame>> {
         let (length, from) = recvfrom::<LinkAddr>(self.socket.as_raw_fd(), buffer)?;
         let from = from.filter(|from| from.ifindex() == self.interface);
@@ -133,7 +137,8 @@ impl Tap {
     }
 }
 
-/// Opens the socket in the calling thread's network namespace, and returns it with the index of the interface.
+/// Opens the socket in the calling thread's network namespace, and returns it with the index of the
+/// interface.
 fn open(interface: &str) -> io::Result<(OwnedFd, usize)> {
     let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
     let socket = socket(

@@ -5,8 +5,8 @@
 //!                                └▶ FolderWatch::changed ─▶ the caller reads the files, with Writers::read
 //! ```
 //!
-//! A half-written file may parse without an error, although a part of its content is missing. So a file is read only after its
-//! writer has closed it.
+//! A half-written file may parse without an error, although a part of its content is missing. So a
+//! file is read only after its writer has closed it.
 
 #![cfg_attr(
     not(test),
@@ -50,10 +50,12 @@ pub struct FolderWatch {
 impl FolderWatch {
     /// Watches the files in a directory, without its subdirectories.
     ///
-    /// A single file cannot be watched. Editors and ConfigMap mounts replace a file, and a watch stays with the old one.
+    /// A single file cannot be watched. Editors and ConfigMap mounts replace a file, and a watch
+    /// stays with the old one.
     ///
     /// # Errors
-    /// If the directory does not exist, or the system's limit of watches is reached (`fs.inotify.max_user_watches`).
+    /// If the directory does not exist, or the system's limit of watches is reached
+    /// (`fs.inotify.max_user_watches`).
     pub fn new(directory: &Path) -> Result<Self, WatchError> {
         // If the channel is full, a wake-up is waiting already, and another one would add nothing.
         let (sender, wake_ups) = mpsc::channel(1);
@@ -82,13 +84,15 @@ impl FolderWatch {
 
     /// Waits until files may have changed, and then for a short pause in the changes.
     ///
-    /// It also returns after ten seconds without an event, because the replacement of the directory itself causes none.
-    /// Cancel-safe: a change is reported by the next call if this one is cancelled.
+    /// It also returns after ten seconds without an event, because the replacement of the directory
+    /// itself causes none. Cancel-safe: a change is reported by the next call if this one is
+    /// cancelled.
     pub async fn changed(&mut self) {
         if self.due_by.is_none() {
             let _ = timeout_at(self.rescan_at, self.wake_ups.recv()).await;
         }
-        // An editor saves in several steps, which are reported as one change. `CALM_MAX` limits the wait.
+        // An editor saves in several steps, which are reported as one change. `CALM_MAX` limits the
+        // wait.
         let due_by = *self.due_by.get_or_insert_with(|| after(CALM_MAX));
         let calm = async { while let Ok(Some(())) = timeout(CALM, self.wake_ups.recv()).await {} };
         let _ = timeout_at(due_by, calm).await;
@@ -106,10 +110,12 @@ pub struct Writers {
 }
 
 impl Writers {
-    /// Reads a file. Returns `None` while it is being written. When its writer closes it, [`FolderWatch::changed`] returns.
+    /// Reads a file. Returns `None` while it is being written. When its writer closes it,
+    /// [`FolderWatch::changed`] returns.
     ///
     /// # Errors
-    /// If the file cannot be read, is larger than 64 MiB, or is no regular file: a pipe or a device may never end.
+    /// If the file cannot be read, is larger than 64 MiB, or is no regular file: a pipe or a device
+    /// may never end.
     pub fn read(&self, path: &Path) -> io::Result<Option<Vec<u8>>> {
         if self.has(path) {
             return Ok(None);
@@ -124,7 +130,8 @@ impl Writers {
             return Err(io::Error::other(message));
         }
         let bytes = std::fs::read(path)?;
-        // Writing may have begun during the read. When the file is closed, that is a change, and the caller reads it again.
+        // Writing may have begun during the read. When the file is closed, that is a change, and
+        // the caller reads it again.
         Ok((!self.has(path)).then_some(bytes))
     }
 

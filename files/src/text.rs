@@ -12,7 +12,8 @@ use thiserror::Error;
 #[error("not UTF-8 text, and not UTF-16 with a byte-order mark; save the file as UTF-8")]
 pub struct NotText;
 
-/// Decodes a file's text. Windows PowerShell writes UTF-16 if a command's output is redirected with `>`.
+/// Decodes a file's text. Windows PowerShell writes UTF-16 if a command's output is redirected with
+/// `>`.
 ///
 /// # Errors
 /// See [`NotText`].

@@ -1,4 +1,5 @@
-//! OVN's match expressions and actions: their printed text parses to the same value, and a normal form matches the same packets.
+//! OVN's match expressions and actions: their printed text parses to the same value, and a normal
+//! form matches the same packets.
 
 use weft_expr::{Action, Expr, NoSets, Packet, factor, normalize, parse_actions, parse_match};
 

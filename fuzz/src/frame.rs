@@ -25,8 +25,8 @@ fn check_frame(data: &[u8]) {
     );
 }
 
-/// Corrects the checksums of the IPv4 header and of TCP, UDP and ICMP (RFC 1071). A fuzzer would hardly ever guess them, and
-/// the parser refuses wrong ones.
+/// Corrects the checksums of the IPv4 header and of TCP, UDP and ICMP (RFC 1071). A fuzzer would
+/// hardly ever guess them, and the parser refuses wrong ones.
 fn repair(data: &mut [u8]) -> Option<()> {
     let mut at = 12;
     if number(data, at)? == 0x8100 {

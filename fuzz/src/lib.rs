@@ -1,13 +1,15 @@
-//! Properties that every decoder must have for any input: it does not panic, and a round trip loses nothing.
+//! Properties that every decoder must have for any input: it does not panic, and a round trip loses
+//! nothing.
 //!
 //! ```text
 //! fuzz_targets/NAME.rs ── libFuzzer, `make fuzz` ──▶ NAME::check(bytes) ◀── `make test`: truncated and altered seeds,
 //!                                                                           random bytes
 //! ```
 //!
-//! Each target is a module with two functions. `check` panics if a property does not hold. `seeds` returns the inputs that
-//! fuzzing starts from. If a format is canonical, decoding and encoding must give the same bytes. For other formats,
-//! decoding, encoding and decoding must give the same value.
+//! Each target is a module with two functions. `check` panics if a property does not hold. `seeds`
+//! returns the inputs that fuzzing starts from. If a format is canonical, decoding and encoding
+//! must give the same bytes. For other formats, decoding, encoding and decoding must give the same
+//! value.
 //!
 //! When a fuzzer finds a panic, add a named test next to the faulty code.
 #![forbid(unsafe_code)]
@@ -59,7 +61,8 @@ targets! {
     punt,
 }
 
-/// Reads a golden file. Its lines come in pairs: a description, and the bytes in hexadecimal digits.
+/// Reads a golden file. Its lines come in pairs: a description, and the bytes in hexadecimal
+/// digits.
 fn golden(text: &'static str) -> impl Iterator<Item = (&'static str, Vec<u8>)> {
     let mut lines = text.lines();
     std::iter::from_fn(move || {

@@ -1,4 +1,5 @@
-//! Rows of the northbound database: a typed row survives a round trip, and its update operations turn one row into another.
+//! Rows of the northbound database: a typed row survives a round trip, and its update operations
+//! turn one row into another.
 
 use arbitrary::{Arbitrary, Result, Unstructured};
 use uuid::Uuid;
@@ -161,7 +162,8 @@ fn atom(bytes: &mut Unstructured<'_>, base: Option<&weft_ovsdb::BaseType>) -> Re
             true => Atom::Integer(i64::from(u8::arbitrary(bytes)?)),
             false => Atom::Integer(i64::arbitrary(bytes)?),
         },
-        // No column of the northbound database is a real number, so the value has a wrong type in any case.
+        // No column of the northbound database is a real number, so the value has a wrong type in
+        // any case.
         AtomType::Real | AtomType::Boolean => Atom::Boolean(bool::arbitrary(bytes)?),
         AtomType::String => Atom::from(<&str>::arbitrary(bytes)?),
         AtomType::Uuid => Atom::Uuid(Uuid::from_u128(u128::from(u8::arbitrary(bytes)? % 4))),

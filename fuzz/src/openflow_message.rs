@@ -1,4 +1,5 @@
-//! OpenFlow messages: a decoded message survives a round trip, and encoding it again gives the same bytes.
+//! OpenFlow messages: a decoded message survives a round trip, and encoding it again gives the same
+//! bytes.
 //!
 //! Must not: require the original bytes of another encoder. Its padding and order may differ.
 

@@ -1,4 +1,5 @@
-//! `ovs-ofctl` text of flows, keys, matches, actions and groups: the printed text parses to the same value.
+//! `ovs-ofctl` text of flows, keys, matches, actions and groups: the printed text parses to the
+//! same value.
 //!
 //! Must not: require the original text. There are many notations for one flow.
 

@@ -1,4 +1,5 @@
-//! Bytes that an OVSDB client sends: each message survives a round trip, and the server stays consistent.
+//! Bytes that an OVSDB client sends: each message survives a round trip, and the server stays
+//! consistent.
 
 use std::time::{Duration, Instant};
 

@@ -36,7 +36,8 @@ pub fn check(data: &[u8]) {
     }
 }
 
-/// A client that has received its schema. Its next requests are a monitor (ID 2), a lock (3) and a transaction (4).
+/// A client that has received its schema. Its next requests are a monitor (ID 2), a lock (3) and a
+/// transaction (4).
 fn client() -> ClientEnd {
     let insert = Operation::Insert {
         table: "Zoo".into(),

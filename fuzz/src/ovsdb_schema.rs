@@ -1,4 +1,5 @@
-//! OVSDB schemas: the printed JSON parses to the same schema, and a database with it handles transactions.
+//! OVSDB schemas: the printed JSON parses to the same schema, and a database with it handles
+//! transactions.
 
 use serde_json::{Value, json};
 use weft_ovsdb::{Database, DatabaseSchema, Operation, Row};
@@ -23,7 +24,8 @@ pub fn check(data: &[u8]) {
             uuid: None,
             row: Row::new(),
         };
-        // The result is ignored: the database refuses the row if a column's default value is not allowed.
+        // The result is ignored: the database refuses the row if a column's default value is not
+        // allowed.
         let _ = database.transact(&[insert]);
     }
     assert_eq!(database.audit(), Vec::<String>::new(), "{text}");

@@ -1,4 +1,5 @@
-//! OVSDB transactions: the database always stays consistent, and a failed transaction changes nothing.
+//! OVSDB transactions: the database always stays consistent, and a failed transaction changes
+//! nothing.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! Packets that a switch sends to the controller, with a request for a reply: the reply is a valid packet within the size limit.
+//! Packets that a switch sends to the controller, with a request for a reply: the reply is a valid
+//! packet within the size limit.
 //!
 //! An input consists of 8 bytes of userdata (without actions) and the packet.
 

@@ -6,8 +6,8 @@ use arbitrary::{Arbitrary, Result, Unstructured};
 use serde_json::{Value, json};
 use weft_ovsdb::{Database, DatabaseSchema};
 
-/// Animals are deleted when no zoo and no other animal has a strong reference to them. Friends are weak references. The name of a
-/// tag is unique.
+/// Animals are deleted when no zoo and no other animal has a strong reference to them. Friends are
+/// weak references. The name of a tag is unique.
 pub(crate) const SCHEMA: &str = r#"{"name": "Zoo", "version": "1.0.0", "tables": {
     "Zoo": {"isRoot": true, "columns": {
         "name": {"type": "string"},

@@ -1,6 +1,7 @@
 //! Runs every fuzz target on truncated and altered seeds and on random bytes.
 //!
-//! This is a quick check for every change. It does not replace the fuzzers (`make fuzz`), which search for new inputs.
+//! This is a quick check for every change. It does not replace the fuzzers (`make fuzz`), which
+//! search for new inputs.
 
 use proptest::prelude::*;
 use weft_fuzz::TARGETS;

@@ -1,6 +1,7 @@
 //! The rows and bindings that the compiler has received, under the names that users know.
 //!
-//! Rows are shared with the compiler and kept by UUID alone. A change costs one insertion; queries, which are rare, search.
+//! Rows are shared with the compiler and kept by UUID alone. A change costs one insertion; queries,
+//! which are rare, search.
 
 mod fabric;
 pub(crate) mod names;
@@ -45,7 +46,8 @@ pub(crate) struct Directory {
 }
 
 impl Directory {
-    /// Applies an input, and describes it. `None` if it only follows from another change, as a switch's list of ports does.
+    /// Applies an input, and describes it. `None` if it only follows from another change, as a
+    /// switch's list of ports does.
     pub(crate) fn apply(&mut self, input: &Input) -> Option<(ChangeKind, String)> {
         match input {
             Input::Nb(change) => self.apply_row(change),
@@ -195,7 +197,8 @@ impl Directory {
         self.by_name.get(name).map(AsRef::as_ref)
     }
 
-    /// For a port of a tenant's pod: its first port, if the pod exchanges packets with one of these addresses there.
+    /// For a port of a tenant's pod: its first port, if the pod exchanges packets with one of these
+    /// addresses there.
     pub(crate) fn port_towards(
         &self,
         port: &LogicalSwitchPort,
@@ -244,7 +247,8 @@ impl Directory {
     pub(crate) fn pods_by_node(&self) -> BTreeMap<&str, usize> {
         let mut counts = FxHashMap::default();
         for (name, binding) in &self.bindings {
-            // Ports of hosts and of secondary interfaces have two underscores, so most rows need no look-up.
+            // Ports of hosts and of secondary interfaces have two underscores, so most rows need no
+            // look-up.
             let is_extra = name.matches('_').count() > 1
                 && self
                     .port(name)
@@ -255,7 +259,8 @@ impl Directory {
     }
 }
 
-/// Stores or removes a row. Returns its latest version and a verb, or `None` if nothing has changed.
+/// Stores or removes a row. Returns its latest version and a verb, or `None` if nothing has
+/// changed.
 fn replace<T: PartialEq>(
     rows: &mut Rows<T>,
     uuid: Uuid,

@@ -12,7 +12,8 @@ use weft_untrusted::printable;
 /// How text is laid out.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Layout {
-    /// Number of columns. Sentences use at most 80 of them. `None`: lines are not wrapped, and a trace ends with its result for scripts.
+    /// Number of columns. Sentences use at most 80 of them. `None`: lines are not wrapped, and a
+    /// trace ends with its result for scripts.
     pub width: Option<usize>,
     /// True if marks have colours.
     pub has_colour: bool,

@@ -1,7 +1,7 @@
 //! Queries that examine switches, and their facts: flows, dropped packets, captures and tunnels.
 //!
-//! Only the replica that keeps a node examines it. An examination that lasts is a series of queries with one ID, and ends by itself
-//! if they stop.
+//! Only the replica that keeps a node examines it. An examination that lasts is a series of queries
+//! with one ID, and ends by itself if they stop.
 //!
 //! Must not: change a field, because a command may be older or newer than the replica.
 
@@ -27,7 +27,8 @@ pub enum Exam {
     Flows(Flows),
     /// A step of the capture with this ID.
     Capture(u64, Step, Capture),
-    /// A step of the check with this ID. Nodes listen for probes once it is open, and send probes at each poll.
+    /// A step of the check with this ID. Nodes listen for probes once it is open, and send probes
+    /// at each poll.
     Doctor(u64, Step),
     /// The pods behind the ports and addresses of these samples.
     Identify(Vec<Sample>),
@@ -111,7 +112,8 @@ pub struct Examined {
     pub traffic: Vec<TunnelTraffic>,
     /// The replicas that have answered.
     pub replicas: Vec<Replica>,
-    /// Lower bound of the largest difference between a replica's clock and that of the command, in milliseconds.
+    /// Lower bound of the largest difference between a replica's clock and that of the command, in
+    /// milliseconds.
     pub skew_ms: u64,
 }
 

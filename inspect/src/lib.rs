@@ -6,9 +6,10 @@
 //!                                              └─▶ metrics
 //! ```
 //!
-//! Every replica knows the whole logical network, but only the switches of the nodes that it keeps. So a [`Snapshot`] holds facts, and
-//! verdicts are made after the snapshots of all replicas were merged. A new command is a variant of [`Query`], its facts in the
-//! snapshot, and a file in `answer/`.
+//! Every replica knows the whole logical network, but only the switches of the nodes that it keeps.
+//! So a [`Snapshot`] holds facts, and verdicts are made after the snapshots of all replicas were
+//! merged. A new command is a variant of [`Query`], its facts in the snapshot, and a file in
+//! `answer/`.
 //!
 //! Must not: do IO or read the clock. Times are arguments, in milliseconds since the Unix epoch.
 

@@ -32,7 +32,8 @@ pub struct Observer {
     source_trouble: Option<String>,
     totals: Totals,
     is_ready: bool,
-    /// True once nodes were compiled. Until then, inputs describe the network as the controller has found it.
+    /// True once nodes were compiled. Until then, inputs describe the network as the controller has
+    /// found it.
     has_started: bool,
 }
 
@@ -80,7 +81,8 @@ impl Observer {
         self.update_reachable(name, now_ms);
     }
 
-    /// Notes for how long a connected switch has not answered. `None` if it answers, or its connection has ended.
+    /// Notes for how long a connected switch has not answered. `None` if it answers, or its
+    /// connection has ended.
     pub fn set_silence(&mut self, name: &NodeName, silence: Option<Duration>, now_ms: u64) {
         if let Some(node) = self.nodes.get_mut(name) {
             node.is_silent = silence.is_some();
@@ -164,7 +166,8 @@ impl Observer {
             .extend(compilation.diagnostics_added.iter().cloned());
     }
 
-    /// Notes that the last compilation has changes for a node, which it acknowledges as `generation`.
+    /// Notes that the last compilation has changes for a node, which it acknowledges as
+    /// `generation`.
     pub fn sent(&mut self, name: &NodeName, generation: u64) {
         match self.nodes.get(name).and_then(|node| node.is_reachable) {
             Some(true) => self.journal.await_node(name, generation),
@@ -236,7 +239,8 @@ impl Observer {
         node.counters = Some((counters, now_ms));
     }
 
-    /// Answers a query. A trace needs the compiler that has compiled the inputs. The caller adds the state of the nodes' sessions.
+    /// Answers a query. A trace needs the compiler that has compiled the inputs. The caller adds
+    /// the state of the nodes' sessions.
     #[must_use]
     pub fn answer(&self, query: &Query, compiler: Option<&mut Compiler>, now_ms: u64) -> Snapshot {
         let mut snapshot = Snapshot {

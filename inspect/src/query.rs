@@ -23,7 +23,8 @@ pub enum Query {
     Trace(Trace),
     /// The figures for [`metrics`](crate::metrics).
     Metrics,
-    /// Pods by switch and node: the nodes that are not folded into their zones, and the switches that come first.
+    /// Pods by switch and node: the nodes that are not folded into their zones, and the switches
+    /// that come first.
     Fabric(Vec<String>, Vec<String>),
     /// The pods of a switch on a node. An empty name selects all.
     Pods(String, String),
@@ -70,7 +71,8 @@ pub struct Trace {
     pub packet: Packet,
     /// Listings to add to the verdict.
     pub forms: Vec<Form>,
-    /// States that connection tracking reports, as `ovn-trace --ct` takes them: at the sender, then at the receiver.
+    /// States that connection tracking reports, as `ovn-trace --ct` takes them: at the sender, then
+    /// at the receiver.
     #[serde(default)]
     pub states: Vec<String>,
     /// The node at which the packets of an outside sender arrive.
@@ -97,7 +99,8 @@ impl From<Packet> for Trace {
     }
 }
 
-/// A receiver that only Kubernetes objects describe. The replica resolves it, and repeats the query.
+/// A receiver that only Kubernetes objects describe. The replica resolves it, and repeats the
+/// query.
 #[derive(Clone, Debug)]
 pub struct Unresolved {
     /// `shop/db`.

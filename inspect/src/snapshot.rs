@@ -1,6 +1,7 @@
 //! The facts with which a replica answers a query, and the union of those of several replicas.
 //!
-//! Ages are durations, so that the clocks of replicas and users may differ. Fields may be added, and are never changed.
+//! Ages are durations, so that the clocks of replicas and users may differ. Fields may be added,
+//! and are never changed.
 //!
 //! Must not: hold a verdict that depends on the state of a node.
 
@@ -35,7 +36,8 @@ pub struct Snapshot {
     pub nodes: BTreeMap<String, Node>,
     /// Number of Services with a virtual address.
     pub services: usize,
-    /// Services without endpoints (`shop/db`), each with the reason if that is known. At most [`LISTED`].
+    /// Services without endpoints (`shop/db`), each with the reason if that is known. At most
+    /// [`LISTED`].
     pub empty_services: BTreeMap<String, Option<String>>,
     /// Problems of objects and rows. At most [`LISTED`] of each kind.
     pub problems: Vec<Problem>,
@@ -70,7 +72,8 @@ pub struct Snapshot {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Node {
-    /// True if these facts come from the replica that keeps the node. Other replicas only know its database.
+    /// True if these facts come from the replica that keeps the node. Other replicas only know its
+    /// database.
     pub is_kept: bool,
     /// True if its switch is connected.
     pub has_switch: bool,
@@ -291,7 +294,8 @@ pub struct Path {
     pub empty_service: Option<String>,
     /// The port of the sender or the receiver, if it is not attached.
     pub unattached_port: Option<String>,
-    /// The end for scripts: `delivered to PORT on NODE with TTL 63`, or a line that starts with `dropped`.
+    /// The end for scripts: `delivered to PORT on NODE with TTL 63`, or a line that starts with
+    /// `dropped`.
     pub result: String,
     /// With `--send`: the receiver's address and port, a key of [`Examined::listening`].
     pub socket: Option<String>,
@@ -341,7 +345,8 @@ impl Snapshot {
         self.problems.iter().filter(|it| it.is_failure()).count()
     }
 
-    /// Takes the logical network from the leader, and each node from the replica that keeps it. `None` without snapshots.
+    /// Takes the logical network from the leader, and each node from the replica that keeps it.
+    /// `None` without snapshots.
     #[must_use]
     pub fn merge(mut snapshots: Vec<Snapshot>) -> Option<Snapshot> {
         snapshots.sort_by_key(|it| (it.is_ready, it.is_leader));

@@ -1,15 +1,18 @@
-//! Allocation for rows that users write: `dynamic` addresses, and VLAN tags of nested ports, as OVN's northd assigns them (ovn-nb(5), `addresses`,
-//! `dynamic_addresses`, `tag_request`; `other_config` of `Logical_Switch`).
+//! Allocation for rows that users write: `dynamic` addresses, and VLAN tags of nested ports, as
+//! OVN's northd assigns them (ovn-nb(5), `addresses`, `dynamic_addresses`, `tag_request`;
+//! `other_config` of `Logical_Switch`).
 //!
 //! ```text
 //!   Logical_Switch (subnet, exclude_ips, ipv6_prefix, mac_only) ─┐
 //!   Logical_Switch_Port, Logical_Router_Port ────────────────────┴─▶ plan ─▶ dynamic_addresses, tag
 //! ```
 //!
-//! The rows store what was allocated, and a port keeps it as long as it fits. Everything else follows from the rows alone: ports are served in the order of
-//! their UUIDs, and get the lowest free address. So every replica computes the same result at any time.
+//! The rows store what was allocated, and a port keeps it as long as it fits. Everything else
+//! follows from the rows alone: ports are served in the order of their UUIDs, and get the lowest
+//! free address. So every replica computes the same result at any time.
 //!
-//! Must not: do IO, or change rows that northd derives from Kubernetes objects. [`crate::index`] assigns their addresses.
+//! Must not: do IO, or change rows that northd derives from Kubernetes objects. [`crate::index`]
+//! assigns their addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -72,7 +75,8 @@ impl Allocation {
         ]
     }
 
-    /// Updates the rows from an event of the database. A row that cannot be read is treated as absent; the controller reports it.
+    /// Updates the rows from an event of the database. A row that cannot be read is treated as
+    /// absent; the controller reports it.
     pub fn observe(&mut self, event: Event) {
         let changes = match event {
             Event::Snapshot(changes) => {
@@ -175,7 +179,8 @@ impl Allocation {
         }
     }
 
-    /// Marks the fixed addresses of a port as used. For a port to a router, these are the addresses of the router port.
+    /// Marks the fixed addresses of a port as used. For a port to a router, these are the addresses
+    /// of the router port.
     fn reserve(&self, port: &LogicalSwitchPort, pool: &mut Pool) {
         for text in port.addresses.iter().filter(|text| !is_dynamic(text)) {
             pool.take_all(text);
@@ -227,8 +232,9 @@ fn wants(port: &LogicalSwitchPort) -> bool {
         || port.addresses.iter().any(|text| is_dynamic(text))
 }
 
-/// Sets the tags that ports request. With a request for 0, a nested port keeps its tag if no other port with the same parent has it, and gets the lowest
-/// free one otherwise. A request for 0 without a parent has no effect.
+/// Sets the tags that ports request. With a request for 0, a nested port keeps its tag if no other
+/// port with the same parent has it, and gets the lowest free one otherwise. A request for 0
+/// without a parent has no effect.
 fn allocate_tags(
     wanted: &mut BTreeMap<Uuid, LogicalSwitchPort>,
     complaints: &mut BTreeSet<String>,
@@ -280,7 +286,8 @@ fn store<T: Table>(rows: &mut BTreeMap<Uuid, Box<T>>, change: &RowChange) {
     }
 }
 
-/// The addresses of a subnet that can be allocated: all but the network address, the broadcast address, and the first one, which is a router's by convention.
+/// The addresses of a subnet that can be allocated: all but the network address, the broadcast
+/// address, and the first one, which is a router's by convention.
 fn usable(subnet: Ipv4Net) -> impl Iterator<Item = Ipv4Addr> {
     subnet.hosts().skip(1)
 }

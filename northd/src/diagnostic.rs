@@ -1,4 +1,5 @@
-//! Diagnostics: one line for each problem of an object, with its place, what was found, and a remedy.
+//! Diagnostics: one line for each problem of an object, with its place, what was found, and a
+//! remedy.
 //!
 //! `FILE: Pod shop/web-0: spec.nodeName: unknown node "n9"; known nodes are n1, n2, n3`
 
@@ -7,14 +8,16 @@ use std::{borrow::Cow, fmt, path::PathBuf};
 /// A reference to an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ObjectRef {
-    /// `Pod`, `Namespace`, `Node`, `Deployment`, `Service`, `EndpointSlice`, `NetworkPolicy` and the policies of administrators, `NetworkAttachmentDefinition`.
-    /// Any name if there is an `api_version`.
+    /// `Pod`, `Namespace`, `Node`, `Deployment`, `Service`, `EndpointSlice`, `NetworkPolicy` and
+    /// the policies of administrators, `NetworkAttachmentDefinition`. Any name if there is an
+    /// `api_version`.
     pub kind: String,
     /// Namespace, empty for objects that have none.
     pub namespace: String,
     /// Name.
     pub name: String,
-    /// `GROUP/VERSION` of a kind that weft does not enforce, such as Calico's `NetworkPolicy`. Empty for the kinds above.
+    /// `GROUP/VERSION` of a kind that weft does not enforce, such as Calico's `NetworkPolicy`.
+    /// Empty for the kinds above.
     pub api_version: String,
 }
 
@@ -76,7 +79,8 @@ impl ObjectRef {
         }
     }
 
-    /// The kind, with its API group if weft does not enforce it: `NetworkPolicy.crd.projectcalico.org`.
+    /// The kind, with its API group if weft does not enforce it:
+    /// `NetworkPolicy.crd.projectcalico.org`.
     #[must_use]
     pub fn full_kind(&self) -> Cow<'_, str> {
         match self.api_version.split_once('/') {

@@ -9,9 +9,10 @@
 //!                  └─▶ policies   ┘
 //! ```
 //!
-//! Each sub-index owns its state. [`Index`] hands objects to them, and [`Index::translate`] asks them in this order what follows from
-//! the changes. The work is proportional to what changed: a pod affects its own port, its switch's list of ports, and the
-//! router port of its network if it took or released a block.
+//! Each sub-index owns its state. [`Index`] hands objects to them, and [`Index::translate`] asks
+//! them in this order what follows from the changes. The work is proportional to what changed: a
+//! pod affects its own port, its switch's list of ports, and the router port of its network if it
+//! took or released a block.
 //!
 //! | Kubernetes | `OVN_Northbound` |
 //! | --- | --- |
@@ -25,9 +26,9 @@
 //! | Pod of the old network, during a migration | `Logical_Switch_Port` `_old_namespace_pod`, and a route to its node's host |
 //! | Node, if hosts take part | `Logical_Switch_Port` `_join_node`, and a `Logical_Router_Static_Route` to it |
 //!
-//! Invariants: two replicas that index the same objects and records derive the same rows. A problem with one object is a diagnostic on it and
-//! affects no other. A pod keeps its address as long as it is the same pod (UID) on the same node. Which address a new pod gets depends on
-//! history.
+//! Invariants: two replicas that index the same objects and records derive the same rows. A problem
+//! with one object is a diagnostic on it and affects no other. A pod keeps its address as long as
+//! it is the same pod (UID) on the same node. Which address a new pod gets depends on history.
 //!
 //! Must not: do IO, read the clock, use randomness or tokio.
 
@@ -237,8 +238,9 @@ impl Index {
         }
     }
 
-    /// Replaces all objects; those that did not change are not affected. Without a Node among the objects, the nodes stay.
-    /// `records` are the addresses that pods had before a restart. They count for pods that have none.
+    /// Replaces all objects; those that did not change are not affected. Without a Node among the
+    /// objects, the nodes stay. `records` are the addresses that pods had before a restart. They
+    /// count for pods that have none.
     pub fn reset(&mut self, objects: Vec<Object>, records: Vec<Record>) {
         self.reset_inputs(objects.into_iter().map(Input::Typed).collect(), records);
     }
@@ -262,7 +264,8 @@ impl Index {
         }
     }
 
-    /// Removes the objects of a kind that are not among these. `kind` is an [`ObjectRef::full_kind`].
+    /// Removes the objects of a kind that are not among these. `kind` is an
+    /// [`ObjectRef::full_kind`].
     pub fn retain(&mut self, kind: &str, keep: &BTreeSet<ObjectRef>) {
         for reference in self.references() {
             if reference.full_kind() == kind && !keep.contains(&reference) {
@@ -325,7 +328,8 @@ impl Index {
         self.hosts.restore(hosts);
     }
 
-    /// Adds the identities that ports had before a restart, by UUID of the port. They count for pods with a [`Record`].
+    /// Adds the identities that ports had before a restart, by UUID of the port. They count for
+    /// pods with a [`Record`].
     pub fn restore_identities(&mut self, identities: impl IntoIterator<Item = (Uuid, String)>) {
         self.addresses.restore_identities(identities);
     }
@@ -355,7 +359,8 @@ impl Index {
         let annotations = namespace.metadata.annotations.clone().unwrap_or_default();
         let cluster = &self.settings.router;
         let router = annotations.get(ROUTER);
-        // An invalid router name counts too: the pods of a tenant must not move to the cluster's router because of a typing error.
+        // An invalid router name counts too: the pods of a tenant must not move to the cluster's
+        // router because of a typing error.
         let is_tenant =
             self.settings.has_hosts() && router.is_some_and(|it| it.trim() != &**cluster);
         let first = NetworkId::Namespace(Arc::clone(&name));

@@ -5,7 +5,8 @@ use tokio::sync::mpsc;
 use crate::diagnostic::Diagnostic;
 use crate::index::Index;
 
-/// A function that reads the index and all current problems. It must be quick, because northd waits for it.
+/// A function that reads the index and all current problems. It must be quick, because northd waits
+/// for it.
 pub type Inquiry = Box<dyn FnOnce(&Index, &[Diagnostic]) + Send>;
 
 /// The inquiries for a northd. It continues when all senders are gone.

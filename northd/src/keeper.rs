@@ -1,4 +1,5 @@
-//! Keeps a northbound database in line with an index: watches it, and submits what is missing as one transaction.
+//! Keeps a northbound database in line with an index: watches it, and submits what is missing as
+//! one transaction.
 //!
 //! ```text
 //!   Monitor::next ─▶ Northbound ─▶ plan ─transact─▶ database
@@ -44,7 +45,8 @@ pub(crate) struct Keeper {
     northbound: Northbound,
     /// Receives `true` once the database has all rows.
     synchronized: Option<watch::Sender<bool>>,
-    /// Tables and names of rows that cannot be written, because another program has a row of this name.
+    /// Tables and names of rows that cannot be written, because another program has a row of this
+    /// name.
     clashes: ProblemQueue<(&'static str, String)>,
     backoff: Backoff,
     retry_at: Option<Instant>,
@@ -151,8 +153,8 @@ impl Keeper {
         self.northbound.mark_all_dirty(desired);
     }
 
-    /// Submits what is missing, together with other operations, as one transaction. Does nothing while it waits to retry a failed one. Returns whether the
-    /// database has all rows.
+    /// Submits what is missing, together with other operations, as one transaction. Does nothing
+    /// while it waits to retry a failed one. Returns whether the database has all rows.
     pub(crate) async fn submit(
         &mut self,
         desired: &BTreeMap<Uuid, NbRow>,
@@ -161,7 +163,8 @@ impl Keeper {
         if self.retry_at.is_some() {
             return false;
         }
-        // An event about an earlier transaction sets the known rows back, until those about the later ones are read too.
+        // An event about an earlier transaction sets the known rows back, until those about the
+        // later ones are read too.
         while let Some(event) = self.monitor.told() {
             self.observe(Wake::Event(event), desired);
         }

@@ -10,12 +10,14 @@
 //! No whole object is kept: the index stores the parts that it uses.
 //!
 //! Invariants:
-//! - Nothing is translated before every kind was listed once. Otherwise a new pod could get an address that another pod has.
+//! - Nothing is translated before every kind was listed once. Otherwise a new pod could get an
+//!   address that another pod has.
 //! - While the API server is unreachable, no row changes.
 //! - A pod gets its port only after its address is stored in an annotation.
 //! - The index and the watches outlive a change of the leader.
 //!
-//! Must not: interpret objects (the index does), or depend on the `kubernetes` Service, which weft itself provides.
+//! Must not: interpret objects (the index does), or depend on the `kubernetes` Service, which weft
+//! itself provides.
 
 mod catalog;
 mod catch_up;

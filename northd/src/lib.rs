@@ -8,7 +8,8 @@
 //! ```
 //!
 //! [`index`] is the translation: plain objects in, typed rows out, no IO. [`standalone`] feeds it
-//! from files, [`kubernetes`] from an API server. [`allocation`] is independent of them: it allocates addresses and tags for rows that users write.
+//! from files, [`kubernetes`] from an API server. [`allocation`] is independent of them: it
+//! allocates addresses and tags for rows that users write.
 
 #![cfg_attr(
     not(test),

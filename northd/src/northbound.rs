@@ -1,8 +1,8 @@
 //! The rows of the database, and the operations that bring them in line with the index.
 //!
-//! northd owns the rows that it has marked, and in these the columns that it writes. Everything else stays: a port
-//! that a user adds to a switch of northd, `up` from the controller, or another key in
-//! `external_ids`. If a user changes or removes a row of northd, it is repaired.
+//! northd owns the rows that it has marked, and in these the columns that it writes. Everything
+//! else stays: a port that a user adds to a switch of northd, `up` from the controller, or another
+//! key in `external_ids`. If a user changes or removes a row of northd, it is repaired.
 //!
 //! Invariant: after the operations of [`Northbound::plan`], the next plan has none.
 
@@ -25,7 +25,8 @@ use crate::index::{NbRow, Record, host_record_of};
 #[derive(Debug, Default)]
 pub(crate) struct Northbound {
     rows: HashMap<Uuid, NbRow>,
-    /// Rows by table and name, for tables with unique names. A clash is noticed before the database refuses the transaction.
+    /// Rows by table and name, for tables with unique names. A clash is noticed before the database
+    /// refuses the transaction.
     named: HashSet<ByName>,
     /// Rows that may differ from the index.
     dirty: BTreeSet<Uuid>,
@@ -82,8 +83,8 @@ impl Northbound {
         NbRow::TABLES.iter().copied().map(watched).collect()
     }
 
-    /// Updates the rows from an event. Returns the errors of rows that cannot be read. These are treated as
-    /// absent.
+    /// Updates the rows from an event. Returns the errors of rows that cannot be read. These are
+    /// treated as absent.
     pub(crate) fn observe(
         &mut self,
         event: Event,
@@ -254,7 +255,8 @@ impl Northbound {
 
     /// Returns the desired row, with everything that other programs have added to the actual one.
     fn adopt(&self, desired: &NbRow, actual: Option<&NbRow>, clashing: &BTreeSet<Uuid>) -> NbRow {
-        // References to other rows: those that northd wants, and those that other programs have added.
+        // References to other rows: those that northd wants, and those that other programs have
+        // added.
         let members = |desired: &[Uuid], actual: &[Uuid]| {
             let is_ours = |member: &Uuid| self.rows.get(member).is_some_and(is_owned);
             let ours = desired.iter().filter(|member| !clashing.contains(member));
@@ -393,7 +395,8 @@ const PORT_COLUMNS: &[&str] = &[
     "external_ids",
 ];
 
-/// Keys of `external_ids` and `options` that northd writes, besides those that start with [`keys::OWN_PREFIX`].
+/// Keys of `external_ids` and `options` that northd writes, besides those that start with
+/// [`keys::OWN_PREFIX`].
 const OWN_KEYS: &[&str] = &[
     keys::NAMESPACE,
     keys::POD,

@@ -23,7 +23,8 @@ pub(crate) fn log<P: Ord + Display>(problems: &mut ProblemQueue<P>) {
     }
 }
 
-/// Publishes a line for each problem, if the lines have changed. Beyond [`LINES`], namespaces take turns, and the other problems are counted.
+/// Publishes a line for each problem, if the lines have changed. Beyond [`LINES`], namespaces take
+/// turns, and the other problems are counted.
 pub(crate) fn publish(
     lines: &watch::Sender<Vec<String>>,
     problems: impl Iterator<Item = Diagnostic>,
@@ -52,7 +53,8 @@ pub(crate) fn publish(
     });
 }
 
-/// Waits until the queue returns reports that it has held back. Never ends if there are none. Cancel-safe.
+/// Waits until the queue returns reports that it has held back. Never ends if there are none.
+/// Cancel-safe.
 pub(crate) async fn held_back<P: Ord>(problems: &ProblemQueue<P>) {
     match problems.due_at() {
         Some(due) => tokio::time::sleep_until(due.into()).await,

@@ -1,10 +1,12 @@
 //! Actions of a flow: those of OpenFlow 1.5, Open vSwitch's Nicira actions, and instructions.
 //!
-//! As in Open vSwitch, one list contains the actions and the instructions other than apply-actions (`GotoTable`,
-//! `WriteActions`, …). weft sends none of these instructions, but it must read flows that other programs installed.
-//! An action that [`ACTIONS`] does not list is kept as [`Action::Unknown`].
+//! As in Open vSwitch, one list contains the actions and the instructions other than apply-actions
+//! (`GotoTable`, `WriteActions`, …). weft sends none of these instructions, but it must read flows
+//! that other programs installed. An action that [`ACTIONS`] does not list is kept as
+//! [`Action::Unknown`].
 //!
-//! Invariants: `load` and `set_field` in text both become `SetField`; nesting has at most [`DEPTH_MAX`] levels.
+//! Invariants: `load` and `set_field` in text both become `SetField`; nesting has at most
+//! [`DEPTH_MAX`] levels.
 //!
 //! Must not: check that actions make sense together. The switch does, and names the error.
 
@@ -31,7 +33,8 @@ pub use self::table::{ACTIONS, ActionSpec, Number};
 pub(crate) use self::text::{actions_text, parse_actions};
 pub(crate) use self::wire::{NICIRA, decode_actions, encode_actions};
 
-/// Maximum depth of actions within actions (`clone`, `ct`, `write_actions`), both decoded and encoded.
+/// Maximum depth of actions within actions (`clone`, `ct`, `write_actions`), both decoded and
+/// encoded.
 pub const DEPTH_MAX: usize = 8;
 /// Maximum number of actions in one list.
 pub const COUNT_MAX: usize = 8192;
@@ -84,12 +87,14 @@ pub enum Action {
         in_port: u16,
         /// The table. 255 is the current one.
         table: u8,
-        /// Uses the addresses and ports of the connection's original direction for the lookup, not those of the packet.
+        /// Uses the addresses and ports of the connection's original direction for the lookup, not
+        /// those of the packet.
         original_direction: bool,
     },
     /// `dec_ttl`.
     DecTtl,
-    /// `dec_ttl(id,…)`: like `dec_ttl`. If the TTL has expired, the packet is sent to the controllers with these IDs.
+    /// `dec_ttl(id,…)`: like `dec_ttl`. If the TTL has expired, the packet is sent to the
+    /// controllers with these IDs.
     DecTtlControllers(Vec<u16>),
     /// `mod_nw_ttl:N`.
     SetTtl(u8),
@@ -170,7 +175,8 @@ pub enum Action {
 pub struct Controller {
     /// Maximum number of bytes of the packet. 65535 sends the whole packet.
     pub max_len: u16,
-    /// ID that the receiving controllers have set with NXT_SET_CONTROLLER_ID. 0 selects those that have set none.
+    /// ID that the receiving controllers have set with NXT_SET_CONTROLLER_ID. 0 selects those that
+    /// have set none.
     pub controller_id: u16,
     /// `OFPR_*`: 0 no match, 1 action, 2 invalid TTL, …
     pub reason: u8,
@@ -200,9 +206,11 @@ impl Default for Controller {
 pub struct Multipath {
     /// `NX_HASH_FIELDS_*`: the fields that are hashed, such as [`HASH_SYMMETRIC_L3L4_UDP`].
     pub fields: u16,
-    /// A number that is hashed together with the fields. Actions with different numbers select independently.
+    /// A number that is hashed together with the fields. Actions with different numbers select
+    /// independently.
     pub basis: u16,
-    /// `NX_MP_ALG_*`: how the hash selects a number. With [`MULTIPATH_HRW`], few selections change when `last` does.
+    /// `NX_MP_ALG_*`: how the hash selects a number. With [`MULTIPATH_HRW`], few selections change
+    /// when `last` does.
     pub algorithm: u16,
     /// The highest number that can be selected. The lowest is 0.
     pub last: u16,
@@ -212,8 +220,8 @@ pub struct Multipath {
     pub destination: Subfield,
 }
 
-/// Hash of addresses, protocol, and the ports of TCP, SCTP and UDP. Both directions of a connection have the same hash
-/// (`NX_HASH_FIELDS_SYMMETRIC_L3L4_UDP`).
+/// Hash of addresses, protocol, and the ports of TCP, SCTP and UDP. Both directions of a connection
+/// have the same hash (`NX_HASH_FIELDS_SYMMETRIC_L3L4_UDP`).
 pub const HASH_SYMMETRIC_L3L4_UDP: u16 = 3;
 /// Highest random weight (`NX_MP_ALG_HRW`).
 pub const MULTIPATH_HRW: u16 = 2;
@@ -231,7 +239,8 @@ pub struct Ct {
     pub table: Option<u8>,
     /// Application layer gateway: 0 for none, 21 for FTP, 69 for TFTP.
     pub alg: u16,
-    /// `nat`, followed by the actions of `exec`: `set_field` and `move` to `ct_mark` and `ct_label`.
+    /// `nat`, followed by the actions of `exec`: `set_field` and `move` to `ct_mark` and
+    /// `ct_label`.
     pub actions: Vec<Action>,
 }
 
@@ -261,7 +270,8 @@ pub struct Nat {
     pub hash: bool,
     /// Selects the port at random.
     pub random: bool,
-    /// First and last address of the range, both of the same family. Without a last address, the range has one address.
+    /// First and last address of the range, both of the same family. Without a last address, the
+    /// range has one address.
     pub addresses: Option<(IpAddr, Option<IpAddr>)>,
     /// First and last port of the range. Without a last port, the range has one port.
     pub ports: Option<(u16, Option<u16>)>,
@@ -277,7 +287,8 @@ pub enum NatDirection {
 }
 
 impl Action {
-    /// Encodes a list of actions as in a message. Used where data contains actions that are applied later.
+    /// Encodes a list of actions as in a message. Used where data contains actions that are applied
+    /// later.
     ///
     /// # Errors
     /// If a value is wider than its field, or an action is not allowed in its place.
@@ -305,7 +316,8 @@ impl Action {
         }
     }
 
-    /// Creates an action that writes a part of a field. Bit 0 of `value` goes to the lowest bit of `destination`.
+    /// Creates an action that writes a part of a field. Bit 0 of `value` goes to the lowest bit of
+    /// `destination`.
     #[must_use]
     pub fn load(destination: Subfield, value: impl Into<u128>) -> Action {
         let mask = destination.mask();
@@ -330,7 +342,8 @@ impl Action {
         }
     }
 
-    /// Returns the action as Open vSwitch returns it in a dump. `None` if it writes no bits: Open vSwitch drops it.
+    /// Returns the action as Open vSwitch returns it in a dump. `None` if it writes no bits: Open
+    /// vSwitch drops it.
     #[must_use]
     pub(crate) fn canonical(self) -> Option<Action> {
         Some(match self {

@@ -1,4 +1,5 @@
-//! OFPT_SET_ASYNC: selects the asynchronous messages that a switch sends, by reason and role (OpenFlow 1.5 §7.3.10).
+//! OFPT_SET_ASYNC: selects the asynchronous messages that a switch sends, by reason and role
+//! (OpenFlow 1.5 §7.3.10).
 
 use crate::error::{DecodeError, EncodeError};
 use crate::property::{PROPERTIES_MAX, decode_property, encode_property};
@@ -16,8 +17,8 @@ pub const ASYNC_PORT_STATUS_MASTER: u16 = 3;
 pub const ASYNC_FLOW_REMOVED_SLAVE: u16 = 4;
 /// Property for removed flows while the controller is master or equal.
 pub const ASYNC_FLOW_REMOVED_MASTER: u16 = 5;
-/// Property for group and meter changes by other controllers, while this one is master or equal. Bit 0 is for groups,
-/// bit 1 for meters.
+/// Property for group and meter changes by other controllers, while this one is master or equal.
+/// Bit 0 is for groups, bit 1 for meters.
 pub const ASYNC_REQUEST_FORWARD_MASTER: u16 = 11;
 
 /// Asynchronous messages that a switch sends to this controller.

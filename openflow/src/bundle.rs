@@ -1,8 +1,9 @@
-//! OFPT_BUNDLE_CONTROL and OFPT_BUNDLE_ADD_MESSAGE: changes that a switch applies all together or not at all
-//! (OpenFlow 1.5 §7.3.9).
+//! OFPT_BUNDLE_CONTROL and OFPT_BUNDLE_ADD_MESSAGE: changes that a switch applies all together or
+//! not at all (OpenFlow 1.5 §7.3.9).
 //!
-//! Open vSwitch drops a bundle that received no message for 10 s (`other_config:bundle-idle-timeout`). So the sender prepares
-//! all messages before it opens the bundle.
+//! Open vSwitch drops a bundle that received no message for 10 s
+//! (`other_config:bundle-idle-timeout`). So the sender prepares all messages before it opens the
+//! bundle.
 //!
 //! An error about a bundled message carries the transaction ID that the message was added with.
 
@@ -125,7 +126,8 @@ impl BundleAdd {
         })
     }
 
-    /// Encodes an OFPT_BUNDLE_ADD_MESSAGE of an atomic, ordered bundle around the encoded message `inner`.
+    /// Encodes an OFPT_BUNDLE_ADD_MESSAGE of an atomic, ordered bundle around the encoded message
+    /// `inner`.
     ///
     /// One encoded message can serve many switches: only its transaction ID is replaced, by `xid`.
     ///

@@ -1,6 +1,8 @@
-//! Connections to switches: dials a switch, agrees on OpenFlow 1.5, and then sends and receives messages.
+//! Connections to switches: dials a switch, agrees on OpenFlow 1.5, and then sends and receives
+//! messages.
 //!
-//! `weft-stream` opens the stream: a Unix socket, TCP or TLS. [`Connection::over`] accepts any other stream.
+//! `weft-stream` opens the stream: a Unix socket, TCP or TLS. [`Connection::over`] accepts any
+//! other stream.
 //!
 //! Must not: answer echo requests, keep track of transaction IDs, or reconnect. The session does.
 
@@ -129,7 +131,8 @@ pub struct Receiver {
 }
 
 impl Connection {
-    /// Dials a switch and exchanges hellos, each within `timeout`. `tls` is required for `ssl:` and `pssl:` remotes.
+    /// Dials a switch and exchanges hellos, each within `timeout`. `tls` is required for `ssl:` and
+    /// `pssl:` remotes.
     ///
     /// # Errors
     /// See [`ConnectionError`].
@@ -146,7 +149,8 @@ impl Connection {
         Connection::over(stream, &remote.to_string(), timeout).await
     }
 
-    /// Exchanges hellos on a stream that is already open. `remote` is the name of the switch in errors.
+    /// Exchanges hellos on a stream that is already open. `remote` is the name of the switch in
+    /// errors.
     ///
     /// # Errors
     /// If the switch does not answer in time, or does not support OpenFlow 1.5.
@@ -186,10 +190,12 @@ impl Connection {
         self.sender.send(xid, message).await
     }
 
-    /// Receives the next message, or `None` after the switch has closed the connection. Cancel-safe.
+    /// Receives the next message, or `None` after the switch has closed the connection.
+    /// Cancel-safe.
     ///
     /// # Errors
-    /// If the stream is broken. A message that cannot be decoded is returned, with the reason in [`Received::message`].
+    /// If the stream is broken. A message that cannot be decoded is returned, with the reason in
+    /// [`Received::message`].
     pub async fn receive(&mut self) -> Result<Option<Received>, ConnectionError> {
         self.receiver.receive().await
     }
@@ -238,9 +244,11 @@ impl Sender {
         self.flush().await
     }
 
-    /// Buffers complete messages. They are written when 64 KiB are buffered, or at [`Sender::flush`].
+    /// Buffers complete messages. They are written when 64 KiB are buffered, or at
+    /// [`Sender::flush`].
     ///
-    /// Waits while the switch does not read. The buffer stays below 128 KiB, however long `messages` is.
+    /// Waits while the switch does not read. The buffer stays below 128 KiB, however long
+    /// `messages` is.
     ///
     /// # Errors
     /// If the stream is broken.
@@ -262,7 +270,8 @@ impl Sender {
     /// If the stream is broken.
     pub async fn flush(&mut self) -> Result<(), ConnectionError> {
         let flushed = self.frames.flush().await;
-        // Release the memory of a large bundle. The next one may come much later, and there are many switches.
+        // Release the memory of a large bundle. The next one may come much later, and there are
+        // many switches.
         let buffer = self.frames.write_buffer_mut();
         if buffer.is_empty() && buffer.capacity() > IDLE_BUFFER {
             *buffer = BytesMut::with_capacity(IDLE_BUFFER);
@@ -275,10 +284,12 @@ impl Sender {
 }
 
 impl Receiver {
-    /// Receives the next message, or `None` after the switch has closed the connection. Cancel-safe.
+    /// Receives the next message, or `None` after the switch has closed the connection.
+    /// Cancel-safe.
     ///
     /// # Errors
-    /// If the stream is broken. A message that cannot be decoded is returned, with the reason in [`Received::message`].
+    /// If the stream is broken. A message that cannot be decoded is returned, with the reason in
+    /// [`Received::message`].
     pub async fn receive(&mut self) -> Result<Option<Received>, ConnectionError> {
         Ok(receive_undecoded(self).await?.map(Received::decode))
     }

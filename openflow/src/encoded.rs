@@ -1,12 +1,13 @@
-//! Flows that are stored as the encoded message that adds them. This takes a quarter of the memory of a [`Flow`], which
-//! matters to a controller with very many flows.
+//! Flows that are stored as the encoded message that adds them. This takes a quarter of the memory
+//! of a [`Flow`], which matters to a controller with very many flows.
 //!
 //! ```text
 //! │ header 8 │ cookie 8 │ mask 8 │ table … priority … match, padded │ instructions │
 //!                                 ╰──────── EncodedKey ────────────╯
 //! ```
 //!
-//! Equal canonical flows have equal bytes, and canonical flows with equal keys have equal key bytes.
+//! Equal canonical flows have equal bytes, and canonical flows with equal keys have equal key
+//! bytes.
 //!
 //! Must not: contain bytes that this crate did not encode. Decoding relies on that.
 

@@ -1,7 +1,7 @@
 //! Errors of decoding messages, encoding messages, and parsing flow text.
 //!
-//! Every error contains the structure and the value that was found, so that one log line is enough to find the place in
-//! a packet capture.
+//! Every error contains the structure and the value that was found, so that one log line is enough
+//! to find the place in a packet capture.
 //!
 //! Must not: contain the invalid bytes (up to 64 KiB).
 
@@ -48,7 +48,8 @@ pub enum DecodeError {
         /// The allowed values.
         rule: &'static str,
     },
-    /// The field table does not list a match field, and the field cannot be kept unchanged in this place.
+    /// The field table does not list a match field, and the field cannot be kept unchanged in this
+    /// place.
     #[error(
         "{what}: unknown match field, class {class:#06x} number {number}; add it to the table in field.rs"
     )]

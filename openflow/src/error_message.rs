@@ -1,7 +1,8 @@
 //! OFPT_ERROR, and the names of all errors of OpenFlow 1.5 and Open vSwitch (OpenFlow 1.5 §7.5.4).
 //!
-//! A standard error has a type and a code. Open vSwitch's own errors have type 0xffff, a number, and experimenter
-//! 0x2320. The names are those that `ovs-ofctl` prints (Open vSwitch `ofp-errors.h`).
+//! A standard error has a type and a code. Open vSwitch's own errors have type 0xffff, a number,
+//! and experimenter 0x2320. The names are those that `ovs-ofctl` prints (Open vSwitch
+//! `ofp-errors.h`).
 
 use std::fmt;
 
@@ -16,7 +17,8 @@ const EXPERIMENTER: u16 = 0xffff;
 
 /// An error that a switch reports, with the start of the message that caused it.
 ///
-/// `Display` prints the name, such as `OFPBAC_BAD_OUT_PORT`, or `type 2 code 99` for an error without a name.
+/// `Display` prints the name, such as `OFPBAC_BAD_OUT_PORT`, or `type 2 code 99` for an error
+/// without a name.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct ErrorMessage {
     /// `OFPET_*`; 0xffff for an experimenter's error.
@@ -42,7 +44,8 @@ impl ErrorMessage {
             .map(|(_, _, name)| *name)
     }
 
-    /// Returns whether a flow was refused because its table has no space for another one (`OFPFMFC_TABLE_FULL`).
+    /// Returns whether a flow was refused because its table has no space for another one
+    /// (`OFPFMFC_TABLE_FULL`).
     #[must_use]
     pub fn is_table_full(&self) -> bool {
         (self.kind, self.code) == (5, 1)
@@ -50,7 +53,8 @@ impl ErrorMessage {
 
     /// Decodes the header of the failed message. `None` if the error does not contain one.
     ///
-    /// In a bundle, this is the header of the bundled message, with the transaction ID that it was added with.
+    /// In a bundle, this is the header of the bundled message, with the transaction ID that it was
+    /// added with.
     #[must_use]
     pub fn failed(&self) -> Option<Header> {
         Header::decode(&mut Reader::new("failed message", &self.data)).ok()

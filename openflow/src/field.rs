@@ -1,11 +1,12 @@
-//! The table of match fields: name, OXM and NXM number, width, masking, prerequisites, first Open vSwitch version.
+//! The table of match fields: name, OXM and NXM number, width, masking, prerequisites, first Open
+//! vSwitch version.
 //!
-//! Decoder, encoder and text parser all use this table. Its rows have the order in which Open vSwitch writes fields
-//! into an OpenFlow 1.5 match (`nx_put_raw` in its `lib/nx-match.c`). [`Field`]'s `Ord` is the same order, so sorted
-//! fields can be encoded one after the other.
+//! Decoder, encoder and text parser all use this table. Its rows have the order in which Open
+//! vSwitch writes fields into an OpenFlow 1.5 match (`nx_put_raw` in its `lib/nx-match.c`).
+//! [`Field`]'s `Ord` is the same order, so sorted fields can be encoded one after the other.
 //!
-//! A field may have an OXM number and an NXM number. The decoder accepts both. The encoder prefers the OXM number, as
-//! Open vSwitch does.
+//! A field may have an OXM number and an NXM number. The decoder accepts both. The encoder prefers
+//! the OXM number, as Open vSwitch does.
 //!
 //! Source: Open vSwitch `include/openvswitch/meta-flow.h`, ovs-fields(7).
 
@@ -84,7 +85,8 @@ pub enum Format {
     TunnelFlags,
 }
 
-/// Fields that a match must contain before it can contain a certain other field (ovs-fields(7), "Prerequisites").
+/// Fields that a match must contain before it can contain a certain other field (ovs-fields(7),
+/// "Prerequisites").
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Prerequisite {
     /// Nothing.
@@ -211,8 +213,8 @@ fields! {
     EthDst = hex("eth_dst", 48).alias("dl_dst").oxm(OXM_OF, 3, "OXM_OF_ETH_DST").nxm(NXM_OF, 1, "NXM_OF_ETH_DST").format(Format::Ethernet);
     /// Ethernet type.
     EthType = hex("eth_type", 16).alias("dl_type").oxm(OXM_OF, 5, "OXM_OF_ETH_TYPE").nxm(NXM_OF, 3, "NXM_OF_ETH_TYPE").exact().read_only();
-    /// VLAN tag: priority, a bit that is set if the packet has a tag (0x1000), and VLAN ID. A match uses it in place of
-    /// `VlanVid` and `VlanPcp`.
+    /// VLAN tag: priority, a bit that is set if the packet has a tag (0x1000), and VLAN ID. A match
+    /// uses it in place of `VlanVid` and `VlanPcp`.
     VlanTci = hex("vlan_tci", 16).nxm(NXM_OF, 4, "NXM_OF_VLAN_TCI");
     /// VLAN ID, and the bit that is set if the packet has a tag (0x1000).
     VlanVid = hex("vlan_vid", 13).oxm(OXM_OF, 6, "OXM_OF_VLAN_VID").decimal().since("1.7");
@@ -306,7 +308,8 @@ fields! {
     TunGbpId = hex("tun_gbp_id", 16).nxm(NXM_NX, 38, "NXM_NX_TUN_GBP_ID").decimal().since("2.4");
     /// VXLAN group policy flags.
     TunGbpFlags = hex("tun_gbp_flags", 8).nxm(NXM_NX, 39, "NXM_NX_TUN_GBP_FLAGS").since("2.4");
-    /// Geneve option, mapped with NXT_TLV_TABLE_MOD. Up to 16 bytes long here; Open vSwitch allows 124.
+    /// Geneve option, mapped with NXT_TLV_TABLE_MOD. Up to 16 bytes long here; Open vSwitch
+    /// allows 124.
     TunMetadata(index < 64) = hex("tun_metadata", 128).bytes(0).nxm(NXM_NX, 40, "NXM_NX_TUN_METADATA").since("2.5");
     /// 32-bit register. A match uses it in place of `XReg` and `XxReg`.
     Reg(index < 16) = hex("reg", 32).nxm(NXM_NX, 0, "NXM_NX_REG");
@@ -360,8 +363,8 @@ impl Field {
 
     /// Returns the mask in its normal form.
     ///
-    /// This crate does not know the length of a Geneve option. So a mask of whole 4-byte words from the low end counts
-    /// as a mask of the whole option.
+    /// This crate does not know the length of a Geneve option. So a mask of whole 4-byte words from
+    /// the low end counts as a mask of the whole option.
     pub(crate) fn normal_mask(self, mask: u128) -> u128 {
         match self {
             Field::TunMetadata(_)
@@ -385,7 +388,8 @@ impl Field {
         self.spec().maskable
     }
 
-    /// Finds a field by a name of `ovs-ofctl`, such as `reg14`, `nw_src`, `NXM_NX_REG14` or `OXM_OF_ETH_SRC`.
+    /// Finds a field by a name of `ovs-ofctl`, such as `reg14`, `nw_src`, `NXM_NX_REG14` or
+    /// `OXM_OF_ETH_SRC`.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Field> {
         Field::ALL.iter().find_map(|field| {
@@ -439,7 +443,8 @@ impl Field {
         })
     }
 
-    /// Returns the class and number that the encoder uses: those of OXM if the field has them, else those of NXM.
+    /// Returns the class and number that the encoder uses: those of OXM if the field has them, else
+    /// those of NXM.
     #[must_use]
     pub fn number(self) -> (u16, u8) {
         let spec = self.spec();

@@ -1,7 +1,8 @@
 //! Flows: table, priority, cookie, match and actions.
 //!
-//! [`Flow::canonical`] returns a flow as it is in a dump of Open vSwitch, so that desired and installed flows can be
-//! compared with `==`. A flow has no timeouts and flags, because weft uses none. [`crate::FlowMod`] has them.
+//! [`Flow::canonical`] returns a flow as it is in a dump of Open vSwitch, so that desired and
+//! installed flows can be compared with `==`. A flow has no timeouts and flags, because weft uses
+//! none. [`crate::FlowMod`] has them.
 
 mod text;
 
@@ -20,7 +21,8 @@ pub const DEFAULT_PRIORITY: u16 = 32768;
 pub struct Flow {
     /// The table, 0 to 254.
     pub table: u8,
-    /// The priority. Of all flows that match a packet, the switch applies the one with the highest priority.
+    /// The priority. Of all flows that match a packet, the switch applies the one with the highest
+    /// priority.
     pub priority: u16,
     /// A number that the controller chooses. It does not identify the flow.
     pub cookie: u64,
@@ -61,7 +63,8 @@ impl Flow {
         }
     }
 
-    /// Encodes the message that adds the flow, or replaces the one with the same key. Its transaction ID is 0.
+    /// Encodes the message that adds the flow, or replaces the one with the same key. Its
+    /// transaction ID is 0.
     ///
     /// # Errors
     /// If a value is wider than its field, or the message would be longer than 65,535 bytes.

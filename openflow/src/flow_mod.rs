@@ -13,7 +13,8 @@ use crate::wire::{Reader, Writer};
 
 /// Flag of [`FlowMod::flags`]: the switch sends an OFPT_FLOW_REMOVED when the flow is removed.
 pub const FLOW_SEND_REMOVED: u16 = 1;
-/// Flag of [`FlowMod::flags`]: the switch refuses to add a flow that overlaps another one of the same priority.
+/// Flag of [`FlowMod::flags`]: the switch refuses to add a flow that overlaps another one of the
+/// same priority.
 pub const FLOW_CHECK_OVERLAP: u16 = 2;
 /// Flag of [`FlowMod::flags`]: the switch sets the flow's counters to zero.
 pub const FLOW_RESET_COUNTS: u16 = 4;
@@ -47,7 +48,8 @@ pub struct FlowMod {
     pub command: FlowCommand,
     /// The flow. The switch ignores the actions of a delete.
     pub flow: Flow,
-    /// Restricts changes and deletes to flows with the cookie of `flow`, compared in these bits. 0 selects all flows.
+    /// Restricts changes and deletes to flows with the cookie of `flow`, compared in these bits. 0
+    /// selects all flows.
     pub cookie_mask: u64,
     /// Idle timeout of the flow, in seconds. 0 disables it.
     pub idle_timeout: u16,

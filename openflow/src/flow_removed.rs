@@ -1,4 +1,5 @@
-//! OFPT_FLOW_REMOVED: reports that a flow with the flag [`crate::FLOW_SEND_REMOVED`] was removed (OpenFlow 1.5 §7.4.2).
+//! OFPT_FLOW_REMOVED: reports that a flow with the flag [`crate::FLOW_SEND_REMOVED`] was removed
+//! (OpenFlow 1.5 §7.4.2).
 //!
 //! Must not: be used to find out which flows are installed. Only a dump shows that.
 
@@ -12,7 +13,8 @@ use crate::wire::{Reader, Writer};
 pub struct FlowRemoved {
     /// The flow's table.
     pub table: u8,
-    /// `OFPRR_*`: 0 idle timeout, 1 hard timeout, 2 deleted, 3 group deleted, 4 meter deleted, 5 evicted.
+    /// `OFPRR_*`: 0 idle timeout, 1 hard timeout, 2 deleted, 3 group deleted, 4 meter deleted, 5
+    /// evicted.
     pub reason: u8,
     /// The flow's priority.
     pub priority: u16,

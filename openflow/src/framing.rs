@@ -1,7 +1,7 @@
 //! Splits a byte stream into messages, and decodes each.
 //!
-//! After a message with an invalid body, the stream continues: the header contains the length, so the next message can
-//! be found. Only a header with an invalid length ends the stream.
+//! After a message with an invalid body, the stream continues: the header contains the length, so
+//! the next message can be found. Only a header with an invalid length ends the stream.
 
 use bytes::{Bytes, BytesMut};
 #[cfg(feature = "io")]
@@ -40,11 +40,12 @@ pub enum FramingError {
 }
 
 impl Received {
-    /// Cuts the first message off `buffer` and decodes it. Returns `None` until the whole message is in the buffer.
+    /// Cuts the first message off `buffer` and decodes it. Returns `None` until the whole message
+    /// is in the buffer.
     ///
     /// # Errors
-    /// If the length in the header is below 8, as when the peer does not speak OpenFlow. The stream cannot be read any
-    /// further.
+    /// If the length in the header is below 8, as when the peer does not speak OpenFlow. The stream
+    /// cannot be read any further.
     pub fn split_from(buffer: &mut BytesMut) -> Result<Option<Received>, FramingError> {
         Ok(split(buffer)?.map(Received::decode))
     }

@@ -127,7 +127,8 @@ impl Group {
         GroupMod::new(GroupCommand::Add, self.clone()).message(0)
     }
 
-    /// Encodes the message that replaces the group's type, buckets and selection. Its transaction ID is 0.
+    /// Encodes the message that replaces the group's type, buckets and selection. Its transaction
+    /// ID is 0.
     ///
     /// # Errors
     /// See [`Group::add`].
@@ -135,7 +136,8 @@ impl Group {
         GroupMod::new(GroupCommand::Modify, self.clone()).message(0)
     }
 
-    /// Encodes the message that deletes the group and all flows that output to it. Its transaction ID is 0.
+    /// Encodes the message that deletes the group and all flows that output to it. Its transaction
+    /// ID is 0.
     ///
     /// # Errors
     /// None in practice: the message is short.
@@ -160,8 +162,8 @@ impl GroupType {
     }
 }
 
-/// Encodes buckets and properties, which follow the fixed part of a message. Writes the length of the buckets to
-/// `length_at`.
+/// Encodes buckets and properties, which follow the fixed part of a message. Writes the length of
+/// the buckets to `length_at`.
 pub(crate) fn encode_buckets(
     writer: &mut Writer,
     group: &Group,

@@ -1,4 +1,5 @@
-//! OFPT_GROUP_MOD: adds, changes and deletes groups, and single buckets of them (OpenFlow 1.5 §7.3.4.3).
+//! OFPT_GROUP_MOD: adds, changes and deletes groups, and single buckets of them (OpenFlow 1.5
+//! §7.3.4.3).
 
 use bytes::Bytes;
 

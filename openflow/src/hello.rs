@@ -7,10 +7,12 @@ use crate::wire::{Reader, Writer};
 const VERSION_BITMAP: u16 = 1;
 const BITMAP_WORDS_MAX: usize = 8;
 
-/// The versions that one side supports. The decoder ignores elements of other types, as the standard requires.
+/// The versions that one side supports. The decoder ignores elements of other types, as the
+/// standard requires.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Hello {
-    /// Version bitmap: bit n of word m is wire version 32m + n. Empty means all versions up to that of the header.
+    /// Version bitmap: bit n of word m is wire version 32m + n. Empty means all versions up to that
+    /// of the header.
     pub versions: Vec<u32>,
 }
 
@@ -23,7 +25,8 @@ impl Hello {
         }
     }
 
-    /// Returns whether the sender supports OpenFlow 1.5. `header_version` is the version in the header of the hello.
+    /// Returns whether the sender supports OpenFlow 1.5. `header_version` is the version in the
+    /// header of the hello.
     #[must_use]
     pub fn offers_1_5(&self, header_version: u8) -> bool {
         match self.versions.first() {

@@ -1,4 +1,5 @@
-//! OpenFlow 1.5 with Open vSwitch's Nicira extensions: wire codec, `ovs-ofctl` text, framing and connections.
+//! OpenFlow 1.5 with Open vSwitch's Nicira extensions: wire codec, `ovs-ofctl` text, framing and
+//! connections.
 //!
 //! ```text
 //!   text  "table=3,reg14=1 actions=resubmit(,4)"            field.rs   one table of match fields
@@ -11,13 +12,16 @@
 //! ```
 //!
 //! Invariants:
-//! - Bytes or text from a peer cannot cause a panic, unbounded recursion, or an allocation for data that was not sent.
+//! - Bytes or text from a peer cannot cause a panic, unbounded recursion, or an allocation for data
+//!   that was not sent.
 //! - A flow in a dump of Open vSwitch equals (`==`) the canonical form of the flow that was sent.
 //!
-//! The feature `io`, on by default, adds `connection` and `framing::OpenFlowCodec`. Without it the crate needs neither
-//! tokio nor rustls: `openflow-rs = { version = "…", default-features = false }`.
+//! The feature `io`, on by default, adds `connection` and `framing::OpenFlowCodec`. Without it the
+//! crate needs neither tokio nor rustls:
+//! `openflow-rs = { version = "…", default-features = false }`.
 //!
-//! Must not: keep the state of a session (transaction IDs, open bundles, roles). The controller does.
+//! Must not: keep the state of a session (transaction IDs, open bundles, roles). The controller
+//! does.
 
 #![cfg_attr(
     not(test),

@@ -1,12 +1,14 @@
 //! Matches of flows: fields with value and mask, sorted and in a normal form.
 //!
-//! The normal form ensures that two matches are equal exactly if a switch treats them the same, and that a match in a
-//! dump of Open vSwitch equals the one that was sent. Its rules are:
+//! The normal form ensures that two matches are equal exactly if a switch treats them the same, and
+//! that a match in a dump of Open vSwitch equals the one that was sent. Its rules are:
 //!
-//! - Registers of any width are stored as 32-bit registers, VLAN ID and priority as `VlanTci`, the ingress port as
-//!   `InPort`, and `nw_tos` as `IpDscp`.
-//! - Bits outside the mask are zero. A field with an empty mask is left out. An exact match has a mask of all bits.
-//! - `VlanTci` 0 with any mask that contains the low 13 bits means "no VLAN header", and has the mask 0x1fff.
+//! - Registers of any width are stored as 32-bit registers, VLAN ID and priority as `VlanTci`, the
+//!   ingress port as `InPort`, and `nw_tos` as `IpDscp`.
+//! - Bits outside the mask are zero. A field with an empty mask is left out. An exact match has a
+//!   mask of all bits.
+//! - `VlanTci` 0 with any mask that contains the low 13 bits means "no VLAN header", and has the
+//!   mask 0x1fff.
 //! - A Geneve option with a mask of whole 4-byte words from its low end is an exact match.
 //!
 //! Must not: check prerequisites or contradictions. The switch does, and names the error.
@@ -69,7 +71,8 @@ impl Match {
         self.masked(field, value, field.all_ones())
     }
 
-    /// Adds a match of the bits in `mask`. For bits that are already matched, the new value replaces the old one.
+    /// Adds a match of the bits in `mask`. For bits that are already matched, the new value
+    /// replaces the old one.
     #[must_use]
     pub fn masked(mut self, field: Field, value: impl Into<u128>, mask: impl Into<u128>) -> Match {
         self.insert(field, value.into(), mask.into());

@@ -1,4 +1,5 @@
-//! All messages by type, with the numbers of the types (OpenFlow 1.5 §7.1.1, Open vSwitch `ofp-msgs.h`).
+//! All messages by type, with the numbers of the types (OpenFlow 1.5 §7.1.1, Open vSwitch
+//! `ofp-msgs.h`).
 //!
 //! A message of any other type is kept as [`Message::Unknown`].
 
@@ -108,7 +109,8 @@ pub enum Message {
     MultipartRequest(Part<MultipartRequest>),
     /// A part of a dump.
     MultipartReply(Part<MultipartReply>),
-    /// Requests [`Message::BarrierReply`], which follows when the switch has processed all earlier messages.
+    /// Requests [`Message::BarrierReply`], which follows when the switch has processed all earlier
+    /// messages.
     BarrierRequest,
     /// Reports that the switch has processed all messages before the request.
     BarrierReply,
@@ -161,7 +163,8 @@ impl Message {
     /// Encodes the message with its header.
     ///
     /// # Errors
-    /// If a value is wider than its field, an action is misplaced, or the message would be longer than 65,535 bytes.
+    /// If a value is wider than its field, an action is misplaced, or the message would be longer
+    /// than 65,535 bytes.
     pub fn encode(&self, xid: u32) -> Result<Bytes, EncodeError> {
         message(self.kind(), xid, |writer| self.encode_body(writer, xid))
     }
@@ -169,7 +172,8 @@ impl Message {
     /// Decodes exactly one complete message.
     ///
     /// # Errors
-    /// If the bytes are not one complete message of OpenFlow 1.5. Hello and error messages may have other versions.
+    /// If the bytes are not one complete message of OpenFlow 1.5. Hello and error messages may have
+    /// other versions.
     pub fn decode(bytes: &[u8]) -> Result<(Header, Message), DecodeError> {
         let mut reader = Reader::new("message", bytes);
         let header = Header::decode(&mut reader)?;

@@ -1,6 +1,7 @@
 //! OFPT_MULTIPART_REQUEST and _REPLY: dumps, which can need many messages (OpenFlow 1.5 §7.3.5).
 //!
-//! Open vSwitch splits a reply only between entries, so each part can be decoded alone. [`Reassembly`] joins the parts.
+//! Open vSwitch splits a reply only between entries, so each part can be decoded alone.
+//! [`Reassembly`] joins the parts.
 //!
 //! Must not: collect an unlimited number of entries.
 
@@ -241,7 +242,8 @@ impl Reassembly {
     /// `limit` is the maximum number of entries, or of bytes for a reply of unknown type.
     ///
     /// # Errors
-    /// If the parts have different types, or too many entries. The parts received so far are then dropped.
+    /// If the parts have different types, or too many entries. The parts received so far are then
+    /// dropped.
     pub fn push(
         &mut self,
         part: Part<MultipartReply>,

@@ -1,5 +1,5 @@
-//! Packets that a switch sends to the controller: OFPT_PACKET_IN, and NXT_PACKET_IN2 with more data (Open vSwitch
-//! `enum nx_packet_in2_prop_type`).
+//! Packets that a switch sends to the controller: OFPT_PACKET_IN, and NXT_PACKET_IN2 with more data
+//! (Open vSwitch `enum nx_packet_in2_prop_type`).
 
 use bytes::Bytes;
 
@@ -69,7 +69,8 @@ impl PacketIn {
     }
 }
 
-/// NXT_PACKET_IN2 and NXT_RESUME. A switch sends NXT_PACKET_IN2 after it has received `SetPacketInFormat(2)`.
+/// NXT_PACKET_IN2 and NXT_RESUME. A switch sends NXT_PACKET_IN2 after it has received
+/// `SetPacketInFormat(2)`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct PacketIn2 {
     /// The packet, or only its start.

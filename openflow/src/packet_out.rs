@@ -12,7 +12,8 @@ use crate::wire::{Reader, Writer};
 pub struct PacketOut {
     /// ID of a packet in the switch's buffer, or [`crate::NO_BUFFER`].
     pub buffer_id: u32,
-    /// Ingress port, registers and other metadata that the packet gets. The ingress port is required.
+    /// Ingress port, registers and other metadata that the packet gets. The ingress port is
+    /// required.
     pub metadata: Match,
     /// Actions that the switch applies to the packet.
     pub actions: Vec<Action>,

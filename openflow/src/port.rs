@@ -1,7 +1,7 @@
 //! OpenFlow port numbers and their reserved names.
 //!
-//! Port numbers have 32 bits in OpenFlow 1.1 and later, and 16 bits in Open vSwitch, which maps the reserved ones
-//! (0xff00…0xffff) to 0xffffff00…0xffffffff.
+//! Port numbers have 32 bits in OpenFlow 1.1 and later, and 16 bits in Open vSwitch, which maps the
+//! reserved ones (0xff00…0xffff) to 0xffffff00…0xffffffff.
 
 use std::fmt;
 

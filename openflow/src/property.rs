@@ -1,5 +1,5 @@
-//! Type-length-value properties of newer OpenFlow messages. The length includes the header of four bytes, but not the
-//! padding to a multiple of 8.
+//! Type-length-value properties of newer OpenFlow messages. The length includes the header of four
+//! bytes, but not the padding to a multiple of 8.
 
 use crate::error::{DecodeError, EncodeError};
 use crate::wire::{Reader, Writer};

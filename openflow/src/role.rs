@@ -1,5 +1,5 @@
-//! OFPT_ROLE_REQUEST, OFPT_ROLE_REPLY and OFPT_ROLE_STATUS: which controllers may change a switch (OpenFlow 1.5 §7.3.8,
-//! §7.4.4).
+//! OFPT_ROLE_REQUEST, OFPT_ROLE_REPLY and OFPT_ROLE_STATUS: which controllers may change a switch
+//! (OpenFlow 1.5 §7.3.8, §7.4.4).
 
 use crate::error::{DecodeError, EncodeError};
 use crate::wire::{Reader, Writer};
@@ -23,8 +23,8 @@ pub enum ControllerRole {
 pub struct Role {
     /// The requested role, or the current one.
     pub role: ControllerRole,
-    /// Generation of the election, for master and slave only. If the switch has seen a later one (modulo 2⁶⁴), it
-    /// refuses the request with OFPRRFC_STALE.
+    /// Generation of the election, for master and slave only. If the switch has seen a later one
+    /// (modulo 2⁶⁴), it refuses the request with OFPRRFC_STALE.
     pub generation_id: u64,
 }
 

@@ -1,4 +1,5 @@
-//! Counters of a flow in the OXS format, which follow a match (OpenFlow 1.5 §7.2.4, `struct ofp_oxs_stat`).
+//! Counters of a flow in the OXS format, which follow a match (OpenFlow 1.5 §7.2.4,
+//! `struct ofp_oxs_stat`).
 //!
 //! Must not: be part of a flow's identity.
 

@@ -36,7 +36,8 @@ impl Subfield {
         }
     }
 
-    /// Returns whether all bits are within the field. Geneve options have at most 124 bytes, as in Open vSwitch.
+    /// Returns whether all bits are within the field. Geneve options have at most 124 bytes, as in
+    /// Open vSwitch.
     #[must_use]
     pub fn is_valid(self) -> bool {
         let width = match self.field {

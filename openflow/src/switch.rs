@@ -1,5 +1,5 @@
-//! Capabilities and configuration of a switch: OFPT_FEATURES_REPLY, OFPT_SET_CONFIG and OFPT_GET_CONFIG_REPLY (OpenFlow
-//! 1.5 §7.3.1, §7.3.2).
+//! Capabilities and configuration of a switch: OFPT_FEATURES_REPLY, OFPT_SET_CONFIG and
+//! OFPT_GET_CONFIG_REPLY (OpenFlow 1.5 §7.3.1, §7.3.2).
 
 use crate::error::{DecodeError, EncodeError};
 use crate::wire::{Reader, Writer};
@@ -57,7 +57,8 @@ pub struct SwitchConfig {
     pub flags: u16,
     /// Maximum number of bytes of a packet in a packet-in. 0xffff sends the whole packet.
     ///
-    /// A switch that the controller has dialled sends no asynchronous messages until it receives a value other than 0.
+    /// A switch that the controller has dialled sends no asynchronous messages until it receives a
+    /// value other than 0.
     pub miss_send_len: u16,
 }
 

@@ -1,5 +1,5 @@
-//! NXT_TLV_TABLE_MOD, _REQUEST and _REPLY: the mapping of Geneve options to `tun_metadata` fields (Open vSwitch
-//! `struct nx_tlv_table_mod`).
+//! NXT_TLV_TABLE_MOD, _REQUEST and _REPLY: the mapping of Geneve options to `tun_metadata` fields
+//! (Open vSwitch `struct nx_tlv_table_mod`).
 //!
 //! A mapping cannot be changed while flows use it, and flows cannot use a field that is not mapped.
 

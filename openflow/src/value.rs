@@ -48,8 +48,8 @@ pub(crate) fn set_field_text(field: Field, value: u128, mask: u128) -> String {
     }
 }
 
-/// Formats a value and its mask in a format that matches and actions share, such as an address. Decimal and hexadecimal
-/// numbers differ between the two, so the callers format them.
+/// Formats a value and its mask in a format that matches and actions share, such as an address.
+/// Decimal and hexadecimal numbers differ between the two, so the callers format them.
 pub(crate) fn special_text(format: Format, value: u128, mask: u128, is_exact: bool) -> String {
     match format {
         Format::Ethernet if is_exact => ethernet(value),
@@ -120,7 +120,8 @@ fn ipv4(value: u128) -> String {
     Ipv4Addr::from_bits(u32::try_from(value).unwrap_or(u32::MAX)).to_string()
 }
 
-/// Formats the mask of an address: nothing for an exact match, `/24` for a prefix, else `/` and the mask.
+/// Formats the mask of an address: nothing for an exact match, `/24` for a prefix, else `/` and the
+/// mask.
 fn suffix(mask: u128, bits: u32, text: impl Fn(u128) -> String) -> String {
     let ones = mask.count_ones();
     match mask == prefix_mask(bits, ones) {

@@ -1,7 +1,8 @@
 //! A checked reader for received bytes, and a writer that fills in lengths after the body.
 //!
-//! Invariants: the reader never reads beyond its bytes, and its errors contain how many were needed. A reader of a part
-//! cannot read beyond that part. The writer only appends, except for lengths.
+//! Invariants: the reader never reads beyond its bytes, and its errors contain how many were
+//! needed. A reader of a part cannot read beyond that part. The writer only appends, except for
+//! lengths.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -73,7 +74,8 @@ impl<'a> Reader<'a> {
         Ok(u64::from_be_bytes(self.array()?))
     }
 
-    /// Reads a big-endian number of `count` bytes. If there are more than 16, the leading ones must be zero.
+    /// Reads a big-endian number of `count` bytes. If there are more than 16, the leading ones must
+    /// be zero.
     pub(crate) fn number(&mut self, count: usize) -> Result<u128, DecodeError> {
         let what = self.what;
         let bytes = self.take(count)?;

@@ -1,7 +1,9 @@
-//! Tests with a real Open vSwitch: what is sent must be in its dumps, and in the output of `ovs-ofctl`.
+//! Tests with a real Open vSwitch: what is sent must be in its dumps, and in the output of
+//! `ovs-ofctl`.
 //!
-//! Each test starts its own `ovsdb-server` and `ovs-vswitchd` in a temporary directory, with the dummy datapath. This
-//! needs no privileges. At the end, the test checks that the switch has logged no unexpected warning.
+//! Each test starts its own `ovsdb-server` and `ovs-vswitchd` in a temporary directory, with the
+//! dummy datapath. This needs no privileges. At the end, the test checks that the switch has logged
+//! no unexpected warning.
 
 #[path = "switch/control.rs"]
 mod control;
@@ -328,7 +330,8 @@ async fn options_are_mapped_and_invalid_mappings_are_refused() {
     control
         .apply_encoded(FlowMod::delete_all().message(0).unwrap())
         .await;
-    // Open vSwitch releases a deleted flow with a short delay. Until then it keeps the mapping in use.
+    // Open vSwitch releases a deleted flow with a short delay. Until then it keeps the mapping in
+    // use.
     control
         .apply_eventually(change(TlvCommand::Delete), "NXTTMFC_INVALID_TLV_DEL")
         .await;
@@ -401,8 +404,9 @@ async fn an_invalid_action_in_a_bundle_is_identified_and_no_flow_is_changed() {
         std::slice::from_ref(&before),
         "a failed bundle must change nothing"
     );
-    // Open vSwitch refuses a malformed flow when it is added to the bundle, and would still commit the others. So a
-    // bundle is committed only after a barrier has shown that no message was refused.
+    // Open vSwitch refuses a malformed flow when it is added to the bundle, and would still commit
+    // the others. So a bundle is committed only after a barrier has shown that no message was
+    // refused.
     let mut broken = good(5).to_vec();
     broken.extend([0xff, 0xff, 0, 8, 0, 0, 0, 0]);
     let total = u16::try_from(broken.len()).unwrap().to_be_bytes();
@@ -671,7 +675,8 @@ async fn the_error_for_a_switch_without_openflow_1_5_contains_the_remedy() {
             .contains("set `protocols` of its bridge to OpenFlow15"),
         "{error}"
     );
-    // The switch logs one of two messages, depending on whether it notices the failure or the closed connection first.
+    // The switch logs one of two messages, depending on whether it notices the failure or the
+    // closed connection first.
     switch.audit(&["version negotiation failed", "connection dropped ("]);
 }
 
@@ -710,7 +715,8 @@ async fn an_absent_a_silent_and_an_invalid_peer_have_different_errors() {
                 .await
                 .unwrap();
             if sent.starts_with(b"HTTP") {
-                // Read as an OpenFlow header, the text announces 0x502f bytes. Send at least as many.
+                // Read as an OpenFlow header, the text announces 0x502f bytes. Send at least as
+                // many.
                 let _ = tokio::io::AsyncWriteExt::write_all(&mut stream, &[b' '; 0x6000]).await;
             }
             let _ = tokio::io::AsyncWriteExt::shutdown(&mut stream).await;

@@ -6,8 +6,8 @@
 //!                  └─ unknown key ─▶ Event; ignored, because a newer version of weft may know it
 //! ```
 //!
-//! A running replica never changes its configuration. [`Settings::changed`] returns when there is a new one, and the replica
-//! restarts with it.
+//! A running replica never changes its configuration. [`Settings::changed`] returns when there is a
+//! new one, and the replica restarts with it.
 
 pub(crate) mod defaults;
 mod migration;
@@ -41,7 +41,8 @@ pub struct Configuration {
     pub service_cidrs: Vec<IpNet>,
     /// Networks of the addresses that nodes' hosts have in the cluster's network.
     pub join_cidrs: Vec<IpNet>,
-    /// Networks from which Services of type `LoadBalancer` get addresses. Empty if weft allocates none.
+    /// Networks from which Services of type `LoadBalancer` get addresses. Empty if weft allocates
+    /// none.
     pub load_balancer_pools: Vec<IpNet>,
     /// Networks of the external addresses that Services specify themselves.
     pub external_cidrs: Vec<IpNet>,
@@ -94,7 +95,8 @@ impl Settings {
         }
     }
 
-    /// Reports on the ConfigMap what users should know about a valid configuration. `reason` is one word in `CamelCase`.
+    /// Reports on the ConfigMap what users should know about a valid configuration. `reason` is one
+    /// word in `CamelCase`.
     pub async fn notify(&self, reason: &str, notice: &str) {
         match self.maps.get_opt(NAME).await {
             Ok(Some(map)) => {
@@ -104,8 +106,8 @@ impl Settings {
         }
     }
 
-    /// Returns the configuration to use. If the ConfigMap is missing or invalid, it returns the last valid one, or waits until
-    /// there is one.
+    /// Returns the configuration to use. If the ConfigMap is missing or invalid, it returns the
+    /// last valid one, or waits until there is one.
     pub async fn read(&self) -> Configuration {
         self.read_all().await.configuration
     }
@@ -125,7 +127,8 @@ impl Settings {
         }
     }
 
-    /// Reads the ConfigMap once. Returns the last valid configuration if it is invalid, and `None` if there is no valid one.
+    /// Reads the ConfigMap once. Returns the last valid configuration if it is invalid, and `None`
+    /// if there is no valid one.
     ///
     /// `reported` is the last error that users were informed of, so that each is reported once.
     async fn try_read(
@@ -140,8 +143,8 @@ impl Settings {
         let data = remembered::data_of(&map);
         let problem = match self.complete_and_check(&data).await? {
             Ok(all) => {
-                // The networks that the cluster supplied are saved too. Otherwise a change in the cluster could make the
-                // saved configuration invalid.
+                // The networks that the cluster supplied are saved too. Otherwise a change in the
+                // cluster could make the saved configuration invalid.
                 let complete = all.configuration.with_networks(data);
                 if saved(&map).as_ref() != Some(&complete) {
                     self.save(&complete).await?;
@@ -165,9 +168,11 @@ impl Settings {
         Ok(previous)
     }
 
-    /// Waits until the configuration differs from `in_force`, because the ConfigMap or the cluster's own networks changed.
+    /// Waits until the configuration differs from `in_force`, because the ConfigMap or the
+    /// cluster's own networks changed.
     ///
-    /// An invalid configuration does not count. While `leads` is true, this replica reports it, and keys that are unknown.
+    /// An invalid configuration does not count. While `leads` is true, this replica reports it, and
+    /// keys that are unknown.
     pub async fn changed(&self, in_force: &Configuration, leads: &watch::Receiver<bool>) {
         let differs = |all: &InForce| all.configuration != *in_force;
         self.watch_until(differs, leads).await;
@@ -198,7 +203,8 @@ impl Settings {
                         continue;
                     }
                 },
-                // The cluster's own networks are not watched, so they are read again from time to time.
+                // The cluster's own networks are not watched, so they are read again from time to
+                // time.
                 _ = polls.tick() => if known.metadata.name.is_none() { continue },
                 Ok(()) = leads.changed() => if known.metadata.name.is_none() { continue },
             }
@@ -242,7 +248,8 @@ impl Settings {
         }
     }
 
-    /// Builds a configuration from the ConfigMap's content. The inner error describes an invalid one to the user.
+    /// Builds a configuration from the ConfigMap's content. The inner error describes an invalid
+    /// one to the user.
     async fn complete_and_check(
         &self,
         data: &Data,
@@ -263,7 +270,8 @@ impl Settings {
         }))
     }
 
-    /// Fills in missing pod and Service networks from the cluster, or with the defaults if it does not specify them.
+    /// Fills in missing pod and Service networks from the cluster, or with the defaults if it does
+    /// not specify them.
     async fn fill_from_cluster(
         &self,
         configuration: &mut Configuration,
@@ -328,7 +336,8 @@ impl Configuration {
         }
     }
 
-    /// Returns the ConfigMap's content with the networks that were filled in, and without unknown keys.
+    /// Returns the ConfigMap's content with the networks that were filled in, and without unknown
+    /// keys.
     fn with_networks(&self, mut data: Data) -> Data {
         data.retain(|key, _| Setting::find(key).is_some());
         for (key, networks) in [
@@ -399,13 +408,15 @@ fn unknown_keys(data: &Data) -> Option<String> {
     })
 }
 
-/// Returns whether a text is the URL of an API server: `https://HOST` or `https://HOST:PORT`, without a path.
+/// Returns whether a text is the URL of an API server: `https://HOST` or `https://HOST:PORT`,
+/// without a path.
 #[must_use]
 pub fn is_api_server(url: &str) -> bool {
     settings::is_api_server(url)
 }
 
-/// Sets missing networks for nodes' hosts to the defaults. Hosts get the address families that pods have.
+/// Sets missing networks for nodes' hosts to the defaults. Hosts get the address families that pods
+/// have.
 fn fill_join_cidrs(configuration: &mut Configuration) {
     if !configuration.join_cidrs.is_empty() {
         return;

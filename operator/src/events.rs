@@ -12,7 +12,8 @@ use tracing::warn;
 use weft_events::Events;
 use weft_stream::internal::note_retry;
 
-/// Reports a problem of a node. `reason` is one word in `CamelCase`; `note` describes the problem and the remedy.
+/// Reports a problem of a node. `reason` is one word in `CamelCase`; `note` describes the problem
+/// and the remedy.
 pub async fn warn_about_node(client: &Client, node: &str, reason: &str, note: &str) {
     warn!("Node {node}: {note}");
     let events = Events::new(client.clone());

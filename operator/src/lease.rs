@@ -6,23 +6,28 @@
 //!     annotations: running replicas, term
 //! ```
 //!
-//! The leader does the work that only one replica may do. The nodes are divided among all replicas: the replica that keeps a
-//! node controls it. The leader lists the running replicas on its Lease. Each replica computes from this list which replica
-//! keeps a node, so all get the same result. When a replica joins or leaves, only the nodes that it keeps are moved.
+//! The leader does the work that only one replica may do. The nodes are divided among all replicas:
+//! the replica that keeps a node controls it. The leader lists the running replicas on its Lease.
+//! Each replica computes from this list which replica keeps a node, so all get the same result.
+//! When a replica joins or leaves, only the nodes that it keeps are moved.
 //!
-//! The term is a number that grows whenever the list changes. A node refuses a replica with an earlier term. So if two
-//! replicas know different lists for a while, only one of them can change the node.
+//! The term is a number that grows whenever the list changes. A node refuses a replica with an
+//! earlier term. So if two replicas know different lists for a while, only one of them can change
+//! the node.
 //!
-//! Replicas of two versions run at the same time during an upgrade. They share the nodes only if their formats have the same
-//! number (`weft_schema::keys::FORMAT_NUMBER`). The leader does not list the others, so they keep no nodes until one of them leads.
+//! Replicas of two versions run at the same time during an upgrade. They share the nodes only if
+//! their formats have the same number (`weft_schema::keys::FORMAT_NUMBER`). The leader does not
+//! list the others, so they keep no nodes until one of them leads.
 //!
-//! A client of the northbound database can wait until all nodes have applied a change. The changes are numbered by `nb_cfg`.
-//! Each replica knows which number its own nodes have acknowledged, so the replicas exchange these numbers through their Leases.
+//! A client of the northbound database can wait until all nodes have applied a change. The changes
+//! are numbered by `nb_cfg`. Each replica knows which number its own nodes have acknowledged, so
+//! the replicas exchange these numbers through their Leases.
 //!
-//! The clocks of the replicas need not agree. A Lease has expired when this replica has seen no change of it for
-//! `LEASE_DURATION`.
+//! The clocks of the replicas need not agree. A Lease has expired when this replica has seen no
+//! change of it for `LEASE_DURATION`.
 //!
-//! Invariant: a replica that cannot renew its Lease stops writing before another replica may take it.
+//! Invariant: a replica that cannot renew its Lease stops writing before another replica may take
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -56,7 +61,8 @@ pub enum LeaseError {
 pub struct Standing {
     /// True if this replica is the leader.
     pub leads: bool,
-    /// Number of the current list of replicas. It grows with every change of the list; 0 means that no list is known.
+    /// Number of the current list of replicas. It grows with every change of the list; 0 means that
+    /// no list is known.
     pub term: u64,
     /// Names of the replicas that share the nodes.
     pub replicas: BTreeSet<String>,
@@ -65,7 +71,8 @@ pub struct Standing {
 impl Standing {
     /// Returns the replica that keeps a node, or `None` while no replicas are known.
     ///
-    /// The replica with the highest hash for this node wins (rendezvous hashing), so a change of the list moves few nodes.
+    /// The replica with the highest hash for this node wins (rendezvous hashing), so a change of
+    /// the list moves few nodes.
     #[must_use]
     pub fn keeper(&self, node: &str) -> Option<&str> {
         let weight = |replica: &&String| {
@@ -84,8 +91,8 @@ pub struct Candidate {
     own: String,
 }
 
-/// The latest `nb_cfg` that all nodes have acknowledged. Each replica knows it for the nodes that it keeps, and
-/// shares it through its Lease.
+/// The latest `nb_cfg` that all nodes have acknowledged. Each replica knows it for the nodes that
+/// it keeps, and shares it through its Lease.
 #[derive(Debug)]
 pub struct Acknowledged {
     /// The value of this replica's nodes.
@@ -128,8 +135,8 @@ impl Candidate {
 
     /// Takes part in the election until cancelled, and then releases the Leases.
     ///
-    /// It waits until `ready` is true, because a replica that takes part gets nodes to keep. `standing` receives this replica's
-    /// role as soon as it is known, and every change of it.
+    /// It waits until `ready` is true, because a replica that takes part gets nodes to keep.
+    /// `standing` receives this replica's role as soon as it is known, and every change of it.
     ///
     /// # Errors
     /// If this replica could not renew its Leases in time, or another one leads in its place.
@@ -146,13 +153,15 @@ impl Candidate {
             Ok(_) = ready.wait_for(|ready| *ready) => {}
         }
         let mut observed = BTreeMap::new();
-        // `None` until the first success. Before that this replica holds no Lease that it could lose.
+        // `None` until the first success. Before that this replica holds no Lease that it could
+        // lose.
         let mut renewed: Option<Instant> = None;
         loop {
             let left = renewed.map_or(RENEW_DEADLINE, |it| {
                 RENEW_DEADLINE.saturating_sub(it.elapsed())
             });
-            // Other replicas may see the renewal before its response arrives here, so time counts from the request.
+            // Other replicas may see the renewal before its response arrives here, so time counts
+            // from the request.
             let requested = Instant::now();
             let known = standing.borrow().clone();
             let own = (known.term, *acknowledged.own.borrow());
@@ -169,7 +178,8 @@ impl Candidate {
                     renewed = Some(requested);
                     let theirs = match known.term == now.term {
                         true => lowest_of_others(&self.own, &now, &observed),
-                        // Nodes have a new keeper, which has not reported yet what they acknowledged.
+                        // Nodes have a new keeper, which has not reported yet what they
+                        // acknowledged.
                         false => 0,
                     };
                     let sender = &acknowledged.theirs;
@@ -236,7 +246,8 @@ impl Candidate {
         replica_lease(&self.own)
     }
 
-    /// Renews this replica's Lease, and renews or takes the leader's if possible. Returns the resulting role.
+    /// Renews this replica's Lease, and renews or takes the leader's if possible. Returns the
+    /// resulting role.
     async fn round(
         &self,
         observed: &mut BTreeMap<String, Observed>,
@@ -265,7 +276,8 @@ impl Candidate {
         if !may_take(observed.get(NAME), &self.own, now) {
             let holder = observed.get(NAME).map(|leader| leader.holder.clone());
             let replicas = match holder {
-                // The leader runs an older version of weft, which keeps all nodes itself. The list is from a previous leader.
+                // The leader runs an older version of weft, which keeps all nodes itself. The list
+                // is from a previous leader.
                 Some(holder) if !before.replicas.contains(&holder) => BTreeSet::from([holder]),
                 _ => before.replicas,
             };
@@ -281,7 +293,8 @@ impl Candidate {
                 continue;
             };
             if has_expired(observed.get(name), now) {
-                // Delete only the version that was read: the replica may have renewed its Lease since.
+                // Delete only the version that was read: the replica may have renewed its Lease
+                // since.
                 let params = DeleteParams {
                     preconditions: Some(Preconditions {
                         resource_version: lease.resource_version(),
@@ -298,7 +311,8 @@ impl Candidate {
             }
         }
         let term = match before.term {
-            // The Lease is new, but nodes may remember a term from one that was deleted. The current time is higher than that.
+            // The Lease is new, but nodes may remember a term from one that was deleted. The
+            // current time is higher than that.
             0 => unix_seconds(),
             term if before.replicas == replicas => term,
             term => term.saturating_add(1),
@@ -320,8 +334,8 @@ impl Candidate {
 
     /// Writes a Lease with this holder and these annotations.
     ///
-    /// `current` is the Lease as it was read, `None` if there was none. Returns `false`, and changes nothing, if another
-    /// replica has written the Lease since.
+    /// `current` is the Lease as it was read, `None` if there was none. Returns `false`, and
+    /// changes nothing, if another replica has written the Lease since.
     async fn write(
         &self,
         name: &str,
@@ -351,7 +365,8 @@ impl Candidate {
         }
         let params = PostParams::default();
         let written = match current {
-            // `lease` contains the resource version that was read. The API server refuses it if that is not the latest.
+            // `lease` contains the resource version that was read. The API server refuses it if
+            // that is not the latest.
             Some(_) => self.leases.replace(name, &params, &lease).await,
             None => self.leases.create(&params, &lease).await,
         };
@@ -396,9 +411,11 @@ fn annotation<'a>(lease: &'a coordination::Lease, key: &str) -> &'a str {
     lease.annotations().get(key).map_or("", String::as_str)
 }
 
-/// Returns the lowest `nb_cfg` that the nodes of the other replicas have acknowledged, or `i64::MAX` if there are none.
+/// Returns the lowest `nb_cfg` that the nodes of the other replicas have acknowledged, or
+/// `i64::MAX` if there are none.
 ///
-/// A replica that has not reported in this term counts as 0, because it may have kept other nodes when it last reported.
+/// A replica that has not reported in this term counts as 0, because it may have kept other nodes
+/// when it last reported.
 fn lowest_of_others(own: &str, now: &Standing, observed: &BTreeMap<String, Observed>) -> i64 {
     let others = now.replicas.iter().filter(|replica| *replica != own);
     let values = others.map(|replica| {
@@ -418,7 +435,8 @@ fn unix_seconds() -> u64 {
     u64::try_from(Timestamp::now().as_second()).unwrap_or(0)
 }
 
-/// Records a Lease if its version is new. An unchanged Lease keeps the time at which it was first seen.
+/// Records a Lease if its version is new. An unchanged Lease keeps the time at which it was first
+/// seen.
 fn observe(
     observed: &mut BTreeMap<String, Observed>,
     name: &str,
@@ -462,7 +480,8 @@ fn has_expired(lease: Option<&Observed>, now: Instant) -> bool {
     lease.is_none_or(|lease| now.saturating_duration_since(lease.since) >= LEASE_DURATION)
 }
 
-/// Returns whether this replica may take a Lease: it holds it already, no replica holds it, or it has expired.
+/// Returns whether this replica may take a Lease: it holds it already, no replica holds it, or it
+/// has expired.
 fn may_take(lease: Option<&Observed>, own: &str, now: Instant) -> bool {
     let is_held_by_another = |lease: &Observed| !lease.holder.is_empty() && lease.holder != own;
     !lease.is_some_and(is_held_by_another) || has_expired(lease, now)
@@ -478,7 +497,8 @@ const ACKNOWLEDGED: &str = "weft.dev/acknowledged";
 const FORMAT: &str = "weft.dev/format";
 /// Another replica may take a Lease that was not renewed for this long.
 const LEASE_DURATION: Duration = Duration::from_secs(15);
-/// A replica that could not renew its Leases for this long stops. It must be shorter than [`LEASE_DURATION`].
+/// A replica that could not renew its Leases for this long stops. It must be shorter than
+/// [`LEASE_DURATION`].
 const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 /// Pause between two rounds.
 const RETRY_PERIOD: Duration = Duration::from_secs(2);
@@ -507,7 +527,8 @@ mod tests {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let mut observed = BTreeMap::new();
-        // Holder and version that `b` reads, the second at which it does, and whether `b` may take the Lease then.
+        // Holder and version that `b` reads, the second at which it does, and whether `b` may take
+        // the Lease then.
         for (holder, version, seconds, expected) in [
             ("a", "1", 0, false),
             ("a", "1", 14, false),

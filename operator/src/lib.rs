@@ -1,5 +1,5 @@
-//! Everything that weft needs from its own Kubernetes cluster before it can control nodes: configuration, certificates, node
-//! setup and leader election.
+//! Everything that weft needs from its own Kubernetes cluster before it can control nodes:
+//! configuration, certificates, node setup and leader election.
 //!
 //! ```text
 //!  Secret weft-authorities ──▶ Trust ──▶ the controller's own certificate (files)

@@ -1,4 +1,5 @@
-//! Repairs the hosts of nodes: if a host does not work, its node gets the condition `NetworkUnavailable`, and is set up again.
+//! Repairs the hosts of nodes: if a host does not work, its node gets the condition
+//! `NetworkUnavailable`, and is set up again.
 //!
 //! ```text
 //!  controller ─HostState of each node─▶ Repairs (pure) ─┬▶ Node condition NetworkUnavailable: true, later false
@@ -8,8 +9,9 @@
 //!
 //! Each replica does this for the nodes that it keeps, because it alone has their sessions.
 //!
-//! A host may have a packet filter that drops probes and nothing else. So the condition becomes true only if the host has answered before: this replica
-//! has seen it, or the node's condition records it.
+//! A host may have a packet filter that drops probes and nothing else. So the condition becomes
+//! true only if the host has answered before: this replica has seen it, or the node's condition
+//! records it.
 
 mod job;
 mod plan;
@@ -38,7 +40,8 @@ pub enum HostState {
     Silent(String),
 }
 
-/// Hosts of the nodes that this replica keeps, by name of the node. A node is missing while the state of its host is unknown.
+/// Hosts of the nodes that this replica keeps, by name of the node. A node is missing while the
+/// state of its host is unknown.
 pub type Hosts = BTreeMap<String, HostState>;
 
 /// Repairs hosts until the sender of `hosts` is dropped. `namespace` is that of the setup Jobs.

@@ -1,7 +1,8 @@
-//! The node's side of certificate signing: it creates a key, requests a certificate and waits for it.
+//! The node's side of certificate signing: it creates a key, requests a certificate and waits for
+//! it.
 //!
-//! This runs on the node, once in each node setup. The private key never leaves the node. The pod's service account token
-//! authenticates the request.
+//! This runs on the node, once in each node setup. The private key never leaves the node. The pod's
+//! service account token authenticates the request.
 
 use std::path::Path;
 use std::time::Duration;
@@ -48,7 +49,8 @@ pub enum RequestError {
     Unanswered(String),
 }
 
-/// Creates a private key for this node, has its certificate signed, and writes both to `key.pem` and `cert.pem` in `folder`.
+/// Creates a private key for this node, has its certificate signed, and writes both to `key.pem`
+/// and `cert.pem` in `folder`.
 ///
 /// # Errors
 /// If the request is denied, is not answered within two minutes, or the files cannot be written.
@@ -84,7 +86,8 @@ pub async fn request_certificate(
     Ok(())
 }
 
-/// Polls until the request is answered. A watch would need permission to read the requests of all nodes.
+/// Polls until the request is answered. A watch would need permission to read the requests of all
+/// nodes.
 async fn answer(
     requests: &Api<CertificateSigningRequest>,
     name: &str,
@@ -106,6 +109,7 @@ async fn answer(
     }
 }
 
-/// Maximum time to wait for the controller's answer. After that, this process ends with an error, and the kubelet restarts it.
+/// Maximum time to wait for the controller's answer. After that, this process ends with an error,
+/// and the kubelet restarts it.
 const SIGNING_MAX: Duration = Duration::from_secs(120);
 const POLL_PERIOD: Duration = Duration::from_millis(300);

@@ -1,5 +1,5 @@
-//! Node setup: runs a Job on each node when it joins or boots, when its certificate is due for renewal, and when weft or its
-//! configuration changes.
+//! Node setup: runs a Job on each node when it joins or boots, when its certificate is due for
+//! renewal, and when weft or its configuration changes.
 //!
 //! ```text
 //!  change of Nodes, CronJob, ConfigMap or a Job's result, or hourly ─▶ plan (pure) ─▶ create and delete Jobs
@@ -7,16 +7,19 @@
 //!  Job takes too long, or the API server refuses it ─────────────────▶ Event on the Node
 //! ```
 //!
-//! Jobs are made from the suspended CronJob `weft-setup`, as `kubectl create job --from` does. Each gets the name of its node,
-//! and the cluster's settings in the environment variables that the CronJob lists.
+//! Jobs are made from the suspended CronJob `weft-setup`, as `kubectl create job --from` does. Each
+//! gets the name of its node, and the cluster's settings in the environment variables that the
+//! CronJob lists.
 //!
-//! The Job also records the setup: its name contains a hash of everything that the setup depends on. A node needs no new
-//! setup while a Job with the current hash exists. To set a node up again, delete its Job.
+//! The Job also records the setup: its name contains a hash of everything that the setup depends
+//! on. A node needs no new setup while a Job with the current hash exists. To set a node up again,
+//! delete its Job.
 //!
-//! After a change that affects all nodes, they are set up in turn (see `plan`). A change of the CAs ends afterwards (see
-//! `authorities`).
+//! After a change that affects all nodes, they are set up in turn (see `plan`). A change of the CAs
+//! ends afterwards (see `authorities`).
 //!
-//! Every replica watches, and only the leader writes. So a new leader continues at once, without a list.
+//! Every replica watches, and only the leader writes. So a new leader continues at once, without a
+//! list.
 
 mod admission;
 mod authorities;
@@ -56,7 +59,8 @@ use crate::trust::Trust;
 
 /// Sets nodes up and signs their certificates.
 ///
-/// Returns when cancelled, or when a change of the CAs is complete. This replica must then restart with the new CAs.
+/// Returns when cancelled, or when a change of the CAs is complete. This replica must then restart
+/// with the new CAs.
 pub async fn run_setup(
     client: Client,
     namespace: String,
@@ -249,7 +253,8 @@ impl Setup<'_> {
         }
     }
 
-    /// Creates and deletes Jobs as planned. If no step can be taken, ends a change of the CAs as soon as possible.
+    /// Creates and deletes Jobs as planned. If no step can be taken, ends a change of the CAs as
+    /// soon as possible.
     async fn settle(
         &self,
         client: &Client,
@@ -309,7 +314,8 @@ impl Setup<'_> {
         let count = steps.len();
         if count > 0 {
             self.publish(trusted).await?;
-            // Added after `version` was computed: another API server is no reason to set all nodes up again.
+            // Added after `version` was computed: another API server is no reason to set all nodes
+            // up again.
             variables.push(("API_SERVERS", api_servers(client, &self.api_servers).await?));
         }
         let job_for = |node, name| job_for(node, name, &target, &template, &variables);
@@ -342,7 +348,8 @@ impl Setup<'_> {
     }
 }
 
-/// Creates and deletes Jobs. Returns the nodes with a Job that the API server refuses, each with the reason.
+/// Creates and deletes Jobs. Returns the nodes with a Job that the API server refuses, each with
+/// the reason.
 async fn take_steps<'a>(
     jobs: &Api<Job>,
     steps: Vec<Step<'a>>,
@@ -364,7 +371,8 @@ async fn take_steps<'a>(
                 }
             }
             Step::Delete(name) => {
-                // Foreground deletion keeps the Job until its pod is gone. So the next Job cannot run at the same time as that pod.
+                // Foreground deletion keeps the Job until its pod is gone. So the next Job cannot
+                // run at the same time as that pod.
                 jobs.delete_opt(&name, &DeleteParams::foreground()).await?;
             }
         }
@@ -377,10 +385,11 @@ fn now() -> i64 {
     k8s_openapi::jiff::Timestamp::now().as_second()
 }
 
-/// Returns the URLs of all API servers, separated by commas. Node setup uses them because the `kubernetes` Service does not
-/// work on a node before its setup.
+/// Returns the URLs of all API servers, separated by commas. Node setup uses them because the
+/// `kubernetes` Service does not work on a node before its setup.
 ///
-/// `others` follow the endpoints of that Service, which a hosted control plane may lack or nodes may not reach.
+/// `others` follow the endpoints of that Service, which a hosted control plane may lack or nodes
+/// may not reach.
 async fn api_servers(client: &Client, others: &[String]) -> Result<String, kube::Error> {
     let slices = Api::<EndpointSlice>::namespaced(client.clone(), "default");
     let of_service = ListParams::default().labels("kubernetes.io/service-name=kubernetes");
@@ -406,7 +415,8 @@ async fn api_servers(client: &Client, others: &[String]) -> Result<String, kube:
     Ok(urls.join(","))
 }
 
-/// Builds the Job for a node. Environment variables that the template lists get the values in `variables`.
+/// Builds the Job for a node. Environment variables that the template lists get the values in
+/// `variables`.
 fn job_for(
     node: &SetupNode,
     name: String,
@@ -461,7 +471,8 @@ enum Next {
 struct KnownNodes {
     /// Nodes by name.
     nodes: BTreeMap<String, SetupNode>,
-    /// Nodes of a list that is still being received. When the list is complete, it replaces `nodes`.
+    /// Nodes of a list that is still being received. When the list is complete, it replaces
+    /// `nodes`.
     listed: Option<BTreeMap<String, SetupNode>>,
     /// True once the first list is complete.
     is_complete: bool,
@@ -492,7 +503,8 @@ impl KnownNodes {
                 self.is_complete = true;
                 true
             }
-            // Whether the node is ready changes often, and matters only while nodes are set up in turn.
+            // Whether the node is ready changes often, and matters only while nodes are set up in
+            // turn.
             watcher::Event::Apply(node) => {
                 let node = read(&node);
                 let before = self.nodes.insert(node.name.clone(), node.clone());
@@ -518,9 +530,11 @@ const AUTHORITIES: &str = "weft.dev/authorities";
 const MANAGER: &str = "weft";
 /// Pause between two checks without an event. Certificates become due for renewal without one.
 const CHECK_PERIOD: Duration = Duration::from_secs(3600);
-/// The same while nodes wait for others, or CAs are being replaced. Nodes may have become ready, and a deadline may have passed.
+/// The same while nodes wait for others, or CAs are being replaced. Nodes may have become ready,
+/// and a deadline may have passed.
 const TURN_PERIOD: Duration = Duration::from_secs(30);
-/// Time from an event of a Job to the next check. Many Jobs may have one at the same time, and one check is enough.
+/// Time from an event of a Job to the next check. Many Jobs may have one at the same time, and one
+/// check is enough.
 const JOBS_PERIOD: Duration = Duration::from_secs(1);
 const RETRY_PERIOD: Duration = Duration::from_secs(5);
 
@@ -552,7 +566,8 @@ mod tests {
         assert_eq!(refused, ["n1", "n3"].map(denied).into());
     }
 
-    /// Returns a client of an API server that creates only some objects. `is_admitted` gets the query and the object.
+    /// Returns a client of an API server that creates only some objects. `is_admitted` gets the
+    /// query and the object.
     pub(super) fn admitting(is_admitted: fn(&str, &serde_json::Value) -> bool) -> Client {
         let answer = move |request: http::Request<kube::client::Body>| async move {
             let (head, body) = request.into_parts();

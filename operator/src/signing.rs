@@ -1,13 +1,15 @@
-//! The signer `weft.dev/node`, which issues nodes' certificates. A setup Job gets a certificate only for its own node.
+//! The signer `weft.dev/node`, which issues nodes' certificates. A setup Job gets a certificate
+//! only for its own node.
 //!
 //! ```text
 //!  CertificateSigningRequest ─▶ decide (pure) ─▶ approved, and signed by the nodes' CA
 //!                                   └─────────▶ denied, with the reason
 //! ```
 //!
-//! The node's name is taken from the service account token that authenticated the request. The API server binds such a token
-//! to a pod, and so to the pod's node. A kubelet gets tokens only for pods on its own node. So an attacker who controls a node
-//! can request that node's certificate, and no other.
+//! The node's name is taken from the service account token that authenticated the request. The API
+//! server binds such a token to a pod, and so to the pod's node. A kubelet gets tokens only for
+//! pods on its own node. So an attacker who controls a node can request that node's certificate,
+//! and no other.
 //!
 //! Must not: handle a private key.
 
@@ -49,7 +51,8 @@ pub(crate) async fn answer_requests(
     // Names of the requests to answer: new ones, and those for which the last attempt failed.
     let mut waiting = BTreeSet::new();
     let mut retry_at = Instant::now();
-    // Every user and node that may create requests can cause these lines. The request itself has the reason for a denial.
+    // Every user and node that may create requests can cause these lines. The request itself has
+    // the reason for a denial.
     let mut lines = Allowance::of_log_lines();
     loop {
         let is_due = !waiting.is_empty() && *leads.borrow();
@@ -143,9 +146,11 @@ async fn answer(
     Ok(())
 }
 
-/// Decides about a request. The error is the reason for denying it. Returns `None` if the request has been answered.
+/// Decides about a request. The error is the reason for denying it. Returns `None` if the request
+/// has been answered.
 ///
-/// A request that is approved but has no certificate still needs an answer: a replica stopped between the two steps.
+/// A request that is approved but has no certificate still needs an answer: a replica stopped
+/// between the two steps.
 fn decide(
     request: &CertificateSigningRequest,
     setup_account: &str,

@@ -1,17 +1,21 @@
-//! Running pods without a network: those that started with another network, or have outlived weft's removal.
+//! Running pods without a network: those that started with another network, or have outlived weft's
+//! removal.
 //!
 //! ```text
 //!  ports without an interface ─▶ does the pod run? (API) ─┬▶ pods of the cluster's DNS are evicted, one at a time
 //!                                                         └▶ all others get an Event that says how to restart them
 //! ```
 //!
-//! Such a pod keeps its sandbox, and a container runtime attaches a sandbox only once. So the pod must be replaced. weft replaces only the DNS pods by
-//! itself, because nothing works without them. For other pods that is the user's decision: a restart can lose data or interrupt work.
+//! Such a pod keeps its sandbox, and a container runtime attaches a sandbox only once. So the pod
+//! must be replaced. weft replaces only the DNS pods by itself, because nothing works without them.
+//! For other pods that is the user's decision: a restart can lose data or interrupt work.
 //!
-//! Invariant: after an eviction, the next one waits until a new DNS pod is attached. If another network's configuration comes first on the nodes, new pods are
-//! not attached either, and evicting them again would not help.
+//! Invariant: after an eviction, the next one waits until a new DNS pod is attached. If another
+//! network's configuration comes first on the nodes, new pods are not attached either, and evicting
+//! them again would not help.
 //!
-//! Must not: judge a pod by its readiness. A pod with a working network may be unready for other reasons.
+//! Must not: judge a pod by its readiness. A pod with a working network may be unready for other
+//! reasons.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -36,7 +40,8 @@ pub struct UnattachedPod {
     pub name: String,
     /// The node that it is bound to.
     pub node: String,
-    /// True if the port has had no interface for [`GRACE`] while its node was connected and set up. A new pod needs less time.
+    /// True if the port has had no interface for [`GRACE`] while its node was connected and set up.
+    /// A new pod needs less time.
     pub is_lasting: bool,
 }
 
@@ -69,7 +74,8 @@ impl StrandedPods {
         }
     }
 
-    /// Restarts or reports a few of these pods, if they run. Takes all unattached pods of the cluster, also those that are starting. Call it regularly.
+    /// Restarts or reports a few of these pods, if they run. Takes all unattached pods of the
+    /// cluster, also those that are starting. Call it regularly.
     pub async fn observe(&mut self, unattached: &[UnattachedPod]) {
         let id = |pod: &UnattachedPod| (pod.namespace.clone(), pod.name.clone());
         let lasting = unattached.iter().filter(|pod| pod.is_lasting);
@@ -186,7 +192,8 @@ impl StrandedPods {
     }
 }
 
-/// Which nodes are ready, according to their kubelets. The status of pods on other nodes may be outdated.
+/// Which nodes are ready, according to their kubelets. The status of pods on other nodes may be
+/// outdated.
 struct ReadyNodes {
     nodes: Api<Node>,
     known: BTreeMap<String, bool>,
@@ -213,7 +220,8 @@ impl ReadyNodes {
     }
 }
 
-/// Returns whether a pod has had a sandbox with an address for [`GRACE`]. Its containers may be crashing, because they reach nothing.
+/// Returns whether a pod has had a sandbox with an address for [`GRACE`]. Its containers may be
+/// crashing, because they reach nothing.
 fn runs(pod: &Pod, now: Timestamp) -> bool {
     let (Some(spec), Some(status)) = (&pod.spec, &pod.status) else {
         return false;
@@ -322,14 +330,16 @@ impl DnsRestarts {
     }
 }
 
-/// Time for which a port must have had no interface before its pod counts as stranded. It exceeds the time that a pod needs to start on a busy node.
+/// Time for which a port must have had no interface before its pod counts as stranded. It exceeds
+/// the time that a pod needs to start on a busy node.
 pub const GRACE: Duration = Duration::from_secs(180);
 const DNS_NAMESPACE: &str = "kube-system";
 /// Label of the cluster's DNS pods, CoreDNS or kube-dns.
 const DNS_LABEL: &str = "k8s-app=kube-dns";
 /// Annotation of a static pod, which a kubelet reads from a file.
 const MIRROR: &str = "kubernetes.io/config.mirror";
-/// Maximum number of pods that one call looks at. The installation of weft on a cluster with another network can leave thousands without one.
+/// Maximum number of pods that one call looks at. The installation of weft on a cluster with
+/// another network can leave thousands without one.
 const AT_A_TIME: usize = 10;
 /// Pause before another look at a pod that does not run.
 const LOOK_PERIOD: Duration = Duration::from_secs(300);

@@ -1,7 +1,8 @@
 //! The two CAs, which are stored in the Secret `weft-authorities` (see `storage`).
 //!
-//! The first replica that starts creates them. Each controller issues its own certificate at every start, into a folder in
-//! memory. Nodes request theirs (see `signing`). The CAs can be replaced without an interruption (see `change`).
+//! The first replica that starts creates them. Each controller issues its own certificate at every
+//! start, into a folder in memory. Nodes request theirs (see `signing`). The CAs can be replaced
+//! without an interruption (see `change`).
 //!
 //! Must not: log a key.
 
@@ -70,10 +71,12 @@ pub enum TrustError {
 }
 
 impl Trust {
-    /// Loads the CAs, and creates them if there are none. `namespace` is that of weft's pods, where earlier versions stored them.
+    /// Loads the CAs, and creates them if there are none. `namespace` is that of weft's pods, where
+    /// earlier versions stored them.
     ///
-    /// `edition` is any text that identifies the wanted CAs. If the stored CAs have another edition, new CAs are created, and the
-    /// change to them begins. An empty text accepts every edition.
+    /// `edition` is any text that identifies the wanted CAs. If the stored CAs have another
+    /// edition, new CAs are created, and the change to them begins. An empty text accepts every
+    /// edition.
     ///
     /// # Errors
     /// If the API server cannot be reached, or the Secret does not contain two valid CAs.
@@ -135,8 +138,8 @@ impl Trust {
         })
     }
 
-    /// Renews the controller's own certificate in `folder` every month. Returns when the stored CAs have changed: this replica
-    /// must then restart with the new ones.
+    /// Renews the controller's own certificate in `folder` every month. Returns when the stored CAs
+    /// have changed: this replica must then restart with the new ones.
     pub async fn keep(&self, folder: &Path) {
         tokio::select! {
             () = self.renew(folder) => {}
@@ -180,7 +183,8 @@ impl Trust {
         if self.version.lock().is_ok_and(|version| is_known(&version)) {
             return Ok(true);
         }
-        // The Secret was written since. The CAs may be the same: a new label also changes the version.
+        // The Secret was written since. The CAs may be the same: a new label also changes the
+        // version.
         let Some(secret) = self.storage.read().await? else {
             return Ok(false);
         };
@@ -195,8 +199,8 @@ impl Trust {
         self.is_changing
     }
 
-    /// Removes the old CAs. Call this only when all nodes have certificates of the new CA. This process must restart afterwards,
-    /// because its own certificate is from the old one.
+    /// Removes the old CAs. Call this only when all nodes have certificates of the new CA. This
+    /// process must restart afterwards, because its own certificate is from the old one.
     pub(crate) async fn end_change(&self) -> Result<(), kube::Error> {
         let Some(secret) = self.storage.read().await? else {
             return Ok(());
@@ -205,8 +209,8 @@ impl Trust {
         replace(&self.storage, secret, data, None).await.map(drop)
     }
 
-    /// Issues a certificate for a controller. Writes it to `folder` with its key and the nodes' CA certificate, and replaces
-    /// existing files.
+    /// Issues a certificate for a controller. Writes it to `folder` with its key and the nodes' CA
+    /// certificate, and replaces existing files.
     ///
     /// # Errors
     /// If a file cannot be written.
@@ -268,7 +272,8 @@ fn digest(data: &Data) -> String {
     digest.digest().to_string()
 }
 
-/// Writes the Secret's data. The API server refuses it (409) if the Secret was written since it was read.
+/// Writes the Secret's data. The API server refuses it (409) if the Secret was written since it was
+/// read.
 async fn replace(
     storage: &Storage,
     mut secret: core::Secret,
@@ -317,7 +322,8 @@ const CONTROLLERS: (&str, &str) = ("controllers-ca.pem", "controllers-ca.key");
 const NODES: (&str, &str) = ("nodes-ca.pem", "nodes-ca.key");
 /// The Secret was deleted right after another replica wrote it.
 const MISSING: TrustError = TrustError::Missing(CONTROLLERS.0);
-/// Annotation with the edition that the CAs were created for: `certificateAuthorities` in the configuration.
+/// Annotation with the edition that the CAs were created for: `certificateAuthorities` in the
+/// configuration.
 const EDITION: &str = "weft.dev/edition";
 /// Maximum time until a change of the stored CAs is noticed.
 const POLL_PERIOD: Duration = Duration::from_secs(5);

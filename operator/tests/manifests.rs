@@ -1,4 +1,5 @@
-//! The privileges that weft's manifests grant. A new one has to be added here, and to `docs/reference/security.md`.
+//! The privileges that weft's manifests grant. A new one has to be added here, and to
+//! `docs/reference/security.md`.
 
 use std::collections::BTreeSet;
 

@@ -199,7 +199,8 @@ impl Task {
                 End::Lost(reason) => reason,
             };
             self.session.disconnected(&reason);
-            // If `before` is empty, this attempt had connected. Log the loss even if an earlier one had the same reason.
+            // If `before` is empty, this attempt had connected. Log the loss even if an earlier one
+            // had the same reason.
             let before = self.trouble.send_replace(reason.clone());
             if before.is_empty() {
                 reported.end();
@@ -323,7 +324,8 @@ impl Task {
                 }
             }
         }
-        // Read until the server closes its end: a server that cannot send its last messages logs an error.
+        // Read until the server closes its end: a server that cannot send its last messages logs an
+        // error.
         let leave = async {
             writer.shutdown().await?;
             while reader.read(&mut input).await? > 0 {}
@@ -334,7 +336,8 @@ impl Task {
     }
 }
 
-/// Writes some of the bytes and returns their number. Without bytes it flushes earlier ones and returns 0. Cancel-safe.
+/// Writes some of the bytes and returns their number. Without bytes it flushes earlier ones and
+/// returns 0. Cancel-safe.
 async fn write_or_flush(writer: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<usize> {
     if bytes.is_empty() {
         writer.flush().await.map(|()| 0)
@@ -343,7 +346,8 @@ async fn write_or_flush(writer: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) ->
     }
 }
 
-/// After a connection that lasted this long, the delay between attempts starts from its minimum again.
+/// After a connection that lasted this long, the delay between attempts starts from its minimum
+/// again.
 const STABLE: Duration = Duration::from_secs(10);
 /// Small, since a client has many connections, most of them idle.
 const READ_BYTES: usize = 8 << 10;

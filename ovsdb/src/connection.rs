@@ -31,8 +31,8 @@ enum Way {
 /// Settings of a connection over the wire.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectOptions {
-    /// Time without a byte from the server after which the client sends an echo request. After as long again it closes the
-    /// connection and reconnects.
+    /// Time without a byte from the server after which the client sends an echo request. After as
+    /// long again it closes the connection and reconnects.
     pub inactivity_probe: Duration,
     /// Time for the server to accept a connection, including the TLS handshake.
     pub connect_timeout: Duration,
@@ -40,12 +40,14 @@ pub struct ConnectOptions {
     pub backoff: (Duration, Duration),
     /// Certificates for an `ssl:` remote.
     pub tls: Option<TlsClient>,
-    /// Most bytes of JSON that a monitor's rows may take. The client closes a connection that sends more. It reads no message that
-    /// is longer than twice this limit, or 8 MiB if that is more. `None` means no limit for rows, and 256 MiB for a message.
+    /// Most bytes of JSON that a monitor's rows may take. The client closes a connection that sends
+    /// more. It reads no message that is longer than twice this limit, or 8 MiB if that is more.
+    /// `None` means no limit for rows, and 256 MiB for a message.
     pub replica_bytes_max: Option<usize>,
-    /// Time for the answer to a request, including the wait for a connection. A `wait` operation adds its own timeout.
-    /// With a `wait` that has none, the request has no limit. This is also the time for the server to complete a message that has
-    /// begun, and to read what the client has written.
+    /// Time for the answer to a request, including the wait for a connection. A `wait` operation
+    /// adds its own timeout. With a `wait` that has none, the request has no limit. This is also
+    /// the time for the server to complete a message that has begun, and to read what the client
+    /// has written.
     pub request_timeout: Duration,
 }
 
@@ -62,7 +64,8 @@ pub struct Lock {
 }
 
 impl Connection {
-    /// Connects over the wire, and reconnects after every loss until the last clone is dropped. Needs a tokio runtime.
+    /// Connects over the wire, and reconnects after every loss until the last clone is dropped.
+    /// Needs a tokio runtime.
     pub fn connect(remote: Remote, database: &str, options: ConnectOptions) -> Connection {
         Connection(Way::Wire(client::Handle::spawn(remote, database, options)))
     }
@@ -72,7 +75,8 @@ impl Connection {
         Connection(Way::Local(Arc::new(Local::new(server.clone(), database))))
     }
 
-    /// Reason for which there is no connection, now and whenever it changes. Empty while there is one.
+    /// Reason for which there is no connection, now and whenever it changes. Empty while there is
+    /// one.
     #[must_use]
     pub fn trouble(&self) -> watch::Receiver<String> {
         match &self.0 {
@@ -95,8 +99,8 @@ impl Connection {
     /// Carries out operations as one transaction: all of them or none. One result per operation.
     ///
     /// # Errors
-    /// [`Error::Transaction`] if the database refuses it. After [`Error::Disconnected`] and [`Error::Timeout`] it may or may not
-    /// have been carried out.
+    /// [`Error::Transaction`] if the database refuses it. After [`Error::Disconnected`] and
+    /// [`Error::Timeout`] it may or may not have been carried out.
     pub async fn transact(
         &self,
         operations: Vec<Operation>,
@@ -161,8 +165,9 @@ impl Monitor {
         self.mailbox.next().await
     }
 
-    /// The next event, if it has arrived already. Once a [transaction](Connection::transact) over the same connection returns, its
-    /// changes have arrived, because a server sends updates before the answer.
+    /// The next event, if it has arrived already. Once a [transaction](Connection::transact) over
+    /// the same connection returns, its changes have arrived, because a server sends updates before
+    /// the answer.
     pub fn told(&mut self) -> Option<Event> {
         self.mailbox.take()
     }
@@ -182,13 +187,15 @@ impl Default for ConnectOptions {
 }
 
 impl Lock {
-    /// True if the lock is held, by the server's last report. This may stay true after [`Connection::unlock`] and after the
-    /// connection is closed; [`Lock::lost`] returns in both cases.
+    /// True if the lock is held, by the server's last report. This may stay true after
+    /// [`Connection::unlock`] and after the connection is closed; [`Lock::lost`] returns in both
+    /// cases.
     pub fn is_held(&self) -> bool {
         *self.held.borrow()
     }
 
-    /// Waits until the lock is held. Returns false if the connection was closed or the lock released before.
+    /// Waits until the lock is held. Returns false if the connection was closed or the lock
+    /// released before.
     pub async fn held(&mut self) -> bool {
         self.held.wait_for(|held| *held).await.is_ok()
     }

@@ -7,11 +7,12 @@
 //!                  Delta: every row that changed, before and after ─▶ history, monitors
 //! ```
 //!
-//! The cost of a transaction depends on the rows it touches, not on the size of the database: rows are found by UUID or
-//! by a declared index where conditions allow, and references are counted as they are added and removed.
+//! The cost of a transaction depends on the rows it touches, not on the size of the database: rows
+//! are found by UUID or by a declared index where conditions allow, and references are counted as
+//! they are added and removed.
 //!
-//! Invariants: between transactions every strong reference names a row, every non-root row has a strong reference
-//! from another row, indexes are unique. A transaction that fails leaves no trace.
+//! Invariants: between transactions every strong reference names a row, every non-root row has a
+//! strong reference from another row, indexes are unique. A transaction that fails leaves no trace.
 
 mod audit;
 mod commit;
@@ -108,10 +109,11 @@ impl Database {
         &self.schema
     }
 
-    /// Carries out operations: all of them or none. Returns one result per operation, and the changed rows, if there
-    /// are any.
+    /// Carries out operations: all of them or none. Returns one result per operation, and the
+    /// changed rows, if there are any.
     ///
-    /// The caller holds no locks and does not wait. So an `assert` fails, and so does a `wait` if its condition does not hold yet.
+    /// The caller holds no locks and does not wait. So an `assert` fails, and so does a `wait` if
+    /// its condition does not hold yet.
     ///
     /// # Errors
     /// The error of the first operation that fails, or of the commit.
@@ -259,8 +261,9 @@ impl fmt::Debug for Database {
     }
 }
 
-/// A random start, so that no two runs of a server use the same identities. Otherwise a client that reconnects after a restart
-/// could present an identity that the new run uses again, and miss changes.
+/// A random start, so that no two runs of a server use the same identities. Otherwise a client that
+/// reconnects after a restart could present an identity that the new run uses again, and miss
+/// changes.
 fn first_id() -> Uuid {
     let (random, _) = Uuid::new_v4().as_u64_pair();
     Uuid::from_u64_pair(random, 1 << 63)

@@ -12,7 +12,8 @@ pub enum Error {
     /// The database refused the transaction; no operation took effect.
     #[error(transparent)]
     Transaction(#[from] TransactionError),
-    /// The connection broke after the request was sent, so the request may or may not have been carried out.
+    /// The connection broke after the request was sent, so the request may or may not have been
+    /// carried out.
     #[error(
         "connection to {remote} lost: {reason}; whether the request was carried out is not known"
     )]
@@ -22,8 +23,8 @@ pub enum Error {
         /// Cause of the loss.
         reason: String,
     },
-    /// There was no connection, or no answer, within the time allowed for a request. The request may or may not have been carried
-    /// out.
+    /// There was no connection, or no answer, within the time allowed for a request. The request
+    /// may or may not have been carried out.
     #[error("no answer from {remote} within {seconds} s: {reason}")]
     Timeout {
         /// Address of the server.
@@ -101,7 +102,8 @@ pub enum Error {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("transaction failed at operation {operation}: {error}: {details}")]
 pub struct TransactionError {
-    /// The short, standard name: `constraint violation`, `referential integrity violation`, `timed out`, …
+    /// The short, standard name: `constraint violation`, `referential integrity violation`,
+    /// `timed out`, …
     pub error: String,
     /// A description for users.
     pub details: String,

@@ -1,10 +1,12 @@
 //! Cuts a byte stream into JSON texts.
 //!
-//! OVSDB sends JSON objects one after the other without a separator or a length (RFC 7047 §4). The framer finds the end of an
-//! object by following brackets and strings as bytes arrive, and scans each byte once.
+//! OVSDB sends JSON objects one after the other without a separator or a length (RFC 7047 §4). The
+//! framer finds the end of an object by following brackets and strings as bytes arrive, and scans
+//! each byte once.
 //!
-//! Size, nesting and number of elements are bounded while scanning, before anything is parsed or allocated for them. For a server that may be hostile,
-//! [`Framer::for_rows`] also bounds the memory that the parsed message takes.
+//! Size, nesting and number of elements are bounded while scanning, before anything is parsed or
+//! allocated for them. For a server that may be hostile, [`Framer::for_rows`] also bounds the
+//! memory that the parsed message takes.
 
 /// Bounds of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,8 +15,8 @@ pub struct Limits {
     pub bytes: usize,
     /// Most levels of nested objects and arrays.
     pub depth: usize,
-    /// Most elements of all objects and arrays. Bounds the memory that parsing takes: an element of a few
-    /// bytes of text can need a hundred bytes.
+    /// Most elements of all objects and arrays. Bounds the memory that parsing takes: an element of
+    /// a few bytes of text can need a hundred bytes.
     pub elements: usize,
 }
 
@@ -89,9 +91,11 @@ impl Framer {
         }
     }
 
-    /// A framer for messages with at most `bytes_max` bytes of rows. Their text may take twice as much, and the parsed message 16 times as much.
+    /// A framer for messages with at most `bytes_max` bytes of rows. Their text may take twice as
+    /// much, and the parsed message 16 times as much.
     ///
-    /// Here an element stands for 64 bytes of memory. An object with one key takes ten times as much, because `serde_json` allocates space for eleven.
+    /// Here an element stands for 64 bytes of memory. An object with one key takes ten times as
+    /// much, because `serde_json` allocates space for eleven.
     pub(crate) fn for_rows(bytes_max: usize) -> Framer {
         const ELEMENT: usize = 64;
         let bytes_max = bytes_max.max(ROWS_MIN);
@@ -122,7 +126,8 @@ impl Framer {
     /// The next whole text, or `None` until more bytes are pushed.
     ///
     /// # Errors
-    /// If the text cannot be a message, or is larger than the limits allow. The stream cannot be read any further.
+    /// If the text cannot be a message, or is larger than the limits allow. The stream cannot be
+    /// read any further.
     pub fn next_text(&mut self) -> Result<Option<Vec<u8>>, FramingError> {
         if self.depth == 0 {
             let blank = self

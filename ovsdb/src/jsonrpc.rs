@@ -1,7 +1,7 @@
 //! JSON-RPC 1.0 messages as OVSDB uses them (RFC 7047 §4).
 //!
-//! Both sides send requests, so one decoder serves client and server. Messages are written straight into the buffer
-//! that goes to the socket.
+//! Both sides send requests, so one decoder serves client and server. Messages are written straight
+//! into the buffer that goes to the socket.
 
 use serde::Serialize;
 use serde_json::Value;

@@ -1,4 +1,5 @@
-//! OVSDB (RFC 7047 and Open vSwitch's extensions): values, schema, transaction engine, client, server.
+//! OVSDB (RFC 7047 and Open vSwitch's extensions): values, schema, transaction engine, client,
+//! server.
 //!
 //! ```text
 //!            Connection ── wire ──▶ client ── JSON over weft-stream ──▶ any ovsdb-server
@@ -8,11 +9,12 @@
 //!            ovn-nbctl, ovsdb-client ─┘ punix:, ptcp:, pssl:
 //! ```
 //!
-//! [`Connection`] is the one interface: over the wire, or in process, where no JSON is involved and rows are shared
-//! with the database. Nothing here knows a table by name, but for `_Server`'s own.
+//! [`Connection`] is the one interface: over the wire, or in process, where no JSON is involved and
+//! rows are shared with the database. Nothing here knows a table by name, but for `_Server`'s own.
 //!
-//! The feature `io`, on by default, adds connections, clients, the server and database files. Without it the crate is pure: values, schemas,
-//! the transaction engine and the wire's codec, with neither tokio nor rustls: `weft-ovsdb = { version = "…", default-features = false }`.
+//! The feature `io`, on by default, adds connections, clients, the server and database files.
+//! Without it the crate is pure: values, schemas, the transaction engine and the wire's codec, with
+//! neither tokio nor rustls: `weft-ovsdb = { version = "…", default-features = false }`.
 //!
 //! Must not: know what a database is used for.
 

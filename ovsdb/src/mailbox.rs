@@ -1,7 +1,7 @@
 //! Events on their way to the holder of a monitor.
 //!
-//! Memory for a slow reader is bounded: past a number of events they are merged into one, in which each row appears
-//! once, as it was last.
+//! Memory for a slow reader is bounded: past a number of events they are merged into one, in which
+//! each row appears once, as it was last.
 //!
 //! Must not: block the sender.
 

@@ -12,18 +12,19 @@ pub struct MonitorTable {
     pub table: Arc<str>,
     /// Names of the columns to watch. `None` means all.
     pub columns: Option<Vec<Arc<str>>>,
-    /// Watches the rows for which **any** of these conditions holds. `None` means all rows, an empty list none.
+    /// Watches the rows for which **any** of these conditions holds. `None` means all rows, an
+    /// empty list none.
     pub condition: Option<Vec<Condition>>,
 }
 
 /// An event of a monitor.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
-    /// All watched rows. They replace every row reported before. A monitor starts with this event. It also follows a reconnect
-    /// if the server cannot send only the missed changes.
+    /// All watched rows. They replace every row reported before. A monitor starts with this event.
+    /// It also follows a reconnect if the server cannot send only the missed changes.
     Snapshot(Vec<RowChange>),
-    /// The changes of one transaction, or of several if the reader is slow or was disconnected. Apply them as a whole. Empty if
-    /// the connection is back and no change was missed.
+    /// The changes of one transaction, or of several if the reader is slow or was disconnected.
+    /// Apply them as a whole. Empty if the connection is back and no change was missed.
     Changes(Vec<RowChange>),
     /// The connection is down. The rows reported so far may be out of date until the next event.
     Disconnected {

@@ -1,7 +1,8 @@
 //! Values as JSON, both ways (RFC 7047 §5.1).
 //!
-//! Decoding is directed by a column's type, since `1` may be an integer or a real. Encoding needs no type: a set of
-//! one prints as its atom, any other set as `["set", […]]`, a map as `["map", [[k, v], …]]`.
+//! Decoding is directed by a column's type, since `1` may be an integer or a real. Encoding needs
+//! no type: a set of one prints as its atom, any other set as `["set", […]]`, a map as
+//! `["map", [[k, v], …]]`.
 
 use std::collections::HashMap;
 
@@ -162,10 +163,12 @@ pub(crate) fn row_from_json(
 }
 
 impl Row {
-    /// Decodes a row in the form that `serde` writes and monitors send: an object from column to value.
+    /// Decodes a row in the form that `serde` writes and monitors send: an object from column to
+    /// value.
     ///
     /// # Errors
-    /// If the value is not an object, it names a column that the table does not have, or a value is not of its column's type.
+    /// If the value is not an object, it names a column that the table does not have, or a value is
+    /// not of its column's type.
     pub fn from_json(value: &Value, schema: &TableSchema) -> Result<Row, NotationError> {
         row_from_json(value, schema, None)
     }

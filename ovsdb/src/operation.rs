@@ -1,7 +1,7 @@
 //! The operations of a transaction and their results (RFC 7047 §5.2), typed.
 //!
-//! Rows are named by a UUID chosen up front (the `uuid` member of `insert`, Open vSwitch 2.13 and newer); the
-//! `named-uuid` of the wire is resolved while decoding, see `operation/json.rs`.
+//! Rows are named by a UUID chosen up front (the `uuid` member of `insert`, Open vSwitch 2.13 and
+//! newer); the `named-uuid` of the wire is resolved while decoding, see `operation/json.rs`.
 
 pub(crate) mod json;
 
@@ -70,13 +70,14 @@ pub enum Operation {
         until: Until,
         /// The rows to compare with, as a set.
         rows: Vec<Row>,
-        /// Milliseconds to wait. `Some(0)` fails at once, `None` waits for ever. A shorter timeout of an earlier `wait`
-        /// of the transaction applies too.
+        /// Milliseconds to wait. `Some(0)` fails at once, `None` waits for ever. A shorter timeout
+        /// of an earlier `wait` of the transaction applies too.
         timeout_ms: Option<u64>,
     },
     /// Asks for durability of the whole transaction.
     Commit {
-        /// True if the reply must wait for the disk. This crate's server always waits if the database has a file.
+        /// True if the reply must wait for the disk. This crate's server always waits if the
+        /// database has a file.
         durable: bool,
     },
     /// Makes the transaction fail.
@@ -90,10 +91,12 @@ pub enum Operation {
     },
 }
 
-/// `column function value`: selects rows of an operation or a monitor (RFC 7047 §5.1, `<condition>`).
+/// `column function value`: selects rows of an operation or a monitor (RFC 7047 §5.1,
+/// `<condition>`).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Condition {
-    /// A column of the table, or `_uuid` or `_version`; ignored by [`Function::True`] and [`Function::False`].
+    /// A column of the table, or `_uuid` or `_version`; ignored by [`Function::True`] and
+    /// [`Function::False`].
     pub column: Arc<str>,
     /// The relation.
     pub function: Function,
@@ -133,7 +136,8 @@ pub struct Mutation {
     pub column: Arc<str>,
     /// The operator.
     pub mutator: Mutator,
-    /// The right-hand side. A delete from a map takes a map, and removes pairs that are equal, or a set of keys.
+    /// The right-hand side. A delete from a map takes a map, and removes pairs that are equal, or a
+    /// set of keys.
     pub value: Datum,
 }
 

@@ -1,4 +1,5 @@
-//! The records of an `ovsdb-server` log file (ovsdb(5), File Formats): a line with length and SHA-1, a line of JSON.
+//! The records of an `ovsdb-server` log file (ovsdb(5), File Formats): a line with length and
+//! SHA-1, a line of JSON.
 //!
 //! ```text
 //! OVSDB JSON 145 f383ad08dda211c006e854d970975db8fe6fc442\n
@@ -13,13 +14,15 @@ use sha1_smol::Sha1;
 /// Error in the bytes of a record.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Flaw {
-    /// The bytes begin like a record and end too early. A crash during a write leaves such a record.
+    /// The bytes begin like a record and end too early. A crash during a write leaves such a
+    /// record.
     #[error("the file ends {missing} bytes before the record does")]
     Torn { missing: usize },
     /// The bytes do not begin like a record.
     #[error("{found:?} is not a record header (OVSDB JSON LENGTH SHA1)")]
     Header { found: String },
-    /// The file belongs to a member of a cluster. Its records differ, and only the cluster may write them.
+    /// The file belongs to a member of a cluster. Its records differ, and only the cluster may
+    /// write them.
     #[error(
         "the file belongs to a clustered database; use a stand-alone one, which \
          ovsdb-tool cluster-to-standalone NEW OLD writes"
@@ -37,7 +40,8 @@ pub(crate) enum Flaw {
     Content(String),
 }
 
-/// Decodes the first record; returns its content and its length. Returns `None` if there are no bytes.
+/// Decodes the first record; returns its content and its length. Returns `None` if there are no
+/// bytes.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Option<(Value, usize)>, Flaw> {
     if bytes.is_empty() {
         return Ok(None);
@@ -76,8 +80,8 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Option<(Value, usize)>, Flaw> {
     }
 }
 
-/// Returns whether another record begins after the first one. If so, the first one is damaged rather than torn, and its
-/// header has a wrong length.
+/// Returns whether another record begins after the first one. If so, the first one is damaged
+/// rather than torn, and its header has a wrong length.
 pub(crate) fn is_followed(bytes: &[u8]) -> bool {
     // The only line feed in a record's content is its last byte.
     let mut lines = bytes.split(|byte| *byte == b'\n').skip(1);

@@ -1,8 +1,9 @@
 //! Rows: named columns and their values, without `_uuid` and `_version`.
 //!
-//! **A column that is absent holds its type's default** (an empty set or map; 0, "", false for a mandatory scalar).
-//! Rows in the database, in monitors and in results leave out every column that holds its default, so a sparse row
-//! takes little memory. Operations may name defaults explicitly: in an update that is how a column is emptied.
+//! **A column that is absent holds its type's default** (an empty set or map; 0, "", false for a
+//! mandatory scalar). Rows in the database, in monitors and in results leave out every column that
+//! holds its default, so a sparse row takes little memory. Operations may name defaults explicitly:
+//! in an update that is how a column is emptied.
 
 use std::fmt;
 use std::sync::Arc;
@@ -90,7 +91,8 @@ impl Row {
         self.columns.shrink_to_fit();
     }
 
-    /// Replaces the names of columns by the equal ones that `shared` returns, so that rows need no copies of them.
+    /// Replaces the names of columns by the equal ones that `shared` returns, so that rows need no
+    /// copies of them.
     pub(crate) fn share_names<'a>(&mut self, shared: impl Fn(&str) -> Option<&'a Arc<str>>) {
         for (name, _) in &mut self.columns {
             if let Some(shared) = shared(name) {

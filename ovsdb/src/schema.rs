@@ -18,7 +18,8 @@ pub use json::SchemaError;
 pub struct DatabaseSchema {
     /// The database's name.
     pub name: String,
-    /// `x.y.z`. A database file with a newer version is refused, one with an older version converted.
+    /// `x.y.z`. A database file with a newer version is refused, one with an older version
+    /// converted.
     pub version: String,
     /// Checksum of the schema file; informational.
     pub cksum: Option<String>,
@@ -33,8 +34,8 @@ pub struct TableSchema {
     pub columns: BTreeMap<Arc<str>, ColumnSchema>,
     /// The most rows the table may hold after a commit; `None`: no limit.
     pub max_rows: Option<u64>,
-    /// True if a row may exist without a reference to it. If a schema in JSON marks no table as root,
-    /// [`DatabaseSchema::from_json`] sets this for all.
+    /// True if a row may exist without a reference to it. If a schema in JSON marks no table as
+    /// root, [`DatabaseSchema::from_json`] sets this for all.
     pub is_root: bool,
     /// Sets of columns. In each, the combination of values must be unique.
     pub indexes: Vec<Vec<Arc<str>>>,
@@ -51,7 +52,8 @@ pub struct ColumnSchema {
     pub mutable: bool,
 }
 
-/// The type of a column: `min` to `max` atoms, or pairs if there is a `value` (RFC 7047 §3.2, `<type>`).
+/// The type of a column: `min` to `max` atoms, or pairs if there is a `value` (RFC 7047 §3.2,
+/// `<type>`).
 #[derive(Clone, Debug, PartialEq)]
 pub struct ColumnType {
     /// The elements of a set, the keys of a map.
@@ -169,8 +171,9 @@ impl ColumnType {
         self.value.is_some()
     }
 
-    /// True if the column may hold more than one element. An update2 and a log record then carry its difference rather than
-    /// its new value (`ovsdb_type_is_composite` in Open vSwitch's lib/ovsdb-types.h).
+    /// True if the column may hold more than one element. An update2 and a log record then carry
+    /// its difference rather than its new value (`ovsdb_type_is_composite` in Open vSwitch's
+    /// lib/ovsdb-types.h).
     pub(crate) fn is_composite(&self) -> bool {
         self.max != Some(1)
     }
@@ -192,14 +195,15 @@ impl ColumnType {
         }
     }
 
-    /// True if a stored row leaves the column out when it has this value. Rows store the default of a mandatory reference, and
-    /// that of a mandatory column with room for several elements.
+    /// True if a stored row leaves the column out when it has this value. Rows store the default of
+    /// a mandatory reference, and that of a mandatory column with room for several elements.
     pub fn is_default(&self, datum: &Datum) -> bool {
         if self.min == 0 {
             return datum.is_empty();
         }
-        // The default of a mandatory reference is the nil UUID, which names no row. It has to be stored, so that the check of
-        // references finds it; a reader would also take the absent column for an empty set.
+        // The default of a mandatory reference is the nil UUID, which names no row. It has to be
+        // stored, so that the check of references finds it; a reader would also take the absent
+        // column for an empty set.
         !self.is_mandatory_reference() && self.is_scalar() && *datum == self.default_datum()
     }
 

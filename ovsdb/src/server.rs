@@ -7,9 +7,10 @@
 //! Server::stored: Core ── deltas ──▶ writer thread: file, fsync ── saved ──▶ Core: answers
 //! ```
 //!
-//! A client task reads only while it has nothing left to write. So for a client that does not read, the server holds only
-//! a few short answers, one long one and the pending updates. It disconnects a client that reads nothing for a minute.
-//! Updates and long answers are written without the core (`outbox.rs`), so they delay no other client.
+//! A client task reads only while it has nothing left to write. So for a client that does not read,
+//! the server holds only a few short answers, one long one and the pending updates. It disconnects
+//! a client that reads nothing for a minute. Updates and long answers are written without the core
+//! (`outbox.rs`), so they delay no other client.
 //!
 //! Must not: know a table by name, except `_Server`'s own.
 
@@ -95,8 +96,8 @@ impl Server {
         }
     }
 
-    /// Creates a server of a database in a file. It answers a transaction once it is on disk, and refuses one that
-    /// cannot be written. Other clients see the changes before that.
+    /// Creates a server of a database in a file. It answers a transaction once it is on disk, and
+    /// refuses one that cannot be written. Other clients see the changes before that.
     ///
     /// # Errors
     /// When the writer thread cannot be started.
@@ -108,8 +109,9 @@ impl Server {
         Ok(server)
     }
 
-    /// Adds a constraint for the table of this name, in every database. If `check` returns an error for a new or changed row, the
-    /// transaction fails with that text. Such a row that already exists stays, with a warning. `check` must not use the server.
+    /// Adds a constraint for the table of this name, in every database. If `check` returns an error
+    /// for a new or changed row, the transaction fails with that text. Such a row that already
+    /// exists stays, with a warning. `check` must not use the server.
     pub fn constrain(
         &self,
         table: &str,
@@ -128,8 +130,8 @@ impl Server {
         });
     }
 
-    /// Ends monitors in this process, writes all pending changes and closes the file. The database in the file is read-only
-    /// afterwards.
+    /// Ends monitors in this process, writes all pending changes and closes the file. The database
+    /// in the file is read-only afterwards.
     pub async fn close(&self) {
         self.shut_down();
         if let Some(writer) = self.writer.clone() {
@@ -179,7 +181,8 @@ impl Server {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Core> {
-        // A transaction that panics is rolled back on its way out; the rest of the core changes in single steps.
+        // A transaction that panics is rolled back on its way out; the rest of the core changes in
+        // single steps.
         self.core.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -208,7 +211,8 @@ async fn accept(server: Server, listener: Listener, access: Access, cancel: Canc
         let (incoming, peer) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                // Most likely the process has no file descriptors left. Retry: another client may disconnect.
+                // Most likely the process has no file descriptors left. Retry: another client may
+                // disconnect.
                 if let Some(permit) = ACCEPT_ERRORS.permit(Instant::now()) {
                     warn!(%error, withheld = permit.withheld, "cannot accept a client");
                 }
@@ -247,7 +251,8 @@ async fn accept(server: Server, listener: Listener, access: Access, cancel: Canc
     while clients.join_next().await.is_some() {}
 }
 
-/// Logs why a peer did not become a client. A peer can cause this at any rate, so few of them are warnings.
+/// Logs why a peer did not become a client. A peer can cause this at any rate, so few of them are
+/// warnings.
 fn log_refusal(limit: &LogLimit, reason: &dyn fmt::Display) {
     match limit.permit(Instant::now()) {
         Some(permit) => warn!(withheld = permit.withheld, "client refused: {reason}"),

@@ -1,4 +1,5 @@
-//! A database in a file, in `ovsdb-server`'s stand-alone format: each program reads the files of the other.
+//! A database in a file, in `ovsdb-server`'s stand-alone format: each program reads the files of
+//! the other.
 //!
 //! ```text
 //! open: lock ─▶ read ─▶ records (record.rs) ─▶ replay (database/journal.rs) ─▶ Database
@@ -6,8 +7,9 @@
 //! run:  deltas ─▶ Log: append, fsync; a compact copy when it has grown ─▶ Medium: the file
 //! ```
 //!
-//! The file is cut off at the first record that cannot be read, as `ovsdb-server` does. A record that a crash left
-//! incomplete was never acknowledged. Other damaged records are first copied to a file next to it, for the operator.
+//! The file is cut off at the first record that cannot be read, as `ovsdb-server` does. A record
+//! that a crash left incomplete was never acknowledged. Other damaged records are first copied to a
+//! file next to it, for the operator.
 //!
 //! Must not: know a table by name; write anything before it has the lock.
 
@@ -42,7 +44,8 @@ pub struct Stored {
 pub struct Compaction {
     /// Smallest file that is compacted, in bytes.
     pub min_bytes: u64,
-    /// Compacts the file once it is this many times as large as after the last compaction; at least 2.
+    /// Compacts the file once it is this many times as large as after the last compaction; at
+    /// least 2.
     pub growth: u64,
 }
 
@@ -129,8 +132,9 @@ impl Default for Compaction {
 }
 
 impl Stored {
-    /// Opens the file of a database with this schema, or creates it. Converts a file with another schema, unless its version is
-    /// newer, and keeps a copy of the old file as `PATH.before-VERSION`. Blocks on the disk, so call it outside of async workers.
+    /// Opens the file of a database with this schema, or creates it. Converts a file with another
+    /// schema, unless its version is newer, and keeps a copy of the old file as
+    /// `PATH.before-VERSION`. Blocks on the disk, so call it outside of async workers.
     ///
     /// # Errors
     /// When the file cannot be read or written, is in use, or holds something else.

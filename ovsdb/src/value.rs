@@ -1,11 +1,12 @@
 //! OVSDB values: atoms, and the sets and maps of atoms that columns hold.
 //!
-//! RFC 7047 §3.1 calls a column's value a datum: a set of atoms or a map from atom to atom; a scalar is a set of
-//! exactly one. Sets and maps are immutable sorted slices behind an `Arc`, a set of one is stored in place: cloning a
-//! row copies no large column, comparing a column that did not change is a pointer comparison, and a scalar costs no
-//! allocation beyond its string.
+//! RFC 7047 §3.1 calls a column's value a datum: a set of atoms or a map from atom to atom; a
+//! scalar is a set of exactly one. Sets and maps are immutable sorted slices behind an `Arc`, a set
+//! of one is stored in place: cloning a row copies no large column, comparing a column that did not
+//! change is a pointer comparison, and a scalar costs no allocation beyond its string.
 //!
-//! Invariants: elements of [`Set`] and keys of [`Map`] are sorted and distinct; a [`Real`] is finite and never -0.
+//! Invariants: elements of [`Set`] and keys of [`Map`] are sorted and distinct; a [`Real`] is
+//! finite and never -0.
 
 mod map;
 mod set;

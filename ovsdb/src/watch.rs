@@ -1,5 +1,5 @@
-//! The tables, columns and conditions of a monitor. Turns changes into its updates, for the wire (update, update2,
-//! update3) and in process.
+//! The tables, columns and conditions of a monitor. Turns changes into its updates, for the wire
+//! (update, update2, update3) and in process.
 
 mod any_of;
 mod rows;
@@ -56,14 +56,15 @@ struct TableWatch {
     insert: Option<Vec<Arc<str>>>,
     delete: Option<Vec<Arc<str>>>,
     modify: Option<Vec<Arc<str>>>,
-    /// True if all columns are watched, so that events can share rows with the database. Always false for a monitor over the
-    /// wire, which has no use for it.
+    /// True if all columns are watched, so that events can share rows with the database. Always
+    /// false for a monitor over the wire, which has no use for it.
     is_whole: bool,
     /// Watches rows for which any of these conditions holds. `None` means all rows.
     condition: Option<AnyOf>,
 }
 
-/// A change as it appears in one watch. A row that starts to match the condition is inserted; one that stops is deleted.
+/// A change as it appears in one watch. A row that starts to match the condition is inserted; one
+/// that stops is deleted.
 enum Seen<'a> {
     Insert(&'a StoredRow),
     Delete(&'a StoredRow),
@@ -113,7 +114,8 @@ impl Watch {
         Ok(watch)
     }
 
-    /// Creates a watch from a `<monitor-requests>` object. Accepts `where` only if `has_conditions`.
+    /// Creates a watch from a `<monitor-requests>` object. Accepts `where` only if
+    /// `has_conditions`.
     pub(crate) fn from_json(
         database: &Database,
         requests: &Value,
@@ -196,7 +198,8 @@ impl Watch {
         RowUpdates::new(key, is_sparse, tables)
     }
 
-    /// Writes `<table-updates>` of a change. Returns false, and writes nothing, if this watch does not show the change.
+    /// Writes `<table-updates>` of a change. Returns false, and writes nothing, if this watch does
+    /// not show the change.
     pub(crate) fn write_changes(
         &self,
         delta: &Delta,

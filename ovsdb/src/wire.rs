@@ -4,8 +4,8 @@
 //! bytes ─▶ Framer ─▶ Message ─▶ session of a server (ServerEnd) or of a client (ClientEnd) ─▶ bytes
 //! ```
 //!
-//! Sockets use the same framing, decoding and sessions. Through this module, fuzzers and tests of hostile peers feed them any
-//! bytes. The sessions belong to the feature `io`.
+//! Sockets use the same framing, decoding and sessions. Through this module, fuzzers and tests of
+//! hostile peers feed them any bytes. The sessions belong to the feature `io`.
 
 #[cfg(feature = "io")]
 pub use crate::client::ClientEnd;

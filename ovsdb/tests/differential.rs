@@ -1,8 +1,8 @@
-//! Sends the same requests to a real `ovsdb-server` and to this crate's server. The answers must be equal, including
-//! errors.
+//! Sends the same requests to a real `ovsdb-server` and to this crate's server. The answers must be
+//! equal, including errors.
 //!
-//! Random UUIDs are numbered in order of appearance before the comparison. The script marks errors that this crate
-//! words differently; of those only the names are compared.
+//! Random UUIDs are numbered in order of appearance before the comparison. The script marks errors
+//! that this crate words differently; of those only the names are compared.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -100,8 +100,8 @@ impl Peer {
             .expect("it answers");
         Message::parse(&text).expect("a message");
         let mut value: Value = serde_json::from_slice(&text).expect("JSON");
-        // For a database in a file, ovsdb-server does not report the identity of the last transaction. This crate's
-        // server does.
+        // For a database in a file, ovsdb-server does not report the identity of the last
+        // transaction. This crate's server does.
         for place in ["/params/1", "/result/1"] {
             if let Some(id @ Value::String(_)) = value.pointer_mut(place) {
                 *id = json!("last transaction");
@@ -187,8 +187,8 @@ fn in_order(text: &str) -> String {
     format!("{head}{} and {}", first.min(second), first.max(second))
 }
 
-/// Removes members of errors: `syntax`, which repeats the request and exists only in ovsdb-server, and `details` where
-/// the wording differs.
+/// Removes members of errors: `syntax`, which repeats the request and exists only in ovsdb-server,
+/// and `details` where the wording differs.
 fn remove(value: &mut Value, names: &[&str]) {
     match value {
         Value::Array(values) => values.iter_mut().for_each(|value| remove(value, names)),
@@ -323,7 +323,8 @@ async fn monitors_get_the_same_updates_as_from_ovsdb_server() {
         let method_params = json!([method, params]);
         watcher.ask(Same, method, params).await;
         let n = 3 + u8::try_from(round).expect("few");
-        // A unique UUID: if rows of different tables share one, ovsdb-server reports only one of them to a monitor.
+        // A unique UUID: if rows of different tables share one, ovsdb-server reports only one of
+        // them to a monitor.
         let changes = [
             json!([
                 insert("Animal", n + 7, json!({"name": "Ada"})),
@@ -341,8 +342,8 @@ async fn monitors_get_the_same_updates_as_from_ovsdb_server() {
             json!([{"op": "delete", "table": "Zoo", "where": [["_uuid", "==", uuid(n)]]}]),
         ];
         for change in &changes {
-            // The watching client sends the transaction itself. Its updates come before the answer, which so marks
-            // their end.
+            // The watching client sends the transaction itself. Its updates come before the answer,
+            // which so marks their end.
             let operations = change.as_array().expect("a list").iter().cloned();
             let params: Value = std::iter::once(json!("Zoo")).chain(operations).collect();
             watcher

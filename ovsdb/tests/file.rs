@@ -9,8 +9,8 @@ use weft_ovsdb::{DatabaseSchema, Passive, Server, Stored};
 
 use crate::harness::{DEADLINE, FAMILY, connect, family, run};
 
-/// A schema for all that a record can hold: any number of elements, defaults that are not empty, references of both
-/// kinds, characters that JSON escapes, and ephemeral columns.
+/// A schema for all that a record can hold: any number of elements, defaults that are not empty,
+/// references of both kinds, characters that JSON escapes, and ephemeral columns.
 const SCHEMA: &str = r#"{"name": "All", "version": "2.0.0", "tables": {
     "Root": {"isRoot": true, "indexes": [["name"]], "columns": {
         "name": {"type": "string"},
@@ -102,7 +102,8 @@ impl Place {
     }
 }
 
-/// The rows of selects, without differences between two readers: order, versions and ephemeral columns.
+/// The rows of selects, without differences between two readers: order, versions and ephemeral
+/// columns.
 fn content(results: &str) -> Value {
     let mut results: Value = serde_json::from_str(results).expect("results are JSON");
     for result in results.as_array_mut().expect("results") {

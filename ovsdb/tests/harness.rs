@@ -1,5 +1,5 @@
-//! Shared parts of the tests: a directory with a server, tools with a deadline, and real servers that end with their
-//! test.
+//! Shared parts of the tests: a directory with a server, tools with a deadline, and real servers
+//! that end with their test.
 
 use std::path::PathBuf;
 use std::process::Stdio;

@@ -1,4 +1,5 @@
-//! The client with servers that try to use up its memory. Each server listens on a socket of its test, and counts the bytes that the client takes.
+//! The client with servers that try to use up its memory. Each server listens on a socket of its
+//! test, and counts the bytes that the client takes.
 //!
 //! Must not: assert a time, or count what is below a few megabytes, because sockets have buffers.
 
@@ -8,7 +9,8 @@ use weft_ovsdb::{ConnectOptions, Connection, Remote};
 
 use crate::harness::DEADLINE;
 
-/// Waits for the client's first request, then sends `start` once and `piece` until the client closes the connection. Returns the number of bytes sent.
+/// Waits for the client's first request, then sends `start` once and `piece` until the client
+/// closes the connection. Returns the number of bytes sent.
 async fn bytes_taken(start: &str, piece: &str, options: ConnectOptions) -> usize {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("db.sock");

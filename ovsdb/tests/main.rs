@@ -1,4 +1,5 @@
-//! The server with Open vSwitch's own tools, the client with a real `ovsdb-server`, and both together.
+//! The server with Open vSwitch's own tools, the client with a real `ovsdb-server`, and both
+//! together.
 //!
 //! The tools are a requirement: a missing one fails the tests that need it.
 

@@ -1,5 +1,5 @@
-//! Mutual TLS with Open vSwitch: our client with its server, its client with our server, and the errors of a failed
-//! handshake.
+//! Mutual TLS with Open vSwitch: our client with its server, its client with our server, and the
+//! errors of a failed handshake.
 
 use std::path::{Path, PathBuf};
 
@@ -152,7 +152,8 @@ async fn each_failed_handshake_with_a_real_server_has_its_own_error() {
         let (nodes_ca, controllers_ca) =
             (world.directory.nodes_ca(), world.directory.controllers_ca());
         let (its, ours) = (&world.node, &world.controller);
-        // A node's certificate, together with trust in the nodes' CA: a compromised node could use these.
+        // A node's certificate, together with trust in the nodes' CA: a compromised node could use
+        // these.
         let stolen = TlsFiles {
             ca_certificate: nodes_ca.clone(),
             ..its.clone()

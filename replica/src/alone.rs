@@ -1,4 +1,5 @@
-//! weft without other replicas and without its ConfigMap: everything in one process, or northd alone.
+//! weft without other replicas and without its ConfigMap: everything in one process, or northd
+//! alone.
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -36,7 +37,8 @@ pub async fn run_alone(
         };
         inspected.probe(&mut tasks, kubernetes::connect(&unrecorded).await?);
     }
-    // The database starts empty or outdated. The controller changes no node before northd has updated it.
+    // The database starts empty or outdated. The controller changes no node before northd has
+    // updated it.
     let (synchronized, is_synchronized) = watch::channel(false);
     let (problems, known_problems) = watch::channel(Vec::new());
     let northd = Northd {

@@ -5,7 +5,8 @@
 //!  nodes of the cluster ──────────────┴▶ assign ─▶ nodes to connect to, each with this replica's part in it
 //! ```
 //!
-//! A replica connects to every node: it installs the flows of those that it keeps, and only reads the databases of the others.
+//! A replica connects to every node: it installs the flows of those that it keeps, and only reads
+//! the databases of the others.
 
 use weft_compiler::NodeName;
 use weft_controller::nodes::{Nodes, Shares};
@@ -28,7 +29,8 @@ impl NodeAssignment {
 
     /// Marks each node as kept by this replica or by another one.
     ///
-    /// Returns no nodes until the Leases are read: before that, the replica does not know which nodes it keeps.
+    /// Returns no nodes until the Leases are read: before that, the replica does not know which
+    /// nodes it keeps.
     pub(crate) fn assign(&mut self, standing: &Standing, mut nodes: Nodes) -> Nodes {
         if *standing == Standing::default() {
             nodes.clear();

@@ -1,13 +1,16 @@
-//! A replica in the Kubernetes cluster that it serves: configuration and certificates come from the cluster, and replicas share the nodes.
+//! A replica in the Kubernetes cluster that it serves: configuration and certificates come from the
+//! cluster, and replicas share the nodes.
 //!
 //! ```text
 //!  ConfigMap weft ─▶ configuration ─┬▶ parts run ─▶ configuration or CAs changed ─▶ parts stop ─▶ read again
 //!  Secret, Leases ──────────────────┘
 //! ```
 //!
-//! A change of configuration or CAs is never applied to running parts: all of them stop, and start with the new values. A lost Lease
-//! stops no part, only its writes (`membership`). The process continues, because Kubernetes delays the restart of containers that end often: five minutes in
-//! the end, in which no new pod gets a network. It ends only if `apiServer` changed, which the container's environment contains.
+//! A change of configuration or CAs is never applied to running parts: all of them stop, and start
+//! with the new values. A lost Lease stops no part, only its writes (`membership`). The process
+//! continues, because Kubernetes delays the restart of containers that end often: five minutes in
+//! the end, in which no new pod gets a network. It ends only if `apiServer` changed, which the
+//! container's environment contains.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -37,11 +40,13 @@ use crate::{
 /// Configuration of [`run_in_cluster`].
 #[derive(Clone, Debug)]
 pub struct ClusterConfig {
-    /// URL of the API server, or several separated by commas. `None`: the one that KUBECONFIG names, else that of the pod's environment.
+    /// URL of the API server, or several separated by commas. `None`: the one that KUBECONFIG
+    /// names, else that of the pod's environment.
     pub api_server: Option<String>,
     /// `apiServer` of the ConfigMap `weft` when the process started, if it was set.
     pub configured_api_server: Option<String>,
-    /// File that records northd's requests to the API server, and the answers. Other requests, such as those for Leases, are not recorded.
+    /// File that records northd's requests to the API server, and the answers. Other requests, such
+    /// as those for Leases, are not recorded.
     pub record_api: Option<PathBuf>,
     /// Namespace of weft's ConfigMap, Secrets, Leases and Jobs.
     pub namespace: String,
@@ -57,7 +62,8 @@ pub struct ClusterConfig {
 
 /// Runs a replica until cancelled. Restarts all parts when the configuration or the CAs change.
 ///
-/// Also returns `Ok` when `apiServer` in the ConfigMap changed: only a new process can use the new value.
+/// Also returns `Ok` when `apiServer` in the ConfigMap changed: only a new process can use the new
+/// value.
 ///
 /// # Errors
 /// A part cannot start or failed. A new process may succeed.
@@ -104,7 +110,8 @@ async fn run_once(
         () = cancel.cancelled() => return Ok(Next::Exit),
         in_force = cluster.read_configuration() => in_force?,
     };
-    // Not at the first start: if `--api-server` is set by hand or invalid, it differs in every new process too, and each would end at once.
+    // Not at the first start: if `--api-server` is set by hand or invalid, it differs in every new
+    // process too, and each would end at once.
     if !is_first && needs_new_process(config, &in_force.configuration) {
         return Ok(Next::Exit);
     }
@@ -199,8 +206,8 @@ async fn run_parts(
     outcome.and(membership.stop().await)
 }
 
-/// Returns whether `apiServer` differs from the value that this process started with. The value comes from the container's environment, which only a
-/// new container updates.
+/// Returns whether `apiServer` differs from the value that this process started with. The value
+/// comes from the container's environment, which only a new container updates.
 fn needs_new_process(config: &ClusterConfig, configuration: &Configuration) -> bool {
     configuration.api_server != config.configured_api_server
 }
@@ -238,22 +245,24 @@ impl Cluster<'_> {
         Settings::new(&self.client, &self.config.namespace, networks::check)
     }
 
-    /// Waits for a valid configuration: without a limit, or for [`API_SERVER_TIMEOUT`] if the ConfigMap named the API server.
+    /// Waits for a valid configuration: without a limit, or for [`API_SERVER_TIMEOUT`] if the
+    /// ConfigMap named the API server.
     async fn read_configuration(&self) -> Result<InForce, Error> {
         let settings = self.settings();
         let configuration = settings.read_all();
         if self.config.configured_api_server.is_none() {
             return Ok(configuration.await);
         }
-        // If this API server does not answer, the ConfigMap may name another one by now. Only a new process connects to that one.
+        // If this API server does not answer, the ConfigMap may name another one by now. Only a new
+        // process connects to that one.
         let configuration = tokio::time::timeout(API_SERVER_TIMEOUT, configuration).await;
         configuration.map_err(|_| Error::NoConfiguration(API_SERVER_TIMEOUT))
     }
 
     /// Writes the controller's certificate, and returns it for sessions with nodes.
     ///
-    /// Starts tasks that end when the configuration or the CAs change, which stops all parts so that they restart. One sets nodes up while
-    /// this replica leads.
+    /// Starts tasks that end when the configuration or the CAs change, which stops all parts so
+    /// that they restart. One sets nodes up while this replica leads.
     async fn start_operator(
         &self,
         tasks: &mut Tasks,
@@ -330,8 +339,8 @@ async fn lead_with(
     }
 }
 
-/// Publishes the nodes, each marked with this replica's part in it, whenever the nodes or the replicas change. The second receiver has true
-/// while the controller must not change them.
+/// Publishes the nodes, each marked with this replica's part in it, whenever the nodes or the
+/// replicas change. The second receiver has true while the controller must not change them.
 fn assign_nodes(
     tasks: &mut Tasks,
     mut nodes: watch::Receiver<Nodes>,

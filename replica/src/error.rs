@@ -84,7 +84,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Returns whether the API server was too slow or away, so that the same replica may succeed later.
+    /// Returns whether the API server was too slow or away, so that the same replica may succeed
+    /// later.
     pub(crate) fn is_of_api_server(&self) -> bool {
         matches!(self, Self::Trust(TrustError::Api(_)))
     }

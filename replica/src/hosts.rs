@@ -1,4 +1,5 @@
-//! The state of the hosts of this replica's nodes, from the controller's status to the operator, which repairs them.
+//! The state of the hosts of this replica's nodes, from the controller's status to the operator,
+//! which repairs them.
 
 use std::time::Duration;
 

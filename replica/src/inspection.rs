@@ -78,7 +78,8 @@ impl Parts {
         inquiries
     }
 
-    /// Starts to probe the API server. A watch without changes does not show whether it still answers.
+    /// Starts to probe the API server. A watch without changes does not show whether it still
+    /// answers.
     pub(crate) fn probe(&mut self, tasks: &mut Tasks, client: Client) {
         let (sender, trouble) = watch::channel(None);
         self.api_trouble = Some(trouble);
@@ -147,7 +148,8 @@ impl Parts {
     }
 }
 
-/// Runs a task for each accepted client: at most `limit` at once, each for at most [`CLIENT_TIMEOUT`].
+/// Runs a task for each accepted client: at most `limit` at once, each for at most
+/// [`CLIENT_TIMEOUT`].
 async fn serve_clients<A, S, C>(limit: usize, accept: impl Fn() -> A, converse: impl Fn(S) -> C)
 where
     A: Future<Output = std::io::Result<S>>,

@@ -9,16 +9,19 @@
 //!                  Leases ─▶ Membership ─Standing──▲
 //! ```
 //!
-//! Each part is a task. When one ends, or the caller cancels, all others are cancelled and awaited. The database stops after them, because they
-//! write to it until they end. In a cluster, the replica then releases its Leases, so that another one takes over.
+//! Each part is a task. When one ends, or the caller cancels, all others are cancelled and awaited.
+//! The database stops after them, because they write to it until they end. In a cluster, the
+//! replica then releases its Leases, so that another one takes over.
 //!
-//! - `cluster`: a replica in a Kubernetes cluster: configuration, certificates, leadership, restarts.
+//! - `cluster`: a replica in a Kubernetes cluster: configuration, certificates, leadership,
+//!   restarts.
 //! - `membership` and `assignment`: the group of replicas, and which nodes this replica keeps.
 //! - `hosts`: the state of these nodes' hosts, for the operator.
 //! - `unreachable`: Events for nodes that this replica keeps and cannot reach.
 //! - `unattached`: pods that run without a network, which the leader restarts or reports.
 //! - `inspection`: queries of commands such as `weft trace`, and metrics.
-//! - `northbound`: the database server. `parts` starts northd and the controller. `tasks` runs them.
+//! - `northbound`: the database server. `parts` starts northd and the controller. `tasks` runs
+//!   them.
 
 #![cfg_attr(
     not(test),
@@ -89,7 +92,8 @@ pub struct Config {
     pub source: Source,
     /// Networks and ports of the cluster.
     pub index: index::Config,
-    /// The northbound database. Its clients may write only if the source is files. With an API server, northd alone writes the rows.
+    /// The northbound database. Its clients may write only if the source is files. With an API
+    /// server, northd alone writes the rows.
     pub northbound: NorthboundConfig,
     /// Sessions with the nodes.
     pub sessions: Sessions,
@@ -118,7 +122,8 @@ pub async fn run_northd(
     alone::run_northd_alone(source, index, Features::default(), northbound, cancel).await
 }
 
-/// Runs the controller alone until cancelled: it installs the flows of a northbound database on the nodes of a nodes file.
+/// Runs the controller alone until cancelled: it installs the flows of a northbound database on the
+/// nodes of a nodes file.
 ///
 /// # Errors
 /// The nodes file or the database cannot be used.

@@ -1,4 +1,5 @@
-//! Membership of this replica in the group that shares the nodes. The replica renews it through Leases while it runs.
+//! Membership of this replica in the group that shares the nodes. The replica renews it through
+//! Leases while it runs.
 //!
 //! ```text
 //!  member ─Lease lost─▶ paused: leads nothing, changes no node ─listed by the leader again─▶ member

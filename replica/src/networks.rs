@@ -21,8 +21,9 @@ pub(crate) fn index_config(configuration: &Configuration) -> Result<index::Confi
     if !configuration.cluster_cidrs.is_empty() {
         index.cluster_cidrs.clone_from(&configuration.cluster_cidrs);
     }
-    // northd accepts one Service network of each address family, but a cluster may have several. The API server allocates from all of them, so northd
-    // only has to route the others. It does so for external networks.
+    // northd accepts one Service network of each address family, but a cluster may have several.
+    // The API server allocates from all of them, so northd only has to route the others. It does so
+    // for external networks.
     let mut service_cidrs: Vec<IpNet> = Vec::new();
     for network in &configuration.service_cidrs {
         let is_of_family = |other: &IpNet| other.addr().is_ipv4() == network.addr().is_ipv4();

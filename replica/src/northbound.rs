@@ -16,7 +16,8 @@ use crate::Error;
 /// Configuration of [`Northbound`].
 #[derive(Clone, Debug, Default)]
 pub struct NorthboundConfig {
-    /// File that keeps the database, created if missing. `None`: the database is kept in memory only.
+    /// File that keeps the database, created if missing. `None`: the database is kept in memory
+    /// only.
     pub file: Option<PathBuf>,
     /// Addresses to listen on. The folder of a unix socket is created if missing.
     pub listen: Vec<Passive>,
@@ -32,7 +33,8 @@ pub struct Northbound {
 }
 
 impl Northbound {
-    /// Opens the database and its listeners. `access` limits the clients of the listeners, not those of [`connect`](Self::connect).
+    /// Opens the database and its listeners. `access` limits the clients of the listeners, not
+    /// those of [`connect`](Self::connect).
     ///
     /// # Errors
     /// The file cannot be used, or an address cannot be listened on.
@@ -76,8 +78,8 @@ impl Northbound {
     }
 }
 
-/// Makes `set-connection` and `set-ssl` fail, unless they repeat the configuration. If the server followed these rows, any
-/// client could open it to the network or replace its CA.
+/// Makes `set-connection` and `set-ssl` fail, unless they repeat the configuration. If the server
+/// followed these rows, any client could open it to the network or replace its CA.
 fn refuse_other_settings(server: &Server, listen: &[Passive], tls: Option<&Tls>) {
     let listen = listen.to_vec();
     server.constrain("Connection", move |row| {

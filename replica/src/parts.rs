@@ -27,7 +27,8 @@ use crate::{Error, Source, inspection::Parts, tasks::Tasks};
 pub struct Sessions {
     /// Idle time after which a node is probed. After a few unanswered probes the session ends.
     pub probe: Duration,
-    /// File that records every event and effect of the sessions; see [`weft_controller::recording`].
+    /// File that records every event and effect of the sessions; see
+    /// [`weft_controller::recording`].
     pub record: Option<PathBuf>,
     /// Unix socket that serves the [`Status`]. The socket for [queries](crate::ask) is next to it.
     pub status_socket: Option<PathBuf>,
@@ -55,9 +56,11 @@ impl Sessions {
 pub(crate) struct Northd {
     pub(crate) index: index::Config,
     pub(crate) northbound: Connection,
-    /// Set to true once the database holds all rows that follow from the source. `None` if other processes may write to the database.
+    /// Set to true once the database holds all rows that follow from the source. `None` if other
+    /// processes may write to the database.
     pub(crate) synchronized: Option<watch::Sender<bool>>,
-    /// Receives a line for each problem of an object. They appear in the status of the controller. `None` without one.
+    /// Receives a line for each problem of an object. They appear in the status of the controller.
+    /// `None` without one.
     pub(crate) problems: Option<watch::Sender<Vec<String>>>,
     pub(crate) inquiries: Inquiries,
 }
@@ -113,7 +116,8 @@ impl Northd {
         Ok(nodes)
     }
 
-    /// Starts northd as one of several replicas, of which the one that `leads` writes to the API server. Returns the nodes.
+    /// Starts northd as one of several replicas, of which the one that `leads` writes to the API
+    /// server. Returns the nodes.
     pub(crate) async fn start_from_kubernetes(
         self,
         tasks: &mut Tasks,
@@ -125,7 +129,8 @@ impl Northd {
         let (sender, addresses) = watch::channel(BTreeMap::new());
         let config = kubernetes::Config {
             index: self.index,
-            // northd may set `nb_cfg` only if no other process writes to the database, so only in a database of this process.
+            // northd may set `nb_cfg` only if no other process writes to the database, so only in a
+            // database of this process.
             says_revision: self.synchronized.is_some(),
             synchronized: self.synchronized,
             nodes: Some(sender),
@@ -166,8 +171,9 @@ pub(crate) fn start_allocation(tasks: &mut Tasks, northbound: Connection) {
     tasks.spawn_on_thread(async move { allocation.await.map_err(Error::Allocation) });
 }
 
-/// Converts the addresses of the API server's nodes to the controller's list of nodes. Each node is reached over `ssl:` at its first address. A node
-/// without an address is left out, which northd reports as a problem.
+/// Converts the addresses of the API server's nodes to the controller's list of nodes. Each node is
+/// reached over `ssl:` at its first address. A node without an address is left out, which northd
+/// reports as a problem.
 fn kubernetes_nodes(hosts: &BTreeMap<Arc<str>, Vec<IpAddr>>) -> Nodes {
     let node = |(name, addresses): (&Arc<str>, &Vec<IpAddr>)| {
         let host = addresses.first()?.to_string();

@@ -17,7 +17,8 @@ pub(crate) struct Tasks {
 impl Tasks {
     /// Creates an empty set. Its tasks end when `cancel` is cancelled.
     ///
-    /// [`join`](Self::join) cancels it too when a task ends. A caller that continues after that passes a child token.
+    /// [`join`](Self::join) cancels it too when a task ends. A caller that continues after that
+    /// passes a child token.
     pub(crate) fn new(cancel: CancellationToken) -> Tasks {
         Tasks {
             tasks: JoinSet::new(),
@@ -37,7 +38,8 @@ impl Tasks {
 
     /// Like [`spawn`](Self::spawn), on a thread of its own.
     ///
-    /// In a large cluster, some tasks compute for many seconds without a pause. On the runtime's threads they would delay the sessions with nodes.
+    /// In a large cluster, some tasks compute for many seconds without a pause. On the runtime's
+    /// threads they would delay the sessions with nodes.
     pub(crate) fn spawn_on_thread(
         &mut self,
         task: impl Future<Output = Result<(), Error>> + Send + 'static,
@@ -72,7 +74,8 @@ impl Tasks {
 
     /// Publishes the result of `derive` for a watched value: now, and whenever the result changes.
     ///
-    /// This is a task like any other: if the sender of `from` is dropped, it ends, and so do all others.
+    /// This is a task like any other: if the sender of `from` is dropped, it ends, and so do all
+    /// others.
     pub(crate) fn derive<T, D>(
         &mut self,
         mut from: watch::Receiver<T>,

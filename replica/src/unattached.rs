@@ -4,8 +4,10 @@
 //!  rows that are not `up` ─every 30 s─▶ Ports::observe (pure) ─▶ StrandedPods: restarts or reports those that run
 //! ```
 //!
-//! A pod that starts is unattached for a moment. So a port counts only after it was down for a while, and only if its node's own port (`weft0`) was up for the
-//! same time. A node whose switch or host restarts has its own port down too, and its pods are left alone. The ports of a disconnected node stay up.
+//! A pod that starts is unattached for a moment. So a port counts only after it was down for a
+//! while, and only if its node's own port (`weft0`) was up for the same time. A node whose switch
+//! or host restarts has its own port down too, and its pods are left alone. The ports of a
+//! disconnected node stay up.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -113,14 +115,16 @@ fn rows(result: &OperationResult) -> impl Iterator<Item = &Row> {
     rows.iter().map(|(_, row)| row)
 }
 
-/// Returns the port of a row. `None` for secondary interfaces, which are attached together with the first one.
+/// Returns the port of a row. `None` for secondary interfaces, which are attached together with the
+/// first one.
 fn read(row: &Row) -> Option<Down> {
     let mut options = row.get("options")?.string_map();
     let node = options.remove(keys::REQUESTED_CHASSIS)?;
     if options.contains_key(keys::HOST) {
         return Some(Down::Host(node));
     }
-    // The port was up, or its switch refuses a flow of it. So it has an interface, and a new pod would not be better off.
+    // The port was up, or its switch refuses a flow of it. So it has an interface, and a new pod
+    // would not be better off.
     if row.get("up").and_then(Datum::as_bool).is_some() {
         return None;
     }
@@ -161,7 +165,8 @@ mod tests {
         Down::Host(node.to_owned())
     }
 
-    /// Observes these ports every 30 s until `seconds`, and returns the pods that count as unattached for good.
+    /// Observes these ports every 30 s until `seconds`, and returns the pods that count as
+    /// unattached for good.
     fn lasting(ports: &mut Ports, start: Instant, seconds: [u64; 2], down: &[Down]) -> Vec<String> {
         let mut found = Vec::new();
         for second in (seconds[0]..=seconds[1]).step_by(30) {

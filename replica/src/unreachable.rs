@@ -4,7 +4,8 @@
 //!  Status ─every 10 s─▶ Reports::due ─▶ Events to write
 //! ```
 //!
-//! A node that starts is unreachable for a while, so the first Event waits. It is repeated, because an API server deletes Events after an hour.
+//! A node that starts is unreachable for a while, so the first Event waits. It is repeated, because
+//! an API server deletes Events after an hour.
 
 use std::{
     collections::BTreeMap,
@@ -41,7 +42,8 @@ struct Reports {
 }
 
 impl Reports {
-    /// Returns the nodes to report now, each with the reason: a new reason, or one with a last Event older than [`REPEAT`].
+    /// Returns the nodes to report now, each with the reason: a new reason, or one with a last
+    /// Event older than [`REPEAT`].
     fn due(&mut self, nodes: &BTreeMap<String, NodeStatus>, now: Instant) -> Vec<(String, String)> {
         self.nodes.retain(|name, _| nodes.contains_key(name));
         let mut due = Vec::new();
@@ -65,7 +67,8 @@ impl Reports {
     }
 }
 
-/// Why a node is unreachable. `None`: it is reachable, another replica's, or still being connected to.
+/// Why a node is unreachable. `None`: it is reachable, another replica's, or still being connected
+/// to.
 fn reason(node: &NodeStatus) -> Option<String> {
     match Health::of(node).reach {
         Reach::DatabaseDown(reason) | Reach::SwitchDown(reason) if node.is_kept => {

@@ -1,11 +1,12 @@
 //! Columns: conversion between Rust types and the database, and constraints.
 //!
-//! The Rust type of a column defines its shape ([`Value`]): `String`, `i64`, `bool` and `Uuid` are scalars, `Option<T>` is a set
-//! of at most one element, `Vec<T>` and `BTreeSet<T>` are sets, and `BTreeMap<K, V>` is a map. [`rule`]s add constraints that a
-//! type cannot express: references, ranges and enumerations.
+//! The Rust type of a column defines its shape ([`Value`]): `String`, `i64`, `bool` and `Uuid` are
+//! scalars, `Option<T>` is a set of at most one element, `Vec<T>` and `BTreeSet<T>` are sets, and
+//! `BTreeMap<K, V>` is a map. [`rule`]s add constraints that a type cannot express: references,
+//! ranges and enumerations.
 //!
-//! Invariants: a datum of the wrong shape is an error that names table, row, column and the datum. A `Vec` that was read from a
-//! row is sorted.
+//! Invariants: a datum of the wrong shape is an error that names table, row, column and the datum.
+//! A `Vec` that was read from a row is sorted.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! Health checks: the endpoints of load balancers that are checked, and those that were found offline.
+//! Health checks: the endpoints of load balancers that are checked, and those that were found
+//! offline.
 //!
 //! ```text
 //! Load_Balancer               vips             = 10.0.0.10:80 → 10.0.0.4:8080,10.0.1.4:8080
@@ -8,8 +9,9 @@
 //!                             external_ids     : weft-offline = 10.0.0.4:8080     written by the controller
 //! ```
 //!
-//! ovn-nb(5) describes all of this but the last line. OVN stores the results in its southbound database. weft stores them in the
-//! row of the health check, so that they survive a restart, and the compiler and users can read them.
+//! ovn-nb(5) describes all of this but the last line. OVN stores the results in its southbound
+//! database. weft stores them in the row of the health check, so that they survive a restart, and
+//! the compiler and users can read them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -17,7 +19,8 @@ use std::time::Duration;
 
 use crate::nb::{LoadBalancer, LoadBalancerHealthCheck};
 
-/// Key in `Load_Balancer_Health_Check.external_ids`: the endpoints that were found offline, separated by spaces.
+/// Key in `Load_Balancer_Health_Check.external_ids`: the endpoints that were found offline,
+/// separated by spaces.
 pub const OFFLINE: &str = "weft-offline";
 
 /// Protocol of the probes.
@@ -73,8 +76,8 @@ pub struct CheckedEndpoint {
     pub source: IpAddr,
 }
 
-/// Returns whether a health check applies to a virtual address from `vips`. Its `vip` is the same text, or the address without
-/// the port.
+/// Returns whether a health check applies to a virtual address from `vips`. Its `vip` is the same
+/// text, or the address without the port.
 #[must_use]
 pub fn is_about(check: &LoadBalancerHealthCheck, vip: &str) -> bool {
     let address = |text: &str| -> Option<IpAddr> {
@@ -88,7 +91,8 @@ pub fn is_about(check: &LoadBalancerHealthCheck, vip: &str) -> bool {
         })
 }
 
-/// Returns the endpoints that a health check of a load balancer covers, and descriptions of the problems in both rows.
+/// Returns the endpoints that a health check of a load balancer covers, and descriptions of the
+/// problems in both rows.
 #[must_use]
 pub fn checked_endpoints(
     balancer: &LoadBalancer,
@@ -169,7 +173,8 @@ fn mappings(
 }
 
 impl Pace {
-    /// Reads the options of a health check. Missing and invalid values have the same defaults as in OVN.
+    /// Reads the options of a health check. Missing and invalid values have the same defaults as in
+    /// OVN.
     #[must_use]
     pub fn of(check: &LoadBalancerHealthCheck) -> Self {
         let number = |key: &str, otherwise: u16| {

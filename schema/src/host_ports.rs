@@ -1,7 +1,7 @@
 //! Ports that nodes keep for their own programs, although the range of node ports may contain them.
 //!
-//! An API server accepts any range of node ports, and `80-32767` contains the ports of SSH, the kubelet and the API server. A node that sent
-//! them to Services could no longer be reached.
+//! An API server accepts any range of node ports, and `80-32767` contains the ports of SSH, the
+//! kubelet and the API server. A node that sent them to Services could no longer be reached.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

@@ -6,11 +6,12 @@
 //!                                         stores and sends it
 //! ```
 //!
-//! Each table has a file with one [`table!`](table) block. The block defines the struct, the conversion from and to rows, and the
-//! schema of the table. weft's northbound database serves the schema that these blocks define
-//! ([`nb::database_schema`]), so structs and schema cannot differ.
+//! Each table has a file with one [`table!`](table) block. The block defines the struct, the
+//! conversion from and to rows, and the schema of the table. weft's northbound database serves the
+//! schema that these blocks define ([`nb::database_schema`]), so structs and schema cannot differ.
 //!
-//! - [`nb`]: all tables of OVN's northbound schema, and [`nb::show()`], the text of `ovn-nbctl show`.
+//! - [`nb`]: all tables of OVN's northbound schema, and [`nb::show()`], the text of
+//!   `ovn-nbctl show`.
 //! - [`vswitch`]: the tables and columns of a node's `Open_vSwitch` that weft uses.
 //! - [`keys`]: keys of `external_ids` and `options` that several crates use.
 //! - [`health_check`]: health checks of load balancers, and their results.

@@ -1,8 +1,9 @@
 //! `OVN_Northbound`: all tables of OVN's northbound schema, with a file for each.
 //!
-//! [`database_schema`] returns the schema that weft's database serves. It is generated from these types. [`Change`] is the input
-//! of the compiler. [`support`] says what weft does with each column. The schema has the version of OVN 26.03 ([`VERSION`]). It
-//! also works with older clients, such as the `ovn-nbctl` of OVN 23.03.
+//! [`database_schema`] returns the schema that weft's database serves. It is generated from these
+//! types. [`Change`] is the input of the compiler. [`support`] says what weft does with each
+//! column. The schema has the version of OVN 26.03 ([`VERSION`]). It also works with older clients,
+//! such as the `ovn-nbctl` of OVN 23.03.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -164,7 +165,8 @@ tables! {
 
 macro_rules! changes {
     ($( $name:ident, )*) => {
-        /// A row that was inserted, changed or deleted (`None`), in one of the tables that the compiler reads.
+        /// A row that was inserted, changed or deleted (`None`), in one of the tables that the
+        /// compiler reads.
         #[derive(Clone, Debug, PartialEq)]
         pub enum Change {
             $(
@@ -180,7 +182,8 @@ macro_rules! changes {
             /// Returns the typed change, or `None` if the compiler does not read this table.
             ///
             /// # Errors
-            /// If a column holds a datum that its type does not allow. The message names row and column.
+            /// If a column holds a datum that its type does not allow. The message names row and
+            /// column.
             #[must_use]
             pub fn from_row_change(change: &RowChange) -> Option<Result<Self, ColumnError>> {
                 match &*change.table {

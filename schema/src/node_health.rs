@@ -4,8 +4,9 @@
 //!   node:31000 ─ a node port ─▶ Load_Balancer ─▶ 169.254.78.3:10256 ─ packet filter ─▶ weft-cni health: 200, 3 endpoints
 //! ```
 //!
-//! The endpoint that a node uses for a check is an address that contains the answer. So the answer changes together with the flows of its Service,
-//! needs no credentials on the node, and stays while no controller runs.
+//! The endpoint that a node uses for a check is an address that contains the answer. So the answer
+//! changes together with the flows of its Service, needs no credentials on the node, and stays
+//! while no controller runs.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

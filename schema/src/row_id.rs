@@ -1,6 +1,7 @@
 //! Row UUIDs that are derived from names, so that all replicas create the same rows for a cluster.
 //!
-//! `RowId<T>` is the UUID of a row of table `T`. A derived one is the UUID v5 of table and key, in a namespace of weft.
+//! `RowId<T>` is the UUID of a row of table `T`. A derived one is the UUID v5 of table and key, in
+//! a namespace of weft.
 
 use std::{cmp::Ordering, fmt, hash, marker::PhantomData};
 

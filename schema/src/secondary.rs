@@ -1,4 +1,5 @@
-//! Settings of a pod's secondary interface, as further words of [`keys::SECONDARY`](crate::keys::SECONDARY).
+//! Settings of a pod's secondary interface, as further words of
+//! [`keys::SECONDARY`](crate::keys::SECONDARY).
 //!
 //! ```text
 //! net1=shop_web_net1 net1:default-route:10.9.0.7,fd00::7 net1:ingress:8000000,0 net1:egress:4000000,4000000
@@ -11,7 +12,8 @@ use std::net::IpAddr;
 /// Settings that the node applies when it creates a secondary interface.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Settings {
-    /// Gateways of the pod's default routes. Empty means those of the interface's network; `None` leaves the routes to the first interface.
+    /// Gateways of the pod's default routes. Empty means those of the interface's network; `None`
+    /// leaves the routes to the first interface.
     pub default_route: Option<Vec<IpAddr>>,
     /// Limit for what the pod receives: rate in bits per second, and burst in bits.
     pub ingress: Option<(u64, u64)>,

@@ -1,6 +1,8 @@
-//! Options of a Service's load balancer that OVN does not have, and fixed addresses that rows, flows and the set-up of nodes use.
+//! Options of a Service's load balancer that OVN does not have, and fixed addresses that rows,
+//! flows and the set-up of nodes use.
 //!
-//! The endpoints of a virtual address that each node uses are in `Load_Balancer.options`, in one row for all nodes:
+//! The endpoints of a virtual address that each node uses are in `Load_Balancer.options`, in one
+//! row for all nodes:
 //!
 //! ```text
 //! weft-local         = true                      each node uses only the endpoints in its own list
@@ -10,10 +12,11 @@
 //! weft-leaving       = 10.128.3.4                except these
 //! ```
 //!
-//! Lists contain addresses of both families, without ports. If a node's list contains no endpoint of a virtual address, the node
-//! uses the list of its zone. If that has none either, the node uses all endpoints. With [`LOCAL`] a node uses only its own list;
-//! if that has no endpoint, the node drops the packets. The option `reject` applies only to a virtual address without any
-//! endpoint in the cluster.
+//! Lists contain addresses of both families, without ports. If a node's list contains no endpoint
+//! of a virtual address, the node uses the list of its zone. If that has none either, the node uses
+//! all endpoints. With [`LOCAL`] a node uses only its own list; if that has no endpoint, the node
+//! drops the packets. The option `reject` applies only to a virtual address without any endpoint in
+//! the cluster.
 //!
 //! Invariant: [`Placement::of`] returns the placement that [`Placement::write`] has written.
 
@@ -26,32 +29,41 @@ use ipnet::IpNet;
 pub const LOCAL: &str = "weft-local";
 /// Prefix of an option for the endpoints that one node uses. The name of the node follows.
 pub const NODE_PREFIX: &str = "weft-node:";
-/// Prefix of an option for the endpoints that the nodes of one zone use. The name of the zone follows.
+/// Prefix of an option for the endpoints that the nodes of one zone use. The name of the zone
+/// follows.
 pub const ZONE_PREFIX: &str = "weft-zone:";
 /// Option for the networks in which clients use all endpoints.
 pub const INSIDERS: &str = "weft-insiders";
-/// Option for the endpoints that are shutting down. A node uses them only if its list has no others, and clients in [`INSIDERS`]
-/// only if the Service has no others.
+/// Option for the endpoints that are shutting down. A node uses them only if its list has no
+/// others, and clients in [`INSIDERS`] only if the Service has no others.
 pub const LEAVING: &str = "weft-leaving";
 
-/// Virtual address of all node ports. The packet filter of a node sends packets for its node ports there, and keeps the port.
+/// Virtual address of all node ports. The packet filter of a node sends packets for its node ports
+/// there, and keeps the port.
 pub const NODE_PORTS: (Ipv4Addr, Ipv6Addr) = fixed(2);
-/// Port on which each node answers the health checks of external load balancers. kube-proxy uses the same port.
+/// Port on which each node answers the health checks of external load balancers. kube-proxy uses
+/// the same port.
 pub const HEALTH_PORT: u16 = 10_256;
-/// Source address of packets from a host to a Service, if the endpoint is outside the cluster network or is the host itself.
+/// Source address of packets from a host to a Service, if the endpoint is outside the cluster
+/// network or is the host itself.
 pub const MASQUERADE: (Ipv4Addr, Ipv6Addr) = fixed(3);
-/// First source port of packets that a host forwards for pods under its own address. Programs of the host use lower ones (`ip_local_port_range`).
+/// First source port of packets that a host forwards for pods under its own address. Programs of
+/// the host use lower ones (`ip_local_port_range`).
 pub const FORWARDED: u16 = 0xf000;
-/// Source port of the probes that test a host. IANA has assigned it to nothing, and clients have higher ports. The host keeps it when it forwards one.
+/// Source port of the probes that test a host. IANA has assigned it to nothing, and clients have
+/// higher ports. The host keeps it when it forwards one.
 pub const PROBES: u16 = 285;
-/// Next hop of a host's answers to clients of a Service that keeps source addresses. It returns them through the load balancer.
+/// Next hop of a host's answers to clients of a Service that keeps source addresses. It returns
+/// them through the load balancer.
 pub const ANSWERS: (Ipv4Addr, Ipv6Addr) = fixed(5);
 /// Ethernet address of [`ANSWERS`]. Flows recognize these answers by it.
 pub const ANSWERS_MAC: [u8; 6] = [0x0a, 0x58, 169, 254, 77, 5];
-/// Source address of packets that a pod sends to itself through a Service (`options:hairpin_snat_ip`).
+/// Source address of packets that a pod sends to itself through a Service
+/// (`options:hairpin_snat_ip`).
 pub const HAIRPIN: (Ipv4Addr, Ipv6Addr) = fixed(4);
 
-/// Name of the logical switch for hosts. Names of namespaces and pods cannot start with an underscore.
+/// Name of the logical switch for hosts. Names of namespaces and pods cannot start with an
+/// underscore.
 pub const JOIN: &str = "_join";
 
 /// Returns the name of the port for a node's host, which is its interface `weft0`.
@@ -60,7 +72,8 @@ pub fn host_port(node: &str) -> String {
     format!("{JOIN}_{node}")
 }
 
-/// Returns a link-local IPv4 and a unique local IPv6 address. Nodes route them only to their own `weft0`.
+/// Returns a link-local IPv4 and a unique local IPv6 address. Nodes route them only to their own
+/// `weft0`.
 const fn fixed(last: u16) -> (Ipv4Addr, Ipv6Addr) {
     let [_, low] = last.to_be_bytes();
     (
@@ -85,7 +98,8 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// Reads the options of a load balancer. Also returns the keys of invalid options, which are ignored.
+    /// Reads the options of a load balancer. Also returns the keys of invalid options, which are
+    /// ignored.
     #[must_use]
     pub fn of(options: &BTreeMap<String, String>) -> (Self, Vec<String>) {
         let mut placement = Self {
@@ -155,7 +169,8 @@ impl Placement {
         !self.is_local && self.nodes.is_empty() && self.zones.is_empty()
     }
 
-    /// Returns the endpoints of a virtual address that a node uses, in their original order. `zone` is the zone of the node.
+    /// Returns the endpoints of a virtual address that a node uses, in their original order. `zone`
+    /// is the zone of the node.
     pub fn choose<E: Clone>(
         &self,
         node: &str,

@@ -5,8 +5,8 @@
 //!                       └────────── weak reference, by UUID ───────┘
 //! ```
 //!
-//! A typed row takes about 2 KiB, and northd and the controller both keep every one. Both functions return what `Arc::new` would, so
-//! only the use of memory depends on earlier calls.
+//! A typed row takes about 2 KiB, and northd and the controller both keep every one. Both functions
+//! return what `Arc::new` would, so only the use of memory depends on earlier calls.
 //!
 //! Must not: keep a row alive.
 
@@ -25,7 +25,8 @@ pub fn offer<T: Table + Send + Sync + 'static>(row: T) -> Arc<T> {
     row
 }
 
-/// Returns the equal row that was offered last, if it is still in use, and otherwise this one. For the readers of a row.
+/// Returns the equal row that was offered last, if it is still in use, and otherwise this one. For
+/// the readers of a row.
 pub fn adopt<T: Table + Send + Sync + 'static>(row: T) -> Arc<T> {
     let known = offered().rows.get(&row.uuid()).and_then(Weak::upgrade);
     let known = known.and_then(|known| known.downcast::<T>().ok());

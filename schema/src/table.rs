@@ -12,8 +12,9 @@
 //! }
 //! ```
 //!
-//! This defines the struct (with the `uuid` of the row as first field), its [`Table`] implementation and its schema. [`property`]
-//! has functions for properties of the table, and [`crate::column::rule`] for constraints of columns.
+//! This defines the struct (with the `uuid` of the row as first field), its [`Table`]
+//! implementation and its schema. [`property`] has functions for properties of the table, and
+//! [`crate::column::rule`] for constraints of columns.
 
 use std::{any::Any, fmt::Debug, sync::Arc};
 
@@ -65,8 +66,8 @@ pub trait Table: Clone + Debug + Default + PartialEq + Sized {
 
     /// Returns the operations that change `old` into this row, or none if both are equal.
     ///
-    /// They write only the changed columns, and in sets and maps only the changed elements. So they keep elements that other
-    /// clients have added.
+    /// They write only the changed columns, and in sets and maps only the changed elements. So they
+    /// keep elements that other clients have added.
     fn update_from(&self, old: &Self) -> Vec<Operation> {
         let conditions = || vec![Condition::uuid(self.uuid())];
         let mut row = Row::default();
@@ -96,8 +97,8 @@ pub trait Table: Clone + Debug + Default + PartialEq + Sized {
         operations
     }
 
-    /// Returns the operation that deletes a row. Only root tables need it: the database deletes a row of any other table as soon
-    /// as no row refers to it.
+    /// Returns the operation that deletes a row. Only root tables need it: the database deletes a
+    /// row of any other table as soon as no row refers to it.
     fn delete(uuid: Uuid) -> Operation {
         Operation::Delete {
             table: Arc::from(Self::NAME),
@@ -108,7 +109,8 @@ pub trait Table: Clone + Debug + Default + PartialEq + Sized {
 
 /// Access to the columns of a row by name.
 pub trait Fields {
-    /// Returns whether a column holds something else than its default. `false` for an unknown column.
+    /// Returns whether a column holds something else than its default. `false` for an unknown
+    /// column.
     fn is_set(&self, column: &str) -> bool;
 
     /// Returns the value of a column. `None` for an unknown column.

@@ -1,4 +1,5 @@
-//! Tiers of the ACLs that policies of Kubernetes become. Tier 0 is left to ACLs that are written by hand.
+//! Tiers of the ACLs that policies of Kubernetes become. Tier 0 is left to ACLs that are written by
+//! hand.
 
 /// Policies of administrators that come before all others.
 pub const ADMIN: u8 = 1;

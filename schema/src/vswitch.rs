@@ -1,7 +1,7 @@
 //! `Open_vSwitch`: the tables and columns of a node's Open vSwitch that weft uses.
 //!
-//! The database of a node has many more. weft monitors exactly [`monitored`], and writes no column that is not defined here. Must
-//! not: be used to create a database.
+//! The database of a node has many more. weft monitors exactly [`monitored`], and writes no column
+//! that is not defined here. Must not: be used to create a database.
 
 use weft_ovsdb::MonitorTable;
 

@@ -1,4 +1,5 @@
-//! Peers that dial this process. They share one listener and are distinguished by the names in their certificates.
+//! Peers that dial this process. They share one listener and are distinguished by the names in
+//! their certificates.
 //!
 //! ```text
 //! n1 ── ssl: ──▶ pssl:6640 ─ handshake ─▶ name in the certificate ─▶ the session that waits for n1 (Remote::Caller)
@@ -6,7 +7,8 @@
 //! ```
 //!
 //! Invariants:
-//! - A connection goes only to a session that accepts the certificate: it waits for a name in it, or for any peer of the CA.
+//! - A connection goes only to a session that accepts the certificate: it waits for a name in it,
+//!   or for any peer of the CA.
 //! - A slow peer does not delay the others, nor does one that dials again and again.
 
 use std::collections::BTreeMap;
@@ -38,7 +40,8 @@ struct Shared {
     waiter_added: Notify,
     /// Connections that no session has taken yet.
     held: Places,
-    /// The last problem of each address that reached no session since. Addresses are written as `ssl:192.0.2.1`.
+    /// The last problem of each address that reached no session since. Addresses are written as
+    /// `ssl:192.0.2.1`.
     troubles: Mutex<BTreeMap<String, Trouble>>,
 }
 
@@ -61,7 +64,8 @@ impl Callers {
         Ok(Callers { shared, listening })
     }
 
-    /// Returns a receiver for this peer's next connection. A caller that no longer wants it drops the receiver.
+    /// Returns a receiver for this peer's next connection. A caller that no longer wants it drops
+    /// the receiver.
     pub(crate) fn next(&self, name: Option<PeerName>) -> oneshot::Receiver<Box<Secured>> {
         let (sender, receiver) = oneshot::channel();
         self.shared.waiters().push(Waiter { name, sender });
@@ -92,7 +96,8 @@ impl Shared {
         }
     }
 
-    /// Holds a connection until a session takes it, for [`HOLD_MAX`] at most. The error is a text for the log.
+    /// Holds a connection until a session takes it, for [`HOLD_MAX`] at most. The error is a text
+    /// for the log.
     async fn hold(&self, mut call: Box<Secured>) -> Result<(), String> {
         let peer = call.peer().map_err(|error| error.to_string())?;
         let place = self.held.enter(peer.ip());
@@ -101,7 +106,8 @@ impl Shared {
         loop {
             let waiter_added = self.waiter_added.notified();
             tokio::pin!(waiter_added);
-            // Registers before the check below. Otherwise a waiter that is added between the two would be missed.
+            // Registers before the check below. Otherwise a waiter that is added between the two
+            // would be missed.
             waiter_added.as_mut().enable();
             call = match self.pass_on(call) {
                 Ok(()) => return Ok(()),
@@ -124,7 +130,8 @@ impl Shared {
         ))
     }
 
-    /// Logs why a connection from this address reached no session. `None` means that it reached one.
+    /// Logs why a connection from this address reached no session. `None` means that it reached
+    /// one.
     fn report(&self, source: &str, problem: Option<&str>) {
         let troubles = self.troubles.lock();
         let mut troubles = troubles.unwrap_or_else(PoisonError::into_inner);
@@ -150,7 +157,8 @@ impl Shared {
 async fn accept(listener: Listener, shared: Arc<Shared>) {
     loop {
         let Ok((incoming, peer)) = listener.accept().await else {
-            // The process may be out of file descriptors, for example. It gets some back when other connections close.
+            // The process may be out of file descriptors, for example. It gets some back when other
+            // connections close.
             tokio::time::sleep(ACCEPT_PAUSE).await;
             continue;
         };
@@ -166,10 +174,11 @@ async fn accept(listener: Listener, shared: Arc<Shared>) {
     }
 }
 
-/// Time for which a connection is held until a session takes it. A session that has just lost its connection waits for a new one
-/// within this time.
+/// Time for which a connection is held until a session takes it. A session that has just lost its
+/// connection waits for a new one within this time.
 const HOLD_MAX: Duration = Duration::from_secs(10);
-/// Maximum number of addresses with a remembered problem. Beyond it all are forgotten, and logged again if they continue.
+/// Maximum number of addresses with a remembered problem. Beyond it all are forgotten, and logged
+/// again if they continue.
 const TROUBLES_MAX: usize = 1024;
 /// Limits the warnings about all addresses together.
 static WARNINGS: LogLimit = LogLimit::new(60, Duration::from_secs(60));

@@ -1,7 +1,7 @@
 //! Opening a stream to a remote.
 //!
-//! Dials over `ssl:` take turns. Thousands of handshakes at once would all end late, time out and be
-//! repeated. A dial's time limit begins with its turn.
+//! Dials over `ssl:` take turns. Thousands of handshakes at once would all end late, time out and
+//! be repeated. A dial's time limit begins with its turn.
 //!
 //! Must not: retry. The caller decides how long to wait.
 
@@ -47,9 +47,11 @@ pub enum DialError {
 
 /// Opens a stream to a remote within `limit`, the TLS handshake included.
 ///
-/// The limit does not include the wait for other dials with the same key, or delays of this process.
+/// The limit does not include the wait for other dials with the same key, or delays of this
+/// process.
 ///
-/// A [`Remote::Caller`] connects by itself, and this function waits for it: at least 10 s, even if `limit` is shorter.
+/// A [`Remote::Caller`] connects by itself, and this function waits for it: at least 10 s, even if
+/// `limit` is shorter.
 ///
 /// `tls` is needed for `ssl:` remotes and callers, and ignored for others.
 ///
@@ -121,5 +123,6 @@ async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
 
 /// Time after which a dial continues without its turn, so that dead peers delay others little.
 const TURN_MAX: Duration = Duration::from_millis(250);
-/// Minimum time to wait for a [`Remote::Caller`]. Open vSwitch pauses for at most 8 s between two attempts to connect.
+/// Minimum time to wait for a [`Remote::Caller`]. Open vSwitch pauses for at most 8 s between two
+/// attempts to connect.
 const CALL_WAIT: Duration = Duration::from_secs(10);

@@ -1,4 +1,5 @@
-//! Byte streams to and from peers: unix sockets, TCP and mutual TLS. Open vSwitch has this in `lib/stream*.c`.
+//! Byte streams to and from peers: unix sockets, TCP and mutual TLS. Open vSwitch has this in
+//! `lib/stream*.c`.
 //!
 //! ```text
 //!  Remote ── dial ──▶ unix │ tcp │ tcp + TLS handshake ─▶ dyn Stream ─▶ OVSDB, OpenFlow
@@ -8,8 +9,8 @@
 //!  Authority (pki) ── issues ──▶ key, certificate and CA files ── Tls reads them, again after each change
 //! ```
 //!
-//! OVSDB and OpenFlow both connect and listen through this crate. So certificates are verified in one place, and their
-//! errors are explained in one place.
+//! OVSDB and OpenFlow both connect and listen through this crate. So certificates are verified in
+//! one place, and their errors are explained in one place.
 //!
 //! Invariants:
 //! - Over `ssl:`, data is exchanged only with a peer that has a certificate from a configured CA.

@@ -1,6 +1,7 @@
 //! Listening for incoming streams.
 //!
-//! Must not: perform a handshake while accepting, or a slow peer would delay the others. The task that serves the peer does it.
+//! Must not: perform a handshake while accepting, or a slow peer would delay the others. The task
+//! that serves the peer does it.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -44,8 +45,8 @@ enum Arrived {
 }
 
 impl Listener {
-    /// Opens a listener. A socket file that a former process left behind is replaced. `tls` is needed for `pssl:`, and
-    /// ignored for others.
+    /// Opens a listener. A socket file that a former process left behind is replaced. `tls` is
+    /// needed for `pssl:`, and ignored for others.
     ///
     /// # Errors
     /// If the address cannot be bound, or `tls` is missing.
@@ -72,7 +73,8 @@ impl Listener {
         })
     }
 
-    /// Returns the address that was given to [`Listener::bind`]; port 0 in it is replaced by the port that was bound.
+    /// Returns the address that was given to [`Listener::bind`]; port 0 in it is replaced by the
+    /// port that was bound.
     #[must_use]
     pub fn address(&self, passive: &Passive) -> Passive {
         let Socket::Tcp(listener) = &self.socket else {
@@ -88,7 +90,8 @@ impl Listener {
         address
     }
 
-    /// Waits for the next connection. Returns it with a name for messages, such as `ssl:192.0.2.1:41234`. Cancel-safe.
+    /// Waits for the next connection. Returns it with a name for messages, such as
+    /// `ssl:192.0.2.1:41234`. Cancel-safe.
     ///
     /// # Errors
     /// If the process has no file descriptor left, for example. The listener can still be used.
@@ -114,7 +117,8 @@ impl Listener {
         }
     }
 
-    /// Returns whether peers may be on other machines. Such a peer can vanish without closing its connection.
+    /// Returns whether peers may be on other machines. Such a peer can vanish without closing its
+    /// connection.
     #[must_use]
     pub fn is_remote(&self) -> bool {
         matches!(self.socket, Socket::Tcp(_))
@@ -125,8 +129,8 @@ impl Incoming {
     /// Performs the TLS handshake if the listener uses TLS, and returns the stream.
     ///
     /// # Errors
-    /// If the handshake fails or takes longer than 5 s, or if a newer connection takes its place: a listener has a limited number of
-    /// unfinished handshakes, in total and for each address.
+    /// If the handshake fails or takes longer than 5 s, or if a newer connection takes its place: a
+    /// listener has a limited number of unfinished handshakes, in total and for each address.
     pub async fn finish(self) -> Result<Box<dyn Stream>, DialError> {
         match self.0 {
             Arrived::Unix(stream) => Ok(Box::new(stream)),
@@ -135,7 +139,8 @@ impl Incoming {
         }
     }
 
-    /// Same as [`Incoming::finish`], but only for TLS. Returns the type that gives access to the peer's certificate.
+    /// Same as [`Incoming::finish`], but only for TLS. Returns the type that gives access to the
+    /// peer's certificate.
     pub(crate) async fn secure(self) -> Result<Secured, DialError> {
         let Arrived::Tls(stream, tls, place) = self.0 else {
             return Err(DialError::NoTls);
@@ -183,5 +188,6 @@ async fn is_stale(path: &Path) -> bool {
         && matches!(UnixStream::connect(path).await, Err(error) if error.kind() == io::ErrorKind::ConnectionRefused)
 }
 
-/// Maximum duration of a handshake, which takes two round trips. A silent peer must not keep a connection open for longer.
+/// Maximum duration of a handshake, which takes two round trips. A silent peer must not keep a
+/// connection open for longer.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);

@@ -1,7 +1,7 @@
 //! Limits how often a log line is written that peers or users can cause at any rate.
 //!
-//! A limiter belongs to one kind of line, and may be a `static`. For the problems of a known peer, [`Trouble`](crate::Trouble)
-//! fits better: it reports each change.
+//! A limiter belongs to one kind of line, and may be a `static`. For the problems of a known peer,
+//! [`Trouble`](crate::Trouble) fits better: it reports each change.
 //!
 //! ```
 //! use std::time::{Duration, Instant};
@@ -27,7 +27,8 @@ pub struct LogLimit {
 /// Permission to write one log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Permit {
-    /// Number of lines that were not permitted since the last one that was. `None` if there were none.
+    /// Number of lines that were not permitted since the last one that was. `None` if there were
+    /// none.
     pub withheld: Option<u64>,
 }
 

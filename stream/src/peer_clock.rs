@@ -5,7 +5,8 @@
 //! clock that advances by one *step* at most between two readings, and reads it after each step.
 //! A delay of any length then counts as one step, and the task can read the answer before the next.
 //!
-//! Invariant: the clock is never ahead of the real time, and follows it while the task runs on time.
+//! Invariant: the clock is never ahead of the real time, and follows it while the task runs on
+//! time.
 //! Must not: measure anything but peers. Leases and certificates expire in real time.
 
 use std::pin::pin;

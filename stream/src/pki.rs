@@ -5,10 +5,11 @@
 //! nodes' CA       ── signs ──▶ one certificate per node      controllers trust only this CA
 //! ```
 //!
-//! Open vSwitch does not check names: it obeys every peer with a certificate from its CA. With a single CA, each node could
-//! control all others. So no node trusts the CA that signs for nodes.
+//! Open vSwitch does not check names: it obeys every peer with a certificate from its CA. With a
+//! single CA, each node could control all others. So no node trusts the CA that signs for nodes.
 //!
-//! Keys are ECDSA over P-256. A handshake with them costs a switch a tenth of the CPU time that RSA takes.
+//! Keys are ECDSA over P-256. A handshake with them costs a switch a tenth of the CPU time that RSA
+//! takes.
 //!
 //! Must not: print a key; read or write files, except in `directory`.
 
@@ -66,7 +67,8 @@ pub struct Period {
 pub enum Subject {
     /// A node. Its name becomes the subject alternative name, which controllers check.
     Node(PeerName),
-    /// A controller, or a client of the northbound database. The name has up to 64 characters, and no peer checks it.
+    /// A controller, or a client of the northbound database. The name has up to 64 characters, and
+    /// no peer checks it.
     Controller(String),
 }
 
@@ -124,7 +126,8 @@ impl Authority {
     /// Loads a CA from its certificate and key, both PEM.
     ///
     /// # Errors
-    /// If one of the two cannot be parsed, they do not belong together, or the certificate is not that of a CA.
+    /// If one of the two cannot be parsed, they do not belong together, or the certificate is not
+    /// that of a CA.
     pub fn load(certificate: &str, private_key: &Secret) -> Result<Authority, PkiError> {
         let no = |error: &dyn fmt::Display| PkiError::NoAuthority(error.to_string());
         let key = KeyPair::from_pem(&private_key.0).map_err(|error| no(&error))?;
@@ -151,7 +154,8 @@ impl Authority {
         &self.certificate
     }
 
-    /// Creates a key and signs a certificate for it. The certificate expires with the CA at the latest.
+    /// Creates a key and signs a certificate for it. The certificate expires with the CA at the
+    /// latest.
     ///
     /// # Errors
     /// If the name is not valid in a certificate, or no random numbers are available.
@@ -166,7 +170,8 @@ impl Authority {
         })
     }
 
-    /// Signs a requested certificate and returns it as PEM. Only the public key and the node's name are taken from the request.
+    /// Signs a requested certificate and returns it as PEM. Only the public key and the node's name
+    /// are taken from the request.
     ///
     /// # Errors
     /// If the name is not valid in a certificate.

@@ -1,11 +1,13 @@
-//! Places for connections that wait: for the end of their TLS handshake, or for a session that wants them.
+//! Places for connections that wait: for the end of their TLS handshake, or for a session that
+//! wants them.
 //!
-//! A peer can open many such connections, and before the handshake needs no certificate for it. Their number is limited, in
-//! total and for each address.
+//! A peer can open many such connections, and before the handshake needs no certificate for it.
+//! Their number is limited, in total and for each address.
 //!
-//! A new connection always gets a place. If none is free, the oldest connection of its address loses its own, or the
-//! oldest of the address that has the most. Neither wait is long for a valid peer, so this closes connections that lead
-//! nowhere, and valid peers get through even from the same address.
+//! A new connection always gets a place. If none is free, the oldest connection of its address
+//! loses its own, or the oldest of the address that has the most. Neither wait is long for a valid
+//! peer, so this closes connections that lead nowhere, and valid peers get through even from the
+//! same address.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
@@ -175,7 +177,8 @@ mod tests {
             newcomers.push(all.enter(address(20_000 + n)));
             assert_eq!(all.lock().total, PLACES);
         }
-        // Two were taken from the address with three. After that all addresses have one, so the oldest of all went.
+        // Two were taken from the address with three. After that all addresses have one, so the
+        // oldest of all went.
         assert_eq!(taken(&all, address(2)), [many.remove(2).number]);
         assert!(taken(&all, address(10)).is_empty());
         assert_eq!(taken(&all, address(11)), [single[1].number]);

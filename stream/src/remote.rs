@@ -1,5 +1,5 @@
-//! Addresses to connect to (`unix:…`, `tcp:…`, `ssl:…`) and to listen on (`punix:…`, `ptcp:…`, `pssl:…`), in the notation of
-//! `ovsdb(7)`.
+//! Addresses to connect to (`unix:…`, `tcp:…`, `ssl:…`) and to listen on (`punix:…`, `ptcp:…`,
+//! `pssl:…`), in the notation of `ovsdb(7)`.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -25,8 +25,8 @@ pub enum Remote {
         /// The port.
         port: u16,
     },
-    /// `pssl:PORT[:ADDRESS]`: the peer connects to this process there, and is identified by the name in its certificate. Only
-    /// [`Remote::parse_either_way`] accepts it.
+    /// `pssl:PORT[:ADDRESS]`: the peer connects to this process there, and is identified by the
+    /// name in its certificate. Only [`Remote::parse_either_way`] accepts it.
     Caller {
         /// The port, which many peers can share.
         port: u16,
@@ -67,7 +67,8 @@ pub struct RemoteError {
 }
 
 impl Remote {
-    /// Parses an address to connect to. If the text has no port, `default_port` is used. If that is `None`, the port is required.
+    /// Parses an address to connect to. If the text has no port, `default_port` is used. If that is
+    /// `None`, the port is required.
     ///
     /// # Errors
     /// If the text is not a valid remote.
@@ -114,7 +115,8 @@ impl Remote {
 }
 
 impl Remote {
-    /// Same as [`Remote::parse`], but also accepts `pssl:…` for a peer that connects to this process ([`Remote::Caller`]).
+    /// Same as [`Remote::parse`], but also accepts `pssl:…` for a peer that connects to this
+    /// process ([`Remote::Caller`]).
     ///
     /// # Errors
     /// If the text is neither.

@@ -5,9 +5,9 @@
 //!                       └─────────── accept ──────────────────────────────────▶ Secured
 //! ```
 //!
-//! Certificates can be replaced while weft runs. Before every handshake, three `stat` calls show whether the files have
-//! changed. If the new files do not fit together, the previous set stays in use: a key may be replaced shortly before its
-//! certificate. Open streams are not affected.
+//! Certificates can be replaced while weft runs. Before every handshake, three `stat` calls show
+//! whether the files have changed. If the new files do not fit together, the previous set stays in
+//! use: a key may be replaced shortly before its certificate. Open streams are not affected.
 //!
 //! Sessions are never resumed, so a peer shows its certificate every time.
 //!
@@ -58,7 +58,8 @@ pub struct Tls {
     listeners: Arc<tokio::sync::Mutex<BTreeMap<Passive, Weak<Callers>>>>,
 }
 
-/// How to connect to one peer: with which key and certificate, and which name the peer's certificate must contain.
+/// How to connect to one peer: with which key and certificate, and which name the peer's
+/// certificate must contain.
 #[derive(Clone, Debug)]
 pub struct TlsClient {
     tls: Tls,
@@ -201,10 +202,11 @@ impl Tls {
 }
 
 impl TlsClient {
-    /// Opens the port for a [`Remote::Caller`] before [`dial`](fn@crate::dial) waits there, so that the peer's first attempt succeeds.
+    /// Opens the port for a [`Remote::Caller`] before [`dial`](fn@crate::dial) waits there, so that
+    /// the peer's first attempt succeeds.
     ///
-    /// If the port cannot be opened, [`dial`](fn@crate::dial) returns the error. Other remotes are ignored, because they need no
-    /// preparation.
+    /// If the port cannot be opened, [`dial`](fn@crate::dial) returns the error. Other remotes are
+    /// ignored, because they need no preparation.
     pub async fn expect(&self, remote: &Remote) {
         if let Remote::Caller { port, address } = remote {
             let (port, address) = (*port, *address);
@@ -212,7 +214,8 @@ impl TlsClient {
         }
     }
 
-    /// Expiry of the certificate that the peer has shown last, to this client or a clone. In seconds since the Unix epoch.
+    /// Expiry of the certificate that the peer has shown last, to this client or a clone. In
+    /// seconds since the Unix epoch.
     #[must_use]
     pub fn peer_expiry(&self) -> Option<i64> {
         *self

@@ -1,6 +1,7 @@
 //! Limits how often the connection problems of a peer are logged.
 //!
-//! A problem is logged when it begins or changes. If it keeps changing, it is logged at most once a minute.
+//! A problem is logged when it begins or changes. If it keeps changing, it is logged at most once a
+//! minute.
 
 use std::time::{Duration, Instant};
 
@@ -59,7 +60,8 @@ impl Trouble {
     }
 }
 
-/// Number of different problems that are reported without a pause. After that, there is at most one report in each [`INTERVAL`].
+/// Number of different problems that are reported without a pause. After that, there is at most one
+/// report in each [`INTERVAL`].
 const BURST: u32 = 3;
 const INTERVAL: Duration = Duration::from_secs(60);
 

@@ -120,7 +120,8 @@ async fn free_port() -> u16 {
     listener.local_addr().expect("an address").port()
 }
 
-/// Dials until the port is open, and sends the word. The other end may refuse it, so write errors are ignored.
+/// Dials until the port is open, and sends the word. The other end may refuse it, so write errors
+/// are ignored.
 async fn call(port: u16, tls: &Tls, word: &str) {
     let host = "127.0.0.1".to_owned();
     let remote = Remote::Ssl { host, port };

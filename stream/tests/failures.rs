@@ -10,8 +10,8 @@ use weft_stream::{Listener, Passive, Remote, TlsFiles, dial};
 
 use crate::world::{PATIENCE, World, load, meet, node, to};
 
-/// Connects two ends and compares their errors. `expected` has a part of each text, the dialling end's first; `None` means
-/// success.
+/// Connects two ends and compares their errors. `expected` has a part of each text, the dialling
+/// end's first; `None` means success.
 async fn check(
     dialling: &TlsFiles,
     name: &str,

@@ -73,7 +73,8 @@ pub(crate) fn to(tls: &Tls, name: &str) -> TlsClient {
     tls.to(PeerName::new(name).expect("a name"))
 }
 
-/// Connects two ends and sends a word each way. Returns the outcome of the dialling end, then that of the accepting end.
+/// Connects two ends and sends a word each way. Returns the outcome of the dialling end, then that
+/// of the accepting end.
 pub(crate) async fn meet(
     dialling: TlsClient,
     accepting: Tls,

@@ -7,7 +7,8 @@
 //! problems of objects ─────▶ ProblemQueue ──▶ each reported once, at a limited rate
 //! ```
 //!
-//! The crate has no dependencies, so every crate can use it. The feature `log` adds [`log`] for programs that set up logging.
+//! The crate has no dependencies, so every crate can use it. The feature `log` adds [`log`] for
+//! programs that set up logging.
 
 mod allowance;
 mod backoff;

@@ -1,4 +1,5 @@
-//! Log lines that foreign text cannot end, forge or colour. They need no care where a line is logged.
+//! Log lines that foreign text cannot end, forge or colour. They need no care where a line is
+//! logged.
 //!
 //! ```text
 //! text  fields ──▶ LogFields ───▶ escaped and shortened values ──▶ writer
@@ -56,8 +57,8 @@ impl Visit for Escaping<'_, '_> {
     }
 }
 
-/// Writes JSON. Escapes characters that are valid in JSON but control a terminal, and shortens strings as [`LogFields`] does. Each write must be complete
-/// JSON text.
+/// Writes JSON. Escapes characters that are valid in JSON but control a terminal, and shortens
+/// strings as [`LogFields`] does. Each write must be complete JSON text.
 #[derive(Debug)]
 pub struct JsonWriter<W>(pub W);
 
@@ -94,7 +95,8 @@ fn limit_strings(json: &str) -> String {
 /// Copies a string, after its first quote.
 fn copy_string(characters: &mut std::str::Chars<'_>, out: &mut String) {
     let mut left = VALUE_MAX;
-    // Length of `out` before the last character, which an ellipsis replaces if the string is too long.
+    // Length of `out` before the last character, which an ellipsis replaces if the string is too
+    // long.
     let mut before_last = out.len();
     while let Some(character) = characters.next() {
         if character == '"' {

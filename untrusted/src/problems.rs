@@ -1,4 +1,5 @@
-//! Reports problems of objects at a limited rate. Users cause such problems, so they may come and go at any rate.
+//! Reports problems of objects at a limited rate. Users cause such problems, so they may come and
+//! go at any rate.
 //!
 //! ```text
 //!  problem ──▶ waits ──▶ reported ──▶ resolved: waits ──▶ reported as resolved
@@ -6,7 +7,8 @@
 //!           resolved first            it is back first ──▶ nothing to report: counted as withheld
 //! ```
 //!
-//! Invariant: a problem that lasts is reported once, and so is its end. Parties take turns, each with its oldest report.
+//! Invariant: a problem that lasts is reported once, and so is its end. Parties take turns, each
+//! with its oldest report.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -41,7 +43,8 @@ pub struct ProblemReport<P> {
     pub problem: Arc<P>,
     /// True if the problem was reported before, and does not exist any more.
     pub is_resolved: bool,
-    /// Number of reports that became obsolete before they were due, since the last one. `None` if there were none.
+    /// Number of reports that became obsolete before they were due, since the last one. `None` if
+    /// there were none.
     pub withheld: Option<u64>,
 }
 
@@ -74,14 +77,15 @@ impl<P: Ord> ProblemQueue<P> {
         }
     }
 
-    /// Divides problems by the party that has caused them, so that one with very many delays no other.
+    /// Divides problems by the party that has caused them, so that one with very many delays no
+    /// other.
     #[must_use]
     pub fn shared_by(self, party: fn(&P) -> &str) -> ProblemQueue<P> {
         ProblemQueue { party, ..self }
     }
 
-    /// Adds a problem. Does nothing if it exists already. Returns true if it was reported before and is back before its end was
-    /// reported: there will be no report about it.
+    /// Adds a problem. Does nothing if it exists already. Returns true if it was reported before
+    /// and is back before its end was reported: there will be no report about it.
     pub fn add(&mut self, problem: P) -> bool {
         match self.problems.get_mut(&problem) {
             None => {
@@ -132,7 +136,8 @@ impl<P: Ord> ProblemQueue<P> {
         }
     }
 
-    /// Returns the next report. `None` if there is none, or if it has to wait until [`ProblemQueue::due_at`].
+    /// Returns the next report. `None` if there is none, or if it has to wait until
+    /// [`ProblemQueue::due_at`].
     pub fn next_report(&mut self, now: Instant) -> Option<ProblemReport<P>> {
         if self.waiting.is_empty() || !self.allowance.take(1, now) {
             return None;
@@ -159,7 +164,8 @@ impl<P: Ord> ProblemQueue<P> {
         })
     }
 
-    /// Returns when [`ProblemQueue::next_report`] returns a report that it has withheld. `None` if no report waits.
+    /// Returns when [`ProblemQueue::next_report`] returns a report that it has withheld. `None` if
+    /// no report waits.
     #[must_use]
     pub fn due_at(&self) -> Option<Instant> {
         match self.waiting.is_empty() {
@@ -202,7 +208,8 @@ const REPORTS_PERIOD: Duration = Duration::from_secs(10);
 mod tests {
     use super::*;
 
-    /// Returns the reports that are due: `+` for a problem, `-` for one that is resolved, and the number of withheld ones.
+    /// Returns the reports that are due: `+` for a problem, `-` for one that is resolved, and the
+    /// number of withheld ones.
     fn due(queue: &mut ProblemQueue<&'static str>, now: Instant) -> Vec<String> {
         let reports = std::iter::from_fn(|| queue.next_report(now));
         let text = reports.map(|report| {

@@ -8,8 +8,8 @@ use std::fmt::{self, Write};
 
 /// Returns the text in one line of at most `max` characters.
 ///
-/// Control characters are escaped as in Rust, such as `\n` and `\u{1b}`. So are characters that change the direction of the text after them. An
-/// ellipsis replaces the rest of a longer text.
+/// Control characters are escaped as in Rust, such as `\n` and `\u{1b}`. So are characters that
+/// change the direction of the text after them. An ellipsis replaces the rest of a longer text.
 #[must_use]
 pub fn printable(text: impl fmt::Display, max: usize) -> String {
     Line::of(format_args!("{text}"), max)
@@ -47,7 +47,8 @@ struct Line {
     text: String,
     /// Number of characters that still fit.
     left: usize,
-    /// Length of `text` in bytes before its last character. An ellipsis replaces this character if more text follows.
+    /// Length of `text` in bytes before its last character. An ellipsis replaces this character if
+    /// more text follows.
     before_last: usize,
     is_cut: bool,
 }
@@ -91,7 +92,8 @@ impl Write for Line {
     }
 }
 
-/// Returns whether a character can end a line, control a terminal, or change the direction of the text after it (UAX #9).
+/// Returns whether a character can end a line, control a terminal, or change the direction of the
+/// text after it (UAX #9).
 pub(crate) fn is_unsafe(character: char) -> bool {
     character.is_control()
         || matches!(character,

@@ -1,7 +1,8 @@
 //! Starts cargo without the environment variables that `cargo xtask` has set for this program.
 //!
-//! cargo describes the running package in `CARGO_PKG_*` and `CARGO_MANIFEST_*`. ring's build script rebuilds whenever
-//! they change, so a cargo that inherited them would rebuild ring, and every crate above it, each time.
+//! cargo describes the running package in `CARGO_PKG_*` and `CARGO_MANIFEST_*`. ring's build script
+//! rebuilds whenever they change, so a cargo that inherited them would rebuild ring, and every
+//! crate above it, each time.
 //!
 //! Must not: be bypassed; every task starts cargo through this file.
 

@@ -28,8 +28,8 @@ pub(crate) fn run(root: &Path, suite: &Suite, cases: &[String]) -> Result<()> {
         previous(root, version)?;
     }
     images::build(root, &cargo::target(root), Profile::Dev)?;
-    // With --workspace, cargo uses the libraries that `make test` has built. A single package may select other
-    // features.
+    // With --workspace, cargo uses the libraries that `make test` has built. A single package may
+    // select other features.
     let mut test = cargo::command();
     test.args("test --locked --workspace --test kind --".split(' '));
     test.args(cases).current_dir(root);
@@ -43,7 +43,8 @@ pub(crate) fn run(root: &Path, suite: &Suite, cases: &[String]) -> Result<()> {
     run_command(&mut test)
 }
 
-/// Builds the images of another version, with the tag `previous`, and checks its tree out into `target/previous`.
+/// Builds the images of another version, with the tag `previous`, and checks its tree out into
+/// `target/previous`.
 fn previous(root: &Path, version: &str) -> Result<()> {
     let version = match version {
         "" => newest_tag(root)?,
@@ -58,7 +59,8 @@ fn previous(root: &Path, version: &str) -> Result<()> {
     }
     let add = ["worktree", "add", "--detach", "target/previous", &version];
     git(&add).with_context(|| format!("{version} is not a tag or commit of this repository"))?;
-    // A separate target folder: cargo confuses crates of the same name and version in different trees.
+    // A separate target folder: cargo confuses crates of the same name and version in different
+    // trees.
     images::build(
         &tree,
         &cargo::target(root).join("previous-build"),

@@ -5,8 +5,8 @@
 //!                                                              └─▶ fuzz/artifacts/NAME: inputs that failed
 //! ```
 //!
-//! This replaces cargo-fuzz, which needs a nightly compiler for sanitizers. Code without `unsafe` hardly benefits from
-//! those, and the stable compiler can instrument for coverage.
+//! This replaces cargo-fuzz, which needs a nightly compiler for sanitizers. Code without `unsafe`
+//! hardly benefits from those, and the stable compiler can instrument for coverage.
 
 use std::{
     path::{Path, PathBuf},
@@ -122,8 +122,8 @@ fn host() -> Result<String> {
         .to_owned())
 }
 
-/// Coverage for libFuzzer, and the checks of a debug build. The pass instruments only one codegen unit, so there is
-/// only one.
+/// Coverage for libFuzzer, and the checks of a debug build. The pass instruments only one codegen
+/// unit, so there is only one.
 const INSTRUMENTED: &[&str] = &[
     "-Cpasses=sancov-module",
     "-Cllvm-args=-sanitizer-coverage-level=4",

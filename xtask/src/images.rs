@@ -110,7 +110,8 @@ fn link_for_tests(root: &Path, target: &Path, folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// A program that is restored on drop. Cargo gives the program of the image the same path, and `make demo` cannot use that one.
+/// A program that is restored on drop. Cargo gives the program of the image the same path, and
+/// `make demo` cannot use that one.
 struct SetAside(PathBuf);
 
 impl SetAside {
@@ -130,7 +131,8 @@ impl Drop for SetAside {
     }
 }
 
-/// Returns the name of the base image for Open vSwitch: Debian's, or a local one that already has the packages.
+/// Returns the name of the base image for Open vSwitch: Debian's, or a local one that already has
+/// the packages.
 fn base(folder: &Path) -> Result<String> {
     const OWN: &str = "weft-debian:trixie";
     let has = |image: &str| succeeds(Command::new("docker").args(["image", "inspect", image]));
@@ -157,7 +159,8 @@ fn base(folder: &Path) -> Result<String> {
 
 /// Size limit of a program in an image, in bytes.
 const SIZE_MAX: u64 = 30_000_000;
-/// The same release of Debian as the one that mmdebstrap builds, so that tests and users have the same Open vSwitch.
+/// The same release of Debian as the one that mmdebstrap builds, so that tests and users have the
+/// same Open vSwitch.
 const DEBIAN: &str = "debian:trixie-slim";
 /// The packages that weft-openvswitch.Dockerfile would install.
 const PACKAGES: &str = "openvswitch-switch,nftables,iproute2,ethtool,kmod";

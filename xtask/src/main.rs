@@ -4,7 +4,8 @@
 //! make VERB ─▶ xtask/setup.sh (installs missing tools) ─▶ cargo xtask VERB ─▶ tidy · vm · cargo fmt, clippy, doc, deny, fuzz
 //! ```
 //!
-//! Invariant: a task exits with a non-zero status if any step failed, and prints what to do about it.
+//! Invariant: a task exits with a non-zero status if any step failed, and prints what to do about
+//! it.
 #![allow(
     clippy::disallowed_macros,
     reason = "a command-line program prints to stdout and stderr"
@@ -51,10 +52,11 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Check formatting, tidy rules, clippy, documentation, the public API and dependencies; warnings are errors
+    /// Check formatting, tidy rules, clippy, documentation, the public API and dependencies;
+    /// warnings are errors
     Lint,
-    /// Check the rules that no other tool covers: file headers and sizes, unused files, documents, pure crates, plain
-    /// English
+    /// Check the rules that no other tool covers: file headers and sizes, unused files, documents,
+    /// pure crates, plain English
     Tidy,
     /// Write the generated documents and build the API documentation
     Docs,
@@ -70,8 +72,8 @@ enum Task {
     Plugin,
     /// Run every fuzz target for FUZZ_SECONDS, by default 30
     Fuzz,
-    /// Run the checks that are too slow for every change: each crate alone, advisories, fuzzing, all cases on the
-    /// kernel datapath, faults in a cluster
+    /// Run the checks that are too slow for every change: each crate alone, advisories, fuzzing,
+    /// all cases on the kernel datapath, faults in a cluster
     Nightly,
     /// Build the container images, with the tag `local`
     Images {
@@ -98,9 +100,11 @@ enum Task {
     },
     /// Write manifests/weft.yaml, all of manifests/base in one file, and the Helm chart
     Manifests,
-    /// Write the files of a release: archives, Debian package, manifests, chart, krew manifest, checksums
+    /// Write the files of a release: archives, Debian package, manifests, chart, krew manifest,
+    /// checksums
     Release(release::Settings),
-    /// Run the packet tests on Debian's newest Open vSwitch, and compare the schema with that of its newest OVN
+    /// Run the packet tests on Debian's newest Open vSwitch, and compare the schema with that of
+    /// its newest OVN
     Newest {
         /// The suite of Debian [default: the newest one that can be installed]
         #[arg(long)]
@@ -108,7 +112,8 @@ enum Task {
         /// Names of cases, or parts of names
         cases: Vec<OsString>,
     },
-    /// Run a command as root with Debian's newest Open vSwitch and OVN, which are installed only for it
+    /// Run a command as root with Debian's newest Open vSwitch and OVN, which are installed only
+    /// for it
     WithOvn {
         /// The suite of Debian [default: the newest one that can be installed]
         #[arg(long)]
@@ -122,8 +127,8 @@ enum Task {
         /// Run the fault cases, in which components stop or hang, instead of the usual ones
         #[arg(long)]
         faults: bool,
-        /// Run the upgrade cases instead of the usual ones: from this tag or commit to the current tree. Empty means
-        /// the newest tag
+        /// Run the upgrade cases instead of the usual ones: from this tag or commit to the current
+        /// tree. Empty means the newest tag
         #[arg(long, value_name = "VERSION", conflicts_with = "faults")]
         upgrade_from: Option<String>,
         /// Run the policy suites of the Kubernetes project instead of the usual cases
@@ -135,7 +140,8 @@ enum Task {
         /// Names of cases, or parts of names
         cases: Vec<String>,
     },
-    /// Run the cluster tests on virtual machines, with the released manifest and the kernel datapath
+    /// Run the cluster tests on virtual machines, with the released manifest and the kernel
+    /// datapath
     E2eMachines {
         /// Names of cases, or parts of names
         cases: Vec<String>,

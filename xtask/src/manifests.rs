@@ -5,8 +5,9 @@
 //! manifests/uninstall ─▶ manifests/weft-uninstall.yaml ─┴▶ both files with a user's values (`render`)
 //! ```
 //!
-//! The chart's templates are the text of these files with a few places replaced by values. Its default values are the
-//! replaced texts. That step needs no other program, so tidy repeats it to find a stale chart.
+//! The chart's templates are the text of these files with a few places replaced by values. Its
+//! default values are the replaced texts. That step needs no other program, so tidy repeats it to
+//! find a stale chart.
 //!
 //! Must not: define an object or a default of its own.
 
@@ -167,8 +168,8 @@ fn images(root: &Path) -> Result<BTreeMap<String, String>> {
     Ok(images)
 }
 
-/// Replaces the only field with this indentation and key by the value `controller.KEY`. Returns its lines for
-/// `values.yaml`.
+/// Replaces the only field with this indentation and key by the value `controller.KEY`. Returns its
+/// lines for `values.yaml`.
 fn lift(text: &mut String, indentation: usize, key: &str) -> Result<String> {
     let margin = " ".repeat(indentation);
     let head = format!("\n{margin}{key}:");

@@ -1,7 +1,7 @@
 //! `cargo xtask newest`: checks weft with the newest Open vSwitch and OVN that Debian has.
 //!
-//! mmdebstrap installs them into a root below `target`. The packet cases run there, and OVN's northbound schema is
-//! compared with the one that weft serves.
+//! mmdebstrap installs them into a root below `target`. The packet cases run there, and OVN's
+//! northbound schema is compared with the one that weft serves.
 
 use std::{ffi::OsString, fs, path::Path, process::Command};
 
@@ -14,7 +14,8 @@ use crate::{
     vm,
 };
 
-/// Runs both checks. Without a `suite`, uses the newest one that can be installed. `cases` are names of cases or parts of names; empty means all.
+/// Runs both checks. Without a `suite`, uses the newest one that can be installed. `cases` are
+/// names of cases or parts of names; empty means all.
 pub(crate) fn check(root: &Path, suite: Option<&str>, cases: &[OsString]) -> Result<()> {
     let program = vm::build_cases(root)?;
     let listed = output(Command::new(&program).arg("--list").args(cases))?;

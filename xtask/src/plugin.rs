@@ -1,5 +1,5 @@
-//! Builds `weft-cni`, the program that nodes run. It is static, because nodes have different libraries, and small,
-//! because it starts with every pod.
+//! Builds `weft-cni`, the program that nodes run. It is static, because nodes have different
+//! libraries, and small, because it starts with every pod.
 //!
 //! Must not: differ from the program in released images. Both come from `programs`.
 
@@ -39,7 +39,8 @@ pub(crate) fn check(place: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Returns whether an ELF file has a program header `PT_INTERP` (elf(5)). Returns `None` if it is not a valid file.
+/// Returns whether an ELF file has a program header `PT_INTERP` (elf(5)). Returns `None` if it is
+/// not a valid file.
 fn needs_a_loader(program: &[u8]) -> Option<bool> {
     const PT_INTERP: u32 = 3;
     let short = |at: usize| {
@@ -57,5 +58,6 @@ fn needs_a_loader(program: &[u8]) -> Option<bool> {
     kinds.try_fold(false, |found, kind| Some(found || kind? == PT_INTERP))
 }
 
-/// Size limit in bytes. A node with little memory reads the program from disk for every pod that starts.
+/// Size limit in bytes. A node with little memory reads the program from disk for every pod that
+/// starts.
 const SIZE_MAX: usize = 8_000_000;

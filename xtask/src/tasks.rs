@@ -36,8 +36,8 @@ pub(crate) fn lint(root: &Path) -> Result<()> {
     .context("deny.toml does not allow a dependency: see the message above")
 }
 
-/// Finds cargo-deny on PATH, or builds it once below `target/tools`. A debug build takes half the time, and is fast
-/// enough.
+/// Finds cargo-deny on PATH, or builds it once below `target/tools`. A debug build takes half the
+/// time, and is fast enough.
 fn cargo_deny(root: &Path) -> Result<PathBuf> {
     let own = root.join("target/tools");
     let places = [PathBuf::from("cargo-deny"), own.join("bin/cargo-deny")];
@@ -76,10 +76,10 @@ pub(crate) fn write_generated(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Runs the slow checks: each crate alone, because features of one crate can hide a missing feature of another;
-/// the programs of an earlier commit;
-/// advisories; a release; `cargo install`; fuzzing; a thousand random changes; all cases on the kernel datapath;
-/// faults in a cluster; clusters of virtual machines; the newest Open vSwitch and schema.
+/// Runs the slow checks: each crate alone, because features of one crate can hide a missing feature
+/// of another; the programs of an earlier commit; advisories; a release; `cargo install`; fuzzing;
+/// a thousand random changes; all cases on the kernel datapath; faults in a cluster; clusters of
+/// virtual machines; the newest Open vSwitch and schema.
 pub(crate) fn nightly(root: &Path) -> Result<()> {
     for package in tidy::workspace_packages(root)? {
         cargo(

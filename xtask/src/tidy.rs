@@ -1,7 +1,7 @@
 //! Checks the repository's rules that no other tool covers (CONTRIBUTING.md, Style).
 //!
-//! Each rule is a function from the repository to findings. All rules run, and any finding fails the check. The checked
-//! files are those that git tracks or would add; ignored files are skipped.
+//! Each rule is a function from the repository to findings. All rules run, and any finding fails
+//! the check. The checked files are those that git tracks or would add; ignored files are skipped.
 
 mod circles;
 mod documents;

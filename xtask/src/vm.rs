@@ -1,4 +1,5 @@
-//! Small virtual machines with the distribution's kernel, to test Open vSwitch's kernel datapath on a host without one.
+//! Small virtual machines with the distribution's kernel, to test Open vSwitch's kernel datapath on
+//! a host without one.
 //!
 //! ```text
 //! cargo xtask ─┬─ kernel: apt-get download, unpacked below target/vm
@@ -7,14 +8,15 @@
 //!                   └── serial lines ◀── console · output of the commands, then their exit status
 //! ```
 //!
-//! Each machine has one processor. Emulated processors wait for each other's locks and memory barriers, so that a
-//! packet test takes twice the processor time on two. To use more processors, run more machines.
+//! Each machine has one processor. Emulated processors wait for each other's locks and memory
+//! barriers, so that a packet test takes twice the processor time on two. To use more processors,
+//! run more machines.
 //!
-//! The guest sees the host's files: the programs that were just built, at the same paths, and the same Open vSwitch. So
-//! there is no disk image. The guest's own writes stay in its memory.
+//! The guest sees the host's files: the programs that were just built, at the same paths, and the
+//! same Open vSwitch. So there is no disk image. The guest's own writes stay in its memory.
 //!
-//! Invariants: the exit status of the commands is the task's; a machine that reports none has failed. The machine ends
-//! with this program, even if that is killed.
+//! Invariants: the exit status of the commands is the task's; a machine that reports none has
+//! failed. The machine ends with this program, even if that is killed.
 //!
 //! Must not: need root, or write outside `target/vm`, except to refresh apt's package lists.
 
@@ -44,7 +46,8 @@ pub(crate) struct Settings {
     /// Emulate the processor even if /dev/kvm works
     #[arg(long)]
     emulate: bool,
-    /// Emulate it with a clock that counts instructions, so that measurements repeat on a busy machine
+    /// Emulate it with a clock that counts instructions, so that measurements repeat on a busy
+    /// machine
     #[arg(long, conflicts_with = "emulate")]
     count_instructions: bool,
     /// Minutes after which the machine is killed
@@ -63,8 +66,8 @@ impl Settings {
     }
 }
 
-/// Runs each command in a separate machine, all at the same time, in the repository's folder. Fails if one of them
-/// fails. `programs` is a folder outside the repository that the commands need.
+/// Runs each command in a separate machine, all at the same time, in the repository's folder. Fails
+/// if one of them fails. `programs` is a folder outside the repository that the commands need.
 pub(crate) fn run(
     root: &Path,
     settings: &Settings,
@@ -170,11 +173,12 @@ fn prepare(
     Ok((machines, lock))
 }
 
-/// Leaves out the cases that need Chromium or have huge policies. They test no datapath, and an emulated machine is too small for them.
+/// Leaves out the cases that need Chromium or have huge policies. They test no datapath, and an
+/// emulated machine is too small for them.
 pub(crate) const WITHOUT_HEAVY: [&str; 2] = ["--skip=in_a_browser", "--skip=huge_"];
 
-/// Builds the packet tests and runs them on the kernel datapath: the ones for both datapaths, the named ones, or all.
-/// Starts a machine for each processor, and divides the cases among them.
+/// Builds the packet tests and runs them on the kernel datapath: the ones for both datapaths, the
+/// named ones, or all. Starts a machine for each processor, and divides the cases among them.
 pub(crate) fn packet_tests(
     root: &Path,
     settings: &Settings,

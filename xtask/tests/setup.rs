@@ -1,7 +1,8 @@
-//! Runs `xtask/setup.sh` on simulated machines without Rust, or with an old version. A stand-in replaces `rustup`, so
-//! that the tests download nothing.
+//! Runs `xtask/setup.sh` on simulated machines without Rust, or with an old version. A stand-in
+//! replaces `rustup`, so that the tests download nothing.
 //!
-//! Like rustup's proxies, the stand-in is also `cargo`: it prints the version of the selected toolchain.
+//! Like rustup's proxies, the stand-in is also `cargo`: it prints the version of the selected
+//! toolchain.
 
 use std::{
     fs,

@@ -32,7 +32,8 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "NODES", value_delimiter = ',', value_parser = value_parser!(u16).range(2..=20_000))]
     nodes: Vec<u16>,
 
-    /// Sizes to measure with etcd and kube-apiserver from PATH [default: 125, unless --nodes is given]
+    /// Sizes to measure with etcd and kube-apiserver from PATH [default: 125, unless --nodes is
+    /// given]
     #[arg(long, value_name = "NODES", value_delimiter = ',', value_parser = value_parser!(u16).range(2..=20_000))]
     real: Vec<u16>,
 
@@ -100,7 +101,8 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE")]
     pub(crate) svg: Option<PathBuf>,
 
-    /// Measure nothing, and read the figures from files of --json. For a size in several files, the last one counts
+    /// Measure nothing, and read the figures from files of --json. For a size in several files, the
+    /// last one counts
     #[arg(long, value_name = "FILES", value_delimiter = ',', conflicts_with_all = ["nodes", "real", "steps"])]
     pub(crate) from: Vec<PathBuf>,
 }

@@ -150,8 +150,8 @@ impl<'a> Cluster<'a> {
     /// Waits until all nodes are served and weft has rested for `window`. Returns the sample from
     /// the beginning of the rest.
     ///
-    /// Probes and audits never end, so weft rests if no switch changes and it computes little. If it
-    /// keeps computing without any change, the wait ends too, and that time is included.
+    /// Probes and audits never end, so weft rests if no switch changes and it computes little. If
+    /// it keeps computing without any change, the wait ends too, and that time is included.
     pub(crate) async fn settle(&self, window: Duration) -> Result<Sample> {
         let little = 0.05 + self.nodes.len() as f64 / 10_000.0;
         let mut unchanged = Duration::ZERO;

@@ -55,7 +55,8 @@ async fn serve(
     }
 }
 
-/// Times pages in a running Chromium, from the start of the navigation to the first paint with content.
+/// Times pages in a running Chromium, from the start of the navigation to the first paint with
+/// content.
 async fn paint(prompt: &Prompt<'_>, report: &mut Report) -> Result<()> {
     let mut ui = prompt
         .command("ui --port 0")

@@ -37,7 +37,8 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u16).range(..=10_000))]
     services: Option<u16>,
 
-    /// ACLs of the second workload. Without ACLs and Services it is skipped [default: half as many as pods]
+    /// ACLs of the second workload. Without ACLs and Services it is skipped [default: half as many
+    /// as pods]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u16).range(..=10_000))]
     acls: Option<u16>,
 

@@ -6,12 +6,13 @@
 //!                                  └─▶ a sandbox each: fixed flows, with NAT or without ─┘   pods
 //! ```
 //!
-//! The plain switch is the limit: it has the same tunnel, and no controller. With NAT, it tracks each
-//! packet once on the client's node, which is the least that a Service needs.
+//! The plain switch is the limit: it has the same tunnel, and no controller. With NAT, it tracks
+//! each packet once on the client's node, which is the least that a Service needs.
 //!
 //! `make bench` runs this on the machine, and in a virtual machine with the kernel's datapath.
 //!
-//! Must not: compare figures from different machines, or one subject's first turn with another's last.
+//! Must not: compare figures from different machines, or one subject's first turn with another's
+//! last.
 
 use std::ffi::OsString;
 use std::io::{Write as _, stdout};
@@ -300,7 +301,8 @@ async fn series(
     })
 }
 
-/// Creates a pod's network namespace and interface without weft's CNI plugin, which OVN would not answer.
+/// Creates a pod's network namespace and interface without weft's CNI plugin, which OVN would not
+/// answer.
 async fn attach(node: &Arc<Node>, pod: &Pod) -> Result<Netns> {
     let netns = Netns::create(format!("/run/netns/{}", pod.name))?;
     let Pod { name, subnet, .. } = pod;
@@ -381,7 +383,8 @@ const PODS: [Pod; 3] = [
     },
 ];
 const SERVICE: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::new(10, 96, 0, 1)), 80);
-/// Two switches, a router, and a load balancer with an endpoint on each switch: arguments of ovn-nbctl.
+/// Two switches, a router, and a load balancer with an endpoint on each switch: arguments of
+/// ovn-nbctl.
 const ROWS: &str = "
 lr-add r
 -- ls-add s0 -- lrp-add r r-s0 0a:00:00:00:00:01 10.0.0.1/24

@@ -152,7 +152,8 @@ impl ControlPlane {
             let file = self.path(&format!("{database}.db"));
             output("ovsdb-tool", &["create", &file, &schema])?;
         }
-        // `ovn-sbctl init` does the same. ovn-controller 25.03 crashes if it starts without this row.
+        // `ovn-sbctl init` does the same. ovn-controller 25.03 crashes if it starts without this
+        // row.
         let init = r#"["OVN_Southbound", {"op": "insert", "table": "SB_Global", "row": {}}]"#;
         output("ovsdb-tool", &["transact", &self.path("sb.db"), init])?;
         let remote = format!("external_ids:ovn-remote=unix:{}", self.path("sb.sock"));

@@ -1,4 +1,5 @@
-//! Options for certificates: those that a command uses for its connections, and those that `weft pki` creates.
+//! Options for certificates: those that a command uses for its connections, and those that
+//! `weft pki` creates.
 
 use std::path::PathBuf;
 
@@ -56,7 +57,8 @@ pub(crate) struct NodesCertificates {
     pub(crate) nodes_ca_cert: Option<PathBuf>,
 }
 
-/// Heading of these options in help texts. A heading for the whole struct would apply to the options after it too.
+/// Heading of these options in help texts. A heading for the whole struct would apply to the
+/// options after it too.
 const HEADING: &str = "Options for ssl: and pssl: (weft pki creates the files)";
 
 /// Commands of `weft pki`.
@@ -68,7 +70,8 @@ pub(crate) enum Pki {
     Node(Node),
     /// Create the key and certificate of a controller, or of a client of the northbound database
     Controller(ForController),
-    /// Create a node's key on the node itself, and request its certificate from a cluster's controller
+    /// Create a node's key on the node itself, and request its certificate from a cluster's
+    /// controller
     Request(Request),
 }
 

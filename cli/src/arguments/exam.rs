@@ -17,7 +17,8 @@ pub(crate) enum Examine {
 
 Exit status: 0 no drops at present, 1 packets are dropped, 2 wrong usage, 3 not known.")]
     Drops(Drops),
-    /// List the flows and groups on a node's switch, each with its object, and compare them with the compiled ones
+    /// List the flows and groups on a node's switch, each with its object, and compare them with
+    /// the compiled ones
     #[command(after_help = "Examples:
   weft flows n1 --drift
   weft flows n1 --service shop/db
@@ -130,7 +131,8 @@ pub(crate) struct Bundle {
     #[arg(short, long, value_name = "FILE", default_value = "weft-bundle.tar.gz")]
     pub(crate) output: PathBuf,
 
-    /// Include the flows of this node; may be repeated [default: 10 nodes, those that refuse flows, lag or drop packets first]
+    /// Include the flows of this node; may be repeated [default: 10 nodes, those that refuse flows,
+    /// lag or drop packets first]
     #[arg(long, value_name = "NODE")]
     pub(crate) node: Vec<String>,
 

@@ -58,7 +58,8 @@ Exit status: 0 all nodes work, 1 a node has a problem, 3 not known.")]
 
 Open the address that it prints. The page is read-only.")]
     Ui(Ui),
-    /// Pass queries to the controller on this machine, and print its replies: `kubectl weft` runs this in each replica
+    /// Pass queries to the controller on this machine, and print its replies: `kubectl weft` runs
+    /// this in each replica
     #[command(name = "__query", hide = true)]
     Relay(Relay),
 }
@@ -66,11 +67,13 @@ Open the address that it prints. The page is read-only.")]
 /// Options of `weft trace`.
 #[derive(Args, Debug)]
 pub(crate) struct Trace {
-    /// Sender: a pod (namespace/name), node/NAME, a logical switch port or an address. Or a microflow, or its switch
+    /// Sender: a pod (namespace/name), node/NAME, a logical switch port or an address. Or a
+    /// microflow, or its switch
     #[arg(value_name = "FROM")]
     pub(crate) from: String,
 
-    /// Receiver: a Service, a pod, node/NAME, a logical switch port or an address, each with an optional :PORT or :NAME. Or a microflow
+    /// Receiver: a Service, a pod, node/NAME, a logical switch port or an address, each with an
+    /// optional :PORT or :NAME. Or a microflow
     #[arg(value_name = "TO")]
     pub(crate) to: Option<String>,
 
@@ -78,7 +81,8 @@ pub(crate) struct Trace {
     #[arg(short, long, value_name = "NAMESPACE", default_value = "default")]
     pub(crate) namespace: String,
 
-    /// Packet to send: icmp, tcp:PORT or udp:PORT [default: the Service's protocol; tcp with a port, icmp without]
+    /// Packet to send: icmp, tcp:PORT or udp:PORT [default: the Service's protocol; tcp with a
+    /// port, icmp without]
     #[arg(long, value_name = "PROBE")]
     pub(crate) probe: Option<Probe>,
 
@@ -86,7 +90,8 @@ pub(crate) struct Trace {
     #[arg(long, value_enum)]
     pub(crate) family: Option<Family>,
 
-    /// Node at which the packets of an outside sender arrive [default: the receiver's, or the first]
+    /// Node at which the packets of an outside sender arrive [default: the receiver's, or the
+    /// first]
     #[arg(long, value_name = "NODE")]
     pub(crate) via: Option<String>,
 
@@ -94,7 +99,8 @@ pub(crate) struct Trace {
     #[arg(long)]
     pub(crate) send: bool,
 
-    /// State of a microflow's connection, like ovn-trace: new, est, rel, rpl, inv. Repeat it for another state at the receiver [default: new]
+    /// State of a microflow's connection, like ovn-trace: new, est, rel, rpl, inv. Repeat it for
+    /// another state at the receiver [default: new]
     #[arg(long, value_name = "FLAGS")]
     pub(crate) ct: Vec<String>,
 
@@ -134,7 +140,8 @@ pub(crate) enum Family {
 /// Options of `weft status`.
 #[derive(Args, Debug)]
 pub(crate) struct Status {
-    /// Exit with 1 if there are problems, and with 3 if that is not known. With --json, print the problems instead of one replica's counters
+    /// Exit with 1 if there are problems, and with 3 if that is not known. With --json, print the
+    /// problems instead of one replica's counters
     #[arg(long)]
     pub(crate) check: bool,
 
@@ -182,7 +189,8 @@ pub(crate) struct Relay {
     pub(crate) target: Target,
 }
 
-/// Reads `ADDRESS:PORT`. An IPv6 address needs no brackets, so that one manifest serves both families.
+/// Reads `ADDRESS:PORT`. An IPv6 address needs no brackets, so that one manifest serves both
+/// families.
 pub(super) fn listen_address(text: &str) -> Result<SocketAddr, String> {
     let parse = |(address, port): (&str, &str)| {
         let address: IpAddr = address.trim_matches(['[', ']']).parse().ok()?;

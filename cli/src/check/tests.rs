@@ -10,8 +10,8 @@ use super::{answer::of_cluster, profile, read::PERMISSIONS, values};
 /// A change of the cluster that [`answer`] starts with.
 type Change = fn(&mut Cluster);
 
-/// Checks a new kubeadm cluster with the nodes n1 and n2, after a change. `set` has the arguments of
-/// `--set`.
+/// Checks a new kubeadm cluster with the nodes n1 and n2, after a change. `set` has the arguments
+/// of `--set`.
 fn answer(change: Change, set: &str) -> Answer {
     let node = |name, address, role| {
         json!({

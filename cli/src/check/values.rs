@@ -56,7 +56,8 @@ impl Values {
                 values.explicit.insert(name.clone(), value.clone());
             }
         }
-        // The profile may be new to an installed weft, and must not change what that has left unset.
+        // The profile may be new to an installed weft, and must not change what that has left
+        // unset.
         for name in profile.values.keys().filter(|_| cluster.has_weft()) {
             if !kept.contains_key(name) {
                 values.set(name, default_of(name).to_owned());

@@ -1,4 +1,5 @@
-//! The manifests of a run: their directory, the facts about pods in them, and the pod that the demo adds and removes.
+//! The manifests of a run: their directory, the facts about pods in them, and the pod that the demo
+//! adds and removes.
 //!
 //! ```text
 //! examples/quickstart, in the program ─┐
@@ -6,7 +7,8 @@
 //!                       (and watched)      └ one more file for the added pod
 //! ```
 //!
-//! The user's directory is only read. The facts come from the manifests alone, not from weft's compiler or the running network.
+//! The user's directory is only read. The facts come from the manifests alone, not from weft's
+//! compiler or the running network.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -140,7 +142,8 @@ impl Drop for Manifests {
 }
 
 impl Manifests {
-    /// Fills `directory` with the user's manifests, and follows their changes. Without a source it writes the quick start.
+    /// Fills `directory` with the user's manifests, and follows their changes. Without a source it
+    /// writes the quick start.
     pub(super) fn prepare(directory: PathBuf, source: Option<&Path>) -> Result<Manifests> {
         fs::create_dir_all(&directory)?;
         let mirror = match source {
@@ -174,7 +177,8 @@ impl Manifests {
     }
 }
 
-/// Copies every change in `from` to `to`. If `from` disappears or a file cannot be read, `to` stays unchanged.
+/// Copies every change in `from` to `to`. If `from` disappears or a file cannot be read, `to` stays
+/// unchanged.
 fn mirror(from: PathBuf, to: PathBuf) -> Result<JoinHandle<()>> {
     let shown = from.display();
     let mut watch = FolderWatch::new(&from).with_context(|| format!("watching {shown}"))?;

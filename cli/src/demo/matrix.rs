@@ -1,4 +1,5 @@
-//! The reachability matrix: rows send, columns receive, and a cell is a round-trip time or the reason why there is none.
+//! The reachability matrix: rows send, columns receive, and a cell is a round-trip time or the
+//! reason why there is none.
 //!
 //! ```text
 //!                        1      2      3
@@ -6,7 +7,8 @@
 //!  2  stock/db      n2 0.22     ·      –
 //! ```
 //!
-//! The matrix fits a given width: with many pods the cells shrink to a mark, then the columns are split into blocks.
+//! The matrix fits a given width: with many pods the cells shrink to a mark, then the columns are
+//! split into blocks.
 
 use std::{collections::HashMap, fmt::Write};
 
@@ -266,7 +268,8 @@ fn shortened(name: &str, width: usize) -> String {
         .collect()
 }
 
-/// Round-trip times above this are highlighted: on one machine, packets are faster unless something had to wait.
+/// Round-trip times above this are highlighted: on one machine, packets are faster unless something
+/// had to wait.
 const SLOW_US: u64 = 20_000;
 const CELL_WIDTH: usize = 7;
 const MARK_WIDTH: usize = 3;
@@ -281,7 +284,8 @@ mod tests {
     use super::*;
     use crate::demo::report::Pod;
 
-    /// Builds a report with the pods `a/p1`… on n1 and n2. `outcome` returns `reached` and `expected` for two pod numbers.
+    /// Builds a report with the pods `a/p1`… on n1 and n2. `outcome` returns `reached` and
+    /// `expected` for two pod numbers.
     fn report(count: usize, outcome: impl Fn(usize, usize) -> (bool, bool)) -> Report {
         let name = |number: usize| format!("a/p{number}");
         let mut report = Report {

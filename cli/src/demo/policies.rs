@@ -95,7 +95,8 @@ impl Policies {
         passes(true) && passes(false)
     }
 
-    /// Returns whether a pod may use a port of a Service; `None` if that depends on the chosen endpoint.
+    /// Returns whether a pod may use a port of a Service; `None` if that depends on the chosen
+    /// endpoint.
     pub(super) fn pass_to_service(
         &self,
         from: &str,

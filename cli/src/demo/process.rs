@@ -1,6 +1,7 @@
 //! `weft run` as a separate process, and its warnings.
 //!
-//! Must not: depend on the internals of that process; its effects are visible in the database and on the switches.
+//! Must not: depend on the internals of that process; its effects are visible in the database and
+//! on the switches.
 
 use std::{
     fs::{self, File},
@@ -141,7 +142,8 @@ impl WeftRun {
         Ok(problems)
     }
 
-    /// Waits until every node has the flows for the current database, as `ovn-nbctl --wait=hv sync` does.
+    /// Waits until every node has the flows for the current database, as `ovn-nbctl --wait=hv sync`
+    /// does.
     pub(super) fn settle(&self) -> impl Future<Output = Result<()>> + use<> {
         let northbound = self.northbound.clone();
         async move {

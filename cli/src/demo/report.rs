@@ -1,7 +1,7 @@
 //! The results of a run, in the format that `--json` prints.
 //!
-//! Invariant: `ok` is true only if every result is as expected, weft has refused nothing, and no stage
-//! failed.
+//! Invariant: `ok` is true only if every result is as expected, weft has refused nothing, and no
+//! stage failed.
 
 use serde::Serialize;
 use weft_fabric::probe::{Family, Probe};
@@ -13,7 +13,8 @@ pub(super) struct Report {
     pub nodes: Vec<String>,
     /// The pods of the manifests.
     pub pods: Vec<Pod>,
-    /// One row for each ordered pair of pods, each probe, and each address family that both pods have.
+    /// One row for each ordered pair of pods, each probe, and each address family that both pods
+    /// have.
     pub pairs: Vec<Pair>,
     /// One row for each pod and each port of a Service.
     pub services: Vec<Service>,

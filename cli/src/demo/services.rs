@@ -193,7 +193,8 @@ pub(super) async fn addresses(northbound: &Connection) -> Result<Addresses> {
     Ok(addresses)
 }
 
-/// Probes every port of every Service from every pod. A row counts as reached if an endpoint answered every attempt.
+/// Probes every port of every Service from every pod. A row counts as reached if an endpoint
+/// answered every attempt.
 pub(super) async fn probe(
     pods: &[Arc<Pod>],
     pod_facts: &BTreeMap<String, PodFacts>,
@@ -243,8 +244,9 @@ pub(super) async fn probe(
         .await
 }
 
-/// Probes the addresses of a Service in turns. Returns the pods that answered, and the number of attempts. If no address
-/// answers its first attempt, it stops there, because every failed attempt takes a second.
+/// Probes the addresses of a Service in turns. Returns the pods that answered, and the number of
+/// attempts. If no address answers its first attempt, it stops there, because every failed attempt
+/// takes a second.
 async fn try_often(from: &Pod, vips: &[SocketAddr], transport: Transport) -> (Vec<String>, usize) {
     let turns = vips.iter().cycle().take(TRIES.max(vips.len()));
     let mut answers = Vec::new();

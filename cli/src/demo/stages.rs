@@ -55,7 +55,8 @@ pub(super) enum Ending {
 
 /// Runs all stages, then shuts everything down.
 ///
-/// `on_result` is called as soon as the report is complete. With `--keep` that is long before the end.
+/// `on_result` is called as soon as the report is complete. With `--keep` that is long before the
+/// end.
 pub(super) async fn run(
     arguments: Demo,
     progress: Progress,
@@ -311,7 +312,8 @@ impl Stages {
         let begin = Instant::now();
         let mut outcomes = probe_all(pods, &probes).await;
         let by_name: BTreeMap<&str, &Arc<Pod>> = pods.iter().map(|pod| (pod.name(), pod)).collect();
-        // The probes ran concurrently, which makes them slow. One at a time gives the true round-trip time.
+        // The probes ran concurrently, which makes them slow. One at a time gives the true
+        // round-trip time.
         for outcome in outcomes
             .iter_mut()
             .filter(|outcome| outcome.rtt.is_some())
@@ -418,7 +420,8 @@ impl Stages {
     ) -> Result<()> {
         let progress = self.progress;
         progress.heading("one pod added and removed");
-        // Namespaces on the cluster router come first: there, a new pod changes no flows on other nodes.
+        // Namespaces on the cluster router come first: there, a new pod changes no flows on other
+        // nodes.
         let is_on_cluster = |pod: &&Arc<Pod>| {
             facts
                 .get(pod.name())
@@ -453,8 +456,8 @@ impl Stages {
         Ok(())
     }
 
-    /// Adds a pod to the namespace of `peer` and removes it again. Returns false if weft gave the new pod no port; the warning
-    /// was printed.
+    /// Adds a pod to the namespace of `peer` and removes it again. Returns false if weft gave the
+    /// new pod no port; the warning was printed.
     async fn add_and_remove_in(
         &mut self,
         fabric: &Fabric,
@@ -548,7 +551,8 @@ impl Stages {
             "  ovn-nbctl --db=unix:{inside}{RUN}/nb.sock show"
         ));
         let by_name = |name: &str| pods.iter().find(|pod| pod.name() == name);
-        // The suggested ping should get an answer, so it uses two pods that reached each other, if there are any.
+        // The suggested ping should get an answer, so it uses two pods that reached each other, if
+        // there are any.
         let reached = self.report.pairs.iter().find(|pair| pair.reached);
         let from = reached.map_or(pods.first(), |pair| by_name(&pair.from));
         if let Some(from) = from {

@@ -1,7 +1,7 @@
 //! The path of packets between nodes, according to the counters of the tunnel ports.
 //!
-//! Two pods on different nodes exchange a few pings. The counters of both nodes' tunnel ports must rise by as much. Pings
-//! between pods on one node must not change them.
+//! Two pods on different nodes exchange a few pings. The counters of both nodes' tunnel ports must
+//! rise by as much. Pings between pods on one node must not change them.
 //!
 //! Must not: use counters of weft. The switches' counters are independent evidence.
 
@@ -143,8 +143,8 @@ async fn ping(from: &Pod, to: &Pod) {
     }
 }
 
-/// Reads how many packets each node received from its tunnel port. Sent packets are not used, because the userspace
-/// datapath of Open vSwitch counts them twice.
+/// Reads how many packets each node received from its tunnel port. Sent packets are not used,
+/// because the userspace datapath of Open vSwitch counts them twice.
 async fn received(fabric: &Fabric) -> Result<BTreeMap<String, u64>> {
     let all = fabric.nodes().iter().map(|node| async move {
         anyhow::Ok((
@@ -168,7 +168,8 @@ async fn quiet(fabric: &Fabric) -> Result<BTreeMap<String, u64>> {
     }
 }
 
-/// Like [`received`], but waits until both nodes have counted the pings. A switch counts cached flows with a delay.
+/// Like [`received`], but waits until both nodes have counted the pings. A switch counts cached
+/// flows with a delay.
 async fn settled(
     fabric: &Fabric,
     before: &BTreeMap<String, u64>,

@@ -1,6 +1,7 @@
 //! `weft drops`, `flows`, `capture`, `doctor` and `bundle`: queries that reach the switches.
 //!
-//! Must not: be needed for cleaning up. The controller and the switch end an examination by themselves; a last step only saves the wait.
+//! Must not: be needed for cleaning up. The controller and the switch end an examination by
+//! themselves; a last step only saves the wait.
 
 mod bundle;
 mod capture;
@@ -82,7 +83,8 @@ impl Source {
     async fn ask(&self, query: &Query) -> Result<Snapshot> {
         match self {
             Source::Here(socket) => super::ask(socket, query).await,
-            // Only polls keep their `kubectl exec`. Ctrl-C ends those processes, and the last step must still arrive.
+            // Only polls keep their `kubectl exec`. Ctrl-C ends those processes, and the last step
+            // must still arrive.
             Source::Cluster(replicas) => match query {
                 Query::Exam(Exam::Capture(_, Step::Poll, _) | Exam::Doctor(_, Step::Poll)) => {
                     replicas.ask(query).await
@@ -152,7 +154,8 @@ fn new_id() -> u64 {
 
 /// Time between polls.
 const POLL: Duration = Duration::from_millis(200);
-/// Number of probes that a tunnel must lose. The first ones may be lost while its next hop is resolved.
+/// Number of probes that a tunnel must lose. The first ones may be lost while its next hop is
+/// resolved.
 const PROBE_ROUNDS: usize = 14;
 /// Number of unreachable nodes that neighbours are asked about.
 const LOST_MAX: usize = 10;

@@ -1,6 +1,8 @@
-//! Asks all replicas of a cluster at once, by `kubectl exec … weft __query`, and merges their replies.
+//! Asks all replicas of a cluster at once, by `kubectl exec … weft __query`, and merges their
+//! replies.
 //!
-//! Each replica knows the switches of its own nodes only. They need no port for this, and users no more rights than for `kubectl exec`.
+//! Each replica knows the switches of its own nodes only. They need no port for this, and users no
+//! more rights than for `kubectl exec`.
 //!
 //! Must not: hide that a replica has not answered.
 
@@ -111,7 +113,8 @@ impl Replicas {
         })
     }
 
-    /// The pods of the running replicas. Those that are being deleted are left out, because on a lost node they stay for long.
+    /// The pods of the running replicas. Those that are being deleted are left out, because on a
+    /// lost node they stay for long.
     async fn names(&self) -> Result<Vec<String>> {
         let mut get = self.kubectl();
         get.args([
@@ -146,7 +149,8 @@ impl Replicas {
     }
 }
 
-/// Sends a query to a relay, and reads its reply. After one failure, every later call fails at once.
+/// Sends a query to a relay, and reads its reply. After one failure, every later call fails at
+/// once.
 async fn exchange(relay: &mut Child, query: &str) -> Result<String> {
     const ENDED: &str = "kubectl exec has ended";
     let (mut input, output) = relay

@@ -59,7 +59,8 @@ pub(super) async fn run(port: u16, controllers: Controllers) -> Result<()> {
     cancel.run_until_cancelled(served).await.unwrap_or(Ok(()))
 }
 
-/// Opens a port for the page of the demo. Returns the address, and a function that serves the controller with a status socket.
+/// Opens a port for the page of the demo. Returns the address, and a function that serves the
+/// controller with a status socket.
 #[cfg(feature = "demo")]
 pub(crate) fn of_demo() -> Result<(String, impl FnOnce(PathBuf) -> Result<()> + Send)> {
     let ports = [crate::arguments::inspect::UI_PORT, 0];

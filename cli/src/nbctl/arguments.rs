@@ -1,4 +1,5 @@
-//! The command line of ovn-nbctl(8): `[OPTIONS] COMMAND [OPERANDS] [-- [OPTIONS] COMMAND [OPERANDS]]...`.
+//! The command line of ovn-nbctl(8):
+//! `[OPTIONS] COMMAND [OPERANDS] [-- [OPTIONS] COMMAND [OPERANDS]]...`.
 
 use std::ffi::OsString;
 
@@ -117,8 +118,9 @@ impl Subcommand for Invocation {
     }
 }
 
-/// Rewrites a command line for clap: options before the command move behind it, and commands after `--` become values of
-/// `--then`. The first word is the program's name. `weft` returns the parser of the whole program.
+/// Rewrites a command line for clap: options before the command move behind it, and commands after
+/// `--` become values of `--then`. The first word is the program's name. `weft` returns the parser
+/// of the whole program.
 pub(crate) fn command_first(
     mut words: Vec<OsString>,
     weft: fn() -> clap::Command,

@@ -8,7 +8,8 @@ use super::{Call, Lines, lists, records, routers, switches, table::Table};
 /// A command of ovn-nbctl.
 #[derive(Debug)]
 pub(super) struct Command {
-    /// Name, options and operands. An operand in brackets is optional, and one with dots can be repeated.
+    /// Name, options and operands. An operand in brackets is optional, and one with dots can be
+    /// repeated.
     pub(super) usage: &'static str,
     pub(super) about: &'static str,
     /// Tables and columns, in the notation of [`super::Need::list`], or [`NAMED_TABLE`].

@@ -1,7 +1,7 @@
 //! Selects only the rows that a command prints.
 //!
-//! Which rows those are may depend on others: the ports of a switch follow from its row. So the selects are planned from the last
-//! results, and all are repeated until the plan stays the same.
+//! Which rows those are may depend on others: the ports of a switch follow from its row. So the
+//! selects are planned from the last results, and all are repeated until the plan stays the same.
 //!
 //! Invariant: all returned rows come from one transaction.
 
@@ -31,7 +31,8 @@ pub(crate) enum Selection {
     Named(String),
     /// The same, but the names of all only if no other table has the name.
     Either(String),
-    /// Those with this name or UUID. If there are none, all, because a record may be named in other ways.
+    /// Those with this name or UUID. If there are none, all, because a record may be named in other
+    /// ways.
     Record(String),
     /// All, unless this other table is empty.
     Beside(String),
@@ -41,16 +42,17 @@ pub(crate) enum Selection {
     Containing(String),
     /// Those of a Kubernetes namespace.
     InNamespace(String),
-    /// Those that meet conditions. If there are several, also the UUIDs of all, on which the order of ovn-nbctl depends.
+    /// Those that meet conditions. If there are several, also the UUIDs of all, on which the order
+    /// of ovn-nbctl depends.
     Meeting(Vec<Condition>),
 }
 
 type Selected = Vec<(Uuid, Row)>;
 
 impl Need {
-    /// Parses words of the form `[SIGN]TABLE[:COLUMN,...]`. With a subject, the signs `=`, `?`, `>` and `<` stand for
-    /// [`Selection::Named`], [`Selection::Either`], [`Selection::Referenced`] and [`Selection::Containing`].
-    /// `+` stands for [`Selection::Beside`] the first table.
+    /// Parses words of the form `[SIGN]TABLE[:COLUMN,...]`. With a subject, the signs `=`, `?`, `>`
+    /// and `<` stand for [`Selection::Named`], [`Selection::Either`], [`Selection::Referenced`] and
+    /// [`Selection::Containing`]. `+` stands for [`Selection::Beside`] the first table.
     pub(crate) fn list(text: &str, subject: Option<&String>) -> Vec<Need> {
         let need = |word: &str| {
             let mut parts = word

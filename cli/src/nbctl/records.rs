@@ -1,4 +1,5 @@
-//! `list`, `find`, `get` and `wait-until`, which work on any table (ovs-vsctl(8), Database Commands).
+//! `list`, `find`, `get` and `wait-until`, which work on any table (ovs-vsctl(8), Database
+//! Commands).
 
 use std::{cmp::Ordering, fmt, sync::Arc};
 
@@ -201,7 +202,8 @@ fn existing<'a>(
     Ok(record)
 }
 
-/// Finds a row by UUID, name, OpenStack's name, or the start of its UUID. `.` is the only row of its table.
+/// Finds a row by UUID, name, OpenStack's name, or the start of its UUID. `.` is the only row of
+/// its table.
 fn identify<'a>(rows: &'a Rows, table: &'a str, wanted: &str) -> Result<Option<Record<'a>>> {
     if let Some(record) = value::uuid(wanted).and_then(|uuid| rows.by_uuid(table, uuid)) {
         return Ok(Some(record));
@@ -322,7 +324,8 @@ impl Condition {
         })
     }
 
-    /// A condition for the server that follows from this one. A row without the column must not meet it.
+    /// A condition for the server that follows from this one. A row without the column must not
+    /// meet it.
     fn implied(&self) -> Option<weft_ovsdb::Condition> {
         let atom = self
             .value

@@ -49,7 +49,8 @@ pub(super) fn chassis_groups(rows: &Rows, call: &Call) -> Lines {
     Ok(lines)
 }
 
-/// The packets that a route applies to, in the order of the list. Routes with equal ones share these packets.
+/// The packets that a route applies to, in the order of the list. Routes with equal ones share
+/// these packets.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Destination {
     version: u8,

@@ -1,4 +1,5 @@
-//! Formats of `list` and `find` (ovs-vsctl(8), Table Formatting Options), and columns of fixed width.
+//! Formats of `list` and `find` (ovs-vsctl(8), Table Formatting Options), and columns of fixed
+//! width.
 //!
 //! Widths count bytes, as in ovn-nbctl.
 

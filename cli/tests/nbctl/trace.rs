@@ -1,6 +1,8 @@
-//! Compares `weft trace` with the real `ovn-trace`, for which `ovn-northd` compiles the same database.
+//! Compares `weft trace` with the real `ovn-trace`, for which `ovn-northd` compiles the same
+//! database.
 //!
-//! The stages differ by design. So the long forms are compared in their blocks and outputs, and in the shape of their lines.
+//! The stages differ by design. So the long forms are compared in their blocks and outputs, and in
+//! the shape of their lines.
 
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -98,7 +100,8 @@ impl Ovn {
             .await;
     }
 
-    /// The lines of `ovn-trace` and of weft about a packet from `a1`, without comments other than banners.
+    /// The lines of `ovn-trace` and of weft about a packet from `a1`, without comments other than
+    /// banners.
     async fn both(&self, options: &str, packet: &str) -> [Vec<String>; 2] {
         let line =
             format!("{options} a 'inport == \"a1\" && eth.src == 0a:00:00:00:01:01 && {packet}'");

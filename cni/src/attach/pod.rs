@@ -14,8 +14,8 @@ use crate::{
     netns::Netns,
 };
 
-/// Attaches a pod's first interface and the secondary ones that the controller assigns: all of them, or none. Returns each with its name, the
-/// first interface first.
+/// Attaches a pod's first interface and the secondary ones that the controller assigns: all of
+/// them, or none. Returns each with its name, the first interface first.
 ///
 /// # Errors
 /// As [`attach()`].
@@ -44,7 +44,8 @@ async fn attach_secondary(
     began: Instant,
 ) -> Result<Vec<(String, Attached)>, Error> {
     let (with, secondary) = (attached.host_interface.clone(), attached.further.clone());
-    // The first interface has the limits. If it has no default route, the first secondary interface has them too.
+    // The first interface has the limits. If it has no default route, the first secondary interface
+    // has them too.
     let mut bandwidth = match attached.default_routes.is_empty() {
         true => first.bandwidth,
         false => Bandwidth::default(),
@@ -82,7 +83,8 @@ async fn attach_secondary(
     Ok(all)
 }
 
-/// Replaces the default routes of the gateways' families. The first interface keeps the cluster's networks, which kubelet probes and Services need.
+/// Replaces the default routes of the gateways' families. The first interface keeps the cluster's
+/// networks, which kubelet probes and Services need.
 async fn move_default_routes(
     (first, attached): &(String, Attached),
     to: &Attach,
@@ -111,7 +113,8 @@ async fn move_default_routes(
     .await
 }
 
-/// Returns the networks of pods, hosts and Services, as the node's set-up has routed them. Empty on a node without a host side.
+/// Returns the networks of pods, hosts and Services, as the node's set-up has routed them. Empty on
+/// a node without a host side.
 async fn cluster_networks() -> Result<Vec<IpNet>, Error> {
     let node = open_links()?;
     let own = node.find(host::INTERFACE).await?.map(|link| link.index);

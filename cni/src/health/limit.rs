@@ -1,6 +1,7 @@
 //! Limits the number of processes that answer health checks. The listener has no limit of its own.
 //!
-//! Each new process ends the oldest ones beyond the limit. A check takes milliseconds, so those have silent clients.
+//! Each new process ends the oldest ones beyond the limit. A check takes milliseconds, so those
+//! have silent clients.
 //!
 //! Must not: end a process of another listener, or one that runs another command.
 
@@ -33,7 +34,8 @@ pub(super) fn end_oldest() {
     }
 }
 
-/// Returns the parent of a process, and its start time in clock ticks: fields 4 and 22 of proc_pid_stat(5).
+/// Returns the parent of a process, and its start time in clock ticks: fields 4 and 22 of
+/// proc_pid_stat(5).
 fn parent_and_start(process: Pid) -> Option<(Pid, u64)> {
     let status = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
     // The second field is a name in parentheses, which may contain any character.

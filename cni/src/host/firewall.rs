@@ -1,4 +1,5 @@
-//! The host's nftables table: it translates node ports, masquerades packets that leave the cluster, and drops forged tunnel packets.
+//! The host's nftables table: it translates node ports, masquerades packets that leave the cluster,
+//! and drops forged tunnel packets.
 //!
 //! ```text
 //! prerouting   from a port of Open vSwitch (weft*, not weft0)      drop: a copy, since the userspace datapath has the packet
@@ -25,20 +26,27 @@
 //!              masquerade addresses to none of them
 //! ```
 //!
-//! *Programs of the node.* The kernel finds the socket that would receive a packet from outside, so a program may start at any time. For packets from the
-//! node itself, see [`programs`]. Kernels before 5.11 cannot find sockets. They have only a list with the ports of programs that ran during the set-up.
+//! *Programs of the node.* The kernel finds the socket that would receive a packet from outside, so
+//! a program may start at any time. For packets from the node itself, see [`programs`]. Kernels
+//! before 5.11 cannot find sockets. They have only a list with the ports of programs that ran
+//! during the set-up.
 //!
-//! *Host ports of pods.* The translation comes after that of the CNI plugin `portmap`. With equal priorities, the newer chain would run first.
+//! *Host ports of pods.* The translation comes after that of the CNI plugin `portmap`. With equal
+//! priorities, the newer chain would run first.
 //!
-//! *Forged tunnel packets.* A switch accepts tunnel packets only from the addresses of nodes. So the host must prevent that other senders use its
-//! own address. A forwarded packet could get this address from a masquerade rule, so the host forwards no packet to the tunnel port. It also drops
-//! packets from pods to its own tunnel port. Programs in the node's own network namespace are trusted like the node: their packets cannot be
-//! distinguished from the kernel's tunnel packets, which have the same socket owner as the packet inside them.
+//! *Forged tunnel packets.* A switch accepts tunnel packets only from the addresses of nodes. So
+//! the host must prevent that other senders use its own address. A forwarded packet could get this
+//! address from a masquerade rule, so the host forwards no packet to the tunnel port. It also drops
+//! packets from pods to its own tunnel port. Programs in the node's own network namespace are
+//! trusted like the node: their packets cannot be distinguished from the kernel's tunnel packets,
+//! which have the same socket owner as the packet inside them.
 //!
-//! The table is replaced as a whole, in one transaction. Existing connections keep their translation.
+//! The table is replaced as a whole, in one transaction. Existing connections keep their
+//! translation.
 //!
-//! Other tables may still drop what this one accepts: container engines and firewalls often forward only known traffic. So if iptables has a
-//! `FORWARD` chain, rules at its beginning accept packets from and to weft0.
+//! Other tables may still drop what this one accepts: container engines and firewalls often forward
+//! only known traffic. So if iptables has a `FORWARD` chain, rules at its beginning accept packets
+//! from and to weft0.
 //!
 //! Must not: depend on a Service, a pod or a node; change more of another table than these rules.
 
@@ -62,8 +70,8 @@ pub(super) struct Rules<'a> {
     pub node_ports: &'a RangeInclusive<u16>,
     /// Ports of the node's own programs in this range.
     pub kept: &'a Ports,
-    /// Mark of answers that must return through weft0, for connections and packets. The whole value is compared, because other programs may set
-    /// single bits.
+    /// Mark of answers that must return through weft0, for connections and packets. The whole value
+    /// is compared, because other programs may set single bits.
     pub answers: u32,
     /// Networks of load balancers.
     pub external: &'a [IpNet],
@@ -169,7 +177,8 @@ pub(super) async fn remove() -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the commands that delete weft's tables. Each is declared first, because deleting a missing table is an error.
+/// Returns the commands that delete weft's tables. Each is declared first, because deleting a
+/// missing table is an error.
 fn deletion() -> String {
     let families = ["inet"].into_iter().chain(FAMILIES);
     let tables = families.map(|family| (family, TABLE));
@@ -178,7 +187,8 @@ fn deletion() -> String {
     tables.map(delete).collect()
 }
 
-/// Returns the handles of the rules about weft0 in the iptables chain `FORWARD`. `None` if there is no such chain.
+/// Returns the handles of the rules about weft0 in the iptables chain `FORWARD`. `None` if there is
+/// no such chain.
 async fn rules_of_weft0(family: &str) -> Result<Option<Vec<u64>>, Error> {
     let words = ["--handle", "list", "chain", family, "filter", "FORWARD"];
     let output = program().args(words).stdin(Stdio::null()).output().await;
@@ -351,7 +361,8 @@ async fn nft(what: &'static str, text: &str) -> Result<(), Error> {
     Err(failed(format!("nft: {}", errors.join(" "))))
 }
 
-/// Returns the command `nft`. Its usual directories are added to the search path, since a user's may lack them.
+/// Returns the command `nft`. Its usual directories are added to the search path, since a user's
+/// may lack them.
 fn program() -> Command {
     let path = std::env::var("PATH").unwrap_or_default();
     let mut nft = Command::new("nft");

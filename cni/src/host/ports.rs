@@ -1,7 +1,7 @@
 //! Ports in the range of node ports that belong to programs of the node.
 //!
-//! Programs are found by their sockets in the kernel's lists below `/proc/net`. For packets from outside, the packet filter also finds those of programs
-//! that start later.
+//! Programs are found by their sockets in the kernel's lists below `/proc/net`. For packets from
+//! outside, the packet filter also finds those of programs that start later.
 
 use std::{
     fs,
@@ -11,8 +11,8 @@ use std::{
 
 use weft_schema::host_ports::{self, Ports};
 
-/// Returns the ports in this range that the node keeps: those that every node needs, and those that a program listens on. Runs in the network
-/// namespace of the node.
+/// Returns the ports in this range that the node keeps: those that every node needs, and those that
+/// a program listens on. Runs in the network namespace of the node.
 pub(super) fn kept(range: &RangeInclusive<u16>) -> Ports {
     let mut kept = host_ports::within(range);
     let ephemeral = ephemeral();
@@ -37,7 +37,8 @@ fn listeners() -> impl Iterator<Item = (&'static str, u16)> {
     })
 }
 
-/// Reads a line of `/proc/net/tcp` and the like. Returns the port if the socket accepts packets from other hosts.
+/// Reads a line of `/proc/net/tcp` and the like. Returns the port if the socket accepts packets
+/// from other hosts.
 fn listener(protocol: &str, line: &str) -> Option<u16> {
     let mut words = line.split_whitespace().skip(1);
     let (local, remote, state) = (words.next()?, words.next()?, words.next()?);
@@ -51,7 +52,8 @@ fn listener(protocol: &str, line: &str) -> Option<u16> {
     (is_listening && is_reachable).then_some(port)
 }
 
-/// Reads an address: one word of eight digits, or four for IPv6, each in the byte order of the machine.
+/// Reads an address: one word of eight digits, or four for IPv6, each in the byte order of the
+/// machine.
 fn parse_address(text: &str) -> Option<IpAddr> {
     let mut bytes = Vec::new();
     for word in text.as_bytes().chunks(8) {

@@ -15,8 +15,9 @@
 //! The kernel deletes the default routes of interfaces with `accept_ra` 1 whenever forwarding is
 //! switched on. So `accept_ra` is changed first and restored last.
 //!
-//! The original value of a setting is recorded before it is changed. The file is lost at the next boot, like the changed values.
-//! Settings of `weft0` are not recorded, because they disappear with the interface.
+//! The original value of a setting is recorded before it is changed. The file is lost at the next
+//! boot, like the changed values. Settings of `weft0` are not recorded, because they disappear with
+//! the interface.
 //!
 //! Must not: restore a setting that this program did not change.
 
@@ -56,7 +57,8 @@ pub(super) fn apply(record: &Path) -> Result<(), Error> {
             continue;
         };
         if value == "0" {
-            // The kernel copies the new value to every interface, and changes accept_redirects as well.
+            // The kernel copies the new value to every interface, and changes accept_redirects as
+            // well.
             for interface in children(interfaces)? {
                 note(&mut before, &format!("{interfaces}/{interface}/forwarding"))?;
             }

@@ -1,7 +1,8 @@
 //! Finds a kernel datapath that loses every packet on its way to `ovs-vswitchd`.
 //!
-//! Open vSwitch 3.1.0 counts no processors in the first ten seconds after a boot. A datapath that it opens then has no handler until the next restart.
-//! The switch accepts flows and looks healthy, but forwards nothing.
+//! Open vSwitch 3.1.0 counts no processors in the first ten seconds after a boot. A datapath that
+//! it opens then has no handler until the next restart. The switch accepts flows and looks healthy,
+//! but forwards nothing.
 //!
 //! Must not: fail because the counters cannot be read, or load the kernel module.
 
@@ -10,7 +11,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use crate::link::open_links;
 use crate::{Error, genetlink};
 
-/// Sends a packet to a gateway behind `weft0`, and fails if the datapath has lost all packets so far.
+/// Sends a packet to a gateway behind `weft0`, and fails if the datapath has lost all packets so
+/// far.
 pub(super) async fn check(gateways: &[IpAddr]) -> Result<(), Error> {
     if open_links()?.find(DATAPATH).await?.is_none() {
         return Ok(());

@@ -31,5 +31,6 @@ impl Links {
     }
 }
 
-/// Maximum length of an alias, in bytes: the kernel's `IFALIASZ` without the two zeros that it counts.
+/// Maximum length of an alias, in bytes: the kernel's `IFALIASZ` without the two zeros that it
+/// counts.
 pub(crate) const ALIAS_MAX: usize = 254;

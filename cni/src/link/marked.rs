@@ -1,7 +1,7 @@
 //! Policy routing of packets that carry a mark.
 //!
-//! A rule selects a routing table with one route. The route's gateway has a permanent neighbour entry. Route and neighbour disappear with the interface. The
-//! rule stays, and has no effect then.
+//! A rule selects a routing table with one route. The route's gateway has a permanent neighbour
+//! entry. Route and neighbour disappear with the interface. The rule stays, and has no effect then.
 //!
 //! Must not: affect forwarded packets, or packets without the mark.
 
@@ -31,7 +31,8 @@ pub struct Marked {
 }
 
 impl Links {
-    /// Routes marked packets of the node itself to a gateway with this Ethernet address, through an interface that is up.
+    /// Routes marked packets of the node itself to a gateway with this Ethernet address, through an
+    /// interface that is up.
     ///
     /// # Errors
     /// The kernel's error.

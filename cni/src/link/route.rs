@@ -1,6 +1,7 @@
 //! Routes through one interface, replaced as a set.
 //!
-//! Only static routes of the main table are changed (protocol `static`). The kernel's own routes to an interface's addresses stay.
+//! Only static routes of the main table are changed (protocol `static`). The kernel's own routes to
+//! an interface's addresses stay.
 
 use std::{
     collections::BTreeSet,
@@ -68,8 +69,9 @@ impl Links {
         Ok(routes.iter().filter(is_main).filter_map(entry).collect())
     }
 
-    /// Replaces the static routes through an interface that is up. Does not touch routes that are already correct.
-    /// A route of another interface to the same network stays, and the new one takes precedence.
+    /// Replaces the static routes through an interface that is up. Does not touch routes that are
+    /// already correct. A route of another interface to the same network stays, and the new one
+    /// takes precedence.
     ///
     /// # Errors
     /// The kernel's error.
@@ -114,7 +116,8 @@ impl Links {
         Ok(())
     }
 
-    /// Adds static routes through an interface that is up, and replaces others to the same networks.
+    /// Adds static routes through an interface that is up, and replaces others to the same
+    /// networks.
     pub(crate) async fn add_routes(&self, name: &str, routes: &[Route]) -> Result<(), Error> {
         let index = self.index(name).await?;
         for route in routes {

@@ -191,7 +191,8 @@ impl Attachment {
         self.pod.as_ref().map_or("", |pod| &pod.uid)
     }
 
-    /// Returns the name of the logical switch port: from the configuration, else from the pod, else the container's ID.
+    /// Returns the name of the logical switch port: from the configuration, else from the pod, else
+    /// the container's ID.
     pub(super) fn port(&self, configuration: &Configuration) -> String {
         match (&configuration.iface_id, &self.pod) {
             (Some(port), _) => port.clone(),

@@ -60,7 +60,8 @@ impl Configuration {
     /// Parses the configuration.
     ///
     /// # Errors
-    /// The text is not valid JSON, one of weft's keys has an invalid value, or the version is not supported.
+    /// The text is not valid JSON, one of weft's keys has an invalid value, or the version is not
+    /// supported.
     pub(super) fn read(input: &[u8]) -> Result<Configuration, Failure> {
         let value: Value = serde_json::from_slice(input).map_err(|error| {
             Failure::new(
@@ -132,7 +133,8 @@ impl Configuration {
         ))
     }
 
-    /// Returns the limits of the pod's annotations `kubernetes.io/ingress-bandwidth` and `egress-bandwidth`, as passed by the runtime.
+    /// Returns the limits of the pod's annotations `kubernetes.io/ingress-bandwidth` and
+    /// `egress-bandwidth`, as passed by the runtime.
     pub(super) fn bandwidth(&self) -> Bandwidth {
         let limit = |rate: u64, burst: u64| (rate > 0).then_some(Limit { rate, burst });
         let limits = self.bandwidth.unwrap_or_default();
@@ -193,7 +195,8 @@ struct Raw {
     attached: Option<Vec<ValidAttachment>>,
 }
 
-/// Reads a list that is there. Runtimes in Go write an empty one as `null`, as CRI-O does after a reboot.
+/// Reads a list that is there. Runtimes in Go write an empty one as `null`, as CRI-O does after a
+/// reboot.
 fn list_or_null<'de, D: serde::Deserializer<'de>>(
     source: D,
 ) -> Result<Option<Vec<ValidAttachment>>, D::Error> {
@@ -205,7 +208,8 @@ struct RuntimeConfig {
     bandwidth: Option<BandwidthCapability>,
 }
 
-/// Rates in bits per second, and bursts in bits (CNI conventions, `bandwidth`). Ingress is what the pod receives. containerd capitalizes the names.
+/// Rates in bits per second, and bursts in bits (CNI conventions, `bandwidth`). Ingress is what the
+/// pod receives. containerd capitalizes the names.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct BandwidthCapability {
@@ -239,7 +243,8 @@ fn log_level() -> String {
     "info".to_owned()
 }
 
-/// In seconds. Long enough for another replica to take over from a failed one. Afterwards the kubelet retries.
+/// In seconds. Long enough for another replica to take over from a failed one. Afterwards the
+/// kubelet retries.
 fn wait() -> u32 {
     30
 }

@@ -1,7 +1,8 @@
 //! Errors in the format of CNI: a code for the runtime, and a text for the pod's events.
 //!
-//! `kubectl describe pod` shows `msg; details` after the names of plugin and network. So `msg` names what is missing and which component is
-//! responsible, and `details` has the facts for an administrator of the node.
+//! `kubectl describe pod` shows `msg; details` after the names of plugin and network. So `msg`
+//! names what is missing and which component is responsible, and `details` has the facts for an
+//! administrator of the node.
 //!
 //! Must not: reveal contents of a configuration or a database that do not belong to the pod.
 
@@ -100,7 +101,8 @@ impl Failure {
             Error::Namespace { source, .. } if source.kind() == io::ErrorKind::NotFound => {
                 Failure::new(Code::UnknownContainer, error.with_causes())
             }
-            // Open vSwitch could not open the interface, another sandbox of the pod has taken over the port, or the pod was deleted during the attachment.
+            // Open vSwitch could not open the interface, another sandbox of the pod has taken over
+            // the port, or the pod was deleted during the attachment.
             Error::Refused { .. } => Failure::new(Code::TryAgain, error.with_causes()),
             _ => Failure::of(error),
         }

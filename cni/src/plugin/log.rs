@@ -1,7 +1,8 @@
 //! The plugin's log: a file for all calls, and the previous one after a rotation.
 //!
-//! Runtimes keep a plugin's standard error only if it fails, if at all. Several calls may run at once, so each event is a single write to a file that
-//! is opened for appending. This keeps lines complete.
+//! Runtimes keep a plugin's standard error only if it fails, if at all. Several calls may run at
+//! once, so each event is a single write to a file that is opened for appending. This keeps lines
+//! complete.
 //!
 //! Must not: prevent an attachment. If the file cannot be used, events go to standard error.
 
@@ -45,8 +46,8 @@ pub(super) fn start(configuration: &Configuration) {
     }
 }
 
-/// Parses a log level, or a list of targets. A single level applies to the plugin only: other crates log every connection, and the plugin reports
-/// their errors itself.
+/// Parses a log level, or a list of targets. A single level applies to the plugin only: other
+/// crates log every connection, and the plugin reports their errors itself.
 fn filter(level: &str) -> Targets {
     match level.parse::<Level>() {
         Ok(level) => Targets::new()
@@ -69,7 +70,8 @@ fn open(path: &Path) -> io::Result<File> {
     if file.metadata()?.len() < LENGTH_MAX {
         return Ok(file);
     }
-    // Only one of several concurrent calls renames the file. The others find a new file at this path.
+    // Only one of several concurrent calls renames the file. The others find a new file at this
+    // path.
     file.lock()?;
     if fs::metadata(path).is_ok_and(|now| now.ino() == file.metadata().map_or(0, |own| own.ino())) {
         fs::rename(path, previous(path))?;

@@ -1,7 +1,8 @@
 //! Results of ADD: writes them, and reads them back for CHECK.
 //!
-//! A `prevResult` of earlier plugins is kept unchanged, with its unknown keys. weft's interfaces, addresses and routes are appended.
-//! Source: CNI specification 1.1.0, section 5; 0.4.0 for `ips[].version`.
+//! A `prevResult` of earlier plugins is kept unchanged, with its unknown keys. weft's interfaces,
+//! addresses and routes are appended. Source: CNI specification 1.1.0, section 5; 0.4.0 for
+//! `ips[].version`.
 //!
 //! Must not: drop another plugin's result.
 

@@ -1,7 +1,7 @@
 //! The CNI command STATUS: checks that the node could attach a pod.
 //!
-//! Must not: check the controller. After an error, a runtime reports its node as not ready. If the controller is down, that would be every node at
-//! once, and Kubernetes would evict all pods.
+//! Must not: check the controller. After an error, a runtime reports its node as not ready. If the
+//! controller is down, that would be every node at once, and Kubernetes would evict all pods.
 
 use std::time::Duration;
 
@@ -33,7 +33,8 @@ pub(super) async fn check(configuration: &Configuration) -> Result<(), Failure> 
             "weft's controller has not set this node up yet: there is no integration bridge",
         )
     })?;
-    // The database answers even if ovs-vswitchd has stopped. On this socket, ovs-vswitchd itself sends a greeting to every client.
+    // The database answers even if ovs-vswitchd has stopped. On this socket, ovs-vswitchd itself
+    // sends a greeting to every client.
     let socket = configuration.ovsdb.with_file_name(format!("{bridge}.mgmt"));
     let greeting = async {
         let mut hello = [0; 8];

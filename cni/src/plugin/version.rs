@@ -41,7 +41,8 @@ impl Version {
             .find(|version| version.as_str() == text)
     }
 
-    /// Returns the `cniVersion` of a configuration, which every answer must repeat even if it is not supported. Without one, returns the newest.
+    /// Returns the `cniVersion` of a configuration, which every answer must repeat even if it is
+    /// not supported. Without one, returns the newest.
     pub(super) fn asked_for(input: &[u8]) -> String {
         #[derive(serde::Deserialize)]
         struct Requested {

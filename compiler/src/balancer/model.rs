@@ -28,8 +28,8 @@ pub(crate) struct Balancer {
     pub(crate) routers: Vec<Uuid>,
     /// Sorted by virtual address, each once.
     pub(crate) addresses: Vec<VirtualAddress>,
-    /// New source of packets that an endpoint sends to itself through the load balancer, at most one
-    /// for each family. Without one, the virtual address is used.
+    /// New source of packets that an endpoint sends to itself through the load balancer, at most
+    /// one for each family. Without one, the virtual address is used.
     pub(crate) hairpin: Vec<IpAddr>,
     /// Networks that are tracked as a whole, for the virtual addresses of other load balancers
     /// (`weft-service-networks`).
@@ -118,8 +118,8 @@ pub(crate) enum Variant {
 }
 
 impl BalancerGroups {
-    /// Maximum number of buckets in a group. The dump of a larger group does not fit into a message,
-    /// and Open vSwitch then sends a malformed one.
+    /// Maximum number of buckets in a group. The dump of a larger group does not fit into a
+    /// message, and Open vSwitch then sends a malformed one.
     pub(crate) const BUCKETS: usize = 256;
     /// Half of the maximum, because a hash distributes endpoints unevenly.
     pub(crate) const BUCKETS_MEAN: usize = 128;

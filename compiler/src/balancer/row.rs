@@ -5,11 +5,11 @@
 //! ```
 //!
 //! Switches that list the same load balancers and groups form one *set*. Flows exist once for each
-//! set, not for each switch. A set is identified by the listed rows, not by their contents, so a load
-//! balancer that joins a group changes no switch. A router counts as a set of its own.
+//! set, not for each switch. A set is identified by the listed rows, not by their contents, so a
+//! load balancer that joins a group changes no switch. A router counts as a set of its own.
 //!
-//! Each load balancer *claims* its virtual addresses in the sets that list it. If two claim the same
-//! one, the first gets it there.
+//! Each load balancer *claims* its virtual addresses in the sets that list it. If two claim the
+//! same one, the first gets it there.
 //!
 //! Must not: ignore the valid parts of a row because another part is invalid.
 
@@ -214,7 +214,8 @@ fn read(text: &str) -> Result<Backend, String> {
         })
 }
 
-/// Parses a list of endpoints, separated by commas. Endpoints that do not fit the virtual address are ignored.
+/// Parses a list of endpoints, separated by commas. Endpoints that do not fit the virtual address
+/// are ignored.
 fn endpoints(text: &str, vip: Vip, problems: &mut Vec<String>) -> Arc<[Backend]> {
     let mut all = Vec::new();
     let texts = text.split(',').map(str::trim);

@@ -1,4 +1,5 @@
-//! The engine with a small program: a few numbers, values computed from them, and the set of the odd ones.
+//! The engine with a small program: a few numbers, values computed from them, and the set of the
+//! odd ones.
 
 use std::collections::BTreeMap;
 
@@ -166,7 +167,8 @@ fn an_unchanged_value_causes_no_further_computation() {
     set(&mut engine, 0, Some(5));
     let changed = [Key::Half(0), Key::Parity(0), Key::Sum, Key::Summary];
     assert_eq!(run(&mut engine), changed);
-    // The input changes twice and has its old value in the end, so no cell that reads its half or the odd numbers is computed.
+    // The input changes twice and has its old value in the end, so no cell that reads its half or
+    // the odd numbers is computed.
     engine.program_mut().replaced.clear();
     set(&mut engine, 1, Some(9));
     set(&mut engine, 1, Some(7));

@@ -1,4 +1,5 @@
-//! The flows of a health check: they send the endpoint's answers to the controller, through the session of the endpoint's node only.
+//! The flows of a health check: they send the endpoint's answers to the controller, through the
+//! session of the endpoint's node only.
 //!
 //! ```text
 //!   classify       in_port, endpoint → source, port → 49152…49407    controller(userdata = HealthCheck)
@@ -23,7 +24,8 @@ use crate::unit::draft::{
     Draft, NewFlow, VLAN_MASK, VLAN_PRESENT, datapath_key, physical_flow, port_key,
 };
 
-/// Adds the flows of health checks, for endpoints that are on a node. Returns the names of ports that do not exist.
+/// Adds the flows of health checks, for endpoints that are on a node. Returns the names of ports
+/// that do not exist.
 pub(crate) fn add_flows(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -140,7 +142,8 @@ fn between(source: IpAddr, destination: IpAddr) -> Match {
     }
 }
 
-/// Answers ARP and neighbour discovery for the source of the probes, if no port has that address. Without a MAC for it, the endpoint could not reply.
+/// Answers ARP and neighbour discovery for the source of the probes, if no port has that address.
+/// Without a MAC for it, the endpoint could not reply.
 fn resolve_source(
     reader: &mut Reader<'_>,
     draft: &mut Draft,

@@ -5,11 +5,14 @@
 //!   session ◀──controller(userdata = HealthCheck)── a flow of the port ◀── SYN ACK · RST · port unreachable
 //! ```
 //!
-//! Neither probes nor answers pass through the logical network. A flow in the first table matches the answers, by both addresses and by the port
-//! that probes come from, and sends them to the controller. Its userdata is a [`HealthCheck`], which contains all that a session needs to probe
-//! the endpoint. So the endpoint is probed by the session of the node that has this flow, and by no other.
+//! Neither probes nor answers pass through the logical network. A flow in the first table matches
+//! the answers, by both addresses and by the port that probes come from, and sends them to the
+//! controller. Its userdata is a [`HealthCheck`], which contains all that a session needs to probe
+//! the endpoint. So the endpoint is probed by the session of the node that has this flow, and by no
+//! other.
 //!
-//! Wire format: version, opcode, protocol, family, then the other fields of [`HealthCheck`] with fixed widths. The port's name takes the rest.
+//! Wire format: version, opcode, protocol, family, then the other fields of [`HealthCheck`] with
+//! fixed widths. The port's name takes the rest.
 //!
 //! Invariant: decoding accepts any bytes and never panics.
 #![cfg_attr(
@@ -93,7 +96,8 @@ pub enum Response {
 pub const SOURCE_PORTS: u16 = 0xc000;
 /// Mask of the upper 8 bits of [`SOURCE_PORTS`].
 pub const SOURCE_PORTS_MASK: u16 = 0xff00;
-/// Source MAC of probes, locally administered. If no port has the source address of the probes, flows resolve it to this MAC.
+/// Source MAC of probes, locally administered. If no port has the source address of the probes,
+/// flows resolve it to this MAC.
 pub const MAC: Mac = Mac([0x0a, 0x77, 0x65, 0x66, 0x74, 0x01]);
 
 impl HealthCheck {
@@ -121,7 +125,8 @@ impl HealthCheck {
         bytes.into()
     }
 
-    /// Decodes userdata. Returns `None` if it is not that of a health check, or of an ICMP error about one ([`HealthCheck::icmp_userdata`]).
+    /// Decodes userdata. Returns `None` if it is not that of a health check, or of an ICMP error
+    /// about one ([`HealthCheck::icmp_userdata`]).
     #[must_use]
     pub fn decode(userdata: &[u8]) -> Option<HealthCheck> {
         let mut rest = Kind::HealthCheck.body(userdata)?;
@@ -166,7 +171,8 @@ impl HealthCheck {
         Kind::of(userdata) == Some(Kind::HealthCheck)
     }
 
-    /// Returns the userdata of flows for ICMP errors. The probed port is known only from the packet that such an error quotes.
+    /// Returns the userdata of flows for ICMP errors. The probed port is known only from the packet
+    /// that such an error quotes.
     #[must_use]
     pub fn icmp_userdata() -> Vec<u8> {
         Kind::HealthCheck.userdata(&[])

@@ -189,7 +189,8 @@ fn lower_one(
                 let zone = zone.ok_or(LowerError::NoZone)?;
                 lowered.push(set(OfField::Reg(register::OFPORT), zone.into()));
             }
-            // With session affinity, the group selects an endpoint only for clients that have none yet.
+            // With session affinity, the group selects an endpoint only for clients that have none
+            // yet.
             lowered.push(match flow.actions.iter().any(is_affinity) {
                 true => resubmit(table::ENDPOINT),
                 false => OfAction::Group(group.get()),
@@ -233,7 +234,8 @@ fn lower_one(
     Ok(())
 }
 
-/// Returns the action that checks a packet's length. A switch checks a copy: see `unit/packet_length.rs`.
+/// Returns the action that checks a packet's length. A switch checks a copy: see
+/// `unit/packet_length.rs`.
 fn check_length(stage: Stage, destination: Part, bytes: u16) -> OfAction {
     let destination = subfield(destination);
     let check = OfAction::CheckPacketLarger { bytes, destination };
@@ -302,7 +304,8 @@ fn assign(destination: Part, value: u128, lowered: &mut Vec<OfAction>) {
         value,
         mask: bits.mask(),
     });
-    // Open vSwitch never sends a packet out of its input port. So the input port is cleared if the packet may return there.
+    // Open vSwitch never sends a packet out of its input port. So the input port is cleared if the
+    // packet may return there.
     let loopback = 1;
     if destination.field() == Field::Flags && value & loopback != 0 {
         lowered.push(set(OfField::InPort, NO_PORT));
@@ -311,8 +314,9 @@ fn assign(destination: Part, value: u128, lowered: &mut Vec<OfAction>) {
 
 /// Sets a field through the stack.
 ///
-/// With the kernel datapath, Open vSwitch refuses `set_field` and `move` for these two fields, although it could change such packets in userspace. It
-/// accepts values from the stack (`ofproto-dpif.c`, `check_actions`). The register keeps its value.
+/// With the kernel datapath, Open vSwitch refuses `set_field` and `move` for these two fields,
+/// although it could change such packets in userspace. It accepts values from the stack
+/// (`ofproto-dpif.c`, `check_actions`). The register keeps its value.
 fn set_by_stack(bits: Subfield, value: u128, lowered: &mut Vec<OfAction>) {
     let scratch = Subfield::new(OfField::Reg(0), 0, bits.bits);
     lowered.extend([
@@ -347,7 +351,8 @@ fn punt(
     };
     let mut rest = Vec::new();
     for action in actions {
-        // Constant ICMP fields go into the request. The switch runs all other actions on the created packet.
+        // Constant ICMP fields go into the request. The switch runs all other actions on the
+        // created packet.
         match action {
             Action::Assign { destination, value } if is_icmp(*destination) => {
                 let value = u8::try_from(*value).unwrap_or(0);
@@ -373,7 +378,8 @@ fn is_icmp(part: Part) -> bool {
     is_one && part.width() == field.width()
 }
 
-/// Adds actions that send the packet through the tunnel with this datapath's key. The receiving node finds the port.
+/// Adds actions that send the packet through the tunnel with this datapath's key. The receiving
+/// node finds the port.
 fn forward(
     node: &Arc<str>,
     names: &mut dyn Names,
@@ -394,7 +400,8 @@ fn forward(
     Ok(())
 }
 
-/// Adds actions that move the packet to another datapath and clear its registers. Returns the key of the port.
+/// Adds actions that move the packet to another datapath and clear its registers. Returns the key
+/// of the port.
 fn deliver(
     datapath: &Arc<str>,
     port: &Arc<str>,

@@ -55,7 +55,8 @@ pub(super) const fn of(field: Field) -> OfField {
     }
 }
 
-/// Returns the same bits in OpenFlow. If they fit into one 32-bit register, the result is a part of that register.
+/// Returns the same bits in OpenFlow. If they fit into one 32-bit register, the result is a part of
+/// that register.
 pub(crate) fn subfield(part: Part) -> Subfield {
     let (offset, bits) = (part.field_offset(), part.width());
     // A wide register overlays several 32-bit registers. Its lowest bits are in the one with the

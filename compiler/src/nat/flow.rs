@@ -323,7 +323,8 @@ fn begins() -> Expr {
     Symbol::CtState.is(Constant::masked(0, REPLY)) & is_answer().is(0)
 }
 
-/// Answers ARP and ND for an outside address of a router, by the port that is connected to its network.
+/// Answers ARP and ND for an outside address of a router, by the port that is connected to its
+/// network.
 pub(crate) fn answer(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -335,7 +336,8 @@ pub(crate) fn answer(
     }
 }
 
-/// Answers ARP and ND for an outside address by one port of the router, for hosts in one of its networks.
+/// Answers ARP and ND for an outside address by one port of the router, for hosts in one of its
+/// networks.
 pub(crate) fn answer_on(
     reader: &mut Reader<'_>,
     draft: &mut Draft,

@@ -31,7 +31,8 @@ pub(crate) struct Nat {
     pub(crate) is_stateless: bool,
     /// The remote hosts to which the rule applies.
     pub(crate) others: Others,
-    /// An additional match, and the row's priority. Rows with a higher priority are matched first, and rows without a condition last.
+    /// An additional match, and the row's priority. Rows with a higher priority are matched first,
+    /// and rows without a condition last.
     pub(crate) condition: Option<(Expr, u16)>,
 }
 

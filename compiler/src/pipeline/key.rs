@@ -26,7 +26,8 @@ impl DatapathKey {
     }
 }
 
-/// Key of a logical port or multicast group, unique in its datapath: 1 to 0x7fff for ports, 0x8000 and up for groups.
+/// Key of a logical port or multicast group, unique in its datapath: 1 to 0x7fff for ports, 0x8000
+/// and up for groups.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct PortKey(u16);
 
@@ -102,7 +103,8 @@ impl GroupId {
     /// Maximum number of groups of load balancers.
     pub const BALANCERS: u32 = 0xf000_0000;
 
-    /// The group of a load balancer with this number, from 1 to [`BALANCERS`](GroupId::BALANCERS). `None` if the number is out of range.
+    /// The group of a load balancer with this number, from 1 to [`BALANCERS`](GroupId::BALANCERS).
+    /// `None` if the number is out of range.
     #[must_use]
     pub const fn balancer(number: u32) -> Option<GroupId> {
         match number {
@@ -121,13 +123,14 @@ impl GroupId {
 /// Lowest number of a load balancer's group.
 pub const FIRST_BALANCER_GROUP: u32 = 1 << 27;
 
-/// Cookie of an OpenFlow flow: a hash of its logical flow. All flows that one logical flow is lowered to have the same cookie. 0 in physical tables, which
-/// have no logical flows.
+/// Cookie of an OpenFlow flow: a hash of its logical flow. All flows that one logical flow is
+/// lowered to have the same cookie. 0 in physical tables, which have no logical flows.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Cookie(u32);
 
 impl Cookie {
-    /// Returns the hash (FNV-1a) of the text of these parts. It is the same in every version of weft.
+    /// Returns the hash (FNV-1a) of the text of these parts. It is the same in every version of
+    /// weft.
     #[must_use]
     pub fn of(parts: &[&dyn fmt::Display]) -> Cookie {
         /// State of the hash. Text is hashed while it is formatted, so that no string is allocated.

@@ -4,10 +4,11 @@
 //!   a flow's icmp4 { … } ──▶ controller(userdata=…, meter_id=N) ──meter N──▶ the controller's session with the node
 //! ```
 //!
-//! Each node has one meter for each kind of packet, not one for each port. When a router detects an error, the packet has already crossed tunnels and
-//! routers, so its ingress port is unknown. Meters per port would also need many more flows, for few packets. The price: while one port sends a flood of
-//! expiring packets, its node may not report the errors of other ports. Senders must not rely on such errors anyway. Other kinds of packets, and
-//! forwarding, are not affected.
+//! Each node has one meter for each kind of packet, not one for each port. When a router detects an
+//! error, the packet has already crossed tunnels and routers, so its ingress port is unknown.
+//! Meters per port would also need many more flows, for few packets. The price: while one port
+//! sends a flood of expiring packets, its node may not report the errors of other ports. Senders
+//! must not rely on such errors anyway. Other kinds of packets, and forwarding, are not affected.
 //!
 //! The table of [kinds](kind) fixes the rates of the meters up to 1,000. The numbers from 1,001 on
 //! are for the meters that ACLs name: the rest is the rate. So a flow that names a meter is enough
@@ -20,7 +21,8 @@ use openflow_rs::{METER_BURST, METER_PKTPS, Meter, MeterBand};
 pub use crate::legacy::{ALL, MeterSpec, Punt};
 use crate::packet::kind;
 
-/// Returns the number of the meter for reports at this rate, in packets per second. Above [`MAX_RATE`], that rate applies.
+/// Returns the number of the meter for reports at this rate, in packets per second. Above
+/// [`MAX_RATE`], that rate applies.
 #[must_use]
 pub fn meter_of_rate(rate: u32) -> u32 {
     BEFORE_RATES.saturating_add(rate.clamp(1, MAX_RATE))
@@ -34,7 +36,8 @@ pub fn rate_of_reports(id: u32) -> Option<u32> {
     Some(meter.bands.first()?.rate)
 }
 
-/// Returns the meter with this number, in the form in which a switch reports it. `None` if there is no such meter.
+/// Returns the meter with this number, in the form in which a switch reports it. `None` if there is
+/// no such meter.
 #[must_use]
 pub fn meter(id: u32) -> Option<Meter> {
     let rate = match id.checked_sub(BEFORE_RATES) {

@@ -20,9 +20,11 @@ pub struct RegisterField {
 pub const ENDPOINT: u8 = 2;
 /// Register of [`balancing::SET`].
 pub const BALANCER_SET: u8 = 3;
-/// Register with the key of a switch while a router's neighbour is looked up there. 0 once the MAC is found.
+/// Register with the key of a switch while a router's neighbour is looked up there. 0 once the MAC
+/// is found.
 pub const NEIGHBOURS: u8 = 4;
-/// Register with a packet's route table: the key of the first port with that table. 0 is the main one.
+/// Register with a packet's route table: the key of the first port with that table. 0 is the main
+/// one.
 pub const ROUTE_TABLE: weft_expr::Symbol = weft_expr::Symbol::Reg7;
 /// Register of `flags`.
 pub const FLAGS: u8 = 10;
@@ -30,27 +32,33 @@ pub const FLAGS: u8 = 10;
 pub const LOOPBACK: u32 = 1;
 /// Lowest of six bits of `flags`, one for each stage for which fragments have been reassembled.
 pub const REASSEMBLED: u32 = 1 << 16;
-/// Bit of `flags`: another node sent the packet to a port or group, or the packet came from a physical network.
+/// Bit of `flags`: another node sent the packet to a port or group, or the packet came from a
+/// physical network.
 pub const FROM_OUTSIDE: u32 = 1 << 25;
-/// Bit of the register of `outport`, above the key: the port is on another node, and the tunnel's destination is set to that node.
+/// Bit of the register of `outport`, above the key: the port is on another node, and the tunnel's
+/// destination is set to that node.
 pub const FAR: u32 = 1 << 16;
 /// Bit of `ct_mark`: the endpoint has ended this connection to a load balancer.
 pub const ENDED: u32 = 1 << 16;
 /// Bit of `ct_mark`: a load balancer translates the connection. It is OVN's `ct_mark.natted`.
 pub const NATTED: u32 = 1 << 1;
-/// Bit of `ct_mark`: an ACL has denied the connection after it began. It is OVN's `ct_mark.blocked`.
+/// Bit of `ct_mark`: an ACL has denied the connection after it began. It is OVN's
+/// `ct_mark.blocked`.
 pub const BLOCKED: u32 = 1;
 /// Register of [`access::STEP`].
 pub const STEP: u8 = 8;
-/// Register of [`Symbol::OriginHost`](weft_expr::Symbol::OriginHost), and of the higher 16 bits of the sender's identity.
+/// Register of [`Symbol::OriginHost`](weft_expr::Symbol::OriginHost), and of the higher 16 bits of
+/// the sender's identity.
 pub const ORIGIN: u8 = 11;
 /// Register with the lower 32 bits of the sender's identity.
 pub const SENDER: u8 = 12;
-/// Bit of `flags`: the packet comes from a port of this node with an identity, and has passed no router.
+/// Bit of `flags`: the packet comes from a port of this node with an identity, and has passed no
+/// router.
 pub const OWN_MAC: u32 = 1 << 30;
 /// Bit of `flags`: a capture has copied the packet.
 pub const TAPPED: u32 = 1 << 29;
-/// Register with the OpenFlow port of the logical port that is being processed. The number is also that port's conntrack zone.
+/// Register with the OpenFlow port of the logical port that is being processed. The number is also
+/// that port's conntrack zone.
 pub const OFPORT: u8 = 13;
 /// Register of `inport`.
 pub const INPORT: u8 = 14;
@@ -161,7 +169,8 @@ pub mod balancing {
         Symbol::Reg0.bit(12)
     }
 
-    /// Hairpin address: replaces the IPv4 source of a packet if its sender is also the selected endpoint.
+    /// Hairpin address: replaces the IPv4 source of a packet if its sender is also the selected
+    /// endpoint.
     pub const HAIRPIN4: Symbol = Symbol::Reg1;
     /// The same for IPv6.
     pub const HAIRPIN6: Symbol = Symbol::XxReg1;
@@ -171,19 +180,22 @@ pub mod balancing {
         Symbol::Reg9.bit(2)
     }
 
-    /// In a router: the packet went to a virtual address, and its load balancer has `skip_snat`, so its source is not replaced.
+    /// In a router: the packet went to a virtual address, and its load balancer has `skip_snat`, so
+    /// its source is not replaced.
     #[must_use]
     pub fn keeps_source() -> Part {
         Symbol::Reg9.bit(3)
     }
 
-    /// In a router with a gateway port: the packet came from an inside host and went to the outside address of another inside host.
+    /// In a router with a gateway port: the packet came from an inside host and went to the outside
+    /// address of another inside host.
     #[must_use]
     pub fn turns_back() -> Part {
         Symbol::Reg9.bit(4)
     }
 
-    /// In a router: connection tracking knows the packet as an answer, so its source is not translated.
+    /// In a router: connection tracking knows the packet as an answer, so its source is not
+    /// translated.
     #[must_use]
     pub fn is_answer() -> Part {
         Symbol::Reg9.bit(5)
@@ -313,7 +325,8 @@ pub const ALL: &[RegisterField] = &[
 pub struct RegisterUse {
     /// The register, or a part of it, as a match writes it.
     pub register: &'static str,
-    /// Kind of datapath, and its stages in which the register has this meaning. Without a stage: all.
+    /// Kind of datapath, and its stages in which the register has this meaning. Without a stage:
+    /// all.
     pub place: &'static str,
     /// The value that it holds there.
     pub meaning: &'static str,

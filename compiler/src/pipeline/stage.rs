@@ -1,6 +1,7 @@
 //! The stages of the logical pipelines, as a table.
 //!
-//! A stage with the same job as one of OVN's has its name. The numbers have gaps, so that a new stage changes no other number.
+//! A stage with the same job as one of OVN's has its name. The numbers have gaps, so that a new
+//! stage changes no other number.
 
 use std::fmt;
 
@@ -136,8 +137,8 @@ impl Stage {
         TableId::new(first.saturating_add(self.number()))
     }
 
-    /// Returns true if packets do not pass the stage on their way through the pipeline. They enter it by an action that names it, or from another such
-    /// stage.
+    /// Returns true if packets do not pass the stage on their way through the pipeline. They enter
+    /// it by an action that names it, or from another such stage.
     #[must_use]
     pub const fn is_called(self) -> bool {
         matches!(

@@ -47,10 +47,11 @@ pub const SENDER: TableId = TableId(2);
 pub(crate) const COPY: TableId = TableId(3);
 /// Sends a packet to its egress port or group, on this node or on others.
 pub const OUTPUT: TableId = TableId(64);
-/// Finds the endpoint of a client with session affinity, and connections that have ended. Called from the stages that select endpoints. The switch itself
-/// learns the flows of this table.
+/// Finds the endpoint of a client with session affinity, and connections that have ended. Called
+/// from the stages that select endpoints. The switch itself learns the flows of this table.
 pub const AFFINITY: TableId = TableId(65);
-/// Follows [`AFFINITY`]: sends the packet to the client's endpoint, or selects one if the client has none.
+/// Follows [`AFFINITY`]: sends the packet to the client's endpoint, or selects one if the client
+/// has none.
 pub const ENDPOINT: TableId = TableId(66);
 /// Stores a selected endpoint in [`AFFINITY`].
 pub const LEARN: TableId = TableId(67);
@@ -60,17 +61,21 @@ pub const ANSWER: TableId = TableId(68);
 pub const KNOWN: TableId = TableId(69);
 /// Makes connection tracking forget an ended connection.
 pub const FORGET: TableId = TableId(70);
-/// Finds the MACs of neighbours that no port lists. Called from `lr_in_arp_resolve`. The switch itself learns the flows of this table.
+/// Finds the MACs of neighbours that no port lists. Called from `lr_in_arp_resolve`. The switch
+/// itself learns the flows of this table.
 pub const NEIGHBOUR: TableId = TableId(71);
 /// Follows the egress pipelines: sends the packet out of the port, or into the peer datapath.
 pub const DELIVER: TableId = TableId(112);
-/// Follows [`NEIGHBOUR`]: continues if the MAC is known. Otherwise the controller asks the network for it.
+/// Follows [`NEIGHBOUR`]: continues if the MAC is known. Otherwise the controller asks the network
+/// for it.
 pub const RESOLVED: TableId = TableId(113);
-/// Answers a copy of a packet that is longer than tunnels carry. Called from `ls_in_check_port_sec`.
+/// Answers a copy of a packet that is longer than tunnels carry. Called from
+/// `ls_in_check_port_sec`.
 pub const TOO_LONG: TableId = TableId(114);
 /// Tracks packets to a virtual address. Called from `ls_in_pre_stateful`.
 pub const REQUEST: TableId = TableId(115);
-/// Lets the later fragments of a datagram wait for the first one. Called from stages that need ports.
+/// Lets the later fragments of a datagram wait for the first one. Called from stages that need
+/// ports.
 pub const FRAGMENTS: TableId = TableId(116);
 /// Sends the controller's gratuitous ARP requests to a physical network. No other packet enters it.
 pub const ANNOUNCE: TableId = TableId(117);
@@ -85,7 +90,8 @@ pub(crate) const REVERSE: TableId = TableId(121);
 /// Reverts [`REVERSE`].
 pub(crate) const RESTORE: TableId = TableId(122);
 
-/// Returns true if a switch learns the flows of this table by itself. weft does not know them, so it neither compares nor removes them.
+/// Returns true if a switch learns the flows of this table by itself. weft does not know them, so
+/// it neither compares nor removes them.
 #[must_use]
 pub const fn is_learnt(number: u8) -> bool {
     number == AFFINITY.0 || number == NEIGHBOUR.0

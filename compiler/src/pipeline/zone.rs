@@ -1,6 +1,7 @@
 //! The layout of conntrack zones. A zone is a separate table of tracked connections on a node.
 //!
-//! A port's zone is its OpenFlow port number. So ports need no allocation of zones, and flows read the zone from a register.
+//! A port's zone is its OpenFlow port number. So ports need no allocation of zones, and flows read
+//! the zone from a register.
 
 use weft_expr::NatSide;
 

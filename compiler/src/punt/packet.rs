@@ -1,14 +1,18 @@
-//! Builds the packets that a [`Request`] asks for. ICMP errors and TCP resets are built from the packet that they answer.
+//! Builds the packets that a [`Request`] asks for. ICMP errors and TCP resets are built from the
+//! packet that they answer.
 //!
 //! ```text
 //!   Ethernet │ IP │ …            the packet that the switch sent, possibly truncated
 //!   Ethernet │ IP │ ICMP │ IP │ …    the error: the same addresses, which the request's actions change, and as much of the packet as fits
 //! ```
 //!
-//! Sources: RFC 792; RFC 1122 §3.2.2 and RFC 1812 §4.3.2 (no error about an error, a later fragment, a broadcast, or a source that is not a single
-//! host; at most 576 bytes); RFC 4443 §2.4 (the same for IPv6, at most 1,280 bytes); RFC 9293 §3.5.2 (resets); RFC 1191 and RFC 8201 (the MTU).
+//! Sources: RFC 792; RFC 1122 §3.2.2 and RFC 1812 §4.3.2 (no error about an error, a later
+//! fragment, a broadcast, or a source that is not a single host; at most 576 bytes); RFC 4443 §2.4
+//! (the same for IPv6, at most 1,280 bytes); RFC 9293 §3.5.2 (resets); RFC 1191 and RFC 8201 (the
+//! MTU).
 //!
-//! Invariants: no input causes a panic. A created packet has correct checksums and lengths, and at most 1,294 bytes.
+//! Invariants: no input causes a panic. A created packet has correct checksums and lengths, and at
+//! most 1,294 bytes.
 #![cfg_attr(
     not(test),
     deny(
@@ -59,7 +63,8 @@ pub fn make(request: &Request, packet: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// Returns a neighbour solicitation (RFC 4861 §4.3) with an empty option for the sender's MAC. The request's actions set all addresses.
+/// Returns a neighbour solicitation (RFC 4861 §4.3) with an empty option for the sender's MAC. The
+/// request's actions set all addresses.
 fn solicitation() -> Option<Vec<u8>> {
     let sender = (Mac::default(), Ipv6Addr::UNSPECIFIED.into());
     let group = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 1, 0xff00, 0);

@@ -32,7 +32,8 @@ impl Route {
     }
 }
 
-/// The route table of a route. It applies to packets that entered the router by a port with the same table.
+/// The route table of a route. It applies to packets that entered the router by a port with the
+/// same table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum RouteTable {
     /// The main table of a router on which no port selects a table. Flows need not match the table.
@@ -48,7 +49,8 @@ pub(crate) enum RouteTable {
 pub(crate) enum Side {
     /// `dst-ip`, which is the default.
     Destination,
-    /// `src-ip`. It takes precedence over shorter routes by destination, but not over those of the same length.
+    /// `src-ip`. It takes precedence over shorter routes by destination, but not over those of the
+    /// same length.
     Source,
 }
 

@@ -1,6 +1,8 @@
-//! The probe of `weft trace --send`: a SYN out of a port's interface, to see whether a program listens there.
+//! The probe of `weft trace --send`: a SYN out of a port's interface, to see whether a program
+//! listens there.
 //!
-//! The answer ends at the controller, and a reset follows. So the program accepts no connection, and the sender receives nothing.
+//! The answer ends at the controller, and a reset follows. So the program accepts no connection,
+//! and the sender receives nothing.
 //!
 //! Must not: pass the pipeline, or use a source port that a client may have.
 
@@ -84,7 +86,8 @@ impl SynProbe {
         })
     }
 
-    /// Returns whether a caught packet shows that a program listens. `None` if it is no answer to this probe.
+    /// Returns whether a caught packet shows that a program listens. `None` if it is no answer to
+    /// this probe.
     #[must_use]
     pub fn read(&self, caught: &PacketIn2) -> Option<bool> {
         let tcp = Ethernet::parse(&caught.packet)?.ip()?.tcp()?;

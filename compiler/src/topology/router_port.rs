@@ -155,7 +155,8 @@ fn mtu(reader: &mut Reader<'_>, row: &nb::LogicalRouterPort) -> Option<u16> {
     mtu
 }
 
-/// Puts the port into the relations of its router and its switch, and claims its MAC, addresses and networks there.
+/// Puts the port into the relations of its router and its switch, and claims its MAC, addresses and
+/// networks there.
 fn emit(
     reader: &mut Reader<'_>,
     port: Uuid,

@@ -130,7 +130,8 @@ pub(super) fn is_unserved(kind: &str) -> bool {
     !["", "router", "localnet"].contains(&kind)
 }
 
-/// Adds one warning for all ports of an unsupported type. It names none of them, so it does not change while such ports are added and removed.
+/// Adds one warning for all ports of an unsupported type. It names none of them, so it does not
+/// change while such ports are added and removed.
 pub(crate) fn unserved_type(reader: &mut Reader<'_>, kind: Arc<str>) {
     let why = match TYPES_TO_COME.contains(&&*kind) {
         true => "is not supported yet",
@@ -207,7 +208,8 @@ fn nest(row: &nb::LogicalSwitchPort) -> Result<Option<Nest>, String> {
     Ok(Some(Nest { parent, tag }))
 }
 
-/// Reports a port of type `router` that names no router port, or one that is already joined to another port.
+/// Reports a port of type `router` that names no router port, or one that is already joined to
+/// another port.
 fn check_peer(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) {
     let peer = row.options.get(keys::ROUTER_PORT);
     let message = match peer {

@@ -48,7 +48,8 @@ impl Compiler {
     }
 
     /// Returns a network for [`interpret`](crate::interpret::interpret) that works without
-    /// [`Options::keeps_logical_flows`](crate::Options::keeps_logical_flows). All inputs must have been compiled.
+    /// [`Options::keeps_logical_flows`](crate::Options::keeps_logical_flows). All inputs must have
+    /// been compiled.
     pub fn excerpt(&mut self) -> Excerpt<'_> {
         Excerpt {
             compiler: RefCell::new(self),

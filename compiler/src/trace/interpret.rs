@@ -1,4 +1,5 @@
-//! Runs logical flows over the whole network, to show where a packet that enters at a port is delivered, and why.
+//! Runs logical flows over the whole network, to show where a packet that enters at a port is
+//! delivered, and why.
 //!
 //! ```text
 //!   node n1                                        node n2
@@ -11,8 +12,9 @@
 //! pipelines, such as tunnels and floods, have no logical flows. They are modelled here by hand,
 //! with the topology that [`Network`] provides.
 //!
-//! Invariants: the result is deterministic. A run ends after at most [`MAX_LOOKUPS`] look-ups (more if load balancers have many endpoints) and
-//! [`MAX_DEPTH`] nested stages, even if the flows form a loop.
+//! Invariants: the result is deterministic. A run ends after at most [`MAX_LOOKUPS`] look-ups (more
+//! if load balancers have many endpoints) and [`MAX_DEPTH`] nested stages, even if the flows form a
+//! loop.
 //! Must not: know OpenFlow, keys, or addresses of nodes.
 
 mod connections;
@@ -36,7 +38,8 @@ use crate::logical_flow::{DatapathRef, LogicalFlow};
 use crate::node::NodeName;
 use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, Stage, UNKNOWN};
 
-/// Sends `packet` into `port` of `datapath` on `node`. Ignores the logical ports, registers and flags in `packet`.
+/// Sends `packet` into `port` of `datapath` on `node`. Ignores the logical ports, registers and
+/// flags in `packet`.
 #[must_use]
 pub fn interpret(
     network: &dyn Network,
@@ -466,7 +469,8 @@ impl Run<'_> {
         }
         let is_joined = matches!(outlet, Some(Outlet::Joined { .. }));
         if at.datapath.kind == DatapathKind::Switch && is_joined {
-            // Packets from a switch to a router skip the egress pipeline, which has no flows for them.
+            // Packets from a switch to a router skip the egress pipeline, which has no flows for
+            // them.
             self.leave(at, packet, trace);
             return;
         }
@@ -497,7 +501,8 @@ impl Run<'_> {
             true => self.network.unknown_ports(at.datapath),
             false => self.network.ports(at.datapath),
         };
-        // If a copy is sent to the physical network, the other nodes on that network receive it there.
+        // If a copy is sent to the physical network, the other nodes on that network receive it
+        // there.
         let uplink = self.network.uplink(at.datapath, &at.node);
         let uplink = uplink.filter(|uplink| ports.contains(uplink));
         for port in ports {
@@ -528,8 +533,8 @@ impl Run<'_> {
         }
     }
 
-    /// Returns the localnet port through which `packet` reaches another node. `None` if the nodes share no physical network, or if the packet comes
-    /// from a router.
+    /// Returns the localnet port through which `packet` reaches another node. `None` if the nodes
+    /// share no physical network, or if the packet comes from a router.
     fn shared_network(&self, at: &Place, node: &NodeName, packet: &Packet) -> Option<Arc<str>> {
         let uplink = self.network.uplink(at.datapath, &at.node)?;
         let is_shared = self.network.uplink(at.datapath, node).as_ref() == Some(&uplink);
@@ -586,7 +591,8 @@ impl Run<'_> {
         matches!(outlet, Some(Outlet::Joined { .. }))
     }
 
-    /// Sends a copy to every other node that has a port of the switch. Each of them looks up the MAC itself.
+    /// Sends a copy to every other node that has a port of the switch. Each of them looks up the
+    /// MAC itself.
     fn look_elsewhere(&mut self, at: &Place, packet: &Packet, trace: &mut Trace) {
         let ports = self.network.ports(at.datapath);
         let outlets = ports
@@ -609,7 +615,8 @@ impl Run<'_> {
         }
     }
 
-    /// Sends a packet through the tunnel to another node, with the datapath's key and the logical ports.
+    /// Sends a packet through the tunnel to another node, with the datapath's key and the logical
+    /// ports.
     fn tunnel(&mut self, at: &Place, node: &NodeName, packet: &Packet, trace: &mut Trace) {
         if at.from_outside && packet.get(Symbol::FlagsLoopback) == 0 {
             let reason = format!("a packet from outside may not enter the tunnel to {node}");
@@ -639,7 +646,8 @@ impl Run<'_> {
         }
     }
 
-    /// Sends a packet through the tunnel to another node, with the datapath's key only. The egress pipeline there finds the port.
+    /// Sends a packet through the tunnel to another node, with the datapath's key only. The egress
+    /// pipeline there finds the port.
     fn forward(&mut self, at: &Place, node: &NodeName, packet: &Packet, trace: &mut Trace) {
         if at.node == *node {
             self.first_stage(at, Pipeline::Egress, &bare_on_node(packet), trace);
@@ -663,7 +671,8 @@ impl Run<'_> {
         self.first_stage(&at, Pipeline::Egress, &bare(packet), branch);
     }
 
-    /// Sends a packet out of the egress pipeline: to an interface, or into the datapath that the port is joined to.
+    /// Sends a packet out of the egress pipeline: to an interface, or into the datapath that the
+    /// port is joined to.
     fn leave(&mut self, at: &Place, packet: &Packet, trace: &mut Trace) {
         let port = packet.port(PortSymbol::Outport).clone();
         match self.network.outlet(at.datapath, &port) {
@@ -746,7 +755,8 @@ fn router_zone(at: &Place, side: NatSide) -> Arc<str> {
     Arc::from(format!("{node} {datapath} {action}"))
 }
 
-/// Returns the conntrack zone of the port that the stage handles: `inport` in ingress, `outport` in egress.
+/// Returns the conntrack zone of the port that the stage handles: `inport` in ingress, `outport` in
+/// egress.
 fn zone(stage: Stage, packet: &Packet) -> &Arc<str> {
     packet.port(match stage.pipeline() {
         Pipeline::Ingress => PortSymbol::Inport,
@@ -754,7 +764,8 @@ fn zone(stage: Stage, packet: &Packet) -> &Arc<str> {
     })
 }
 
-/// Maximum number of stages that a packet may enter. Real networks need far fewer, and a loop still ends quickly.
+/// Maximum number of stages that a packet may enter. Real networks need far fewer, and a loop still
+/// ends quickly.
 pub const MAX_LOOKUPS: usize = 4_096;
 /// Additional look-ups for each endpoint of a load balancer.
 const LOOKUPS_PER_BACKEND: usize = 128;

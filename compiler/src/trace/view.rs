@@ -105,8 +105,8 @@ impl<'a> View<'a> {
         all
     }
 
-    /// The text of `lflow-list` for one datapath or for all, as `ovn-sbctl` prints it. Flows that all switches, or all routers, share are listed
-    /// once, before the others.
+    /// The text of `lflow-list` for one datapath or for all, as `ovn-sbctl` prints it. Flows that
+    /// all switches, or all routers, share are listed once, before the others.
     #[must_use]
     pub fn lflow_list(&self, of: Option<DatapathRef>) -> String {
         let mut text = String::new();
@@ -150,7 +150,8 @@ impl<'a> View<'a> {
         };
     }
 
-    /// Returns the switch of the port with this name, and the port's node. `None` if there is no such port.
+    /// Returns the switch of the port with this name, and the port's node. `None` if there is no
+    /// such port.
     #[must_use]
     pub fn find_port(&self, name: &str) -> Option<(DatapathRef, Outlet)> {
         let port = self.first(cell::SwitchPortsNamed(Arc::from(name)))?;

@@ -86,7 +86,8 @@ impl Draft {
         self.add_to(flow, Target::Any);
     }
 
-    /// Returns a function that adds flows (stage, priority, match, actions) of one datapath, all with the same scope.
+    /// Returns a function that adds flows (stage, priority, match, actions) of one datapath, all
+    /// with the same scope.
     pub(crate) fn flows<'a>(
         &'a mut self,
         datapath: Datapath,
@@ -568,7 +569,8 @@ impl Names for ReaderNames<'_, '_> {
     }
 
     fn delivery(&mut self, _datapath: &str, port: &str) -> Option<(DatapathKey, PortKey)> {
-        // Port names are unique in the database and names of datapaths are not, so the port determines its datapath.
+        // Port names are unique in the database and names of datapaths are not, so the port
+        // determines its datapath.
         let port = self.0.first(cell::SwitchPortsNamed(Arc::from(port)))?;
         let switch = self.0.first(cell::SwitchesOf(port))?;
         let port = port_key(self.0, switch, port)?;

@@ -15,9 +15,11 @@
 //!                      └─ 2. the original:  ct ─▶ fragments: only the first ─▶ release: ct ─▶ resume ─▶ the stage
 //! ```
 //!
-//! Flows match the ports of a first fragment, because the controller sets the fragment mode `nx-match`.
+//! Flows match the ports of a first fragment, because the controller sets the fragment mode
+//! `nx-match`.
 //!
-//! Must not: give copy and original different registers. They would get different recirculation IDs, and their fragments would not meet.
+//! Must not: give copy and original different registers. They would get different recirculation
+//! IDs, and their fragments would not meet.
 
 use std::net::IpAddr;
 

@@ -127,7 +127,8 @@ pub(crate) fn send_back(
 /// Actions that send a packet out of its ingress port, as if from the router that it was sent to.
 pub(crate) fn out_again() -> [Action; 5] {
     [
-        // Otherwise the datapath would skip connection tracking when the packet leaves, because it still has the result.
+        // Otherwise the datapath would skip connection tracking when the packet leaves, because it
+        // still has the result.
         Action::CtClear,
         Action::exchange(Symbol::EthDst, Symbol::EthSrc),
         Action::turn_back(),

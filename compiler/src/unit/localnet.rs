@@ -9,7 +9,8 @@
 //!   port ─▶ ls_in ─▶ output ─▶ ls_out ─▶ deliver (tag) ─▶ network ─▶ (tag) classify ─▶ ls_in ─▶ output ─▶ ports of this node
 //! ```
 //!
-//! Two rules prevent loops: packets from the network reach only ports of their node, and packets from the tunnel do not enter the network.
+//! Two rules prevent loops: packets from the network reach only ports of their node, and packets
+//! from the tunnel do not enter the network.
 //!
 //! A distributed router is not reachable from the physical network, because its MAC would appear
 //! there on every node. Its packets always use the tunnel. A router that runs on only one node is

@@ -201,7 +201,8 @@ fn complete_request(router_port: &RouterPort, own: IpAddr) -> Vec<OfAction> {
         ]),
         IpAddr::V6(own) => {
             let hop = Field::XxReg(0);
-            // Solicited-node multicast addresses end like the address (RFC 4291 §2.7.1, RFC 2464 §7).
+            // Solicited-node multicast addresses end like the address (RFC 4291 §2.7.1, RFC 2464
+            // §7).
             let end = |field| Subfield::new(field, 0, 24);
             actions.extend([
                 OfAction::copy(end(hop), end(Field::EthDst)),
@@ -378,9 +379,11 @@ fn within(matches: Match, field: Field, network: IpNet) -> Match {
     matches.masked(field, bits(network.network()), bits(network.netmask()))
 }
 
-/// Maximum number of neighbours that a node remembers for one network. Further neighbours are not reached until one expires.
+/// Maximum number of neighbours that a node remembers for one network. Further neighbours are not
+/// reached until one expires.
 const NEIGHBOURS: u32 = 16_384;
-/// Idle timeout of a learned neighbour, in seconds. Four hours, so that a neighbour in use is never resolved again.
+/// Idle timeout of a learned neighbour, in seconds. Four hours, so that a neighbour in use is never
+/// resolved again.
 const IDLE: u16 = 14_400;
 /// `eth_type`.
 const ARP: u16 = 0x0806;

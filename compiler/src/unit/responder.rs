@@ -1,7 +1,8 @@
 //! The ARP and ND responder. A switch replies to requests for the addresses of its ports and load
 //! balancers on the sender's node, so that these requests need not be flooded.
 //!
-//! Must not: answer for a port with `unknown`. A host behind it may have the address with another MAC, so the request is flooded.
+//! Must not: answer for a port with `unknown`. A host behind it may have the address with another
+//! MAC, so the request is flooded.
 
 use std::net::IpAddr;
 

@@ -152,7 +152,8 @@ fn into(
             draft.physical(scope, from_inside(here));
             return;
         };
-        // Other nodes send their packets to the router's node. Packets from physical networks reach the router only there.
+        // Other nodes send their packets to the router's node. Packets from physical networks reach
+        // the router only there.
         draft.physical(&Scope::At(node.clone()), here);
         if let Some(address) = tunnel_address(reader, &node) {
             let there = port_flow(table::OUTPUT, switch, side, tunnel_to(address));
@@ -250,7 +251,8 @@ fn link_local_hops(
     }
 }
 
-/// Answers neighbour solicitations and pings for the router's link-local address, on this switch only.
+/// Answers neighbour solicitations and pings for the router's link-local address, on this switch
+/// only.
 fn link_local_flows(draft: &mut Draft, router_port: &RouterPort, switch: Uuid, scope: &Scope) {
     let address = link_local(router_port.mac);
     let stage = Stage::LsInArpRsp;

@@ -57,7 +57,8 @@ fn send(compiler: &Compiler, packet: &Packet) -> Vec<(String, Packet)> {
         .collect()
 }
 
-/// Sends a packet from `a`, and checks its receiver, if any, with and without the optimisations. Returns the received packet.
+/// Sends a packet from `a`, and checks its receiver, if any, with and without the optimisations.
+/// Returns the received packet.
 #[track_caller]
 fn reaches(network: &Network, packet: &Packet, expected: Option<&str>) -> Packet {
     let [mut fast, general] = [true, false].map(|is_on| {

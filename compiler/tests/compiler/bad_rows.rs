@@ -35,7 +35,8 @@ fn messages(compiler: &Compiler) -> Vec<String> {
     diagnostics.map(text).collect()
 }
 
-/// Checks that a change to the good network is reported with exactly `message`, and that all its flows remain.
+/// Checks that a change to the good network is reported with exactly `message`, and that all its
+/// flows remain.
 #[track_caller]
 fn check(damage: impl FnOnce(&mut Network), message: &str) {
     let network = good();
@@ -195,7 +196,8 @@ fn join(network: &mut Network, switch_name: &str, name: &str, router_port: &str)
     row.options = BTreeMap::from([("router-port".to_owned(), router_port.to_owned())]);
 }
 
-/// This holds for every order of UUIDs. Otherwise users could take over an address by trying names until the UUID of their row sorts first.
+/// This holds for every order of UUIDs. Otherwise users could take over an address by trying names
+/// until the UUID of their row sorts first.
 #[test]
 fn in_a_running_network_an_existing_row_wins_against_a_new_one() {
     let contradictions: [(&str, Contradiction); 7] = [
@@ -430,7 +432,8 @@ fn a_router_port_that_is_joined_to_a_switch_and_names_a_peer_is_reported() {
     );
 }
 
-/// A port or route that two rows list belongs to the row with the lower UUID. The other row is reported.
+/// A port or route that two rows list belongs to the row with the lower UUID. The other row is
+/// reported.
 #[test]
 fn a_port_or_route_in_two_lists_belongs_to_one_row() {
     let mut network = good();

@@ -11,7 +11,8 @@ use weft_expr::{Packet, Symbol};
 
 use crate::network::{Network, Switches, dump, node_name};
 
-/// Returns the switches `a`, `b` and `c` on a router. Each has a block and a port on both nodes: `a1` is the port of `a` on node 1.
+/// Returns the switches `a`, `b` and `c` on a router. Each has a block and a port on both nodes:
+/// `a1` is the port of `a` on node 1.
 pub(crate) fn pods() -> Network {
     let mut network = Network::default();
     (1..=2).for_each(|node| network.node(node));
@@ -58,7 +59,8 @@ fn group(network: &mut Network, balancers: &[Uuid]) -> Uuid {
     group
 }
 
-/// Returns the network of [`pods`] with a service at 10.96.0.1:80 and [fd96::1]:80, for TCP and UDP. Its endpoints are `a1` and `b2`.
+/// Returns the network of [`pods`] with a service at 10.96.0.1:80 and [fd96::1]:80, for TCP and
+/// UDP. Its endpoints are `a1` and `b2`.
 fn service() -> (Network, [Uuid; 2]) {
     let mut network = pods();
     let vips = [
@@ -80,7 +82,8 @@ pub(crate) fn side(address: &str, port: u16) -> Side {
     (address.parse().expect("an address"), port)
 }
 
-/// Returns a packet from a port to its gateway. `mac` contains the numbers of the switch and of the host.
+/// Returns a packet from a port to its gateway. `mac` contains the numbers of the switch and of the
+/// host.
 pub(crate) fn packet(mac: (u8, u8), protocol: u8, from: Side, to: Side) -> Packet {
     let mut packet = Packet::new();
     let (switch, host) = mac;
@@ -104,7 +107,8 @@ pub(crate) fn packet(mac: (u8, u8), protocol: u8, from: Side, to: Side) -> Packe
     packet
 }
 
-/// Sends a packet from a port. Returns port, source and destination of each delivery as text, and the connections afterwards.
+/// Sends a packet from a port. Returns port, source and destination of each delivery as text, and
+/// the connections afterwards.
 pub(crate) fn send(
     compiler: &Compiler,
     port: &str,
@@ -250,7 +254,8 @@ fn packets_are_dropped_without_load_balancers_or_without_endpoints() {
     ] {
         let to_service = packet(mac, 6, side(from, 1234), to);
         let found = send(&compiler, port, &to_service, Connections::default()).0;
-        // A packet to an unused port looks like an answer in a hairpin connection, so it may return to its sender.
+        // A packet to an unused port looks like an answer in a hairpin connection, so it may return
+        // to its sender.
         let own: BTreeSet<String> = found
             .into_iter()
             .filter(|text| !text.starts_with(port))
@@ -334,7 +339,8 @@ fn with_session_affinity_a_client_keeps_its_endpoint_while_that_exists() {
     assert_eq!(found, ["a1"]);
     assert_eq!(connect(&serve(&network, both), 2, &known).0, ["a1"]);
     assert_eq!(connect(&serve(&network, both), 2, &nothing).0, ["a1", "b2"]);
-    // Before the switch knows a client, its connections choose by its address, and so the same endpoint.
+    // Before the switch knows a client, its connections choose by its address, and so the same
+    // endpoint.
     let groups = dump(&serve(&network, both), &node_name(1));
     assert!(groups.contains(",fields=ip_src,"), "{groups}");
     let other = serve(&network, "10.2.0.17:8080");
@@ -360,7 +366,8 @@ fn adding_a_service_to_a_group_compiles_only_that_service() {
     for delta in compilation.changed.values() {
         let is_put = |change: &FlowChange| matches!(change, FlowChange::Put(_));
         assert!(delta.flows.iter().all(is_put), "{delta:?}");
-        // The flows track packets, select an endpoint, drop other packets to the address, and return answers in a hairpin.
+        // The flows track packets, select an endpoint, drop other packets to the address, and
+        // return answers in a hairpin.
         assert_eq!((delta.flows.len(), delta.groups.len()), (4, 1), "{delta:?}");
     }
 }
@@ -665,7 +672,8 @@ fn a_service_without_endpoints_refuses_clients_if_reject_is_set() {
     assert_eq!(found, [expected].into());
 }
 
-/// Checks which endpoints a client on node 1 and a client on node 2 reach, with these options of the load balancer. Node 2 is in zone `z`.
+/// Checks which endpoints a client on node 1 and a client on node 2 reach, with these options of
+/// the load balancer. Node 2 is in zone `z`.
 #[track_caller]
 fn check_placed(options: &[(&str, &str)], on_first: &[&str], on_second: &[&str]) {
     let (mut network, balancers) = service();

@@ -1,10 +1,12 @@
-//! ACLs as ovn-kubernetes and Neutron write them: weft compiles each without a message, and it decides the packets that OVN describes.
+//! ACLs as ovn-kubernetes and Neutron write them: weft compiles each without a message, and it
+//! decides the packets that OVN describes.
 //!
 //! ```text
 //!   net (10.0.0.0/24, fd00::/64): db, web, mgmt on n1; api, any on n2 ─── router ─── join: out, on n1, with the default routes
 //! ```
 //!
-//! Each ACL gets a counterpart of priority 0 with the opposite verdict for all other packets. So each packet shows whether the ACL applies to it.
+//! Each ACL gets a counterpart of priority 0 with the opposite verdict for all other packets. So
+//! each packet shows whether the ACL applies to it.
 
 mod packet;
 mod real_switch;
@@ -21,7 +23,8 @@ use crate::policies::follow;
 use packet::Sent;
 use rows::Row;
 
-/// Ports of the switch `net`: name, last byte of the addresses, and node. The number of a port's interface is its place in the list.
+/// Ports of the switch `net`: name, last byte of the addresses, and node. The number of a port's
+/// interface is its place in the list.
 const PORTS: [(&str, u8, usize); 5] = [
     ("db", 2, 1),
     ("api", 3, 2),
@@ -132,7 +135,8 @@ impl Case {
         let mut network = base.clone();
         add(&mut network, owner, acl, name);
         if ignored == Verdict::Dropped {
-            // Weft asks ACLs about the sender before those about the receiver, and a packet has to pass both.
+            // Weft asks ACLs about the sender before those about the receiver, and a packet has to
+            // pass both.
             let is_about_sender = direction == "to-lport" && !acl.contains("outport");
             let rest = match acl.split_once("inport == ") {
                 Some((_, ports)) if is_about_sender => {
@@ -182,7 +186,8 @@ impl Datapath for Interpreter {
     }
 }
 
-/// Checks that every ACL compiles without a message, and that its packets get the expected verdicts.
+/// Checks that every ACL compiles without a message, and that its packets get the expected
+/// verdicts.
 fn check(mut datapath: impl Datapath, base: &Network, rows: &[Row]) {
     let mut compiler = Network::default().compile();
     datapath.apply(&follow(&mut compiler, &Network::default(), base));

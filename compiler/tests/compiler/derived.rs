@@ -1,4 +1,5 @@
-//! Ports with a MAC and addresses that derive from one number share computed flows. The network behaves the same without these flows.
+//! Ports with a MAC and addresses that derive from one number share computed flows. The network
+//! behaves the same without these flows.
 
 use std::collections::BTreeSet;
 
@@ -89,7 +90,8 @@ const LIES: [Lie; 17] = [
     Lie::ByMulticast,
 ];
 
-/// Returns an IPv6 address that differs only in the prefix from that of the port with this host number.
+/// Returns an IPv6 address that differs only in the prefix from that of the port with this host
+/// number.
 fn elsewhere(switch: u8, host: u8) -> std::net::Ipv6Addr {
     let low = ipv6(switch, host).to_bits() & 0xffff_ffff;
     std::net::Ipv6Addr::from_bits((0xfd99 << 112) | low)
@@ -240,9 +242,11 @@ proptest! {
             let two = interpret(&usual, &node, datapath, &name, &packet);
             prop_assert!(!one.is_cut && !two.is_cut);
             if is_answer(&one, &packet, &name) && !is_answer(&two, &packet, &name) {
-                // Derived ports are answered for on more nodes. Elsewhere the request goes to the port with the address, which answers the same.
+                // Derived ports are answered for on more nodes. Elsewhere the request goes to the
+                // port with the address, which answers the same.
                 let owner = shape.ports.iter().zip(&twists).zip(1..).find(|((port, twist), _)| {
-                    // Two ports may have the same host number, and only one of them its IPv4 address.
+                    // Two ports may have the same host number, and only one of them its IPv4
+                    // address.
                     !matches!(twist, Twist::OnlyIpv6)
                         && u128::from(ipv4(port.0, port.1).to_bits()) == packet.get(Symbol::ArpTpa)
                 });

@@ -1,4 +1,5 @@
-//! Snapshots of the logical flows and OpenFlow flows of small topologies. Review changes to them like code.
+//! Snapshots of the logical flows and OpenFlow flows of small topologies. Review changes to them
+//! like code.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +18,8 @@ fn lan() -> Network {
     network
 }
 
-/// Returns two namespaces as northd writes them, with IPv4 and IPv6. Each has one block, on a node of its own.
+/// Returns two namespaces as northd writes them, with IPv4 and IPv6. Each has one block, on a node
+/// of its own.
 fn pods() -> Network {
     let mut network = Network::default();
     network.node(1);
@@ -56,7 +58,8 @@ fn pods() -> Network {
     network
 }
 
-/// Returns two routers that are joined by their ports. Each has a switch with a port, one that may send from any address and one that accepts unknown MACs.
+/// Returns two routers that are joined by their ports. Each has a switch with a port, one that may
+/// send from any address and one that accepts unknown MACs.
 fn routers() -> Network {
     let mut network = Network::default();
     network.node(1);
@@ -83,7 +86,8 @@ fn routers() -> Network {
     network
 }
 
-/// Returns two routers with two links between them, two subnets on one port, and every kind of static route.
+/// Returns two routers with two links between them, two subnets on one port, and every kind of
+/// static route.
 fn ways() -> Network {
     let mut network = Network::default();
     network.node(1);

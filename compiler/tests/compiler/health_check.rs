@@ -1,4 +1,5 @@
-//! Health checks: the node of an endpoint's port probes it, and an endpoint that is offline gets no connections.
+//! Health checks: the node of an endpoint's port probes it, and an endpoint that is offline gets no
+//! connections.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,7 +12,8 @@ use weft_schema::nb::LoadBalancerHealthCheck;
 
 use crate::network::{Network, dump, node_name};
 
-/// Returns a service with a health check, on the switch of its two endpoints. Each endpoint is on a node of its own.
+/// Returns a service with a health check, on the switch of its two endpoints. Each endpoint is on a
+/// node of its own.
 fn network() -> (Network, Uuid) {
     let mut network = Network::default();
     (1..=2).for_each(|node| network.node(node));

@@ -1,4 +1,5 @@
-//! Services for a node's host, and for clients beyond it: which source an endpoint sees, and that every answer reaches the client.
+//! Services for a node's host, and for clients beyond it: which source an endpoint sees, and that
+//! every answer reaches the client.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,8 @@ use weft_schema::service;
 use crate::balancers::{Side, both_paths, packet, pods, send, side};
 use crate::network::{Network, dump, node_name, set};
 
-/// Returns the network of [`pods`] with another switch for the hosts of the nodes, `h1` and `h2`, and default routes through them.
+/// Returns the network of [`pods`] with another switch for the hosts of the nodes, `h1` and `h2`,
+/// and default routes through them.
 fn hosts() -> Network {
     let mut network = pods();
     let router = *network.routers.keys().next().expect("one");
@@ -52,7 +54,8 @@ fn serve(network: &mut Network, endpoints: [&str; 2], options: &[(&str, &str)]) 
     let pair = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
     let balancer = network.balancers.get_mut(&row).expect("just made");
     balancer.options = options.iter().map(pair).collect();
-    // northd sets this option too. With it, a packet to a virtual address cannot be mistaken for an answer in a hairpin connection.
+    // northd sets this option too. With it, a packet to a virtual address cannot be mistaken for an
+    // answer in a hairpin connection.
     let hairpin = "169.254.77.4 fd69:77::4".to_owned();
     balancer
         .options
@@ -293,7 +296,8 @@ fn a_port_with_peers_can_communicate_only_with_them() {
                 !found.is_empty()
             };
             let from = |to| packet((1, 9), 6, own, to);
-            // The host of its node can connect to the port and gets answers. The port cannot connect to the host.
+            // The host of its node can connect to the port and gets answers. The port cannot
+            // connect to the host.
             assert!(reaches("h1", &from_host(1, host1, own)));
             for (flags, is_answer) in [(0x02, false), (0x12, true), (0x18, true), (0x04, true)] {
                 let mut packet = from(host1);

@@ -7,7 +7,8 @@ use weft_schema::keys;
 use crate::network::{Network, dump, node_name};
 use crate::policies::follow;
 
-/// Three nodes with a subnet each. `db` is on n1, and accepts `api`, which has a port with the identity 7 on each node.
+/// Three nodes with a subnet each. `db` is on n1, and accepts `api`, which has a port with the
+/// identity 7 on each node.
 fn shop() -> Network {
     let mut network = Network::default();
     (1..=3).for_each(|number| network.node(number));

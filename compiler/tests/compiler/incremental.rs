@@ -1,4 +1,5 @@
-//! After any sequence of changes, the compiler has the same result as after compiling the final state from scratch.
+//! After any sequence of changes, the compiler has the same result as after compiling the final
+//! state from scratch.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -447,8 +448,8 @@ fn join_routers(network: &mut Network, a: u8, b: u8) {
     }
 }
 
-/// Returns a network to start from, so that changes find rows to change: two tenants with the same addresses, one of them with two switches, and a switch
-/// without a router.
+/// Returns a network to start from, so that changes find rows to change: two tenants with the same
+/// addresses, one of them with two switches, and a switch without a router.
 fn populated() -> Network {
     let mut network = Network::default();
     (1..=3).for_each(|node| network.node(node));
@@ -664,7 +665,8 @@ fn step() -> impl Strategy<Value = (Step, bool, u8)> {
     (any::<Step>(), prop::bool::weighted(0.5), any::<u8>())
 }
 
-/// Reduces the number of cases, because each is a long sequence of changes. PROPTEST_CASES raises it.
+/// Reduces the number of cases, because each is a long sequence of changes. PROPTEST_CASES raises
+/// it.
 fn fewer_cases() -> ProptestConfig {
     let usual = ProptestConfig::default();
     ProptestConfig {

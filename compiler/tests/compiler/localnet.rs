@@ -12,8 +12,8 @@ use crate::network::{Network, dump, node_name, set};
 
 /// Returns the switches `lan` and `inner` with a router between them.
 ///
-/// `lan` is in VLAN 7 of the physical network `net`, which n1 and n2 are connected to and n3 is not. Its ports are x on n1, y on n2 and z on n3. `inner` has
-/// the port q on n1.
+/// `lan` is in VLAN 7 of the physical network `net`, which n1 and n2 are connected to and n3 is
+/// not. Its ports are x on n1, y on n2 and z on n3. `inner` has the port q on n1.
 fn bridged() -> Network {
     let mut network = Network::default();
     (1..=3).for_each(|node| network.node(node));
@@ -63,7 +63,8 @@ fn host() -> (&'static str, Ipv4Addr) {
     (HOST, Ipv4Addr::new(10, 9, 0, 50))
 }
 
-/// Checks that a packet that enters at a port is delivered to these ports, each written as `PORT on NODE`.
+/// Checks that a packet that enters at a port is delivered to these ports, each written as
+/// `PORT on NODE`.
 #[track_caller]
 fn check(network: &Network, port: &str, node: usize, packet: &Packet, expected: &[&str]) {
     let compiler = network.compile();
@@ -84,7 +85,8 @@ fn packets_use_the_physical_network_once_and_tunnels_only_to_nodes_without_it() 
     let network = bridged();
     let ((x, x4), (y, y4), (z, z4)) = (of(1), of(2), of(3));
     let broadcast = (BROADCAST, Ipv4Addr::BROADCAST);
-    // The destinations: a host without a port, all, a port on the same physical network, and a port on a node without it.
+    // The destinations: a host without a port, all, a port on the same physical network, and a port
+    // on a node without it.
     check(&network, "x", 1, &packet((&x, x4), host()), &["ln on n1"]);
     check(
         &network,
@@ -139,7 +141,8 @@ fn a_distributed_router_is_hidden_from_the_physical_network() {
     let through = |to| packet(q, ("0a:00:00:00:00:02", to));
     check(&network, "q", 1, &through(y4), &["y on n2"]);
     check(&network, "q", 1, &through(host().1), &[]);
-    // Packets from the physical network are not routed, and pings and ARP requests for the router get no answer there.
+    // Packets from the physical network are not routed, and pings and ARP requests for the router
+    // get no answer there.
     check(&network, "ln", 1, &packet(host(), (ROUTER, inner)), &[]);
     let mut ping = packet(host(), (ROUTER, Ipv4Addr::new(10, 9, 0, 1)));
     ping.set(Symbol::IpProto, 1u8);
@@ -172,7 +175,8 @@ fn a_localnet_port_without_unknown_gets_only_broadcasts_and_its_own_macs() {
     let (x, x4) = of(1);
     check(&network, "x", 1, &packet((&x, x4), host()), &["ln on n1"]);
     let other = ("02:00:00:00:00:51", host().1);
-    // The packet does not enter the physical network. So it takes the tunnel to the port that accepts unknown MACs.
+    // The packet does not enter the physical network. So it takes the tunnel to the port that
+    // accepts unknown MACs.
     check(&network, "x", 1, &packet((&x, x4), other), &["any on n2"]);
     network.ports.get_mut(&ln).expect("found").addresses = set(["unknown"]);
     check(&network, "x", 1, &packet((&x, x4), other), &["ln on n1"]);
@@ -221,7 +225,8 @@ fn diagnostics(compiler: &Compiler) -> Vec<String> {
 #[test]
 fn a_switch_with_a_physical_network() {
     let mut network = bridged();
-    // Without the router the snapshots are shorter. A second, untagged localnet port completes them.
+    // Without the router the snapshots are shorter. A second, untagged localnet port completes
+    // them.
     network.routers.clear();
     network.router_ports.clear();
     let sides: Vec<Uuid> = network

@@ -1,4 +1,5 @@
-//! The compiler through its public API: rows, nodes and bindings in; flows, groups and diagnostics out.
+//! The compiler through its public API: rows, nodes and bindings in; flows, groups and diagnostics
+//! out.
 
 mod as_in_ovn;
 mod bad_rows;

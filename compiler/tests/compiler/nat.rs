@@ -9,8 +9,8 @@ use weft_expr::{Mac, Packet, Symbol};
 
 use crate::network::{Network, dump, node_name};
 
-/// Returns the router `gw` on n1 between two switches. `inner` has the ports `a` on n1 and `b` on n2. `outer` is connected to a physical network on both
-/// nodes.
+/// Returns the router `gw` on n1 between two switches. `inner` has the ports `a` on n1 and `b` on
+/// n2. `outer` is connected to a physical network on both nodes.
 pub(crate) fn gateway() -> Network {
     let mut network = Network::default();
     (1..=2).for_each(|node| network.node(node));
@@ -73,7 +73,8 @@ pub(crate) fn packet(macs: (&str, &str), from: &str, to: &str) -> Packet {
     packet
 }
 
-/// Checks where a packet is delivered, written as `PORT on NODE: SOURCE -> DESTINATION`. Returns the connections afterwards.
+/// Checks where a packet is delivered, written as `PORT on NODE: SOURCE -> DESTINATION`. Returns
+/// the connections afterwards.
 #[track_caller]
 pub(crate) fn check(
     network: &Network,
@@ -142,7 +143,8 @@ fn a_pod_on_any_node_connects_to_the_outside_with_an_external_source_address() {
             known,
         );
     }
-    // A datagram without a connection is refused. The other node on the physical network accepts no packets for the router.
+    // A datagram without a connection is refused. The other node on the physical network accepts no
+    // packets for the router.
     let answer = packet((HOST, OUTSIDE), HOST4, "192.0.2.1");
     let error = format!("ln on n1: 192.0.2.1 -> {HOST4}");
     check(

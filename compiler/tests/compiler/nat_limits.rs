@@ -1,4 +1,5 @@
-//! Options that limit a translation: to a gateway port, to external addresses, to a match, and to ports.
+//! Options that limit a translation: to a gateway port, to external addresses, to a match, and to
+//! ports.
 
 use uuid::Uuid;
 use weft_compiler::interpret::Connections;

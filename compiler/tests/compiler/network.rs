@@ -188,7 +188,8 @@ impl Network {
         }
     }
 
-    /// Joins a router to a switch with the ports `lrp-SWITCH` and `rtr-SWITCH`. Returns the router's port.
+    /// Joins a router to a switch with the ports `lrp-SWITCH` and `rtr-SWITCH`. Returns the
+    /// router's port.
     pub(crate) fn join<const N: usize>(
         &mut self,
         router: Uuid,

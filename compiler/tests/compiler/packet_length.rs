@@ -8,7 +8,8 @@ use weft_expr::{Mac, Packet, Symbol};
 
 use crate::network::{Network, dump, node_name};
 
-/// Returns the network of [`wide`], but the router port to `b` passes only packets of up to 1,300 bytes.
+/// Returns the network of [`wide`], but the router port to `b` passes only packets of up to 1,300
+/// bytes.
 fn narrow() -> Network {
     let mut network = wide();
     let port = network
@@ -20,7 +21,8 @@ fn narrow() -> Network {
     network
 }
 
-/// Returns the port `a` on n1 and the port `b` on n2, on different switches with a router between them.
+/// Returns the port `a` on n1 and the port `b` on n2, on different switches with a router between
+/// them.
 fn wide() -> Network {
     let mut network = Network::default();
     (1..=2).for_each(|node| network.node(node));
@@ -36,7 +38,8 @@ fn wide() -> Network {
 const LEFT: &str = "0a:00:00:00:00:01";
 const RIGHT: &str = "0a:00:00:00:00:02";
 
-/// Sends a packet of this length from one port to the other. Returns port, ICMP type and source of each delivery.
+/// Sends a packet of this length from one port to the other. Returns port, ICMP type and source of
+/// each delivery.
 fn sends(network: &Network, from: &str, length: u16) -> BTreeSet<(String, u128, Ipv4Addr)> {
     let compiler = network.compile();
     assert_eq!(compiler.diagnostics().count(), 0);

@@ -1,4 +1,5 @@
-//! Routed packets are delivered in the same way with and without the plain path: with the router's key in the tunnel, or with the switch's.
+//! Routed packets are delivered in the same way with and without the plain path: with the router's
+//! key in the tunnel, or with the switch's.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -12,17 +13,19 @@ use crate::derived::is_answer;
 use crate::host_routes::route_hosts;
 use crate::network::{Network, node_name};
 
-/// A port: its switch, its host number, its node, and whether it may send only from its own addresses.
+/// A port: its switch, its host number, its node, and whether it may send only from its own
+/// addresses.
 pub(crate) type Port = (u8, u8, u8, bool);
 
-/// A route: its prefix (switch, host, length), whether it matches sources, its next hops (a port, or `None` to discard), its node if it is limited to
-/// one, and its route table.
+/// A route: its prefix (switch, host, length), whether it matches sources, its next hops (a port,
+/// or `None` to discard), its node if it is limited to one, and its route table.
 type Route = (u8, u8, u8, bool, Vec<Option<Index>>, Option<u8>, Option<u8>);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Shape {
     pub ports: Vec<Port>,
-    /// For each switch: its networks, whether it has a router, and the route table of the router's port.
+    /// For each switch: its networks, whether it has a router, and the route table of the router's
+    /// port.
     switches: Vec<(Networks, bool, Option<u8>)>,
     routes: Vec<Route>,
 }
@@ -176,7 +179,8 @@ pub(crate) fn build(shape: &Shape) -> Network {
     network
 }
 
-/// A service: its endpoints (a port, or `None` for an external one), and whether it keeps the source of packets.
+/// A service: its endpoints (a port, or `None` for an external one), and whether it keeps the
+/// source of packets.
 type Service = (Vec<Option<Index>>, bool);
 
 fn service() -> impl Strategy<Value = Service> {
@@ -184,8 +188,8 @@ fn service() -> impl Strategy<Value = Service> {
     (prop::collection::vec(endpoint, 0..3), any::<bool>())
 }
 
-/// Adds load balancers to every switch, with virtual addresses in a network without ports. Turns the ports of the last switch that may send from any
-/// address into hosts.
+/// Adds load balancers to every switch, with virtual addresses in a network without ports. Turns
+/// the ports of the last switch that may send from any address into hosts.
 fn serve(network: &mut Network, services: &[Service], ports: &[Port]) {
     let mut balancers = Vec::new();
     for (number, (endpoints, is_kept)) in services.iter().enumerate() {
@@ -409,7 +413,8 @@ fn solicitation(packet: &mut Packet, probe: &Probe, from: (u8, u8), to: (u8, u8)
     }
 }
 
-/// Reduces the number of cases, because each is a network with many packets. PROPTEST_CASES raises it.
+/// Reduces the number of cases, because each is a network with many packets. PROPTEST_CASES raises
+/// it.
 pub(crate) fn fewer_cases() -> ProptestConfig {
     let usual = ProptestConfig::default();
     ProptestConfig {
@@ -440,7 +445,8 @@ proptest! {
             let other = interpret(&general, &node, datapath, &name, &packet);
             prop_assert!(!one.is_cut && !other.is_cut);
             if is_answer(&other, &packet, &name) && !is_answer(&one, &packet, &name) {
-                // Only nodes of the target's subnet have the answer. From other nodes, the request goes to the port with the address, which answers the same.
+                // Only nodes of the target's subnet have the answer. From other nodes, the request
+                // goes to the port with the address, which answers the same.
                 let target = packet.get(Symbol::ArpTpa);
                 let reaches_owner = one.deliveries.iter().any(|delivery| {
                     let ports = shape.ports.iter().zip(1..);
@@ -450,14 +456,16 @@ proptest! {
                 prop_assert!(reaches_owner, "{:?} from {}\n{}", packet, name, one.trace);
                 continue;
             }
-            // Location prefixes may also cover addresses that a route discards, or unused addresses without a route. Such packets are dropped on the node
-            // of the prefix, or their TTL expires there.
+            // Location prefixes may also cover addresses that a route discards, or unused addresses
+            // without a route. Such packets are dropped on the node of the prefix, or their TTL
+            // expires there.
             let is_discarded = shape.routes.iter().any(|route| route.4.iter().any(Option::is_none));
             // Each endpoint of a service may have its own answer.
             let mut more = one.deliveries.difference(&other.deliveries).peekable();
             let mut less = other.deliveries.difference(&one.deliveries);
             let has_more = more.peek().is_some();
-            // The error is created on the destination's node, which does not have the routes that are limited to another node.
+            // The error is created on the destination's node, which does not have the routes that
+            // are limited to another node.
             let has_way_out = shape.routes.iter().any(|route| route.5.is_some());
             let is_excused = more.all(reports_expired)
                 && less.all(|error| reports_no_route(error) || has_way_out && reports_expired(error))

@@ -11,8 +11,8 @@ use weft_schema::nb::LogicalRouterStaticRoute;
 
 use crate::network::{Network, node_name};
 
-/// Returns three switches on a router, with the ports `open`, `tenant` and `exit`. The default route leads to `exit`. The router port to `tenant` has the
-/// route table `blue`.
+/// Returns three switches on a router, with the ports `open`, `tenant` and `exit`. The default
+/// route leads to `exit`. The router port to `tenant` has the route table `blue`.
 fn isolated() -> Network {
     let mut network = Network::default();
     (1..=2).for_each(|node| network.node(node));
@@ -55,7 +55,8 @@ fn route_of(network: &mut Network, table: &str, prefix: &str, hop: &str) {
     network.routes.insert(row.uuid, row);
 }
 
-/// Sends a ping from the port of a switch. Returns the ports that receive something, with the ICMP type. Both paths must agree.
+/// Sends a ping from the port of a switch. Returns the ports that receive something, with the ICMP
+/// type. Both paths must agree.
 #[track_caller]
 fn pinged(network: &Network, from: u8, to: [u8; 4]) -> BTreeSet<(String, u128)> {
     let mut packet = Packet::new();

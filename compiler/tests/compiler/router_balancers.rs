@@ -7,7 +7,8 @@ use weft_expr::{Mac, Packet, Symbol};
 use crate::nat::{HOST, HOST4, HOST6, INSIDE, OUTSIDE, check, gateway, packet};
 use crate::network::{Network, dump, node_name};
 
-/// Returns the network of [`gateway`] with a load balancer for `a` and `b`, in both families. The router lists the load balancer itself or its group.
+/// Returns the network of [`gateway`] with a load balancer for `a` and `b`, in both families. The
+/// router lists the load balancer itself or its group.
 fn balanced(is_grouped: bool) -> (Network, Uuid) {
     let mut network = gateway();
     let vips = [
@@ -75,7 +76,8 @@ fn a_client_of_the_router_reaches_every_endpoint_and_gets_its_answer() {
 #[test]
 fn lb_force_snat_ip_replaces_sources_except_for_load_balancers_with_skip_snat() {
     let (mut network, balancer) = balanced(false);
-    // The client is on the endpoints' switch. Without a new source, they would answer it past the router.
+    // The client is on the endpoints' switch. Without a new source, they would answer it past the
+    // router.
     let request = datagram((A, INSIDE), ("10.8.0.10", 999), ("192.0.2.80", 80));
     let by = |source: &str| {
         [("a", 1, "10.8.0.10"), ("b", 2, "10.8.0.11")]

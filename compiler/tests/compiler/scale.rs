@@ -24,7 +24,8 @@ fn mac(bits: usize) -> String {
 /// Number of namespaces that have their blocks in the same aggregate, a /24.
 const TOGETHER: usize = 32;
 
-/// Returns the first address of a namespace's block on a node. Pods are created on all nodes in turn, so the aggregates of a node are not adjacent.
+/// Returns the first address of a namespace's block on a node. Pods are created on all nodes in
+/// turn, so the aggregates of a node are not adjacent.
 fn block(namespace: usize, node: usize) -> usize {
     let aggregate = namespace / TOGETHER * NODES + node;
     (10 << 24) + (128 << 16) + (aggregate << 8) + namespace % TOGETHER * 8
@@ -55,7 +56,8 @@ fn add_pod(network: &mut Network, families: Families, namespace: usize, node: us
     network.port(switch, &name, &addresses, node, ofport);
 }
 
-/// Returns a cluster as northd writes it. Each namespace has a /29 on each node for its pods, with the gateway as first address.
+/// Returns a cluster as northd writes it. Each namespace has a /29 on each node for its pods, with
+/// the gateway as first address.
 fn cluster(families: Families) -> Network {
     let mut network = Network::default();
     (1..=NODES).for_each(|node| network.node(node));
@@ -83,7 +85,8 @@ fn cluster(families: Families) -> Network {
     network
 }
 
-/// Returns a cluster as a user might write it. Each switch has a /24, and its pods are on all nodes in turn.
+/// Returns a cluster as a user might write it. Each switch has a /24, and its pods are on all nodes
+/// in turn.
 fn by_hand() -> Network {
     let mut network = Network::default();
     (1..=NODES).for_each(|node| network.node(node));

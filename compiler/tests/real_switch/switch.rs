@@ -1,7 +1,9 @@
-//! An ovs-vswitchd for one test, with a userspace datapath. Tests send and receive packets as bytes.
+//! An ovs-vswitchd for one test, with a userspace datapath. Tests send and receive packets as
+//! bytes.
 //!
-//! The ports have the type `dummy`: `netdev-dummy/receive` sends a packet into a port, and a capture file contains the packets that leave by it. The
-//! switch needs no privileges, and changes nothing outside its temporary directory.
+//! The ports have the type `dummy`: `netdev-dummy/receive` sends a packet into a port, and a
+//! capture file contains the packets that leave by it. The switch needs no privileges, and changes
+//! nothing outside its temporary directory.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -200,7 +202,8 @@ impl Switch {
         })
     }
 
-    /// Returns the packets that have left by a port, from its classic capture file: a header of 24 bytes, and one of 16 bytes before each packet.
+    /// Returns the packets that have left by a port, from its classic capture file: a header of 24
+    /// bytes, and one of 16 bytes before each packet.
     fn captured(&self, port: u16) -> Vec<Vec<u8>> {
         let bytes = fs::read(Path::new(&self.path(&format!("p{port}.pcap")))).unwrap_or_default();
         let mut packets = Vec::new();
@@ -228,7 +231,8 @@ impl Drop for Switch {
             let _ = process.kill();
             let _ = process.wait();
         }
-        // A warning or error in the log means that the flows are faulty, even if the packets were correct.
+        // A warning or error in the log means that the flows are faulty, even if the packets were
+        // correct.
         let log = self.log();
         let is_problem = |line: &&str| line.contains("|ERR|") || line.contains("|WARN|");
         let problems: Vec<&str> = log

@@ -1,4 +1,5 @@
-//! Writes answers to the rows of interfaces: addresses, gateways, MTU, and whether the port's flows are installed.
+//! Writes answers to the rows of interfaces: addresses, gateways, MTU, and whether the port's flows
+//! are installed.
 //!
 //! Invariants:
 //! - An answer is written only if the interface still claims the same logical port.
@@ -25,11 +26,13 @@ pub struct Answer {
     pub gateways: String,
     /// Secondary interfaces of the pod, in the format of [`keys::SECONDARY`].
     pub further: String,
-    /// Networks that are routed through this interface, in the format of [`keys::PEERS`]. Empty means all.
+    /// Networks that are routed through this interface, in the format of [`keys::PEERS`]. Empty
+    /// means all.
     pub peers: String,
     /// MTU in bytes: the largest packet that fits through the tunnels.
     pub mtu: u16,
-    /// Time when the node acknowledged the port's flows, in milliseconds since the epoch. `None` before that.
+    /// Time when the node acknowledged the port's flows, in milliseconds since the epoch. `None`
+    /// before that.
     pub installed_ms: Option<u64>,
 }
 
@@ -59,8 +62,8 @@ impl Answer {
     }
 }
 
-/// Hashes of the values that an interface has for [`KEYS`]. A node that finds a collision only keeps
-/// a wrong value in its own row.
+/// Hashes of the values that an interface has for [`KEYS`]. A node that finds a collision only
+/// keeps a wrong value in its own row.
 #[derive(Debug)]
 pub(super) struct Written([u64; KEYS.len()]);
 
@@ -84,7 +87,8 @@ fn digest(value: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
 }
 
-/// Returns the operation that writes what an interface lacks of its answer. `None` if it lacks nothing.
+/// Returns the operation that writes what an interface lacks of its answer. `None` if it lacks
+/// nothing.
 pub(super) fn operation(row: Uuid, written: &Written, answer: &Answer) -> Option<Operation> {
     let mut wanted: Vec<(&str, String)> = Vec::new();
     let mac = answer.mac.clone().unwrap_or_default();

@@ -7,9 +7,11 @@
 //! | `Flow_Table` | `prefixes` of the tables that match address prefixes |
 //! | `Port`, `Interface` | one Geneve tunnel port: `remote_ip=flow`, `key=flow`, `csum`, `local_ip`, `ofport_request` |
 //!
-//! Invariants: all missing rows are created in one transaction. Other settings on the same rows are not changed.
+//! Invariants: all missing rows are created in one transaction. Other settings on the same rows are
+//! not changed.
 //!
-//! Must not: change the datapath type of an existing bridge, unless the node's set-up names one. A change closes and reopens all ports.
+//! Must not: change the datapath type of an existing bridge, unless the node's set-up names one. A
+//! change closes and reopens all ports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -117,7 +119,8 @@ pub(super) fn plan(
     plan
 }
 
-/// Removes weft's tunnel port and `Controller` row from a bridge that was the integration bridge before, because only one bridge can have them.
+/// Removes weft's tunnel port and `Controller` row from a bridge that was the integration bridge
+/// before, because only one bridge can have them.
 fn withdraw(rows: &Rows, bridge_name: &str) -> Vec<Operation> {
     let mut operations = Vec::new();
     let others = rows.bridges.values();
@@ -245,7 +248,8 @@ impl Builder<'_> {
         bridge.flow_tables.extend(tables);
     }
 
-    /// Adds or replaces weft's `Controller` rows. Rows of other programs stay, and one with the same port and protocol is sufficient.
+    /// Adds or replaces weft's `Controller` rows. Rows of other programs stay, and one with the
+    /// same port and protocol is sufficient.
     fn set_controllers(&mut self, bridge: &mut Bridge, problems: &mut BTreeSet<String>) {
         let name = bridge.name.clone();
         let controller = self.configuration.meeting.as_ref();
@@ -259,7 +263,8 @@ impl Builder<'_> {
         };
         let is_stale = |row: &Uuid| {
             self.rows.controllers.get(row).is_some_and(|known| {
-                // While the node's managers are replaced, the controller's address is unknown, and the row stays.
+                // While the node's managers are replaced, the controller's address is unknown, and
+                // the row stays.
                 let is_unknown = controller.is_some() && wanted.is_empty();
                 *row == controller_row_id(&name, &known.target)
                     && !is_unknown
@@ -272,8 +277,9 @@ impl Builder<'_> {
             return;
         };
         if bridge.controller.len() < count && controller.target.is_some() {
-            // Open vSwitch opens new listeners before it closes old ones, which fails on the same port. So the new row follows in the
-            // next transaction. (If the switch connects to the controller, the row is replaced at once, because a switch deletes all flows when it
+            // Open vSwitch opens new listeners before it closes old ones, which fails on the same
+            // port. So the new row follows in the next transaction. (If the switch connects to the
+            // controller, the row is replaced at once, because a switch deletes all flows when it
             // loses its last controller.)
             return;
         }
@@ -296,8 +302,9 @@ impl Builder<'_> {
         }
     }
 
-    /// Returns the controller's OpenFlow addresses, derived from the node's managers: the node's database already connects to the controller. There may
-    /// be several, if the node has other managers with the same port.
+    /// Returns the controller's OpenFlow addresses, derived from the node's managers: the node's
+    /// database already connects to the controller. There may be several, if the node has other
+    /// managers with the same port.
     fn controller_addresses(&self, controller: &ControllerTarget) -> Vec<String> {
         let managers = self.rows.managers.values();
         let address = |manager: &Manager| match manager.target.parse() {
@@ -316,7 +323,8 @@ impl Builder<'_> {
         for (key, value) in [("remote_ip", "flow"), ("key", "flow"), ("csum", "true")] {
             interface.options.insert(key.to_owned(), value.to_owned());
         }
-        // Other nodes accept tunnel packets only from this address, so the kernel must not choose another one.
+        // Other nodes accept tunnel packets only from this address, so the kernel must not choose
+        // another one.
         match local_ip {
             Some(ip) => interface.options.insert("local_ip".to_owned(), ip),
             None => interface.options.remove("local_ip"),
@@ -325,7 +333,8 @@ impl Builder<'_> {
     }
 }
 
-/// Returns the wanted listener, unless there is one on its port. Reports a problem if that one uses another protocol.
+/// Returns the wanted listener, unless there is one on its port. Reports a problem if that one uses
+/// another protocol.
 fn missing_listener(
     bridge: &str,
     wanted: &str,
@@ -349,7 +358,8 @@ fn missing_listener(
     Vec::new()
 }
 
-/// Returns the controller addresses that the bridge does not have yet. Reports a problem if none is known.
+/// Returns the controller addresses that the bridge does not have yet. Reports a problem if none is
+/// known.
 fn missing_addresses(
     bridge: &str,
     wanted: Vec<String>,
@@ -399,7 +409,8 @@ impl Listener {
     }
 }
 
-/// Returns `netdev` if Open vSwitch supports no other datapath, or if all other bridges use it. Otherwise returns the default, the kernel's.
+/// Returns `netdev` if Open vSwitch supports no other datapath, or if all other bridges use it.
+/// Otherwise returns the default, the kernel's.
 fn default_datapath_type<'a>(
     open_vswitch: Option<&OpenVSwitch>,
     mut others: impl Iterator<Item = &'a Bridge> + Clone,
@@ -417,7 +428,8 @@ fn default_datapath_type<'a>(
 }
 
 const FLOW_TABLE_NAME: &str = "weft";
-/// Fields with a prefix lookup. Open vSwitch 3.1 supports three fields at most, and by default only those of IPv4.
+/// Fields with a prefix lookup. Open vSwitch 3.1 supports three fields at most, and by default only
+/// those of IPv4.
 const PREFIXES: [&str; 3] = ["ip_dst", "ip_src", "ipv6_dst"];
 /// Key in `Open_vSwitch.external_ids`, defined by OVN: datapath type of the integration bridge.
 const DATAPATH_TYPE: &str = "ovn-bridge-datapath-type";

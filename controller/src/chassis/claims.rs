@@ -103,8 +103,8 @@ impl Claims {
 
     /// Returns the claims that have changed since the last call.
     ///
-    /// While this controller `writes` to the node, it sets `ovn-installed` itself. A claim then keeps
-    /// the value that the interface had when it was first read.
+    /// While this controller `writes` to the node, it sets `ovn-installed` itself. A claim then
+    /// keeps the value that the interface had when it was first read.
     pub(super) fn take_changes(
         &mut self,
         is_attached: impl Fn(&Uuid) -> bool,
@@ -136,7 +136,8 @@ impl Claims {
         claims.collect()
     }
 
-    /// Returns the operations that write missing answers. They are returned again until the rows have them.
+    /// Returns the operations that write missing answers. They are returned again until the rows
+    /// have them.
     pub(super) fn plan(&mut self) -> Vec<Operation> {
         let mut operations = Vec::new();
         self.unverified.retain(|row| {
@@ -153,7 +154,8 @@ impl Claims {
 }
 
 impl Claimant {
-    /// Returns `None` if the interface names no port. Shares equal text with `before`, as the cluster does.
+    /// Returns `None` if the interface names no port. Shares equal text with `before`, as the
+    /// cluster does.
     fn of(interface: &Interface, before: Option<&Claimant>) -> Option<Claimant> {
         let shared = |text: &str, known: Option<&Arc<str>>| match known {
             Some(known) if **known == *text => Arc::clone(known),

@@ -1,11 +1,14 @@
-//! Fencing in a node's database: of several controllers, only the one with the latest term can write.
+//! Fencing in a node's database: of several controllers, only the one with the latest term can
+//! write.
 //!
-//! A term is a number that grows whenever the list of controllers changes. It is in `Open_vSwitch.external_ids:weft-term`. A controller that takes a
-//! node over replaces an earlier term by its own. Each of its later transactions fails if the database has another term. So a controller that was
-//! suspended cannot change the node after another one has taken it over.
+//! A term is a number that grows whenever the list of controllers changes. It is in
+//! `Open_vSwitch.external_ids:weft-term`. A controller that takes a node over replaces an earlier
+//! term by its own. Each of its later transactions fails if the database has another term. So a
+//! controller that was suspended cannot change the node after another one has taken it over.
 //!
-//! The number of the controller's format is written with the term. A controller leaves a node alone if it finds a higher number than its own, because it
-//! cannot know what the node's rows, flows and tunnel options mean.
+//! The number of the controller's format is written with the term. A controller leaves a node alone
+//! if it finds a higher number than its own, because it cannot know what the node's rows, flows and
+//! tunnel options mean.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +29,8 @@ pub(super) enum Fence {
     Lost,
 }
 
-/// Returns whether a newer version of weft has written a format to the node that this version does not know.
+/// Returns whether a newer version of weft has written a format to the node that this version does
+/// not know.
 pub(super) fn is_newer(rows: &Rows, problems: &mut BTreeSet<String>) -> bool {
     let root = rows.open_vswitch.values().next();
     let text = root.and_then(|root| root.external_ids.get(keys::FORMAT));
@@ -42,7 +46,8 @@ pub(super) fn is_newer(rows: &Rows, problems: &mut BTreeSet<String>) -> bool {
     newer.is_some()
 }
 
-/// Compares the term in the database with this controller's. A `term` of `None` means that there is no other controller.
+/// Compares the term in the database with this controller's. A `term` of `None` means that there is
+/// no other controller.
 pub(super) fn check(rows: &Rows, term: Option<u64>, problems: &mut BTreeSet<String>) -> Fence {
     let (Some(term), Some(root)) = (term, rows.open_vswitch.values().next()) else {
         return Fence::Held;
@@ -59,7 +64,8 @@ pub(super) fn check(rows: &Rows, term: Option<u64>, problems: &mut BTreeSet<Stri
         }
         _ => {}
     }
-    // Deletes exactly the earlier values. If later ones were written meanwhile, they stay, because an insertion does not overwrite them.
+    // Deletes exactly the earlier values. If later ones were written meanwhile, they stay, because
+    // an insertion does not overwrite them.
     let own = [
         (keys::TERM, term.to_string()),
         (keys::FORMAT, keys::FORMAT_NUMBER.to_string()),

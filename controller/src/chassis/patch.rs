@@ -1,4 +1,5 @@
-//! Creates and repairs the patch ports that connect a node's integration bridge to its physical networks.
+//! Creates and repairs the patch ports that connect a node's integration bridge to its physical
+//! networks.
 //!
 //! ```text
 //! Open_vSwitch.external_ids:ovn-bridge-mappings   physnet1:br-eth1,…
@@ -6,13 +7,15 @@
 //!        ⇒  br-int [patch-br-int-to-LN] ◀──peers──▶ [patch-LN-to-br-int] br-eth1
 //! ```
 //!
-//! Both ports have the key `ovn-localnet-port`, which distinguishes them from ports of other programs. Key and names are those of ovn-controller, so
-//! weft can take over a node that ovn-controller has set up.
+//! Both ports have the key `ovn-localnet-port`, which distinguishes them from ports of other
+//! programs. Key and names are those of ovn-controller, so weft can take over a node that
+//! ovn-controller has set up.
 //!
 //! Invariants:
 //! - On other bridges than the integration bridge, only these ports are changed.
 //! - No port is removed before the list of localnet ports has arrived.
-//! - A transaction that removes ports creates none, because port names must be unique across all bridges.
+//! - A transaction that removes ports creates none, because port names must be unique across all
+//!   bridges.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,7 +49,8 @@ pub(super) fn plugs(rows: &Rows, integration: &str) -> BTreeMap<Arc<str>, Ofport
     plugs
 }
 
-/// Returns the operations that connect these localnet ports to the node's networks, and disconnect all others.
+/// Returns the operations that connect these localnet ports to the node's networks, and disconnect
+/// all others.
 pub(super) fn plan(
     rows: &Rows,
     integration: &str,
@@ -150,8 +154,8 @@ impl Patch<'_> {
     }
 }
 
-/// Returns the operations that remove unwanted patch ports with the key. Keeps ports that belong to another integration bridge according to their
-/// names, since a machine may have several.
+/// Returns the operations that remove unwanted patch ports with the key. Keeps ports that belong to
+/// another integration bridge according to their names, since a machine may have several.
 fn removals(
     rows: &Rows,
     integration: &str,
@@ -179,7 +183,8 @@ fn removals(
     operations
 }
 
-/// Returns the physical networks of the node, each with its bridge. Reports all invalid mappings as one problem.
+/// Returns the physical networks of the node, each with its bridge. Reports all invalid mappings as
+/// one problem.
 fn networks<'a>(
     rows: &'a Rows,
     integration: &str,

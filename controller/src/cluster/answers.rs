@@ -1,4 +1,5 @@
-//! Answers to the interfaces of bound ports: addresses, gateways, MTU, and whether the port's flows are installed.
+//! Answers to the interfaces of bound ports: addresses, gateways, MTU, and whether the port's flows
+//! are installed.
 //!
 //! Must not: send an answer again that has not changed.
 
@@ -38,7 +39,8 @@ impl Cluster {
         }
     }
 
-    /// Sets the MTU of all ports to the smallest MTU of the nodes, minus the overhead of tunnels, because any two pods may communicate.
+    /// Sets the MTU of all ports to the smallest MTU of the nodes, minus the overhead of tunnels,
+    /// because any two pods may communicate.
     pub(super) fn set_mtu(&mut self) {
         let Some(Underlay { mtu: underlay, .. }) = self.underlays.values().next() else {
             return;

@@ -1,4 +1,5 @@
-//! Bindings of logical switch ports to nodes: forwards changes to the compiler and to the northbound database.
+//! Bindings of logical switch ports to nodes: forwards changes to the compiler and to the
+//! northbound database.
 
 use std::time::Instant;
 
@@ -8,7 +9,8 @@ use super::Cluster;
 use super::bound_ports::{BoundPort, Stage};
 
 impl Cluster {
-    /// Takes over the conntrack zones of a node that another controller kept until now. A zone is flushed unless the port's flows were installed.
+    /// Takes over the conntrack zones of a node that another controller kept until now. A zone is
+    /// flushed unless the port's flows were installed.
     pub(super) fn take_zones_of(&mut self, node: &NodeName) {
         self.zones.forget(node);
         for (port, BoundPort { bound, stage }) in self.bound.on_node(node) {

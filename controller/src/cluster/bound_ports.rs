@@ -7,7 +7,8 @@
 //!                                                                   └───────node accepts it───────┘
 //! ```
 //!
-//! Invariant: the indexes agree with the stages. So each event visits only the ports that it changes, and numbers are kept instead of counted.
+//! Invariant: the indexes agree with the stages. So each event visits only the ports that it
+//! changes, and numbers are kept instead of counted.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;

@@ -43,7 +43,8 @@ impl Cluster {
             let Some(member) = self.members.get_mut(name) else {
                 continue;
             };
-            // A node that the compiler does not know yet stays unreleased. Otherwise it would take the empty delta for the complete state, and remove its flows.
+            // A node that the compiler does not know yet stays unreleased. Otherwise it would take
+            // the empty delta for the complete state, and remove its flows.
             let is_ours = member.spec.charge.is_ours();
             member.released |= is_ours && member.is_trusted && member.compiled.is_some();
             if member.released {
@@ -117,7 +118,8 @@ impl Cluster {
             });
             let wanted = |name: &NodeName| Some((name.clone(), self.members.get(name)?.wanted));
             let wanted = self.behind.iter().filter_map(wanted).collect();
-            // The current goal is completed first. Otherwise a client that increments nb_cfg often would delay all others.
+            // The current goal is completed first. Otherwise a client that increments nb_cfg often
+            // would delay all others.
             self.next_goal = Some(Goal { cfg, wanted });
         }
     }
@@ -174,7 +176,8 @@ impl Cluster {
         let before = self.progress.hv_cfg.map(|stamp| stamp.cfg);
         let cfg = match self.others {
             i64::MAX => reached,
-            // Never less than before: a controller that has just started reports a low value, although its nodes have more.
+            // Never less than before: a controller that has just started reports a low value,
+            // although its nodes have more.
             others => before.unwrap_or(0).max(reached.min(others)),
         };
         if before != Some(cfg) {

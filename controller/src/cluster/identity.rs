@@ -1,4 +1,5 @@
-//! Identities of nodes: a node is not trusted if it reports the `system-id` or the tunnel address of another node.
+//! Identities of nodes: a node is not trusted if it reports the `system-id` or the tunnel address
+//! of another node.
 //!
 //! ```text
 //! nodes file ──join, leave──────▶ ┌────────────┐
@@ -6,11 +7,13 @@
 //! Open_vSwitch rows ──report────▶ └────────────┘
 //! ```
 //!
-//! The name in the nodes file identifies a node. A `system-id` can only contradict it: if it is the name or the `system-id` of another node, two entries
-//! of the file point to one switch, or the node is compromised. Nodes identify each other by tunnel address, so that must be unique too. An address that
-//! the file has for a node belongs to this node, even if another one reports it first.
+//! The name in the nodes file identifies a node. A `system-id` can only contradict it: if it is the
+//! name or the `system-id` of another node, two entries of the file point to one switch, or the
+//! node is compromised. Nodes identify each other by tunnel address, so that must be unique too. An
+//! address that the file has for a node belongs to this node, even if another one reports it first.
 //!
-//! Invariants: if two nodes report the same, the first one stays trusted. A conflict ends when its cause does.
+//! Invariants: if two nodes report the same, the first one stays trusted. A conflict ends when its
+//! cause does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -107,7 +110,8 @@ impl Identities {
     pub fn report(&mut self, node: &NodeName, identity: ReportedIdentity) {
         if self.reported.get(node) != Some(&identity) {
             self.changed |= self.reported.insert(node.clone(), identity).is_some();
-            // The node loses its precedence, because another node may already have the new identity.
+            // The node loses its precedence, because another node may already have the new
+            // identity.
             self.standing.remove(node);
             self.newcomers.insert(node.clone());
         }
@@ -134,7 +138,8 @@ impl Identities {
         self.standing.get(node)?.as_ref()
     }
 
-    /// Returns whether [`Identities::settle`] may change the trust in a node that has not just reported.
+    /// Returns whether [`Identities::settle`] may change the trust in a node that has not just
+    /// reported.
     pub(super) fn needs_all(&self) -> bool {
         self.changed
     }
@@ -174,7 +179,8 @@ impl Identities {
                 }
             }
         }
-        // The controller may reach several nodes by one address, which then belongs to none of them.
+        // The controller may reach several nodes by one address, which then belongs to none of
+        // them.
         self.addresses
             .retain(|address, _| !shared.contains(address));
     }
@@ -215,7 +221,8 @@ mod tests {
 
     type Step<'a> = (&'a str, Option<(&'a str, &'a str)>, &'a [&'a str]);
 
-    /// Each step is a node with its report (`None`: it leaves), and the nodes that are trusted afterwards.
+    /// Each step is a node with its report (`None`: it leaves), and the nodes that are trusted
+    /// afterwards.
     fn check(steps: &[Step<'_>]) {
         let mut identities = Identities::default();
         for name in ["n1", "n2", "n3"] {

@@ -1,5 +1,5 @@
-//! Marks bound ports as installed once their node has acknowledged all of their flows. For nodes of other controllers, this is read from the rows of
-//! the interfaces.
+//! Marks bound ports as installed once their node has acknowledged all of their flows. For nodes of
+//! other controllers, this is read from the rows of the interfaces.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -51,7 +51,8 @@ impl Cluster {
         }
     }
 
-    /// Stores the complete set of ports with flows that a node refuses. These ports are down until the node accepts their flows.
+    /// Stores the complete set of ports with flows that a node refuses. These ports are down until
+    /// the node accepts their flows.
     pub(super) fn set_refused(
         &mut self,
         node: &NodeName,
@@ -77,12 +78,14 @@ impl Cluster {
         self.install_ports(node, epoch_ms);
     }
 
-    /// Makes ports of a node wait for an acknowledgement again, because the node does not refuse their flows any more.
+    /// Makes ports of a node wait for an acknowledgement again, because the node does not refuse
+    /// their flows any more.
     pub(super) fn accept_ports(&mut self, node: &NodeName, accepted: &BTreeSet<Arc<str>>) {
         for name in accepted {
             let port = self.bound.get(name);
             if port.is_some_and(|port| port.bound.node == *node && port.stage == Stage::Refused) {
-                // Any generation is sufficient: once no flow is refused, all of them are acknowledged.
+                // Any generation is sufficient: once no flow is refused, all of them are
+                // acknowledged.
                 self.bound.set_stage(name, Stage::Compiled(1));
             }
         }

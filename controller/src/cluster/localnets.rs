@@ -5,7 +5,8 @@
 //!  patch ports of each node ──▶ compiler: OpenFlow port of each localnet port
 //! ```
 //!
-//! A localnet port can be on many nodes, so it has no holder. A false report of a node affects only its own pods.
+//! A localnet port can be on many nodes, so it has no holder. A false report of a node affects only
+//! its own pods.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,8 +32,8 @@ impl Cluster {
         self.inputs.extend(fresh);
     }
 
-    /// Sends the localnet ports to nodes that do not have the current list. Waits until the whole northbound database is read, so that no patch port is
-    /// removed by mistake.
+    /// Sends the localnet ports to nodes that do not have the current list. Waits until the whole
+    /// northbound database is read, so that no patch port is removed by mistake.
     pub(super) fn send_localnets(&mut self, effects: &mut Vec<Effect>) {
         if !self.nb_known || self.held || !self.is_filled {
             return;

@@ -19,7 +19,8 @@ use super::{Cluster, Effect, Link};
 #[derive(Debug)]
 pub(super) struct Member {
     pub(super) spec: NodeSpec,
-    /// Its latest report, without claims. Other nodes keep using it while the sessions with this node restart.
+    /// Its latest report, without claims. Other nodes keep using it while the sessions with this
+    /// node restart.
     pub(super) facts: Option<Arc<Facts>>,
     /// Its claims, while they are not in use. Otherwise [`Cluster::ports`] has them.
     withheld: Option<BTreeMap<Uuid, Claim>>,
@@ -41,12 +42,14 @@ pub(super) struct Member {
     pub(super) attempts: Attempts,
     /// End of the wait for its first report and connection, unless it is pending.
     pub(super) expected_by: Option<Instant>,
-    /// True once a compilation includes its own ports. Before that, the node gets no generation, so its session holds all changes back.
+    /// True once a compilation includes its own ports. Before that, the node gets no generation, so
+    /// its session holds all changes back.
     pub(super) released: bool,
     /// The last generation that changed something for it.
     pub(super) wanted: u64,
     pub(super) acknowledged: u64,
-    /// Ports with flows that its switch refuses. They are not installed, whatever it has acknowledged.
+    /// Ports with flows that its switch refuses. They are not installed, whatever it has
+    /// acknowledged.
     pub(super) refused: BTreeSet<Arc<str>>,
     /// Hashes of the answers that it has got, by interface.
     pub(super) answers: BTreeMap<Uuid, u64>,
@@ -56,7 +59,8 @@ pub(super) struct Member {
     pub(super) binding_lines: Allowance,
 }
 
-/// The attempts to reach a node that have no result yet. Callers of [`Cluster::handle`] alone have none.
+/// The attempts to reach a node that have no result yet. Callers of [`Cluster::handle`] alone have
+/// none.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Attempts {
     pub(super) database: bool,
@@ -100,7 +104,8 @@ impl Cluster {
                 Some(member) => {
                     tracing::info!(node = %name, ovsdb = %spec.ovsdb, "node changed");
                     let is_handed_over = member.spec.charge != spec.charge;
-                    // The latest report stays in use until the next one, which may come from another switch.
+                    // The latest report stays in use until the next one, which may come from
+                    // another switch.
                     member.spec = spec;
                     if is_handed_over {
                         self.hand_over(&name);
@@ -154,7 +159,8 @@ impl Cluster {
         }
     }
 
-    /// Restarts the sessions with a node. They read all flows of its switch, and compare them with the compiled ones.
+    /// Restarts the sessions with a node. They read all flows of its switch, and compare them with
+    /// the compiled ones.
     fn restart_sessions(&mut self, name: &NodeName, now: Instant, effects: &mut Vec<Effect>) {
         let Some(member) = self.members.get_mut(name) else {
             return;
@@ -187,7 +193,8 @@ impl Cluster {
         self.note_progress(name);
     }
 
-    /// Takes the claims of a report. [`Cluster::set_facts`] must follow, and decides whether they are used.
+    /// Takes the claims of a report. [`Cluster::set_facts`] must follow, and decides whether they
+    /// are used.
     pub(super) fn set_claims(&mut self, name: &NodeName, claims: ClaimChanges) {
         let Some(member) = self.members.get_mut(name) else {
             return;
@@ -316,7 +323,8 @@ impl Cluster {
                 encap_ip,
                 tunnel_ofport,
             }),
-            // The tunnel port is being reopened. Other nodes keep their flows to this node meanwhile.
+            // The tunnel port is being reopened. Other nodes keep their flows to this node
+            // meanwhile.
             (Some(encap_ip), None) => member.compiled.as_ref().map(|before| Node {
                 encap_ip,
                 tunnel_ofport: before.tunnel_ofport,
@@ -342,7 +350,8 @@ impl Cluster {
             member.compiled.clone_from(&node);
             self.inputs.push(Input::Node(name.clone(), node));
         }
-        // The first report may contain no input for the compiler, but a compilation is needed to release the node.
+        // The first report may contain no input for the compiler, but a compilation is needed to
+        // release the node.
         self.recompile |= is_ours && !member.released && member.compiled.is_some();
         self.set_plugs(name, &facts.plugs);
         self.set_system_id(name, facts.system_id.clone());
@@ -384,7 +393,8 @@ impl Member {
     }
 }
 
-/// Number of log lines about bindings of a node in a minute. More than the pods that start there, unless its claims keep changing.
+/// Number of log lines about bindings of a node in a minute. More than the pods that start there,
+/// unless its claims keep changing.
 const BINDING_LINES: usize = 1_000;
 /// Minimum wait for a node's first report after it was added.
 const FIRST_REPORT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,4 +1,5 @@
-//! Logical switch ports that are nested in another (`parent_name`): they use the parent's interface, with a VLAN tag.
+//! Logical switch ports that are nested in another (`parent_name`): they use the parent's
+//! interface, with a VLAN tag.
 //!
 //! They have no claims and no answers of their own. The cluster only determines when they are up.
 

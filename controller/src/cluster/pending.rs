@@ -2,8 +2,8 @@
 //!
 //! A controller with thousands of nodes needs minutes to dial all databases, compile, and read all
 //! switches. So a time does not show that a node is away. A node is *pending* until its switch is
-//! read, or an attempt to reach it has failed. The first compilation and `hv_cfg` wait for a pending
-//! node, and it is not reported as unreachable.
+//! read, or an attempt to reach it has failed. The first compilation and `hv_cfg` wait for a
+//! pending node, and it is not reported as unreachable.
 //!
 //! Invariant: every attempt has a timeout, so a node is pending only while the controller is busy.
 
@@ -12,7 +12,8 @@ use weft_compiler::NodeName;
 use super::Cluster;
 use super::member::Member;
 
-/// A change of the attempts to reach a node. [`Event::Link`](super::Event::Link) ends that of its switch.
+/// A change of the attempts to reach a node. [`Event::Link`](super::Event::Link) ends that of its
+/// switch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Attempt {
     /// The node's sessions have started.

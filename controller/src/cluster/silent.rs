@@ -1,7 +1,9 @@
-//! Nodes that have not reported since this controller started. Their switches continue to forward, so other nodes must keep their flows to them.
+//! Nodes that have not reported since this controller started. Their switches continue to forward,
+//! so other nodes must keep their flows to them.
 //!
-//! The state of such a node is assumed: it has the ports that `options:requested-chassis` reserves for it, and its address in the nodes file. The
-//! assumption ends with the node's first report. Nothing is sent to the node before that.
+//! The state of such a node is assumed: it has the ports that `options:requested-chassis` reserves
+//! for it, and its address in the nodes file. The assumption ends with the node's first report.
+//! Nothing is sent to the node before that.
 //!
 //! Must not: assume anything about a node that has reported.
 
@@ -31,7 +33,8 @@ impl Cluster {
         }
     }
 
-    /// Passes the assumed state of a node to the compiler, if the node has not reported and the wait is over.
+    /// Passes the assumed state of a node to the compiler, if the node has not reported and the
+    /// wait is over.
     pub(super) fn assume(&mut self, name: &NodeName) {
         if !self.awaits_nodes && self.unreported.contains(name) {
             self.assume_ports(name, self.ports.requested_by(name));

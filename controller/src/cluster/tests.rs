@@ -1,4 +1,5 @@
-//! How nodes are treated while the database or other nodes are not known yet, and when controllers share them.
+//! How nodes are treated while the database or other nodes are not known yet, and when controllers
+//! share them.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -67,7 +68,8 @@ impl Bench {
         self.handle(Event::Facts(node.into(), Arc::new(facts)))
     }
 
-    /// Ends the running compilation without changes. Returns the generation that is sent to each node.
+    /// Ends the running compilation without changes. Returns the generation that is sent to each
+    /// node.
     fn compiled(&mut self) -> BTreeMap<String, Option<u64>> {
         let effects = self.handle(Event::Compiled(BTreeMap::new()));
         let delivered = effects.into_iter().filter_map(|effect| match effect {

@@ -1,7 +1,8 @@
 //! Corrects `up` in the rows of ports.
 //!
-//! A row may take over the name of another one, and with it the interface. A row may also be `up` from an earlier run although no interface has the port
-//! now. That is certain only after the nodes that may have the port have reported.
+//! A row may take over the name of another one, and with it the interface. A row may also be `up`
+//! from an earlier run although no interface has the port now. That is certain only after the nodes
+//! that may have the port have reported.
 //!
 //! Must not: visit a port again before the answer can differ.
 
@@ -28,7 +29,8 @@ impl Unclaimed {
         self.ports.entry(node).or_default().insert(port);
     }
 
-    /// Checks the ports again that may be on a node, because it has reported for the first time, or has left.
+    /// Checks the ports again that may be on a node, because it has reported for the first time, or
+    /// has left.
     pub(super) fn mark_dirty(&mut self, node: &NodeName) {
         for node in [Some(node.clone()), None] {
             if self.ports.contains_key(&node) {
@@ -37,7 +39,8 @@ impl Unclaimed {
         }
     }
 
-    /// Removes and returns the ports whose nodes have all reported, with the node that may have them.
+    /// Removes and returns the ports whose nodes have all reported, with the node that may have
+    /// them.
     fn take_decided(
         &mut self,
         is_decided: impl Fn(Option<&NodeName>) -> bool,

@@ -1,4 +1,5 @@
-//! Reads changes of the northbound database, and writes the controller's columns, one transaction at a time.
+//! Reads changes of the northbound database, and writes the controller's columns, one transaction
+//! at a time.
 
 use std::time::{Duration, Instant};
 
@@ -29,7 +30,8 @@ impl Cluster {
         }
         self.stale_answers.extend(update.answers);
         self.nb_known |= is_snapshot;
-        // A database without a file is empty after a reboot, until a client fills it. If a client has set nb_cfg, an empty database is intended.
+        // A database without a file is empty after a reboot, until a client fills it. If a client
+        // has set nb_cfg, an empty database is intended.
         let was_used = self.northbound.nb_cfg().is_some_and(|cfg| cfg != 0);
         self.is_filled |= was_used || !self.northbound.is_bare();
         if is_snapshot && !self.is_filled && !self.held {

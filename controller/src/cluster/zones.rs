@@ -1,7 +1,8 @@
 //! Conntrack zones of ports, and when they must be flushed.
 //!
-//! The number of a port's zone is its OpenFlow port, which Open vSwitch reuses after the port is removed. The new port must not inherit the
-//! connections of the old one, so its zone is flushed right before its flows are sent. After a restart of the controller or the switch, a port keeps
+//! The number of a port's zone is its OpenFlow port, which Open vSwitch reuses after the port is
+//! removed. The new port must not inherit the connections of the old one, so its zone is flushed
+//! right before its flows are sent. After a restart of the controller or the switch, a port keeps
 //! its connections: its interface is marked as installed (`ovn-installed`).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,7 +62,8 @@ struct Arrival {
 }
 
 impl Zones {
-    /// Adds a port that was bound to an interface. `was_installed`: its flows existed before this controller read the interface.
+    /// Adds a port that was bound to an interface. `was_installed`: its flows existed before this
+    /// controller read the interface.
     pub(super) fn bind(&mut self, port: &Arc<str>, bound: &Bound, was_installed: bool) {
         self.waiting.push(Arrival {
             node: bound.node.clone(),
@@ -76,7 +78,8 @@ impl Zones {
         self.compiling.append(&mut self.waiting);
     }
 
-    /// Ends a compilation. Returns the zones of each node that must be flushed before its flows are sent.
+    /// Ends a compilation. Returns the zones of each node that must be flushed before its flows are
+    /// sent.
     pub(super) fn take_stale(&mut self) -> BTreeMap<NodeName, BTreeSet<Ofport>> {
         let mut stale: BTreeMap<NodeName, BTreeSet<Ofport>> = BTreeMap::new();
         for arrival in self.compiling.drain(..) {

@@ -160,7 +160,8 @@ impl Main {
     }
 }
 
-/// The positions near one in a ring. Up to 9 nodes these are all others; beyond that, the work grows only with the number of nodes.
+/// The positions near one in a ring. Up to 9 nodes these are all others; beyond that, the work
+/// grows only with the number of nodes.
 fn neighbours(own: usize, all: usize) -> BTreeSet<usize> {
     (1..all.min(5))
         .flat_map(|distance| [(own + distance) % all, (own + all - distance) % all])

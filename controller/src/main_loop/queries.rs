@@ -1,6 +1,7 @@
 //! The main loop's answers to an [`Inspector`](crate::Inspector).
 //!
-//! The loop pauses while it answers, so each answer describes one moment. Sessions with nodes continue meanwhile.
+//! The loop pauses while it answers, so each answer describes one moment. Sessions with nodes
+//! continue meanwhile.
 //!
 //! Must not: change a flow, or end the controller because of a query.
 
@@ -21,7 +22,8 @@ use crate::inspector::{Reply, Request};
 use crate::status::{HostStatus, NodeStatus};
 
 impl Main {
-    /// Answers a request. One that needs the compiler during a compilation is kept for [`Main::answer_waiting`].
+    /// Answers a request. One that needs the compiler during a compilation is kept for
+    /// [`Main::answer_waiting`].
     pub(super) async fn answer(&mut self, request: Request) -> Result<(), Error> {
         if request.reply.is_closed() {
             return Ok(());
@@ -132,7 +134,8 @@ impl Main {
     }
 }
 
-/// Answers requests while the controller waits for its first connection to the database. Never ends.
+/// Answers requests while the controller waits for its first connection to the database. Never
+/// ends.
 pub(super) async fn answer_without_database(requests: &mut mpsc::Receiver<Request>) {
     while let Some(request) = requests.recv().await {
         let snapshot = Snapshot::blind("the northbound database has not answered yet");
@@ -144,7 +147,8 @@ pub(super) async fn answer_without_database(requests: &mut mpsc::Receiver<Reques
     std::future::pending().await
 }
 
-/// Returns whether a node answers. Of a node that another controller keeps, only the database is known.
+/// Returns whether a node answers. Of a node that another controller keeps, only the database is
+/// known.
 pub(super) fn is_reachable(status: &NodeStatus) -> bool {
     Health::of(status).reach == Reach::Connected
 }

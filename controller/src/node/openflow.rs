@@ -31,7 +31,8 @@ use crate::taps::{Orders, Taps};
 pub(super) struct Task {
     spec: NodeSpec,
     tls: Option<TlsClient>,
-    /// Name of the integration bridge, once the node has reported it. Other bridges may belong to other programs.
+    /// Name of the integration bridge, once the node has reported it. Other bridges may belong to
+    /// other programs.
     bridge: Option<String>,
     session: Session,
     /// The session's time.
@@ -50,7 +51,8 @@ pub(super) struct Task {
     lines: Allowance,
     /// Limits the log lines about reads. A switch whose flows keep changing is read twice a second.
     reads: Allowance,
-    /// Limits the log lines about acknowledged bundles. A node that reports other ports all the time gets many.
+    /// Limits the log lines about acknowledged bundles. A node that reports other ports all the
+    /// time gets many.
     bundles: Allowance,
     track: Option<Track>,
     /// The layers of the last recorded delivery.
@@ -207,8 +209,8 @@ impl Task {
     async fn converse(&mut self, connection: Connection) -> String {
         let (sender, mut receiver) = connection.split();
         let mut writer = Writer::new(sender);
-        // A session has at most one bundle and a few requests in flight. It limits the replies to echo requests. If a switch does not read them, the
-        // connection is closed after a timeout.
+        // A session has at most one bundle and a few requests in flight. It limits the replies to
+        // echo requests. If a switch does not read them, the connection is closed after a timeout.
         let mut queue: VecDeque<Outgoing> = VecDeque::new();
         let (mut counters, mut asked) = (CounterReader::default(), TrafficRequests::new());
         let mut taps = Taps::default();
@@ -231,7 +233,8 @@ impl Task {
                 return format!("the switch did not read for {limit:?}");
             }
             let quiet_since = self.session.quiet_since();
-            // Counted from the request, so that a controller that was held up does not blame the switch.
+            // Counted from the request, so that a controller that was held up does not blame the
+            // switch.
             echo_due = quiet_since.map(|_| echo_due.unwrap_or(now + self.probe));
             if is_silent != echo_due.is_some_and(|due| now >= due) {
                 is_silent = !is_silent;
@@ -248,7 +251,8 @@ impl Task {
             verdict = tokio::select! {
                 received = receive_undecoded(&mut receiver) => match received {
                     Ok(Some((Header { xid, length, .. }, bytes))) => {
-                        // A switch may send faster than this task reads. Then it would never wait, and others would.
+                        // A switch may send faster than this task reads. Then it would never wait,
+                        // and others would.
                         tokio::task::yield_now().await;
                         turn.note_transfer(length.into());
                         if let Some(next) = self.handle_listing(xid, &bytes, &mut queue).await
@@ -349,7 +353,8 @@ impl Task {
         self.handle_message(event, None, queue).await
     }
 
-    /// Handles an event, and executes the session's effects. `message` has the bytes of a received message, for the recording.
+    /// Handles an event, and executes the session's effects. `message` has the bytes of a received
+    /// message, for the recording.
     async fn handle_message(
         &mut self,
         event: Event,
@@ -409,7 +414,8 @@ impl Task {
                 Effect::Send(bytes) => queue.push_back(bytes.into()),
                 Effect::SendAll(messages) => queue.push_back(messages),
                 Effect::Answer(bytes) => {
-                    // Dropped if the queue is long. An answer is optional, and must not make the queue grow.
+                    // Dropped if the queue is long. An answer is optional, and must not make the
+                    // queue grow.
                     if queue.len() < ANSWERS_QUEUED {
                         queue.push_back(bytes.into());
                     }
@@ -423,7 +429,8 @@ impl Task {
             }
         }
         let (mut flows, groups) = self.session.counts();
-        // A read counts from 0, and may never end. Only a finished read or bundle shows that the switch has other flows.
+        // A read counts from 0, and may never end. Only a finished read or bundle shows that the
+        // switch has other flows.
         if self.session.totals() == self.progress.2 {
             flows.installed = self.progress.0.installed;
         }
@@ -525,7 +532,8 @@ impl Task {
 /// Interval at which counters are read, in probe intervals.
 const COUNT_PROBES: u32 = 3;
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time until an unreachable switch is logged as a warning. A new bridge needs a moment to listen, and each change on the node causes another attempt.
+/// Time until an unreachable switch is logged as a warning. A new bridge needs a moment to listen,
+/// and each change on the node causes another attempt.
 const GRACE: Duration = Duration::from_secs(2);
 /// Number of log lines about acknowledged bundles in a minute.
 const BUNDLE_LINES: usize = 1_000;
@@ -662,7 +670,8 @@ mod tests {
         sent.extend(encode(&Message::BarrierReply).repeat(MESSAGES));
         let before = turns.load(Ordering::Relaxed);
         switch.stream.write_all(&sent).await.expect("open");
-        // The session ends when it has handled all messages before this one, which has an invalid length.
+        // The session ends when it has handled all messages before this one, which has an invalid
+        // length.
         switch
             .stream
             .write_all(&[6, 0, 0, 0, 0, 0, 0, 0])

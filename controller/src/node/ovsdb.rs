@@ -241,16 +241,19 @@ fn with_remedy(reason: String, remote: &Remote) -> String {
     }
 }
 
-/// Returns the events after a transaction: first its changes, then its result. Otherwise the next transaction would repeat the changes.
+/// Returns the events after a transaction: first its changes, then its result. Otherwise the next
+/// transaction would repeat the changes.
 fn ended(outcome: Result<(), String>, monitor: &mut Monitor) -> Vec<Event> {
     let told = std::iter::from_fn(|| monitor.told()).map(Event::Database);
     told.chain([Event::TransactionEnded(outcome)]).collect()
 }
 
-/// Maximum size of a node's rows, in bytes of JSON. Enough for 20,000 ports, at about 700 bytes for each port and its interface. Small enough that a few
-/// faulty nodes cannot exhaust the memory: parsed rows take several times as much.
+/// Maximum size of a node's rows, in bytes of JSON. Enough for 20,000 ports, at about 700 bytes for
+/// each port and its interface. Small enough that a few faulty nodes cannot exhaust the memory:
+/// parsed rows take several times as much.
 const ROWS_MAX: usize = 16 << 20;
-/// Maximum length of the reason for which a node is unreachable, in characters. It can contain text of the node.
+/// Maximum length of the reason for which a node is unreachable, in characters. It can contain text
+/// of the node.
 const REASON_MAX: usize = 512;
 /// Errors of connections that a firewall rejects, in IPv4 and in IPv6, or drops.
 const BLOCKED: [&str; 3] = [

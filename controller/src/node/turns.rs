@@ -7,7 +7,8 @@
 //! | the regular read | 1 | after a time in proportion to the switch's entries |
 //!
 //! A turn also expires, and the session then continues without one. Bytes that are transferred
-//! postpone that. Otherwise a busy controller would admit ever more sessions, each slower than the last.
+//! postpone that. Otherwise a busy controller would admit ever more sessions, each slower than the
+//! last.
 //!
 //! Invariant: a silent switch holds a place for [`SILENCE_MAX`] at most, and any for [`HOLD_MAX`].
 
@@ -40,7 +41,8 @@ struct Held {
     _place: Option<OwnedSemaphorePermit>,
     /// When the turn ends if the session has finished it.
     earliest: Instant,
-    /// When the turn expires if no more bytes are transferred. `None` once the session has finished it.
+    /// When the turn expires if no more bytes are transferred. `None` once the session has finished
+    /// it.
     expires: Option<Instant>,
     began: Instant,
 }
@@ -150,7 +152,8 @@ fn now() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
-/// Several times what a switch needs to begin its list of the flows of 10,000 Services, or to commit them.
+/// Several times what a switch needs to begin its list of the flows of 10,000 Services, or to
+/// commit them.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// Time that one transferred byte adds to a turn. A session with 250 kB/s keeps its place.
 const BYTE_TIME: Duration = Duration::from_micros(4);

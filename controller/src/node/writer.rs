@@ -1,7 +1,7 @@
 //! Writes a session's messages to its switch, in portions of about [`PORTION`] bytes.
 //!
-//! A bundle may have many megabytes, and a busy controller writes many of them at once. Each portion
-//! shows that the switch still reads, and lets other sessions run.
+//! A bundle may have many megabytes, and a busy controller writes many of them at once. Each
+//! portion shows that the switch still reads, and lets other sessions run.
 //!
 //! Must not: change the order of messages, or decide when a switch is too slow.
 

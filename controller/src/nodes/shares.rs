@@ -1,7 +1,9 @@
-//! The nodes that this controller keeps, if several share them, each with the term in which it took the node over.
+//! The nodes that this controller keeps, if several share them, each with the term in which it took
+//! the node over.
 //!
-//! A term is a number that grows whenever the list of controllers changes.
-//! The term of a node does not change while the same controller keeps it. So its sessions continue when other controllers join or leave.
+//! A term is a number that grows whenever the list of controllers changes. The term of a node does
+//! not change while the same controller keeps it. So its sessions continue when other controllers
+//! join or leave.
 
 use std::collections::BTreeMap;
 

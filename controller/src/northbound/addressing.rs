@@ -1,8 +1,10 @@
-//! Derives an interface's configuration from its port's `addresses` and the networks of the switch's router ports.
+//! Derives an interface's configuration from its port's `addresses` and the networks of the
+//! switch's router ports.
 //!
 //! This is for ports that users write. northd writes the configuration to `external_ids`.
 //!
-//! Invariants: IPv4 comes before IPv6, otherwise the order is kept. An address in no router's network has no gateway.
+//! Invariants: IPv4 comes before IPv6, otherwise the order is kept. An address in no router's
+//! network has no gateway.
 //!
 //! Must not: fail. Invalid values are skipped, and the compiler reports them.
 
@@ -25,7 +27,8 @@ pub struct Addressing {
     pub peers: String,
 }
 
-/// Returns the addressing of `port`. `networks` returns the `ADDRESS/LENGTH` of the router ports on its switch.
+/// Returns the addressing of `port`. `networks` returns the `ADDRESS/LENGTH` of the router ports on
+/// its switch.
 pub(super) fn derive(
     port: &LogicalSwitchPort,
     switch: Option<&LogicalSwitch>,
@@ -85,7 +88,8 @@ pub(super) fn derive(
     addressing
 }
 
-/// The prefix length of an address that is in none of the routers' networks. Without a router of its family, the port needs a subnet to reach anything.
+/// The prefix length of an address that is in none of the routers' networks. Without a router of
+/// its family, the port needs a subnet to reach anything.
 fn unrouted_length(
     address: IpAddr,
     switch: Option<&LogicalSwitch>,

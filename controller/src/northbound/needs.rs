@@ -1,7 +1,7 @@
 //! Tables and columns that a northbound database needs, independently of its version.
 //!
-//! A database of another version is accepted if it has these. Optional columns are monitored if the database has them, and
-//! unknown columns are ignored.
+//! A database of another version is accepted if it has these. Optional columns are monitored if the
+//! database has them, and unknown columns are ignored.
 
 use std::fmt;
 use std::sync::Arc;
@@ -92,13 +92,15 @@ pub fn monitored(found: &DatabaseSchema) -> Result<Vec<MonitorTable>, SchemaMism
     })
 }
 
-/// Returns whether values of one type can be read as the other. Limits of size and range are ignored.
+/// Returns whether values of one type can be read as the other. Limits of size and range are
+/// ignored.
 fn is_alike(found: &ColumnType, wanted: &ColumnType) -> bool {
     let atoms = |kind: &ColumnType| (kind.key.atom, kind.value.as_ref().map(|value| value.atom));
     atoms(found) == atoms(wanted)
 }
 
-/// Required columns. Without them, the controller would misread the network, or could not write its results.
+/// Required columns. Without them, the controller would misread the network, or could not write its
+/// results.
 const NEEDED: &[(&str, &[&str])] = &[
     (
         "NB_Global",

@@ -1,4 +1,5 @@
-//! Replays a recording: each session gets the recorded events, and must return the recorded effects.
+//! Replays a recording: each session gets the recorded events, and must return the recorded
+//! effects.
 
 use std::collections::BTreeMap;
 use std::io::BufRead;

@@ -5,14 +5,18 @@
 //!       meters removed │ barrier
 //! ```
 //!
-//! Every message has its own transaction ID, in sequence. An error has the ID of the message that added the flow, which identifies it. OVS drops a bundle
-//! that is idle for 10 s, so the bundle is opened only when all of its messages are ready.
+//! Every message has its own transaction ID, in sequence. An error has the ID of the message that
+//! added the flow, which identifies it. OVS drops a bundle that is idle for 10 s, so the bundle is
+//! opened only when all of its messages are ready.
 //!
-//! Open vSwitch does not support meters in a bundle. They are added before it is opened, when no flow uses them yet. Deleting a meter deletes its flows
-//! too, so meters are deleted separately, after their flows.
+//! Open vSwitch does not support meters in a bundle. They are added before it is opened, when no
+//! flow uses them yet. Deleting a meter deletes its flows too, so meters are deleted separately,
+//! after their flows.
 //!
-//! A switch can refuse a message when it is added, which does not affect the others, or at the commit. Then nothing is applied, and Open vSwitch names only
-//! the first message that it refuses. If a table is full, the later flows that are new in it count as refused too. Otherwise each would need a bundle.
+//! A switch can refuse a message when it is added, which does not affect the others, or at the
+//! commit. Then nothing is applied, and Open vSwitch names only the first message that it refuses.
+//! If a table is full, the later flows that are new in it count as refused too. Otherwise each
+//! would need a bundle.
 //!
 //! Whole layers come before the single groups and flows. Their messages share one ID, so after
 //! any error in such a bundle the switch is read again, and gets its entries one by one.
@@ -120,7 +124,8 @@ pub(super) enum Fault {
 }
 
 impl Bundle {
-    /// Returns a bundle and its messages, including the barrier. Its transaction IDs start at `first`.
+    /// Returns a bundle and its messages, including the barrier. Its transaction IDs start at
+    /// `first`.
     pub(super) fn encode(
         id: u32,
         first: u32,
@@ -428,7 +433,8 @@ impl Writing {
     }
 }
 
-/// Returns the position of a transaction ID in the sequence that starts at `first`. The sequence may wrap around, and skips 0 as [`after`] does.
+/// Returns the position of a transaction ID in the sequence that starts at `first`. The sequence
+/// may wrap around, and skips 0 as [`after`] does.
 fn position(first: u32, xid: u32) -> Option<u32> {
     match xid {
         0 => None,

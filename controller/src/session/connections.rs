@@ -4,14 +4,17 @@
 //!  zones of new ports ──▶ NXT_CT_FLUSH_ZONE │ bundle │ NXT_CT_FLUSH, twice ◀── translations that the bundle removed
 //! ```
 //!
-//! Flows and buckets with `ct(commit,nat(…))` define translations. When such a flow or bucket is removed, its translation ends. This is derived from the
-//! difference between the switch and the desired flows, so it also works for removals while no controller was connected.
+//! Flows and buckets with `ct(commit,nat(…))` define translations. When such a flow or bucket is
+//! removed, its translation ends. This is derived from the difference between the switch and the
+//! desired flows, so it also works for removals while no controller was connected.
 //!
-//! A switch caches decisions for known packets, and revalidates them after a change of flows. Until then, a packet could create a flushed connection again.
-//! So the flush follows a moment after the bundle, and is repeated later.
+//! A switch caches decisions for known packets, and revalidates them after a change of flows. Until
+//! then, a packet could create a flushed connection again. So the flush follows a moment after the
+//! bundle, and is repeated later.
 //!
-//! Each flush makes Open vSwitch search all connections of the node, so their rate is limited. If many translations of one kind end, one flush covers all
-//! connections of this kind. Most of these are then tracked again with the same translation.
+//! Each flush makes Open vSwitch search all connections of the node, so their rate is limited. If
+//! many translations of one kind end, one flush covers all connections of this kind. Most of these
+//! are then tracked again with the same translation.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -33,7 +36,8 @@ use super::request::encode;
 pub(super) struct Connections {
     /// Zones to flush before the next bundle.
     stale_zones: BTreeSet<Ofport>,
-    /// Zones that were flushed before the bundle in flight. They stay stale until its barrier, in case the connection to the switch ends.
+    /// Zones that were flushed before the bundle in flight. They stay stale until its barrier, in
+    /// case the connection to the switch ends.
     flushing: BTreeSet<Ofport>,
     /// Translations that the next bundle, or the one in flight, removes.
     ending: Vec<CtFlush>,
@@ -102,8 +106,8 @@ impl Connections {
         self.ending.extend(of_flow(flow));
     }
 
-    /// Handles a group on the switch that will be removed, or replaced by `wanted`. For a removed group, the connections that used it are unknown, so all
-    /// clients of UDP are assumed.
+    /// Handles a group on the switch that will be removed, or replaced by `wanted`. For a removed
+    /// group, the connections that used it are unknown, so all clients of UDP are assumed.
     pub(super) fn found_group(&mut self, group: &Group, wanted: Option<&CompiledGroup>) {
         let of_any_client = CtFlush {
             protocol: UDP,
@@ -156,7 +160,8 @@ impl Connections {
         self.keep(&stays);
     }
 
-    /// Keeps the translations of layers that are sent as a whole. Call it after [`Connections::plan`].
+    /// Keeps the translations of layers that are sent as a whole. Call it after
+    /// [`Connections::plan`].
     pub(super) fn plan_layers(&mut self, flows: &[FlowLayer], groups: &[GroupLayer]) {
         if self.ending.is_empty() && self.ended.is_empty() {
             return;
@@ -239,8 +244,9 @@ impl Connections {
     }
 }
 
-/// Replaces a flush that could include ICMPv6 by flushes for TCP, UDP and SCTP. Open vSwitch's userspace datapath aborts the process when it flushes a single
-/// ICMPv6 connection (`conntrack.c`, `reverse_icmp6_type`; seen with 3.1). Such a connection expires when the ping pauses.
+/// Replaces a flush that could include ICMPv6 by flushes for TCP, UDP and SCTP. Open vSwitch's
+/// userspace datapath aborts the process when it flushes a single ICMPv6 connection (`conntrack.c`,
+/// `reverse_icmp6_type`; seen with 3.1). Such a connection expires when the ping pauses.
 fn without_icmp6(what: CtFlush) -> Vec<CtFlush> {
     let addresses = [&what.original, &what.reply].map(|tuple| [tuple.source, tuple.destination]);
     let is_ipv6 = addresses.iter().flatten().flatten().any(IpAddr::is_ipv6);
@@ -264,7 +270,8 @@ fn of_flow(flow: &CompiledFlow) -> Option<CtFlush> {
         matches, actions, ..
     } = flow.flow();
     let connections = matched(&matches);
-    // TCP connections are not flushed: the endpoint can then close them, and clients notice if it is gone.
+    // TCP connections are not flushed: the endpoint can then close them, and clients notice if it
+    // is gone.
     match connections.protocol {
         TCP => None,
         _ => translation(&connections, &actions),
@@ -283,7 +290,8 @@ fn of_buckets(group: &Group, connections: &CtFlush) -> impl Iterator<Item = CtFl
     buckets.filter_map(move |bucket| translation(connections, &bucket.actions))
 }
 
-/// Returns the connections that a flow matches. Matches of prefixes are ignored, because a flush does not support them.
+/// Returns the connections that a flow matches. Matches of prefixes are ignored, because a flush
+/// does not support them.
 fn matched(matches: &Match) -> CtFlush {
     let exact = |field| matches.exact_value(field);
     let address = |v4, v6| {
@@ -309,7 +317,8 @@ fn matched(matches: &Match) -> CtFlush {
     }
 }
 
-/// Returns the connections that actions translate when they commit them. `connections` are those that the actions apply to.
+/// Returns the connections that actions translate when they commit them. `connections` are those
+/// that the actions apply to.
 fn translation(connections: &CtFlush, actions: &[Action]) -> Option<CtFlush> {
     let ct = actions.iter().find_map(|action| match action {
         Action::Ct(ct) if ct.commit => Some(ct),
@@ -340,7 +349,8 @@ fn translation(connections: &CtFlush, actions: &[Action]) -> Option<CtFlush> {
     Some(translated)
 }
 
-/// Removes duplicates. Replaces many flushes that differ only in the endpoint by one for all endpoints.
+/// Removes duplicates. Replaces many flushes that differ only in the endpoint by one for all
+/// endpoints.
 fn coalesce(ending: Vec<CtFlush>) -> Vec<CtFlush> {
     let of_all = |one: &CtFlush| CtFlush {
         reply: CtTuple::default(),

@@ -1,11 +1,13 @@
-//! Detects changes of flows by other programs, with a flow monitor (OFPMP_FLOW_MONITOR, OpenFlow 1.5 §7.3.5.17; Open vSwitch
-//! `struct ofp14_flow_monitor_request`).
+//! Detects changes of flows by other programs, with a flow monitor (OFPMP_FLOW_MONITOR, OpenFlow
+//! 1.5 §7.3.5.17; Open vSwitch `struct ofp14_flow_monitor_request`).
 //!
-//! The switch reports every change of a flow. It abbreviates changes by this connection, without the flow. So any complete
-//! report means that another program has changed flows, and the switch is read again. There is no monitor for groups and
-//! meters, but the switch can forward requests of other connections that change them (OFPT_REQUESTFORWARD, §7.4.7).
+//! The switch reports every change of a flow. It abbreviates changes by this connection, without
+//! the flow. So any complete report means that another program has changed flows, and the switch is
+//! read again. There is no monitor for groups and meters, but the switch can forward requests of
+//! other connections that change them (OFPT_REQUESTFORWARD, §7.4.7).
 //!
-//! Flows that the switch learns by itself, for client affinity, are in separate tables and are ignored.
+//! Flows that the switch learns by itself, for client affinity, are in separate tables and are
+//! ignored.
 
 use bytes::{Bytes, BytesMut};
 use openflow_rs::{
@@ -51,7 +53,8 @@ pub(super) fn is_forwarded_request(message: &Message) -> bool {
     )
 }
 
-/// Returns whether a reply of the flow monitor reports changes by another program. `None` for other replies.
+/// Returns whether a reply of the flow monitor reports changes by another program. `None` for other
+/// replies.
 pub(super) fn reports_change(reply: &MultipartReply) -> Option<bool> {
     let MultipartReply::Unknown {
         kind: FLOW_MONITOR,
@@ -81,13 +84,15 @@ const FLOW_MONITOR: u16 = 16;
 /// ID of the session's only monitor.
 const MONITOR: u32 = 1;
 const COMMAND_ADD: u8 = 0;
-/// `OFPFMF14_ADD`, `OFPFMF14_REMOVED`, `OFPFMF14_MODIFY`; not `INITIAL`, which would send every flow once more.
+/// `OFPFMF14_ADD`, `OFPFMF14_REMOVED`, `OFPFMF14_MODIFY`; not `INITIAL`, which would send every
+/// flow once more.
 const ADDED: u16 = 1 << 1;
 const REMOVED: u16 = 1 << 2;
 const MODIFIED: u16 = 1 << 3;
 /// `OFPFME_ABBREV`: a change by this connection.
 const EVENT_ABBREVIATED: u8 = 4;
-/// `OFPFME_RESUMED`. The preceding `OFPFME_PAUSED` already counts as a change, because reports are missing after it.
+/// `OFPFME_RESUMED`. The preceding `OFPFME_PAUSED` already counts as a change, because reports are
+/// missing after it.
 const EVENT_RESUMED: u8 = 6;
 const ENTRY_LENGTH_MIN: usize = 4;
 

@@ -1,14 +1,17 @@
-//! Fencing on a switch: of several controllers, only the one with the latest term is master (OFPT_ROLE_REQUEST, OpenFlow 1.5 §7.3.8).
+//! Fencing on a switch: of several controllers, only the one with the latest term is master
+//! (OFPT_ROLE_REQUEST, OpenFlow 1.5 §7.3.8).
 //!
-//! A switch refuses a request with an earlier term, and demotes the previous master. So a controller that was suspended cannot change the switch after
-//! another one has taken it over. If there is only one controller, it does not request a role, and every connection can write.
+//! A switch refuses a request with an earlier term, and demotes the previous master. So a
+//! controller that was suspended cannot change the switch after another one has taken it over. If
+//! there is only one controller, it does not request a role, and every connection can write.
 
 use bytes::Bytes;
 use openflow_rs::{ControllerRole, ErrorMessage, Message, Role};
 
 use super::request::encode;
 
-/// Returns the request to become master. Must be the first message: the switch answers in order, so a refusal ends the session before it changes a flow.
+/// Returns the request to become master. Must be the first message: the switch answers in order, so
+/// a refusal ends the session before it changes a flow.
 pub(super) fn claim(xid: u32, term: u64) -> Bytes {
     let role = Role {
         role: ControllerRole::Master,

@@ -1,7 +1,7 @@
 //! Messages that change a group: single buckets if that is shorter than sending the whole group.
 //!
-//! A changed bucket is removed and inserted again, because Open vSwitch cannot change one in place. Both are in one bundle, so no packet uses the group in
-//! between.
+//! A changed bucket is removed and inserted again, because Open vSwitch cannot change one in place.
+//! Both are in one bundle, so no packet uses the group in between.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,8 @@ use bytes::Bytes;
 use openflow_rs::{BUCKET_LAST, Bucket, EncodeError, Group, GroupCommand, GroupMod, GroupType};
 use weft_compiler::CompiledGroup;
 
-/// Returns the messages that change `old` to `new` by single buckets. `None` if the whole group is shorter.
+/// Returns the messages that change `old` to `new` by single buckets. `None` if the whole group is
+/// shorter.
 ///
 /// # Errors
 /// Those of [`Group::add`].
@@ -53,9 +54,9 @@ pub(super) fn by_buckets(
     Ok((length < new.add().len() + WRAPPING).then_some(messages))
 }
 
-/// Returns whether the datapath's hash selects the bucket, which is also Open vSwitch's default. When
-/// single buckets of such a group change, version 3.1 assigns hashes only to the inserted ones, and
-/// the others get no packets.
+/// Returns whether the datapath's hash selects the bucket, which is also Open vSwitch's default.
+/// When single buckets of such a group change, version 3.1 assigns hashes only to the inserted
+/// ones, and the others get no packets.
 fn is_by_datapath(group: &Group) -> bool {
     let selection = group.selection.as_ref();
     selection.is_none_or(|selection| selection.method == "dp_hash")

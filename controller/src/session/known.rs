@@ -5,9 +5,9 @@
 //! layer ──────────────────────────▶ the layer's set ───────┴─▶ missing and surplus entries
 //! ```
 //!
-//! All sessions of a controller share one table, which numbers entries by their contents. An entry of
-//! a layer is decoded for the first switch that lists it. For all others it costs one look-up and one
-//! bit. At the end of a read, the bits are compared with those of the layers, 64 at a time.
+//! All sessions of a controller share one table, which numbers entries by their contents. An entry
+//! of a layer is decoded for the first switch that lists it. For all others it costs one look-up
+//! and one bit. At the end of a read, the bits are compared with those of the layers, 64 at a time.
 //!
 //! Switches list the same entries in nearly the same order. So the table keeps the listed bytes in
 //! that order, and a look-up first tries the entry after the last match, which is in the cache.
@@ -38,7 +38,8 @@ pub(crate) struct KnownEntries {
 
 /// A flow or a group.
 pub(super) trait Encoded: Keyed<Key: std::fmt::Debug> {
-    /// Returns the message that adds the entry. It differs between any two entries that a switch can tell apart.
+    /// Returns the message that adds the entry. It differs between any two entries that a switch
+    /// can tell apart.
     fn message(&self) -> &Bytes;
 }
 
@@ -60,7 +61,8 @@ struct Table<V: Encoded> {
     listed: Vec<u8>,
     /// For each listing, its place in `listed` and the number of its entry.
     listings: Vec<(Range<usize>, usize)>,
-    /// Positions in `listings`, by the hash of the bytes. After a collision, one entry stays unknown.
+    /// Positions in `listings`, by the hash of the bytes. After a collision, one entry stays
+    /// unknown.
     by_hash: FxHashMap<u64, usize>,
     by_message: FxHashMap<Bytes, usize>,
     /// By number.
@@ -75,7 +77,8 @@ impl<V: Encoded> Known<V> {
     /// Begins a read.
     pub(super) fn begin(&self) -> Seen<V> {
         let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // Entries that have left their layer end only this way. The next read fills the table again.
+        // Entries that have left their layer end only this way. The next read fills the table
+        // again.
         if write(&current).bytes > BYTES_MAX {
             *current = Arc::default();
         }
@@ -169,7 +172,8 @@ impl<V: Encoded> Table<V> {
         })
     }
 
-    /// Returns the numbers of all entries of a layer. Visits only those that differ from the last version.
+    /// Returns the numbers of all entries of a layer. Visits only those that differ from the last
+    /// version.
     fn numbers_of(&mut self, layer: &Layer<V::Key, V>) -> Bits {
         let (before, mut numbers) = self.layers.remove(&layer.id).unwrap_or_else(|| {
             self.bytes += LAYER;

@@ -13,7 +13,8 @@
 //! Invariants:
 //! - `installed` and `foreign` have no common key.
 //! - After a plan is applied, there is nothing to plan.
-//! - A refused entry is planned again only after it has changed, or after [`Ledger::forgive`] or [`Ledger::retry`].
+//! - A refused entry is planned again only after it has changed, or after [`Ledger::forgive`] or
+//!   [`Ledger::retry`].
 
 mod layers;
 
@@ -39,7 +40,8 @@ pub trait Keyed {
     /// Returns the entry's key.
     fn key(&self) -> &Self::Key;
 
-    /// Returns whether another entry of the same key also has the same contents, so that nothing needs to be sent.
+    /// Returns whether another entry of the same key also has the same contents, so that nothing
+    /// needs to be sent.
     fn is_same(&self, other: &Self) -> bool;
 }
 
@@ -47,7 +49,8 @@ pub trait Keyed {
 #[derive(Debug)]
 pub struct Ledger<V: Keyed> {
     layers: Layers<V::Key, V>,
-    /// Number of entries in the whole layers of the bundle in flight. They count as installed for plans.
+    /// Number of entries in the whole layers of the bundle in flight. They count as installed for
+    /// plans.
     in_flight: usize,
     /// Desired entries that are in no layer.
     desired: FxHashSet<ByKey<V>>,
@@ -113,7 +116,8 @@ where
         self.desire_changed(key);
     }
 
-    /// Sets all layers. Their visible keys differ from each other, and from those of [`Ledger::want`].
+    /// Sets all layers. Their visible keys differ from each other, and from those of
+    /// [`Ledger::want`].
     pub(super) fn want_layers(&mut self, layers: &[Layer<V::Key, V>]) {
         let replaced = self.layers.replace(layers);
         let displaced = replaced.displaced.into_iter();
@@ -162,7 +166,8 @@ where
         self.changed_refusals.extend(refused.into_keys());
     }
 
-    /// Adds an entry that was read from the switch. `is_same` compares it with the desired one. Returns whether they are equal.
+    /// Adds an entry that was read from the switch. `is_same` compares it with the desired one.
+    /// Returns whether they are equal.
     pub fn found(&mut self, key: V::Key, is_same: impl FnOnce(&V) -> bool) -> bool {
         let is_desired = self.found_desired(&key, is_same);
         if !is_desired {
@@ -196,8 +201,9 @@ where
         self.layers.wanted(key)
     }
 
-    /// Returns the layers that the switch lacks entirely, to be sent before the next [`Ledger::plan`].
-    /// They hide the keys that this plan has. Unless `may_send_whole`, it has all their keys.
+    /// Returns the layers that the switch lacks entirely, to be sent before the next
+    /// [`Ledger::plan`]. They hide the keys that this plan has. Unless `may_send_whole`, it has all
+    /// their keys.
     ///
     /// If the switch does not take all of them, it has to be read again.
     pub(super) fn plan_layers(&mut self, may_send_whole: bool) -> Vec<Layer<V::Key, V>> {
@@ -297,7 +303,8 @@ where
         self.changed_refusals.extend(refused.into_keys());
     }
 
-    /// Marks an entry as refused. If the switch has an old entry with this key, the next plan removes it.
+    /// Marks an entry as refused. If the switch has an old entry with this key, the next plan
+    /// removes it.
     pub fn refuse(&mut self, entry: &Arc<V>, error: String) {
         let refused = (ByKey(entry.clone()), error);
         self.refused.insert(entry.key().clone(), refused);
@@ -313,7 +320,8 @@ where
         refused.map(|(entry, error)| (&*entry.0, error.as_str()))
     }
 
-    /// Returns a refused entry with its error. `None` if the switch does not refuse the entry of this key.
+    /// Returns a refused entry with its error. `None` if the switch does not refuse the entry of
+    /// this key.
     pub(super) fn refusal(&self, key: &V::Key) -> Option<(&Arc<V>, &str)> {
         let (entry, error) = self.refused.get(key)?;
         Some((&entry.0, error))
@@ -324,7 +332,8 @@ where
         std::mem::take(&mut self.changed_refusals)
     }
 
-    /// Marks the installed entry of a key as unknown, because the switch has another one than expected.
+    /// Marks the installed entry of a key as unknown, because the switch has another one than
+    /// expected.
     pub fn distrust(&mut self, key: &V::Key) {
         self.installed.remove(key);
         self.layers.uninstall(key);
@@ -422,12 +431,13 @@ enum Dirty<K> {
 
 /// An entry that is compared and hashed by its key.
 ///
-/// Lookups need `Borrow<Key>`. Each kind of entry has its own implementation, because a generic one would overlap with
-/// `Borrow<T> for T`.
+/// Lookups need `Borrow<Key>`. Each kind of entry has its own implementation, because a generic one
+/// would overlap with `Borrow<T> for T`.
 #[derive(Debug)]
 pub struct ByKey<V>(pub(super) Arc<V>);
 
-/// Compares pointers first. Only entries that were compiled again, or come from a recording, need a full comparison.
+/// Compares pointers first. Only entries that were compiled again, or come from a recording, need a
+/// full comparison.
 fn is_same<V: Keyed>(one: &Arc<V>, other: &Arc<V>) -> bool {
     Arc::ptr_eq(one, other) || one.is_same(other)
 }

@@ -1,4 +1,5 @@
-//! The switch's map from Geneve options to `tun_metadata` fields. It must be set before any flow that uses such a field.
+//! The switch's map from Geneve options to `tun_metadata` fields. It must be set before any flow
+//! that uses such a field.
 
 use bytes::Bytes;
 use openflow_rs::{Message, TlvCommand, TlvMapping, TlvTableMod};

@@ -1,6 +1,7 @@
 //! Messages to a switch, each encoded when it is written.
 //!
-//! Until then, messages refer to shared flows. So large bundles to many switches at once need the memory of their flows only once.
+//! Until then, messages refer to shared flows. So large bundles to many switches at once need the
+//! memory of their flows only once.
 //!
 //! A whole layer is not even encoded again: all switches get the same bytes, because these always
 //! name the bundle [`LAYER_BUNDLE`] and have the transaction ID [`LAYER_XID`].

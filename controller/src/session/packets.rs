@@ -157,7 +157,8 @@ fn userdata_of(flow: &CompiledFlow, kind: Kind) -> Option<Vec<u8>> {
     })
 }
 
-/// Returns the message that makes a switch apply actions to a packet. `None` if the actions cannot be encoded.
+/// Returns the message that makes a switch apply actions to a packet. `None` if the actions cannot
+/// be encoded.
 fn packet_out(actions: Vec<Action>, packet: Vec<u8>) -> Option<Bytes> {
     let message = Message::PacketOut(PacketOut {
         buffer_id: NO_BUFFER,

@@ -1,8 +1,10 @@
-//! Reads the flows, groups and meters of a switch. Each part of a reply is processed at once, so that no reply is kept as a whole.
+//! Reads the flows, groups and meters of a switch. Each part of a reply is processed at once, so
+//! that no reply is kept as a whole.
 //!
-//! If a part cannot be decoded, for example because another program has added a flow with an unknown action, single flows can no longer be deleted by key.
-//! Then the next bundle deletes everything first. The same happens if the switch has so many other entries that their keys would take more than
-//! [`STALE_MAX`] bytes.
+//! If a part cannot be decoded, for example because another program has added a flow with an
+//! unknown action, single flows can no longer be deleted by key. Then the next bundle deletes
+//! everything first. The same happens if the switch has so many other entries that their keys would
+//! take more than [`STALE_MAX`] bytes.
 
 use std::borrow::Borrow;
 
@@ -271,5 +273,6 @@ impl Reading {
 
 /// In bytes. Enough for about 100,000 flows of another program.
 pub(super) const STALE_MAX: usize = 32 << 20;
-/// Memory for an entry besides its key, in bytes: its place in a table, and the connections that it translates.
+/// Memory for an entry besides its key, in bytes: its place in a table, and the connections that it
+/// translates.
 const ENTRY: usize = 192;

@@ -1,7 +1,7 @@
 //! Flows and groups that a switch refuses: reports the complete list, and schedules retries.
 //!
-//! A full table may have space later, but the switch does not report when. So refused entries are sent again after [`RETRY_FIRST`], and then with doubled
-//! delays up to [`RETRY_MAX`].
+//! A full table may have space later, but the switch does not report when. So refused entries are
+//! sent again after [`RETRY_FIRST`], and then with doubled delays up to [`RETRY_MAX`].
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
@@ -48,7 +48,8 @@ pub(super) struct Refusals {
 struct Reported<V: Keyed>(BTreeMap<V::Key, (Arc<V>, Refusal)>);
 
 impl Refusals {
-    /// Handles the end of a round in which everything was sent. Reports the refused entries if they have changed, and schedules a retry.
+    /// Handles the end of a round in which everything was sent. Reports the refused entries if they
+    /// have changed, and schedules a retry.
     pub(super) fn settle(
         &mut self,
         now: Instant,
@@ -88,7 +89,8 @@ impl Refusals {
         self.retry_at
     }
 
-    /// Returns whether a retry is due. If so, the next call of [`Refusals::settle`] schedules another one.
+    /// Returns whether a retry is due. If so, the next call of [`Refusals::settle`] schedules
+    /// another one.
     pub(super) fn is_time_to_retry(&mut self, now: Instant) -> bool {
         self.retry_at.take_if(|at| now >= *at).is_some()
     }
@@ -98,7 +100,8 @@ impl<V: Keyed> Reported<V>
 where
     ByKey<V>: Borrow<V::Key>,
 {
-    /// Takes over the refusals that have changed in a ledger. Returns whether the list differs now. `describe` returns key and text of an entry.
+    /// Takes over the refusals that have changed in a ledger. Returns whether the list differs now.
+    /// `describe` returns key and text of an entry.
     fn update(
         &mut self,
         ledger: &mut Ledger<V>,

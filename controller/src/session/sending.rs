@@ -93,13 +93,15 @@ impl Session {
                     .changes
                     .saturating_add(count.try_into().unwrap_or(u64::MAX));
                 effects.push(Effect::Note(Note::Applied { flows, groups }));
-                // After a refusal, another bundle follows, because the switch may still have the old version of a refused flow.
+                // After a refusal, another bundle follows, because the switch may still have the
+                // old version of a refused flow.
                 if !bundle.has_refusals() {
                     self.settled(bundle.generation, self.heard, effects);
                 }
             }
             bundle::Outcome::RefusedInPart => {
-                // Nothing was applied. The next bundle has the same changes, except the refused ones.
+                // Nothing was applied. The next bundle has the same changes, except the refused
+                // ones.
                 self.flows.replan(bundle.flow_changes());
                 self.groups.replan(bundle.group_changes());
                 self.took_meters(&bundle);

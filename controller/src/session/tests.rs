@@ -1,5 +1,5 @@
-//! Timeouts, refusals and merged changes, with a simulated switch and clock. The simulation answers like Open vSwitch.
-//! `controller/tests` and the packet cases test against the real one.
+//! Timeouts, refusals and merged changes, with a simulated switch and clock. The simulation answers
+//! like Open vSwitch. `controller/tests` and the packet cases test against the real one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

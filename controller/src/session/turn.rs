@@ -1,9 +1,9 @@
 //! When a session reads its switch: after it has connected, after a change by another program, and
 //! at regular intervals.
 //!
-//! A read costs time and memory in proportion to the switch's flows. So a controller's sessions take
-//! turns: a session states its [`Need`], and reads once a delivery grants the turn. While it waits
-//! for a later read than the first, it keeps sending changes.
+//! A read costs time and memory in proportion to the switch's flows. So a controller's sessions
+//! take turns: a session states its [`Need`], and reads once a delivery grants the turn. While it
+//! waits for a later read than the first, it keeps sending changes.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,5 @@
-//! The three stages of ACLs with real packets: each action, logs and labels, and load balancing between the stages.
+//! The three stages of ACLs with real packets: each action, logs and labels, and load balancing
+//! between the stages.
 
 use std::net::SocketAddr;
 
@@ -103,7 +104,8 @@ pub(super) async fn acls_and_load_balancers_share_the_connections_of_a_port() ->
             let talked = timeout(scaled(PATIENCE), talk_and_reset(a, port, target)).await;
             talked.with_context(|| format!("{target} from port {port}"))??;
         }
-        // If a client also asks the endpoint itself from the same port, one of the two connections works (docs/reference/datapaths.md).
+        // If a client also asks the endpoint itself from the same port, one of the two connections
+        // works (docs/reference/datapaths.md).
         for target in datagrams {
             let (client, direct) = (
                 Client::new(a, SHORT)?,
@@ -126,7 +128,8 @@ pub(super) async fn acls_and_load_balancers_share_the_connections_of_a_port() ->
     .await
 }
 
-/// Exchanges some bytes from a source port. A reset ends the connection, so that the port is free at once.
+/// Exchanges some bytes from a source port. A reset ends the connection, so that the port is free
+/// at once.
 async fn talk_and_reset(client: &Pod, port: u16, target: SocketAddr) -> anyhow::Result<()> {
     let socket = client.netns().run(|| match target {
         SocketAddr::V4(_) => TcpSocket::new_v4(),

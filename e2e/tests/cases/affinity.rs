@@ -1,5 +1,5 @@
-//! Client affinity of Services (`options:affinity_timeout`): a client keeps its endpoint until it has opened no connection for
-//! the configured time.
+//! Client affinity of Services (`options:affinity_timeout`): a client keeps its endpoint until it
+//! has opened no connection for the configured time.
 
 use std::{collections::BTreeMap, net::Ipv4Addr};
 

@@ -189,8 +189,8 @@ pub(super) async fn a_demo_that_cannot_start_prints_the_reason_in_one_line() -> 
 pub(super) async fn a_demo_with_refused_manifests_probes_the_good_ones_and_fails()
 -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
-    // Two namespaces use the cluster router: `named` explicitly, `other` by default. The subnet of `full` is too small for its
-    // pods.
+    // Two namespaces use the cluster router: `named` explicitly, `other` by default. The subnet of
+    // `full` is too small for its pods.
     let text = "kind: ConfigMap\nmetadata: {name: only-ignored}\n---\n\
         kind: Namespace\nmetadata: {name: named, annotations: {weft.dev/router: cluster}}\n---\n\
         kind: Namespace\nmetadata: {name: full, annotations: {weft.dev/router: full, weft.dev/subnets: 10.0.0.0/30}}\n---\n\

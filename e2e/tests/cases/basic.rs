@@ -19,7 +19,8 @@ pub(super) async fn pods_from_yaml_on_two_nodes_reach_each_other() -> anyhow::Re
     let yaml = manifests(&[("shop", &[])], &[("shop/a", "n1"), ("shop/b", "n2")]);
     lab::run(2, &yaml, async |lab| {
         let [a, b] = lab.pods(["shop/a", "shop/b"]).await?;
-        // northd creates no NB_Global row. ovn-nbctl does, and the controller must follow its `nb_cfg`.
+        // northd creates no NB_Global row. ovn-nbctl does, and the controller must follow its
+        // `nb_cfg`.
         for _ in 0..2 {
             lab.nbctl_with(&["--wait=hv"], "sync").await?;
         }

@@ -1,5 +1,6 @@
-//! Rows written by hand in addition to northd's: two routers with a switch between them. Manifests cannot describe this.
-//! Packets between their switches take the general path, from router to router.
+//! Rows written by hand in addition to northd's: two routers with a switch between them. Manifests
+//! cannot describe this. Packets between their switches take the general path, from router to
+//! router.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -89,8 +90,8 @@ pub(super) fn id(name: &str) -> Uuid {
     Uuid::new_v5(&Uuid::NAMESPACE_OID, name.as_bytes())
 }
 
-/// Returns the operations that create two routers, `r1` and `r2`, with a switch between them, and the pods `hand/x` on n1
-/// and `hand/y` and `hand/z` on n2.
+/// Returns the operations that create two routers, `r1` and `r2`, with a switch between them, and
+/// the pods `hand/x` on n1 and `hand/y` and `hand/z` on n2.
 pub(super) fn rows() -> Vec<Operation> {
     let mut operations = Vec::new();
     // Router, switch, and addresses of the router port between them.

@@ -1,4 +1,5 @@
-//! Load balancers as documented in ovn-nbctl(8), on an `ovsdb-server` of Open vSwitch and `weft controller`.
+//! Load balancers as documented in ovn-nbctl(8), on an `ovsdb-server` of Open vSwitch and
+//! `weft controller`.
 
 use std::{
     collections::BTreeSet,
@@ -49,7 +50,8 @@ pub(super) async fn load_balancers_behave_as_documented_by_ovn_nbctl() -> anyhow
     .await
 }
 
-/// Virtual addresses: with and without port, in both families, several on one load balancer, and each protocol.
+/// Virtual addresses: with and without port, in both families, several on one load balancer, and
+/// each protocol.
 async fn addresses(lab: &Lab, x: &Pod) -> anyhow::Result<()> {
     run(
         lab,
@@ -154,7 +156,8 @@ async fn choices(lab: &Lab, x: &Pod) -> anyhow::Result<()> {
     expect(x, probe, target, &PODS).await
 }
 
-/// A pod that reaches itself sees the virtual address as the client, or the configured `hairpin_snat_ip`.
+/// A pod that reaches itself sees the virtual address as the client, or the configured
+/// `hairpin_snat_ip`.
 async fn hairpins(lab: &Lab, x: &Pod) -> anyhow::Result<()> {
     run(
         lab,
@@ -181,7 +184,8 @@ async fn hairpins(lab: &Lab, x: &Pod) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Connects a pod to itself through a load balancer, and checks the client address that its server sees.
+/// Connects a pod to itself through a load balancer, and checks the client address that its server
+/// sees.
 async fn must_see(pod: &Pod, target: SocketAddr, expected: IpAddr) -> anyhow::Result<()> {
     let own: SocketAddr = match target.is_ipv4() {
         true => format!("0.0.0.0:{}", target.port()).parse()?,

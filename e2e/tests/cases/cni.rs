@@ -263,7 +263,8 @@ pub(super) async fn pods_start_and_stop_concurrently_and_a_new_sandbox_takes_ove
         let [first, other] = [&containers[0], &containers[1]];
         ping(&first.netns, "10.64.0.11".parse()?).await?;
 
-        // The pod's sandbox is recreated. The old sandbox is deleted after the new one has taken over the port.
+        // The pod's sandbox is recreated. The old sandbox is deleted after the new one has taken
+        // over the port.
         let second = Container::of_pod("c10-again", "shop/p10", UID)?;
         done(runtime.add(&second, "eth0").await?)?;
         one_port_has(&node, "shop_p10").await?;
@@ -271,8 +272,8 @@ pub(super) async fn pods_start_and_stop_concurrently_and_a_new_sandbox_takes_ove
         ping(&second.netns, "10.64.0.11".parse()?).await?;
         ping(&other.netns, "10.64.0.10".parse()?).await?;
 
-        // Two concurrent sandboxes for one pod: one keeps the port. The other is asked to retry, or gets the port and then loses
-        // it.
+        // Two concurrent sandboxes for one pod: one keeps the port. The other is asked to retry, or
+        // gets the port and then loses it.
         lab.expect("claims port shop_p10");
         let third = Container::of_pod("c10-third", "shop/p10", UID)?;
         let fourth = Container::of_pod("c10-fourth", "shop/p10", UID)?;
@@ -314,8 +315,8 @@ pub(super) async fn pods_start_and_stop_concurrently_and_a_new_sandbox_takes_ove
         for answer in try_join_all(ended).await? {
             done(answer)?;
         }
-        // DEL succeeds even if Open vSwitch does not answer within five seconds, which can happen with so many calls on a slow
-        // machine. The second DEL removes what is left then.
+        // DEL succeeds even if Open vSwitch does not answer within five seconds, which can happen
+        // with so many calls on a slow machine. The second DEL removes what is left then.
         for container in all {
             done(runtime.del(container, "eth0", None).await?)?;
         }
@@ -470,7 +471,8 @@ pub(super) async fn a_pods_bandwidth_limit_survives_a_restart_of_the_switch() ->
     nothing_is_left(&node).await
 }
 
-/// Waits until `tc` prints `wanted`. Open vSwitch configures its interfaces shortly after the database changes.
+/// Waits until `tc` prints `wanted`. Open vSwitch configures its interfaces shortly after the
+/// database changes.
 async fn await_tc(node: &Node, arguments: &[&str], wanted: &str) -> anyhow::Result<()> {
     let deadline = Instant::now() + scaled(PATIENCE);
     loop {
@@ -485,7 +487,8 @@ async fn await_tc(node: &Node, arguments: &[&str], wanted: &str) -> anyhow::Resu
     }
 }
 
-/// Returns the lines of `ovn-nbctl` that create a port. The fabric's kubelet ignores it, since it names no pod.
+/// Returns the lines of `ovn-nbctl` that create a port. The fabric's kubelet ignores it, since it
+/// names no pod.
 fn port(switch: &str, name: &str, node: &str, addresses: &str) -> String {
     format!(
         "lsp-add {switch} {name}\n\
@@ -582,7 +585,8 @@ async fn nothing_is_left(node: &Node) -> anyhow::Result<()> {
 
 /// Number of concurrent pods.
 const MANY: u8 = 12;
-/// Time that the plugin waits for a controller that does not exist. Open vSwitch itself answers within it.
+/// Time that the plugin waits for a controller that does not exist. Open vSwitch itself answers
+/// within it.
 const SECOND: Duration = Duration::from_secs(1);
 /// UID of all pods. Names distinguish them.
 const UID: &str = "uid-1";

@@ -27,8 +27,8 @@ use super::{
     services::{echo, exchange},
 };
 
-/// Returns the rows of two networks with the same addresses. Each has a service at the same virtual address, but with an
-/// endpoint of its own.
+/// Returns the rows of two networks with the same addresses. Each has a service at the same virtual
+/// address, but with an endpoint of its own.
 fn tenants() -> String {
     let mut text = String::new();
     for (tenant, number, server) in [("left", 1, "one"), ("right", 2, "two")] {
@@ -60,7 +60,8 @@ pub(super) async fn a_port_does_not_inherit_the_connections_of_the_previous_port
         asks(old, "hand/one").await?;
         let number = ofport(old).await?;
         ensure!(is_known(old, &number).await?, "nothing is tracked");
-        // Once a restarted controller has configured a new port, it has also processed the existing ones.
+        // Once a restarted controller has configured a new port, it has also processed the existing
+        // ones.
         lab.restart_weft()?;
         let late = pod("left", "late", "n1", "0a:00:00:00:91:03 10.91.0.3");
         lab.nbctl(&late).await?;
@@ -71,7 +72,8 @@ pub(super) async fn a_port_does_not_inherit_the_connections_of_the_previous_port
             "the restart has deleted connections"
         );
 
-        // The client `late` keeps the service on this node, and with it the tracked connections of `old`.
+        // The client `late` keeps the service on this node, and with it the tracked connections of
+        // `old`.
         lab.nbctl(&("lsp-del hand_old\n".to_owned() + &pod("right", "new", "n1", CLIENT)))
             .await?;
         let names = ["hand/new", "hand/late", "hand/one", "hand/two"];
@@ -113,8 +115,8 @@ pub(super) async fn a_udp_client_that_keeps_its_source_port_leaves_a_removed_end
         let names = ["hand/client", "hand/one", "hand/two", "hand/three"];
         let [client, ..] = &lab.pods(names).await?;
         let mut left: Vec<_> = endpoints.to_vec();
-        // The removed endpoint keeps answering, so only the switch can move the client. In the second round the endpoint is
-        // removed while the controller is stopped.
+        // The removed endpoint keeps answering, so only the switch can move the client. In the
+        // second round the endpoint is removed while the controller is stopped.
         for is_seen in [true, false] {
             let first = answers(client).await.context("no answer")?;
             left.retain(|(name, _)| *name != first);
@@ -146,8 +148,8 @@ pub(super) async fn a_udp_client_that_keeps_its_source_port_leaves_a_removed_end
     .await
 }
 
-/// A client may reuse its source port for another server as soon as a connection is closed, while conntrack still remembers
-/// the connection for minutes.
+/// A client may reuse its source port for another server as soon as a connection is closed, while
+/// conntrack still remembers the connection for minutes.
 pub(super) async fn a_source_port_can_be_used_for_a_service_and_then_for_its_endpoint_directly()
 -> anyhow::Result<()> {
     lab::run(2, "", async |lab| {
@@ -226,7 +228,8 @@ pub(super) async fn new_connections_to_a_service_do_not_reach_ovs_vswitchd() -> 
 
 const CONNECTIONS: u64 = 400;
 
-/// Opens a connection from a source port, exchanges some bytes, and closes it from the client's side.
+/// Opens a connection from a source port, exchanges some bytes, and closes it from the client's
+/// side.
 async fn talk(client: &Pod, port: u16, target: SocketAddr) -> anyhow::Result<()> {
     let (socket, own) = match target.is_ipv4() {
         true => (client.netns().run(TcpSocket::new_v4)?, "0.0.0.0"),
@@ -272,7 +275,8 @@ async fn ofport(pod: &Pod) -> anyhow::Result<String> {
     Ok(number.trim().to_owned())
 }
 
-/// Extends the kernel's timeouts for UDP connections. The default of half a minute is too short on a slow machine.
+/// Extends the kernel's timeouts for UDP connections. The default of half a minute is too short on
+/// a slow machine.
 fn remember(node: &Node) -> anyhow::Result<()> {
     if node.datapath() == Datapath::Userspace {
         return Ok(());

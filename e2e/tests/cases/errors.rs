@@ -43,7 +43,8 @@ fn icmp_error(frame: &[u8]) -> Option<IcmpError> {
     })
 }
 
-/// Sends a datagram, and returns the ICMP error about it. Returns `None` if none arrives within `wait`.
+/// Sends a datagram, and returns the ICMP error about it. Returns `None` if none arrives within
+/// `wait`.
 async fn error_for(
     from: &Pod,
     to: IpAddr,
@@ -113,7 +114,8 @@ pub(super) async fn a_router_sends_rate_limited_errors_for_expired_and_unroutabl
             .pods(["shop/a", "office/c", "office/d", "lan/e", "lan/f"])
             .await?;
         let [a, c, d, e, f] = &pods;
-        // Receivers on the same node, on another node, and on a switch that spans nodes. The error comes from the sender's gateway.
+        // Receivers on the same node, on another node, and on a switch that spans nodes. The error
+        // comes from the sender's gateway.
         for (from, to) in [(a, c), (a, d), (a, f), (e, d), (f, a)] {
             for family in Family::ALL {
                 let (target, own) = (address(to, family)?, gateway(from, family)?);
@@ -149,7 +151,8 @@ pub(super) async fn a_router_sends_rate_limited_errors_for_expired_and_unroutabl
         {
             answers += 1;
         }
-        // The meter allows a burst of 100 and then 100 a second. The current second counts as a whole.
+        // The meter allows a burst of 100 and then 100 a second. The current second counts as a
+        // whole.
         let most = 100 + 100 * (sent.as_secs() + 1);
         ensure!(
             (20..=most).contains(&answers),
@@ -198,7 +201,8 @@ pub(super) async fn output_of(
     Ok(String::from_utf8(text)?)
 }
 
-/// Fails unless a packet of `mtu` bytes arrives, and one with one byte more gets an error that the sender remembers.
+/// Fails unless a packet of `mtu` bytes arrives, and one with one byte more gets an error that the
+/// sender remembers.
 async fn must_keep_to(mtu: u16, from: &Pod, to: &Pod) -> anyhow::Result<()> {
     let wait = scaled(PATIENCE).as_secs();
     for (family, header, error) in [

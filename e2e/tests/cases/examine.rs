@@ -1,4 +1,5 @@
-//! `weft drops`, `flows`, `capture`, `doctor` and `bundle`, compared with real switches and packets.
+//! `weft drops`, `flows`, `capture`, `doctor` and `bundle`, compared with real switches and
+//! packets.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Stdio;
@@ -101,7 +102,8 @@ pub(super) async fn a_capture_copies_packets_and_leaves_nothing_behind() -> Resu
         is_read_from_a_pipe(&web, &other).await?;
         answers("capture shop/wbe-0", 2, &["Nearest: shop/web-0"]).await?;
 
-        // Without command and controller, the switch ends the short capture. The next controller ends the long one.
+        // Without command and controller, the switch ends the short capture. The next controller
+        // ends the long one.
         let long = capture("shop/web-0 --seconds 3600").await?;
         drop((long, capture("shop/db-0 --seconds 1").await?));
         lab.kill_weft()?;

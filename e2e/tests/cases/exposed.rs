@@ -1,4 +1,5 @@
-//! Services for hosts and for clients outside the cluster: which endpoint answers, and which client address it sees.
+//! Services for hosts and for clients outside the cluster: which endpoint answers, and which client
+//! address it sees.
 //!
 //! ```text
 //! outside 198.51.100.9 ── n1 ═ underlay ═ n2        pods a on n1, b on n2; a witness in each, and on each host
@@ -35,7 +36,8 @@ use super::{
 /// Port on which the witnesses listen.
 const PORT: u16 = 8080;
 
-/// A dual-stack Service with one endpoint, port 80 over TCP and UDP, and the same node port for both.
+/// A dual-stack Service with one endpoint, port 80 over TCP and UDP, and the same node port for
+/// both.
 struct Exposed<'a> {
     name: &'a str,
     /// Node of the endpoint.
@@ -152,7 +154,8 @@ async fn expose(lab: &Lab, services: &[&Exposed<'_>]) -> anyhow::Result<()> {
     lab.flows_are_as_computed().await
 }
 
-/// kube-vip gives the node the address of a load balancer, and NodeLocal DNSCache a cluster address.
+/// kube-vip gives the node the address of a load balancer, and NodeLocal DNSCache a cluster
+/// address.
 pub(super) async fn services_work_beside_programs_that_give_the_node_their_addresses()
 -> anyhow::Result<()> {
     with_services(async |lab, hosts, [a, b]| {
@@ -266,7 +269,8 @@ pub(super) async fn services_are_reached_from_hosts_and_outside_and_see_the_righ
                     (n1.netns(), by(host1, &to_b), ("b", join1)),
                     (n2.netns(), by(host1, &to_a), ("a", join1)),
                     (n2.netns(), external(&to_a), ("a", join2)),
-                    // The policy Local does not apply to clients in the cluster, even if their node has no endpoint.
+                    // The policy Local does not apply to clients in the cluster, even if their node
+                    // has no endpoint.
                     (n1.netns(), external(&near_b), ("b", join1)),
                     (n2.netns(), external(&near_a), ("a", join2)),
                     (n1.netns(), by(host1, &near_b), ("b", join1)),
@@ -276,7 +280,8 @@ pub(super) async fn services_are_reached_from_hosts_and_outside_and_see_the_righ
                     (a.netns(), cluster(&to_n2), ("n2", host1)),
                     (b.netns(), cluster(&to_n1), ("n1", host2)),
                     (a.netns(), by(host1, &near_a), ("a", join1)),
-                    // From outside, through any node. With the policy Local, which keeps the source, only through the endpoint's node.
+                    // From outside, through any node. With the policy Local, which keeps the
+                    // source, only through the endpoint's node.
                     (outside, by(gateway, &to_a), ("a", join1)),
                     (outside, by(gateway, &to_b), ("b", join1)),
                     (outside, by(host2, &to_a), ("a", join2)),
@@ -493,7 +498,8 @@ pub(super) async fn programs_of_a_node_keep_their_ports_in_the_range_of_node_por
         let own = 30_022;
         let addresses = Family::ALL.map(|family| [underlay(1, family), outside_of(family).1]);
         let _witness = Witness::start_at(n1.netns(), "n1", own, addresses.as_flattened())?;
-        // As the CNI plugin portmap does for a pod's host port. Its chain is older than that of the next set-up.
+        // As the CNI plugin portmap does for a pod's host port. Its chain is older than that of the
+        // next set-up.
         let host_port = 30_023;
         let portmap = format!(
             "table inet portmap {{ chain ports {{ type nat hook prerouting priority dstnat; meta l4proto {{ tcp, udp }} th dport {host_port} dnat to :{own}; }}; }}"

@@ -1,5 +1,6 @@
-//! Faults of nodes: crashed daemons, a deleted bridge, flows changed by hand, silent or faulty peers, a lost management
-//! connection. Most cases count the packets that are lost during the fault.
+//! Faults of nodes: crashed daemons, a deleted bridge, flows changed by hand, silent or faulty
+//! peers, a lost management connection. Most cases count the packets that are lost during the
+//! fault.
 
 use std::{
     collections::BTreeSet,
@@ -44,7 +45,8 @@ pub(super) async fn a_crashed_switch_gets_its_flows_back_in_the_right_order() ->
         for text in [
             "switch disconnected; reconnecting",
             "switch is not reachable; trying again",
-            // With the userspace datapath, the devices of the crashed switch still exist when the new one starts.
+            // With the userspace datapath, the devices of the crashed switch still exist when the
+            // new one starts.
             "|dpif_netdev|",
             "|netdev_linux|",
             "|bridge|WARN|",
@@ -123,7 +125,8 @@ pub(super) async fn a_crashed_ovsdb_server_affects_no_other_node_and_is_followed
         node.start_ovsdb_server().await?;
         let [_, _, _, d] = lab.pods(["shop/a", "shop/b", "shop/c", "shop/d"]).await?;
         lab::must_reach(&b, &d, Family::Ipv4).await?;
-        // With the userspace datapath, ovs-vswitchd forwards packets in its main loop, which blocks without its database.
+        // With the userspace datapath, ovs-vswitchd forwards packets in its main loop, which blocks
+        // without its database.
         match node.datapath() {
             Datapath::Kernel => lab::nothing_was_lost(concerned).await?,
             Datapath::Userspace => {
@@ -174,7 +177,8 @@ pub(super) async fn a_deleted_bridge_is_recreated() -> anyhow::Result<()> {
             node.vsctl(&["del-br", "br-int"]).await?;
             lab.await_log(&["openflow{node=n2}", "switch disconnected"])
                 .await?;
-            // The ports were deleted with the bridge. On a real node, a new CNI call would add them again.
+            // The ports were deleted with the bridge. On a real node, a new CNI call would add them
+            // again.
             node.vsctl(&["wait-until", "Interface", "weft-tunnel", "ofport=65000"])
                 .await?;
             let mut command = vec![
@@ -297,7 +301,8 @@ pub(super) async fn silent_and_faulty_peers_do_not_affect_other_nodes() -> anyho
         lab.write("more", None)?;
         write_nodes(&whole)?;
         lab.pods(["shop/a", "shop/b"]).await?;
-        // A repeated warning is logged once. Warnings that differ each time are logged at most three times, then once a minute.
+        // A repeated warning is logged once. Warnings that differ each time are logged at most
+        // three times, then once a minute.
         let minutes = usize::try_from(began.elapsed().as_secs() / 60)?;
         let log = lab.weft_log();
         let limits = [

@@ -64,7 +64,8 @@ pub(super) async fn fragments_open_connections_to_balancers_of_switches_and_rout
         };
         lab.nbctl("ls-lb-add lan udp-70\nls-lb-add lan udp-71")
             .await?;
-        // With an endpoint on the client's node, this takes all recirculations of the userspace datapath.
+        // With an endpoint on the client's node, this takes all recirculations of the userspace
+        // datapath.
         let [_, sent, received] = STAGES;
         let acls = [sent, received].map(|it| [(it, "allow", "udp.dst==7"), (it, "drop", "ip")]);
         set_acls(lab, acls.as_flattened()).await?;
@@ -76,7 +77,8 @@ pub(super) async fn fragments_open_connections_to_balancers_of_switches_and_rout
                 .context("thirty fragments")?;
         }
         for target in itself {
-            // That datapath damages later IPv4 fragments when a flow sets their address (docs/reference/datapaths.md).
+            // That datapath damages later IPv4 fragments when a flow sets their address
+            // (docs/reference/datapaths.md).
             if target.is_ipv6() || a.node().datapath() == Datapath::Kernel {
                 let client = Client::new(a, LONG)?;
                 client.is_echoed(target).await.context("a new hairpin")?;

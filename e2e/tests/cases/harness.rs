@@ -65,7 +65,8 @@ pub(super) async fn a_signal_reaches_the_worker_and_its_status_reaches_the_calle
     Ok(())
 }
 
-/// Starts this program with [`HOLD`]. Returns it, and the IDs of all processes once its fabric runs.
+/// Starts this program with [`HOLD`]. Returns it, and the IDs of all processes once its fabric
+/// runs.
 fn start_held() -> anyhow::Result<(Child, BTreeSet<String>)> {
     // With SIGINT ignored, as a shell starts a background job.
     let mut caller = Command::new("sh")

@@ -1,4 +1,5 @@
-//! Health checks: `Load_Balancer_Health_Check` rows, and the choice of endpoints while servers stop and restart.
+//! Health checks: `Load_Balancer_Health_Check` rows, and the choice of endpoints while servers stop
+//! and restart.
 
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
@@ -74,7 +75,8 @@ pub(super) async fn a_stopped_server_gets_no_new_connections_until_it_listens_ag
             await_offline(lab, name, endpoint).await?;
         }
         let probes = count_probes(&tap)?;
-        // In addition to the failed probes, one may come before the server stops and one while the row is written.
+        // In addition to the failed probes, one may come before the server stops and one while the
+        // row is written.
         ensure!(
             probes.iter().all(|count| *count <= FAILURES + 2),
             "probed {probes:?} times before it was offline"
@@ -84,7 +86,8 @@ pub(super) async fn a_stopped_server_gets_no_new_connections_until_it_listens_ag
             expect(x, service, &both[1..]).await?;
         }
 
-        // Without a controller there are no checks. A restarted controller knows the earlier results.
+        // Without a controller there are no checks. A restarted controller knows the earlier
+        // results.
         lab.kill_weft()?;
         expect(x, &SERVICES[0], &both[1..]).await?;
         lab.restart_weft()?;

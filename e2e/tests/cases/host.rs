@@ -50,7 +50,8 @@ pub(super) async fn hosts_pods_and_the_outside_reach_each_other_also_after_a_swi
         for (pod, name) in [(&a, "a"), (&b, "b")] {
             witnesses.push(Witness::start(pod.netns(), name, PORT)?);
         }
-        // A program of the node that starts after the set-up keeps its port, although the range of node ports contains it.
+        // A program of the node that starts after the set-up keeps its port, although the range of
+        // node ports contains it.
         let own = Family::ALL.map(|family| underlay(1, family));
         witnesses.push(Witness::start_at(n1.netns(), "late", LATE_PORT, &own)?);
         for family in Family::ALL {
@@ -72,7 +73,8 @@ pub(super) async fn hosts_pods_and_the_outside_reach_each_other_also_after_a_swi
                 for ((from, to), expected) in [
                     (way(n1.netns(), at_a), ("a", join1)),
                     (way(n1.netns(), at_b), ("b", join1)),
-                    // Hosts reach each other over the underlay. Pods reach another host through their own, with its address.
+                    // Hosts reach each other over the underlay. Pods reach another host through
+                    // their own, with its address.
                     (way(n1.netns(), host2), ("n2", host1)),
                     (way(a.netns(), host1), ("n1", at_a)),
                     (way(b.netns(), host1), ("n1", host2)),
@@ -110,7 +112,8 @@ pub(super) async fn a_host_forwards_no_tunnel_packets_of_pods() -> anyhow::Resul
                 a.tap()?.send(&frame).await?;
                 tokens.push(token);
             }
-            // Packets keep their order: once the second has left the node, the first would have left too.
+            // Packets keep their order: once the second has left the node, the first would have
+            // left too.
             uplink
                 .receive(scaled(PATIENCE), |frame| contains(frame, &tokens[1]))
                 .await
@@ -401,8 +404,8 @@ pub(super) async fn restart_switch(lab: &mut Lab, node: &Node) -> anyhow::Result
     lab.flows_are_as_computed().await
 }
 
-/// Fails unless the expected witness answers over TCP and UDP, and sees the expected client address. Retries, because a busy
-/// machine may be too slow at first.
+/// Fails unless the expected witness answers over TCP and UDP, and sees the expected client
+/// address. Retries, because a busy machine may be too slow at first.
 pub(super) async fn must_see(
     from: &Netns,
     to: SocketAddr,

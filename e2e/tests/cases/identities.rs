@@ -1,4 +1,5 @@
-//! Senders that policies recognize by identity: every way of their packets, forgery, new labels and restarts.
+//! Senders that policies recognize by identity: every way of their packets, forgery, new labels and
+//! restarts.
 
 use std::net::{IpAddr, Ipv4Addr};
 

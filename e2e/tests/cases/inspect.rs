@@ -1,4 +1,5 @@
-//! The answers of `weft trace`, `status`, `nodes`, `pod` and `changes`, and the metrics, compared with real switches.
+//! The answers of `weft trace`, `status`, `nodes`, `pod` and `changes`, and the metrics, compared
+//! with real switches.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +14,8 @@ use weft_fabric::{responder::Transport, switch};
 use super::lab::{self, Lab, PATIENCE, weft};
 use super::packet::{ARP, BROADCAST, arp, ethernet};
 
-/// A Service that works, one with a wrong selector, a policy, a refused pod, and two tenants with the same addresses.
+/// A Service that works, one with a wrong selector, a policy, a refused pod, and two tenants with
+/// the same addresses.
 pub(super) fn shop() -> String {
     let pod = |namespace, name: &str, node| {
         let app = name.split('-').next().unwrap_or(name);

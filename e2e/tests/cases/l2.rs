@@ -1,4 +1,5 @@
-//! A logical switch that spans nodes: unicast, broadcast, multicast, port security, ARP, ND, duplicate address detection.
+//! A logical switch that spans nodes: unicast, broadcast, multicast, port security, ARP, ND,
+//! duplicate address detection.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -20,7 +21,8 @@ use super::{
     },
 };
 
-/// Returns the manifests. `lan` has pods on three nodes, two of them on n2. `other` is a second tenant with pods on two nodes.
+/// Returns the manifests. `lan` has pods on three nodes, two of them on n2. `other` is a second
+/// tenant with pods on two nodes.
 pub(super) fn lan() -> String {
     manifests(
         &[
@@ -305,7 +307,8 @@ pub(super) async fn a_pod_cannot_send_tunnel_packets_to_a_node() -> anyhow::Resu
                     "to {} with key {key}: {inside:02x?}",
                     node.name()
                 );
-                // The node may carry it in a tunnel packet of its own, but must not send it to the underlay as it is.
+                // The node may carry it in a tunnel packet of its own, but must not send it to the
+                // underlay as it is.
                 let is_raw =
                     |frame: &[u8]| contains(frame, &token) && frame[26..30] == from.octets();
                 let outside = uplinks.after(&[], Direction::Out, is_raw).await?;
@@ -341,7 +344,8 @@ pub(super) async fn duplicate_address_detection_gets_answers_only_about_addresse
         let probe =
             |target: Ipv4Addr| ethernet(own, BROADCAST, ARP, &arp(1, own, zero.1, zero.0, target));
 
-        // A pod's own address: no pod answers, but the request reaches all, so that a second owner would notice it.
+        // A pod's own address: no pod answers, but the request reaches all, so that a second owner
+        // would notice it.
         let (sender, others) = (Watch::pods(&[&a])?, Watch::pods(&[&b, &c, &d])?);
         a.tap()?.send(&probe(v4(&a)?)).await?;
         a.tap()?

@@ -1,4 +1,5 @@
-//! Traffic between logical switches: routing, TTL, answers of the router itself, packets without a route, packet size.
+//! Traffic between logical switches: routing, TTL, answers of the router itself, packets without a
+//! route, packet size.
 
 use std::net::{IpAddr, Ipv6Addr};
 
@@ -15,8 +16,8 @@ use super::{
     },
 };
 
-/// Returns the manifests: two namespaces with a subnet for each node, and one with a subnet across all nodes. All are on the
-/// cluster router.
+/// Returns the manifests: two namespaces with a subnet for each node, and one with a subnet across
+/// all nodes. All are on the cluster router.
 fn cluster() -> String {
     manifests(
         &[
@@ -192,7 +193,8 @@ pub(super) async fn a_packet_without_a_route_is_dropped() -> anyhow::Result<()> 
             let sent = uplinks
                 .after(&pings, Direction::Out, |frame| contains(frame, &token))
                 .await?;
-            // A packet to an unassigned address may reach the node that has the prefix, which drops it.
+            // A packet to an unassigned address may reach the node that has the prefix, which drops
+            // it.
             let limit = usize::from(
                 target == "10.1.0.200".parse::<IpAddr>()?
                     || target == "fd01::dead".parse::<IpAddr>()?,

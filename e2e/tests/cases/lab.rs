@@ -1,7 +1,7 @@
 //! A lab: a fabric, `weft run` with a directory of manifests, and the pods in them.
 //!
-//! A case calls [`run`]. It starts a lab, runs the case, and ends with the audit. After a failure it prints flows, rows
-//! and logs.
+//! A case calls [`run`]. It starts a lab, runs the case, and ends with the audit. After a failure
+//! it prints flows, rows and logs.
 
 use std::{fs, process::Command, sync::Arc, time::Duration};
 
@@ -127,7 +127,8 @@ impl Lab {
         })
     }
 
-    /// Waits until exactly these pods run and every node has their flows. Returns them in this order.
+    /// Waits until exactly these pods run and every node has their flows. Returns them in this
+    /// order.
     pub(super) async fn pods<const N: usize>(
         &self,
         names: [&str; N],
@@ -168,8 +169,8 @@ impl Lab {
         pod.with_context(|| format!("{name} was removed"))
     }
 
-    /// Runs commands of the real `ovn-nbctl`, one on each line, in one transaction. Spaces separate arguments. A no-break space
-    /// is a space within an argument.
+    /// Runs commands of the real `ovn-nbctl`, one on each line, in one transaction. Spaces separate
+    /// arguments. A no-break space is a space within an argument.
     pub(super) async fn nbctl(&self, commands: &str) -> anyhow::Result<String> {
         self.nbctl_with(&[], commands).await
     }
@@ -362,7 +363,8 @@ pub(super) fn weft(arguments: &[&str]) -> Command {
     command
 }
 
-/// Fails unless an ICMP probe between two pods is answered. Retries, because a busy machine may be too slow at first.
+/// Fails unless an ICMP probe between two pods is answered. Retries, because a busy machine may be
+/// too slow at first.
 pub(super) async fn must_reach(from: &Pod, to: &Pod, family: Family) -> anyhow::Result<()> {
     for _ in 0..5 {
         if reach(from, to, Probe::Icmp, family).await.is_some() {
@@ -380,10 +382,12 @@ pub(super) fn streams(a: &Arc<Pod>, b: &Arc<Pod>) -> anyhow::Result<Vec<Steady>>
     streams.context("a pod lacks an address")
 }
 
-/// Ends streams that ran while ports were added and removed on their nodes, and fails if a packet was lost.
+/// Ends streams that ran while ports were added and removed on their nodes, and fails if a packet
+/// was lost.
 ///
-/// With the userspace datapath, Open vSwitch itself loses tunnel packets while a port changes (docs/reference/datapaths.md). There,
-/// a few short gaps are accepted for each change. A slow machine makes them longer, not more frequent.
+/// With the userspace datapath, Open vSwitch itself loses tunnel packets while a port changes
+/// (docs/reference/datapaths.md). There, a few short gaps are accepted for each change. A slow
+/// machine makes them longer, not more frequent.
 pub(super) async fn nothing_was_lost_to_flows(
     lab: &Lab,
     streams: Vec<Steady>,
@@ -434,8 +438,8 @@ pub(super) fn tell(text: &str) {
 
 /// Taps that show where a packet went, and where it did not.
 ///
-/// This needs no waiting time: after the packet, pings take the same paths. A frame that was not captured before their
-/// replies will not arrive any more.
+/// This needs no waiting time: after the packet, pings take the same paths. A frame that was not
+/// captured before their replies will not arrive any more.
 pub(super) struct Watch {
     taps: Vec<Tap>,
 }
@@ -467,8 +471,8 @@ impl Watch {
         })
     }
 
-    /// Sends pings between these pods, then returns the frames that each tap has captured in this direction and that satisfy
-    /// `is_wanted`.
+    /// Sends pings between these pods, then returns the frames that each tap has captured in this
+    /// direction and that satisfy `is_wanted`.
     pub(super) async fn after(
         &self,
         pings: &[(&Pod, &Pod)],
@@ -516,8 +520,9 @@ impl Watch {
     }
 }
 
-/// Clears the flow cache of the kernel's datapath. A ping with a cached flow would overtake a packet that still waits for
-/// one. Without the cache both wait in the same queue (see `keep_order` in `main`).
+/// Clears the flow cache of the kernel's datapath. A ping with a cached flow would overtake a
+/// packet that still waits for one. Without the cache both wait in the same queue (see `keep_order`
+/// in `main`).
 async fn forget_cached_flows(node: &Node) -> anyhow::Result<()> {
     if node.datapath() == Datapath::Kernel {
         node.appctl("revalidator/purge", &[]).await?;

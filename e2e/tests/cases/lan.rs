@@ -1,4 +1,5 @@
-//! A small network for cases about ACLs and load balancers: the switch `lan` on the router `r`, with pods that echo datagrams.
+//! A small network for cases about ACLs and load balancers: the switch `lan` on the router `r`,
+//! with pods that echo datagrams.
 
 use std::{
     net::{IpAddr, Ipv6Addr, SocketAddr},
@@ -19,7 +20,8 @@ use super::{
     policies::settle,
 };
 
-/// Runs a case with the pods `a` and `c` on n1, and `b` on n2. Each echoes on the UDP ports 7 and 8.
+/// Runs a case with the pods `a` and `c` on n1, and `b` on n2. Each echoes on the UDP ports 7
+/// and 8.
 pub(super) async fn run(
     case: impl AsyncFnOnce(&mut Lab, [&Pod; 3]) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
@@ -51,7 +53,8 @@ pub(super) const STAGES: [&str; 3] = [
     "direction=to-lport",
 ];
 
-/// Replaces the ACLs of the switch. Each is `(COLUMNS, ACTION, MATCH)`, and earlier ones have a higher priority.
+/// Replaces the ACLs of the switch. Each is `(COLUMNS, ACTION, MATCH)`, and earlier ones have a
+/// higher priority.
 pub(super) async fn set_acls(lab: &Lab, acls: &[(&str, &str, &str)]) -> anyhow::Result<()> {
     let mut commands = String::from("acl-del lan\n");
     let mut actions = Vec::new();
@@ -72,7 +75,8 @@ pub(super) async fn set_acls(lab: &Lab, acls: &[(&str, &str, &str)]) -> anyhow::
     settle(lab).await
 }
 
-/// Creates the load balancer `PROTOCOL-PORT`, with port 7 of these pods as endpoints. Returns its IPv4 and IPv6 address.
+/// Creates the load balancer `PROTOCOL-PORT`, with port 7 of these pods as endpoints. Returns its
+/// IPv4 and IPv6 address.
 pub(super) async fn balancer(
     lab: &Lab,
     protocol: &str,

@@ -1,4 +1,5 @@
-//! Faulty and huge policies with real packets. Each affects only its own pods, and no denial gets lost.
+//! Faulty and huge policies with real packets. Each affects only its own pods, and no denial gets
+//! lost.
 
 use std::net::Ipv4Addr;
 

@@ -1,4 +1,5 @@
-//! Physical networks: nodes with a bridge to a second Ethernet segment, and a host there that weft does not manage.
+//! Physical networks: nodes with a bridge to a second Ethernet segment, and a host there that weft
+//! does not manage.
 //!
 //! ```text
 //!  n1: br-int ═patch═ br-eth1 ─ eth1 ┐
@@ -6,8 +7,9 @@
 //!  n3: br-int                   eth1 ┴─ br-seg ─ host0 (untagged), host7 (VLAN 7)
 //! ```
 //!
-//! n3 is not connected to the physical network. Its pods are on the same switch and use the tunnel. The host shares the
-//! namespace of n3, so that Open vSwitch can tag its VLAN; the kernel may lack VLAN support.
+//! n3 is not connected to the physical network. Its pods are on the same switch and use the tunnel.
+//! The host shares the namespace of n3, so that Open vSwitch can tag its VLAN; the kernel may lack
+//! VLAN support.
 
 use std::{
     net::{IpAddr, Ipv4Addr},
@@ -34,8 +36,8 @@ use super::{
     },
 };
 
-/// Returns the rows: pods x, y and z on the switch `flat`, v and w on `vlan`, and a router between the switches. `vlan` is
-/// VLAN 7 of the same physical network.
+/// Returns the rows: pods x, y and z on the switch `flat`, v and w on `vlan`, and a router between
+/// the switches. `vlan` is VLAN 7 of the same physical network.
 fn rows() -> String {
     let mut text = String::from("ls-add flat\nls-add vlan\nlr-add r1\n");
     text += &joined("r1", "flat", ROUTER_TEXT, "10.81.0.1/24");
@@ -242,7 +244,8 @@ impl Host {
             .context("the host did not receive the frame")
     }
 
-    /// Exchanges ARP messages with a pod, then counts the received frames with this token that were not read yet.
+    /// Exchanges ARP messages with a pod, then counts the received frames with this token that were
+    /// not read yet.
     async fn count_pending(&self, pod: &Pod, token: &[u8]) -> anyhow::Result<usize> {
         let (tap, mac, own) = (pod.tap()?, pod.attached().mac, ipv4(pod)?);
         let question = arp(1, mac, own, Mac([0; 6]), self.address);
@@ -322,7 +325,8 @@ pub(super) async fn a_physical_network_connects_its_nodes_with_and_without_a_vla
             host0.count_pending(x, &unknown).await? == 0,
             "the host received the frame twice"
         );
-        // A broadcast reaches every pod of the switch and the host once, and no pod of the other VLAN.
+        // A broadcast reaches every pod of the switch and the host once, and no pod of the other
+        // VLAN.
         let (token1, watch) = (token(), Watch::pods(&[y, z, v, w])?);
         send(x, BROADCAST, Ipv4Addr::BROADCAST, &token1).await?;
         let received = watch.count_received(&pings, &token1).await?;
@@ -336,7 +340,8 @@ pub(super) async fn a_physical_network_connects_its_nodes_with_and_without_a_vla
             host7.count_pending(v, &token1).await? == 0,
             "VLAN 7 received the broadcast of x"
         );
-        // A broadcast of the host reaches each connected node once. It is not forwarded from there, nor sent back.
+        // A broadcast of the host reaches each connected node once. It is not forwarded from there,
+        // nor sent back.
         for (host, near, expected) in [(&host0, x, [1, 1, 0, 0, 0]), (&host7, v, [0, 0, 0, 1, 1])] {
             let (token, watch) = (token(), Watch::pods(&[x, y, z, v, w])?);
             let uplinks = Watch::uplinks(lab)?;
@@ -355,7 +360,8 @@ pub(super) async fn a_physical_network_connects_its_nodes_with_and_without_a_vla
                 "in the tunnel: {tunnelled:02x?}"
             );
         }
-        // The pod on the node without the network exchanges packets with other pods, but the segment gets none of them.
+        // The pod on the node without the network exchanges packets with other pods, but the
+        // segment gets none of them.
         for (from, to) in [(z, x), (y, z)] {
             must_reach(from, to, Family::Ipv4).await?;
         }
@@ -377,8 +383,8 @@ pub(super) async fn a_physical_network_connects_its_nodes_with_and_without_a_vla
     .await
 }
 
-/// Checks that the nodes route between the switches, and that the router neither sends to the segment nor accepts packets from
-/// it.
+/// Checks that the nodes route between the switches, and that the router neither sends to the
+/// segment nor accepts packets from it.
 async fn routers_stay_inside(
     segment: &Segment,
     [x, y, v, w]: [&Pod; 4],
@@ -475,7 +481,8 @@ pub(super) async fn localnet_ports_follow_mappings_and_rows_and_bad_mappings_are
             "n3 has patch ports"
         );
         let (host0, host7) = (segment.host("host0").await?, segment.host("host7").await?);
-        // A node that loses the network still reaches the others through the tunnel, but not the host.
+        // A node that loses the network still reaches the others through the tunnel, but not the
+        // host.
         map(n2, "").await?;
         patches_become(n2, "").await?;
         lab.pods(PODS).await?;

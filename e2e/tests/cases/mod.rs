@@ -74,7 +74,8 @@ pub(crate) struct Case {
     pub name: &'static str,
     /// Its file, without `.rs`.
     pub module: &'static str,
-    /// True if it also runs on the kernel's datapath at every change, because the two datapaths could behave differently.
+    /// True if it also runs on the kernel's datapath at every change, because the two datapaths
+    /// could behave differently.
     pub is_on_both: bool,
     /// Runs the case.
     pub run: fn() -> Running,
@@ -92,8 +93,8 @@ macro_rules! cases {
     };
 }
 
-// `on both` cases also run in the virtual machines, where each takes half a minute of processor time. Mark one for each
-// feature that the datapaths implement differently.
+// `on both` cases also run in the virtual machines, where each takes half a minute of processor
+// time. Mark one for each feature that the datapaths implement differently.
 cases! {
     harness::nodes_start_concurrently_and_reach_each_other_on_the_underlay,
     harness::the_audit_finds_changed_flows_logged_warnings_and_leftovers,

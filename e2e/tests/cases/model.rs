@@ -1,4 +1,5 @@
-//! Features of the logical model (ovn-nb(5)) that manifests do not use, written with the real `ovn-nbctl`.
+//! Features of the logical model (ovn-nb(5)) that manifests do not use, written with the real
+//! `ovn-nbctl`.
 
 use std::{collections::BTreeSet, net::Ipv4Addr};
 
@@ -29,7 +30,8 @@ pub(super) fn pod(switch: &str, name: &str, node: &str, addresses: &str) -> Stri
     )
 }
 
-/// Returns the line that makes the fabric's kubelet attach the port `hand_NAME` as the pod `hand/NAME`.
+/// Returns the line that makes the fabric's kubelet attach the port `hand_NAME` as the pod
+/// `hand/NAME`.
 pub(super) fn attached(name: &str, node: &str) -> String {
     format!(
         "set Logical_Switch_Port hand_{name} options:requested-chassis={node} external_ids:namespace=hand external_ids:pod={name}\n"
@@ -63,8 +65,9 @@ pub(super) async fn static_routes_select_by_prefix_source_and_hash_across_connec
                 must_reach(from, to, family).await?;
             }
         }
-        // x uses both links. z uses only the longer path, because of its route by source: its prefix is longer than those of the
-        // routes by destination, and not longer than those of connected networks.
+        // x uses both links. z uses only the longer path, because of its route by source: its
+        // prefix is longer than those of the routes by destination, and not longer than those of
+        // connected networks.
         for family in Family::ALL {
             let both = BTreeSet::from([61, 62]);
             let found = ttls(x, y, family).await?;
@@ -73,7 +76,8 @@ pub(super) async fn static_routes_select_by_prefix_source_and_hash_across_connec
         let found = ttls(z, y, Family::Ipv4).await?;
         ensure!(found == BTreeSet::from([61]), "z to y: {found:?}");
 
-        // A discard route with a longer prefix wins. After its removal the shorter one applies again.
+        // A discard route with a longer prefix wins. After its removal the shorter one applies
+        // again.
         let (source, target) = (address(x, Family::Ipv4)?, address(y, Family::Ipv4)?);
         lab.nbctl("--id=@discard create Logical_Router_Static_Route ip_prefix=10.63.0.2/32 nexthop=discard\nadd Logical_Router r1 static_routes @discard").await?;
         lab.pods(["hand/x", "hand/y", "hand/z"]).await?;
@@ -130,7 +134,8 @@ lsp-set-addresses hand_y 0a:00:00:00:63:02\u{a0}10.63.0.2\u{a0}fd63::2
 set Logical_Switch_Port hand_y options:requested-chassis=n2 external_ids:namespace=hand external_ids:pod=y
 ";
 
-/// Returns the rows of three routers: r1 reaches r2 directly and through r3. The port of r1 to its switch has two subnets.
+/// Returns the rows of three routers: r1 reaches r2 directly and through r3. The port of r1 to its
+/// switch has two subnets.
 fn three_routers() -> String {
     let mut text = String::from("ls-add left\nls-add right\nlr-add r1\nlr-add r2\nlr-add r3\n");
     text += &joined(
@@ -172,7 +177,8 @@ fn three_routers() -> String {
     text
 }
 
-/// Sends packets from many source ports with TTL 64, and returns the TTLs with which they arrive. Each must arrive once.
+/// Sends packets from many source ports with TTL 64, and returns the TTLs with which they arrive.
+/// Each must arrive once.
 async fn ttls(from: &Pod, to: &Pod, family: Family) -> anyhow::Result<BTreeSet<u8>> {
     let (source, target) = (address(from, family)?, address(to, family)?);
     let (watch, token) = (Watch::pods(&[to])?, token());
@@ -252,7 +258,8 @@ pub(super) async fn a_nested_port_uses_its_vlan_on_its_parents_interface() -> an
         vm.counted(1, 1).await?;
         vm.send(None, &frame(own, one.0, one.1, b"in")).await?;
         vm.counted(2, 2).await?;
-        // A frame in an unknown VLAN is dropped. A broadcast reaches the other ports of the switch, but not its sender.
+        // A frame in an unknown VLAN is dropped. A broadcast reaches the other ports of the switch,
+        // but not its sender.
         let lost = super::lab::token();
         vm.send(Some(9), &frame(one, other.0, other.1, &lost))
             .await?;
@@ -398,8 +405,8 @@ pub(super) async fn a_disabled_port_neither_sends_nor_receives() -> anyhow::Resu
     .await
 }
 
-/// A separate bridge on a node, connected to the integration bridge by patch ports. It acts as an interface that sends and
-/// counts frames with VLAN tags.
+/// A separate bridge on a node, connected to the integration bridge by patch ports. It acts as an
+/// interface that sends and counts frames with VLAN tags.
 struct Outside<'a> {
     node: &'a Node,
     name: String,

@@ -1,5 +1,5 @@
-//! NAT on a router between pods and a physical network. Pods leave with the router's address, or with one of their own, at
-//! which they are also reached.
+//! NAT on a router between pods and a physical network. Pods leave with the router's address, or
+//! with one of their own, at which they are also reached.
 //!
 //! ```text
 //!  n1: a ┐                          ┌─ localnet ─ segment ─ host0 (the kernel's, on n3)
@@ -101,7 +101,8 @@ async fn ping_host(
     source(&seen).context("the frame has no IP packet")
 }
 
-/// Pings the host until it answers. The router drops the first packet to an unknown neighbour and resolves its address.
+/// Pings the host until it answers. The router drops the first packet to an unknown neighbour and
+/// resolves its address.
 async fn resolve_host(from: &Pod, own: impl Into<IpAddr>, host: &Host) -> anyhow::Result<()> {
     let own = own.into();
     let found = async {
@@ -219,7 +220,8 @@ const ANSWERED: Duration = Duration::from_millis(500);
 const OWN_A: Ipv4Addr = Ipv4Addr::new(10, 83, 0, 2);
 const OWN_B: Ipv4Addr = Ipv4Addr::new(10, 83, 0, 3);
 
-/// Checks pings from both pods to the host, from the host to pod `b`, and from `a` to the outside address of `b`.
+/// Checks pings from both pods to the host, from the host to pod `b`, and from `a` to the outside
+/// address of `b`.
 async fn in_and_out(a: &Pod, b: &Pod, host: &Host) -> anyhow::Result<()> {
     // `a` uses the router's address; `b`, on the other node, has its own.
     for (pod, own, expected) in [(a, OWN_A, ROUTER), (b, OWN_B, FLOATING)] {
@@ -242,7 +244,8 @@ async fn in_and_out(a: &Pod, b: &Pod, host: &Host) -> anyhow::Result<()> {
     let to_pod = |frame: &[u8]| frame.get(30..34) == Some(&OWN_B.octets()[..]);
     let received = taps.after(&[], Direction::In, to_pod).await?;
     ensure!(!received[0].is_empty(), "b received no ping");
-    // From inside to the outside address. Both addresses are translated, so that the answer returns through the router.
+    // From inside to the outside address. Both addresses are translated, so that the answer returns
+    // through the router.
     let (payload, tap) = (token(), a.tap()?);
     let packet = echo_request(OWN_A.into(), FLOATING.into(), 64, &payload);
     let frame = ethernet(a.attached().mac, INSIDE, kind_of(OWN_A.into()), &packet);
@@ -259,7 +262,8 @@ async fn in_and_out(a: &Pod, b: &Pod, host: &Host) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Connects from the host to an address and port. Returns the pod that answers, or the error of the connection.
+/// Connects from the host to an address and port. Returns the pod that answers, or the error of the
+/// connection.
 async fn connect_from_host(
     lab: &Lab,
     target: (impl Into<IpAddr>, u16),
@@ -298,8 +302,8 @@ pub(super) async fn a_router_balances_connections_to_a_virtual_address_from_both
             found.insert(connect_from_host(lab, (virtual_address, 80)).await??);
         }
         ensure!(found == both, "the host is answered by {found:?}");
-        // The client is a pod on the endpoints' switch, and one of them. With the router's address as source, the answers return
-        // through the router.
+        // The client is a pod on the endpoints' switch, and one of them. With the router's address
+        // as source, the answers return through the router.
         let mut found = BTreeSet::new();
         for _ in 0..60 {
             let answer = ask(a, (virtual_address, 80).into(), Transport::Tcp).await;
@@ -361,7 +365,8 @@ pub(super) async fn a_router_resolves_neighbours_in_both_families_and_follows_a_
                 is_refused(a.netns(), Probe::Udp(9), (own, 9).into()).await?;
             }
         }
-        // The switch learns late from messages that the datapath has handled by itself, so these can undo the first announcement of a successor.
+        // The switch learns late from messages that the datapath has handled by itself, so these
+        // can undo the first announcement of a successor.
         for _ in 0..3 {
             host.ask(ROUTER, Some(OUTSIDE)).await?;
         }

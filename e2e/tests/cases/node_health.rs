@@ -1,4 +1,5 @@
-//! Health checks of external load balancers, answered by the script of `manifests/base/health.yaml`.
+//! Health checks of external load balancers, answered by the script of
+//! `manifests/base/health.yaml`.
 //!
 //! ```text
 //! outside ── n1 ═ underlay ═ n2        pods a and b on n1 are the endpoints of a Service with the policy Local
@@ -102,7 +103,8 @@ pub(super) async fn load_balancers_learn_each_nodes_endpoints_and_state_also_wit
     .await
 }
 
-/// Opens more silent connections than the pod's memory has processes for. A check is answered, and few processes remain.
+/// Opens more silent connections than the pod's memory has processes for. A check is answered, and
+/// few processes remain.
 async fn silent_clients_make_room(from: &Netns, listener: &Listener) -> anyhow::Result<()> {
     let to = SocketAddr::new(underlay(1, Family::ALL[0]), 10_256);
     let children = format!("/proc/{0}/task/{0}/children", listener.0.id());

@@ -99,8 +99,8 @@ pub(super) async fn a_node_accepts_tunnel_packets_only_from_nodes_and_for_known_
     .await
 }
 
-/// Sends tunnel packets from a known node, with every datapath and port key that the receiver knows and some that it does
-/// not. The receiver must not forward any of them to a third node.
+/// Sends tunnel packets from a known node, with every datapath and port key that the receiver knows
+/// and some that it does not. The receiver must not forward any of them to a third node.
 pub(super) async fn packets_from_a_tunnel_are_forwarded_to_no_other_node() -> anyhow::Result<()> {
     let yaml = manifests(
         &[

@@ -123,7 +123,8 @@ pub(super) fn udp_between(
     ip(source, destination, ttl, UDP, &datagram)
 }
 
-/// Builds an IP packet that starts an SCTP association (RFC 9260 §3.3.2). A padding parameter holds the token.
+/// Builds an IP packet that starts an SCTP association (RFC 9260 §3.3.2). A padding parameter holds
+/// the token.
 pub(super) fn sctp_init(source: IpAddr, destination: IpAddr, port: u16, token: &[u8]) -> Vec<u8> {
     let mut padding = token.to_vec();
     padding.resize(token.len().next_multiple_of(4), 0);
@@ -148,7 +149,8 @@ pub(super) fn sctp_init(source: IpAddr, destination: IpAddr, port: u16, token: &
     ip(source, destination, 64, 132, &packet)
 }
 
-/// Splits an IPv4 packet without options into two fragments. `first` is the payload of the first one, a multiple of 8 bytes.
+/// Splits an IPv4 packet without options into two fragments. `first` is the payload of the first
+/// one, a multiple of 8 bytes.
 pub(super) fn fragments(packet: &[u8], first: usize) -> [Vec<u8>; 2] {
     let (header, payload) = packet.split_at(20);
     let fragment = |more: u16, offset: usize, part: &[u8]| {
@@ -177,7 +179,8 @@ pub(super) fn echo_request(
     echo_request_as(7, source, destination, ttl, payload)
 }
 
-/// Like [`echo_request`], with an identifier. Connection tracking uses it to distinguish pings between the same addresses.
+/// Like [`echo_request`], with an identifier. Connection tracking uses it to distinguish pings
+/// between the same addresses.
 pub(super) fn echo_request_as(
     identifier: u16,
     source: IpAddr,
@@ -210,7 +213,8 @@ pub(super) fn icmpv6(
     ip(source, destination, ttl, ICMPV6, &message)
 }
 
-/// Builds a neighbour solicitation. From the unspecified address it is for duplicate address detection, and has no option.
+/// Builds a neighbour solicitation. From the unspecified address it is for duplicate address
+/// detection, and has no option.
 pub(super) fn solicitation(source: Ipv6Addr, mac: Mac, target: Ipv6Addr) -> Vec<u8> {
     let group = solicited_node(target);
     let mut body = [&[0; 4][..], &target.octets()].concat();
@@ -377,8 +381,9 @@ pub(super) fn set_underlay_source(frame: &mut [u8], source: Ipv4Addr) {
     forget_underlay_checksum(frame);
 }
 
-/// Removes the UDP checksum of an underlay frame (IPv4); it is optional. A captured frame of the kernel datapath has an
-/// unfinished checksum, which the kernel or the card would complete. Sent again, the frame would be dropped.
+/// Removes the UDP checksum of an underlay frame (IPv4); it is optional. A captured frame of the
+/// kernel datapath has an unfinished checksum, which the kernel or the card would complete. Sent
+/// again, the frame would be dropped.
 pub(super) fn forget_underlay_checksum(frame: &mut [u8]) {
     frame[40..42].copy_from_slice(&[0, 0]);
 }

@@ -1,4 +1,5 @@
-//! `weft ui` in a real browser: its pages agree with the switches, and only the operator can read them.
+//! `weft ui` in a real browser: its pages agree with the switches, and only the operator can read
+//! them.
 
 use std::process::Stdio;
 

@@ -28,7 +28,8 @@ use super::{
 /// Every pod listens on TCP 80 and UDP 53.
 pub(super) const PROBES: [Probe; 3] = [Probe::Tcp(80), Probe::Udp(53), Probe::Icmp];
 
-/// Fails unless exactly the packets that `may_pass` accepts reach their pod, in both families. It gets the names of both pods, without their namespaces.
+/// Fails unless exactly the packets that `may_pass` accepts reach their pod, in both families. It
+/// gets the names of both pods, without their namespaces.
 pub(super) async fn only_pass(
     pods: &[Arc<Pod>],
     may_pass: impl Fn(&str, &str, Probe) -> bool,
@@ -63,7 +64,8 @@ async fn await_only(
     }
 }
 
-/// ACLs of the group `db`, which has the pod b, each as `DIRECTION PRIORITY TIER ACTION MATCH`, and the packets that may pass.
+/// ACLs of the group `db`, which has the pod b, each as `DIRECTION PRIORITY TIER ACTION MATCH`, and
+/// the packets that may pass.
 type Scenario = (
     &'static str,
     &'static [&'static str],
@@ -126,7 +128,8 @@ const SCENARIOS: [Scenario; 8] = [
     ),
 ];
 
-/// Waits until every node has the computed flows, and no longer uses cached ones that follow from earlier flows.
+/// Waits until every node has the computed flows, and no longer uses cached ones that follow from
+/// earlier flows.
 pub(super) async fn settle(lab: &Lab) -> anyhow::Result<()> {
     lab.flows_are_as_computed().await?;
     for node in lab.fabric.nodes() {
@@ -267,7 +270,8 @@ pub(super) async fn a_denial_holds_beside_thousands_of_rules_about_the_same_port
     lab::run(2, SHOP, async |lab: &mut Lab| {
         let [a, b, c] = &lab.pods(["shop/a", "shop/b", "shop/c"]).await?;
         let denied = lab::address(a, Family::Ipv4)?;
-        // Each alternative is a conjunctive match with a part in the flow of TCP port 80, which has room for 4,000.
+        // Each alternative is a conjunctive match with a part in the flow of TCP port 80, which has
+        // room for 4,000.
         let acl = |number: u32| {
             let alternative = |other: u32| {
                 let unused = |network: u32| {

@@ -1,4 +1,5 @@
-//! The moment at which a policy or its pod changes: open connections, first packets, and packets under way.
+//! The moment at which a policy or its pod changes: open connections, first packets, and packets
+//! under way.
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},

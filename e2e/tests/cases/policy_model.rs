@@ -1,4 +1,5 @@
-//! Random policies and labels: a simple model, `weft trace`, `ofproto/trace` and real packets agree about every pair of pods.
+//! Random policies and labels: a simple model, `weft trace`, `ofproto/trace` and real packets agree
+//! about every pair of pods.
 //!
 //! `WEFT_SEED` selects other policies, labels and nodes.
 
@@ -114,7 +115,8 @@ async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
     .await
 }
 
-/// The userspace datapath of Open vSwitch 3.1.0 updates the wrong one of two cached flows that overlap (`flow_put_on_pmd`, docs/reference/datapaths.md).
+/// The userspace datapath of Open vSwitch 3.1.0 updates the wrong one of two cached flows that
+/// overlap (`flow_put_on_pmd`, docs/reference/datapaths.md).
 pub(super) async fn forget_cached_flows(lab: &Lab) -> anyhow::Result<()> {
     for node in lab.fabric.nodes() {
         if node.datapath() != Datapath::Kernel

@@ -54,7 +54,8 @@ pub(super) async fn a_service_selects_endpoints_by_node_zone_and_readiness() -> 
         for (from, service, answer) in expected {
             let target = SocketAddr::new(format!("10.96.8.{service}").parse()?, 80);
             let mut found = BTreeSet::new();
-            // The chance that all connections reach the same of two endpoints is about one in a million.
+            // The chance that all connections reach the same of two endpoints is about one in a
+            // million.
             for _ in 0..20 {
                 found.extend(who_answers(from, 0, Probe::Tcp(80), target).await);
             }

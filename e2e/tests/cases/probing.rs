@@ -23,8 +23,8 @@ pub(super) async fn a_probe_distinguishes_pods_with_the_same_address() -> anyhow
         |_| {},
     )
     .await?;
-    // Each node has a learning switch, without a connection between them. x and y are neighbours. z is alone, with the address
-    // of y.
+    // Each node has a learning switch, without a connection between them. x and y are neighbours. z
+    // is alone, with the address of y.
     for node in fabric.nodes() {
         node.vsctl(&[
             "add-br",

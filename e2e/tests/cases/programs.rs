@@ -1,4 +1,5 @@
-//! The programs of weft in a case, as one process or as separate parts, and their connections to the nodes.
+//! The programs of weft in a case, as one process or as separate parts, and their connections to
+//! the nodes.
 
 use std::{
     collections::BTreeMap,
@@ -220,7 +221,8 @@ pub(super) fn write_nodes(text: &str) -> anyhow::Result<()> {
     Ok(fs::rename(next, NODES)?)
 }
 
-/// Returns options with a longer probe interval for a slow machine, where a daemon may not be scheduled for seconds.
+/// Returns options with a longer probe interval for a slow machine, where a daemon may not be
+/// scheduled for seconds.
 fn patience_with_nodes() -> Vec<String> {
     let probe = scaled(PROBE_INTERVAL);
     if probe == PROBE_INTERVAL {

@@ -7,7 +7,8 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Random policies for pods with the labels `app`, in namespaces with the label `team`. `networks`: CIDRs that contain some of them.
+/// Random policies for pods with the labels `app`, in namespaces with the label `team`. `networks`:
+/// CIDRs that contain some of them.
 pub(super) fn random(random: &mut StdRng, namespaces: &[&str], networks: &[String]) -> Vec<Value> {
     let mut policies = Vec::new();
     for number in 0..random.random_range(1..5) {

@@ -78,7 +78,8 @@ async fn clean_up(lab: &Lab) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Fails unless the client is refused after its first packet. Without an answer, its kernel would send again after a second.
+/// Fails unless the client is refused after its first packet. Without an answer, its kernel would
+/// send again after a second.
 async fn must_be_refused(from: &Pod, probe: Probe, target: SocketAddr) -> anyhow::Result<()> {
     let mut attempts = Vec::new();
     for _ in 0..TRIES {

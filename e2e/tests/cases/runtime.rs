@@ -1,4 +1,5 @@
-//! A small container runtime. It calls CNI plugins as containerd does, with environment variables and standard input.
+//! A small container runtime. It calls CNI plugins as containerd does, with environment variables
+//! and standard input.
 //!
 //! ```text
 //! ADD: first plugin to last, each with the previous result    DEL: last to first; CHECK: each with the result of ADD
@@ -31,7 +32,8 @@ pub(super) struct Runtime {
     node: Arc<Node>,
     /// Content of the `.conflist` file.
     pub network: Value,
-    /// Runtime configuration by capability. Plugins get the values of the capabilities that they declare.
+    /// Runtime configuration by capability. Plugins get the values of the capabilities that they
+    /// declare.
     pub capabilities: Value,
 }
 
@@ -257,7 +259,8 @@ impl Call {
     }
 }
 
-/// Returns the configuration of weft's plugin for a node. Its sockets and logs are in the node's directory.
+/// Returns the configuration of weft's plugin for a node. Its sockets and logs are in the node's
+/// directory.
 pub(super) fn weft(node: &Node) -> Value {
     json!({
         "type": "weft-cni",

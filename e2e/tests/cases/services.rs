@@ -74,7 +74,8 @@ pub(super) async fn a_service_is_reached_from_every_pod_and_from_its_own_endpoin
             let port = probe.port().unwrap_or_default();
             for target in virtual_addresses(port)? {
                 for from in &pods {
-                    // Endpoints on the same node, on the other node, and the client itself must all answer eventually.
+                    // Endpoints on the same node, on the other node, and the client itself must all
+                    // answer eventually.
                     let mut found = BTreeSet::new();
                     for _ in 0..60 {
                         let answer = who_answers(from, 0, probe, target).await;
@@ -143,7 +144,8 @@ pub(super) async fn new_connections_are_distributed_over_all_endpoints_including
     .await
 }
 
-/// With a datapath flow for each connection, `ovs-vswitchd` would handle the first packet of every one.
+/// With a datapath flow for each connection, `ovs-vswitchd` would handle the first packet of every
+/// one.
 pub(super) async fn connections_to_a_service_share_the_flows_of_the_datapath() -> anyhow::Result<()>
 {
     lab::run(2, "", async |lab| {
@@ -184,7 +186,8 @@ async fn handled_packets(lab: &Lab) -> anyhow::Result<u64> {
     Ok(sum)
 }
 
-/// Fails if the distribution over the endpoints is too uneven for a random choice (chi-square test).
+/// Fails if the distribution over the endpoints is too uneven for a random choice (chi-square
+/// test).
 fn are_even(counts: &BTreeMap<String, u32>, endpoints: usize, limit: f64) -> anyhow::Result<()> {
     let expected = f64::from(counts.values().sum::<u32>()) / endpoints as f64;
     let square = |count: f64| (count - expected).powi(2) / expected;
@@ -332,7 +335,8 @@ pub(super) async fn connections_survive_a_hundred_changes_of_their_service() -> 
             streams.push(timeout(scaled(PATIENCE), socket.connect(target)).await??);
         }
         for round in 0..100u8 {
-            // Most rounds leave out one of the three endpoints. All list one more, which does not exist.
+            // Most rounds leave out one of the three endpoints. All list one more, which does not
+            // exist.
             let mut nets: Vec<u8> = (0..3)
                 .filter(|net| *net != round % 4)
                 .map(|net| net + 51)

@@ -1,4 +1,5 @@
-//! Protection against spoofing: hosts without an address, neighbour discovery, and unassigned addresses.
+//! Protection against spoofing: hosts without an address, neighbour discovery, and unassigned
+//! addresses.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -1,4 +1,5 @@
-//! The parts of weft as separate processes (northd, database, controller), and changes of the nodes file.
+//! The parts of weft as separate processes (northd, database, controller), and changes of the nodes
+//! file.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

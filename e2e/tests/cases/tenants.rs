@@ -1,4 +1,5 @@
-//! Tenants on nodes with host networks: a pod has its tenant's network, and limited access to the cluster's.
+//! Tenants on nodes with host networks: a pod has its tenant's network, and limited access to the
+//! cluster's.
 //!
 //! ```text
 //!   n1: host ──eth0── red/x ──tenant0═ router red ═tenant0── red/y on n2        shop/a on n1, and the cluster's DNS on n2
@@ -112,7 +113,8 @@ pub(super) async fn a_tenants_pod_reaches_only_its_own_network_and_the_cluster_d
                 (x.netns(), at(at_a)),
                 (x.netns(), at(address(&other, family)?)),
                 (x.netns(), closed),
-                // A host can connect to its pods, but not the other way round: that would expose its own services and all node ports.
+                // A host can connect to its pods, but not the other way round: that would expose
+                // its own services and all node ports.
                 (x.netns(), join),
                 (x.netns(), node_port),
             ] {

@@ -34,7 +34,8 @@ pub(super) async fn a_nodes_certificate_gives_no_access_to_other_nodes() -> anyh
         let (n1, n2) = (node(lab, "n1")?, node(lab, "n2")?);
         let nodes_ca = management.directory()?.nodes_ca();
         let folder = nodes_ca.parent().context("a root")?.join("nodes/n2");
-        // The files of an attacker on n2: its key and certificate, and the CA of the nodes, so that n1's certificate is accepted.
+        // The files of an attacker on n2: its key and certificate, and the CA of the nodes, so that
+        // n1's certificate is accepted.
         let stolen = TlsFiles {
             private_key: folder.join("key-1.pem"),
             certificate: folder.join("cert-1.pem"),
@@ -76,13 +77,15 @@ async fn change_certificates(setting: Setting) -> anyhow::Result<()> {
     let yaml = manifests(&[("shop", &[])], &[("shop/a", "n1"), ("shop/b", "n2")]);
     lab::run_as(setting, 2, &yaml, async |lab| {
         let [a, b] = lab.pods(["shop/a", "shop/b"]).await?;
-        // A node's server closes its sessions when its certificate changes, also while the controller writes to it.
+        // A node's server closes its sessions when its certificate changes, also while the
+        // controller writes to it.
         lab.expect("closed by the server; whether the request was carried out is not known");
         let streams = lab::streams(&a, &b)?;
         let management = lab.programs.management.clone().context("no underlay")?;
         let directory = management.directory()?;
         let ours = management.controller_files()?;
-        // First new certificates from the same CAs. The controller's files keep their names, and it notices the change.
+        // First new certificates from the same CAs. The controller's files keep their names, and it
+        // notices the change.
         for node in lab.fabric.nodes() {
             management.renew(node).await?;
         }
@@ -129,7 +132,8 @@ async fn change_certificates(setting: Setting) -> anyhow::Result<()> {
             node.vsctl(&["del-manager"]).await?;
             node.vsctl(&["set-manager", manager.trim()]).await?;
             if setting == NODES_CONNECT {
-                // The same address without its port. Without any controller, a switch would delete its flows.
+                // The same address without its port. Without any controller, a switch would delete
+                // its flows.
                 let controller = node.vsctl(&["get-controller", "br-int"]).await?;
                 let (to, _port) = controller.trim().rsplit_once(':').context("a port")?;
                 node.vsctl(&["set-controller", "br-int", to]).await?;

@@ -1,4 +1,5 @@
-//! Upgrade of the controller: the new version replaces the different flows of the old one while packets are forwarded.
+//! Upgrade of the controller: the new version replaces the different flows of the old one while
+//! packets are forwarded.
 
 use std::{collections::BTreeSet, fs, sync::Arc};
 
@@ -54,8 +55,8 @@ pub(super) async fn a_controller_with_different_flows_takes_over_in_one_bundle_a
 /// Number of downgrades and upgrades.
 const ROUNDS: usize = 3;
 
-/// Installs the flows of a fictional older version on a switch. They implement the same network with other table numbers and
-/// cookies, so that the upgrade must replace every flow.
+/// Installs the flows of a fictional older version on a switch. They implement the same network
+/// with other table numbers and cookies, so that the upgrade must replace every flow.
 async fn downgrade(node: &Node, flows: &BTreeSet<String>) -> anyhow::Result<()> {
     let mut lines = vec!["flow delete".to_owned()];
     let groups = switch::groups(node).await?;

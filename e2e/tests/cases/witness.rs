@@ -38,8 +38,8 @@ impl Witness {
         Witness::start_at(netns, name, port, &[Ipv6Addr::UNSPECIFIED.into()])
     }
 
-    /// Listens on a port of these addresses, over TCP and UDP. A host with several addresses needs one socket for each, or it
-    /// would answer datagrams from another address.
+    /// Listens on a port of these addresses, over TCP and UDP. A host with several addresses needs
+    /// one socket for each, or it would answer datagrams from another address.
     pub(super) fn start_at(
         netns: &Netns,
         name: &str,
@@ -69,8 +69,8 @@ impl Witness {
 
 async fn answer_connections(listener: TcpListener, name: Arc<str>) {
     while let Ok((mut stream, from)) = listener.accept().await {
-        // The answer needs several packets, so it also tests path MTU discovery. It fits into the socket's buffer, so writing
-        // never blocks.
+        // The answer needs several packets, so it also tests path MTU discovery. It fits into the
+        // socket's buffer, so writing never blocks.
         let answer = format!("{} {}", text(&name, from), "-".repeat(8000));
         let _ = stream.write_all(answer.as_bytes()).await;
     }
@@ -87,7 +87,8 @@ fn text(name: &str, from: SocketAddr) -> String {
     format!("{name} {}", from.ip().to_canonical())
 }
 
-/// Returns the name of the witness at an address, and the client address that it sees; `None` if there is no answer in time.
+/// Returns the name of the witness at an address, and the client address that it sees; `None` if
+/// there is no answer in time.
 pub(super) async fn ask(from: &Netns, over: Over, to: SocketAddr) -> Option<(String, IpAddr)> {
     let any: SocketAddr = match to.is_ipv4() {
         true => (std::net::Ipv4Addr::UNSPECIFIED, 0).into(),

@@ -101,7 +101,8 @@ impl Cluster {
         run(self.command().args(words.split(' ')).arg(patience)).map(drop)
     }
 
-    /// Sends requests to the API server without kubectl, as the cluster's administrator or with a token.
+    /// Sends requests to the API server without kubectl, as the cluster's administrator or with a
+    /// token.
     pub(crate) fn ask_api_server<T>(
         &self,
         token: Option<&str>,
@@ -146,7 +147,8 @@ impl Cluster {
         self.nodes.run(node, command)
     }
 
-    /// Runs a program of a node in the network namespace of its pod with this IPv4 address. Needs no API server.
+    /// Runs a program of a node in the network namespace of its pod with this IPv4 address. Needs
+    /// no API server.
     pub(crate) fn in_network_of(&self, node: &str, address: &str, command: &str) -> Result<String> {
         let script = format!(
             "for ns in /var/run/netns/*; do

@@ -1,4 +1,5 @@
-//! The state of a cluster after a failure: everything in files, and the most useful part on standard error.
+//! The state of a cluster after a failure: everything in files, and the most useful part on
+//! standard error.
 //!
 //! Must not: fail. If a part cannot be read, its error takes its place.
 

@@ -14,7 +14,8 @@ use crate::type_check::TypeError;
 /// Parses a list of actions. An empty list drops the packet, like `drop;`.
 ///
 /// # Errors
-/// If the text is not a valid list. The message names the column and the problem, and suggests a correction if it can.
+/// If the text is not a valid list. The message names the column and the problem, and suggests a
+/// correction if it can.
 pub fn parse_actions(text: &str) -> Result<Vec<Action>, ParseError> {
     let mut parser = Parser::new(text)?;
     let mut actions = Vec::new();
@@ -48,7 +49,8 @@ impl Parser<'_> {
         }
     }
 
-    /// Parses a name and actions in braces. These must not contain another replacement, so the parser does not recurse.
+    /// Parses a name and actions in braces. These must not contain another replacement, so the
+    /// parser does not recurse.
     fn replacement(&mut self, with: Replacement) -> Result<Action, ParseError> {
         self.advance();
         self.expect(Sign::BraceOpen, "{")?;
@@ -203,7 +205,8 @@ impl Parser<'_> {
         Ok(Action::CtCommit { is_blocked, label })
     }
 
-    /// Parses `log(name="db:in0", severity=info, verdict=drop, meter="slow")`. The meter is optional.
+    /// Parses `log(name="db:in0", severity=info, verdict=drop, meter="slow")`. The meter is
+    /// optional.
     fn log(&mut self) -> Result<Action, ParseError> {
         self.advance();
         self.expect(Sign::ParenOpen, "(")?;
@@ -243,7 +246,8 @@ impl Parser<'_> {
         Ok(found)
     }
 
-    /// Parses the rest of `select`: the numbers 0, 1, 2 and so on. Other numbers and OVN's weights are not supported.
+    /// Parses the rest of `select`: the numbers 0, 1, 2 and so on. Other numbers and OVN's weights
+    /// are not supported.
     fn select(&mut self, destination: Part) -> Result<Action, ParseError> {
         self.expect(Sign::ParenOpen, "(")?;
         let mut choices = 0u16;
@@ -626,7 +630,8 @@ impl Parser<'_> {
     }
 }
 
-/// Limit for the choices of `select`. Open vSwitch computes a hash for each of them when it selects one.
+/// Limit for the choices of `select`. Open vSwitch computes a hash for each of them when it selects
+/// one.
 const MAX_CHOICES: u16 = 256;
 /// Limit for the number of actions in a list.
 const MAX_ACTIONS: usize = 1_000;

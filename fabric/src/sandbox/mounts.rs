@@ -1,7 +1,9 @@
-//! File systems of a sandbox: `/proc`, `/sys` and an empty `/run` in memory. All other files are the caller's.
+//! File systems of a sandbox: `/proc`, `/sys` and an empty `/run` in memory. All other files are
+//! the caller's.
 //!
-//! The program may lie below `/run`, for example in a clone in `/run/user/0`. The folder directly below `/run` that holds the program or the current
-//! directory stays visible, so that paths keep their meaning.
+//! The program may lie below `/run`, for example in a clone in `/run/user/0`. The folder directly
+//! below `/run` that holds the program or the current directory stays visible, so that paths keep
+//! their meaning.
 //!
 //! Must not: show the runtime files of the caller's Open vSwitch.
 
@@ -15,7 +17,8 @@ use std::{
 use anyhow::Context;
 use nix::mount::{MsFlags, mount};
 
-/// Mounts the sandbox's own file systems. The mounts are private to it. `/var/run` is `/run`, as on other systems.
+/// Mounts the sandbox's own file systems. The mounts are private to it. `/var/run` is `/run`, as on
+/// other systems.
 pub(super) fn replace() -> anyhow::Result<()> {
     let none = None::<&str>;
     let directory = env::current_dir();
@@ -35,8 +38,8 @@ pub(super) fn replace() -> anyhow::Result<()> {
         none,
     )
     .context("mount /proc")?;
-    // /sys shows the network namespace in which it was mounted. Nothing needs it here, so a container that forbids this
-    // mount still works.
+    // /sys shows the network namespace in which it was mounted. Nothing needs it here, so a
+    // container that forbids this mount still works.
     let _ = mount(
         Some("sysfs"),
         "/sys",

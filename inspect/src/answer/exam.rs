@@ -30,7 +30,8 @@ pub(super) fn answer(exam: &Exam, snapshot: &Snapshot, now_ms: u64) -> Answer {
 }
 
 impl Answer {
-    /// Adds the result of a capture to the answer of its last step. `listed`: the packets for `--json`.
+    /// Adds the result of a capture to the answer of its last step. `listed`: the packets for
+    /// `--json`.
     #[must_use]
     pub fn with_capture(
         mut self,
@@ -51,7 +52,8 @@ impl Answer {
         self
     }
 
-    /// Returns the answer for a bundle that was written. `gaps`: a sentence for each part that it lacks.
+    /// Returns the answer for a bundle that was written. `gaps`: a sentence for each part that it
+    /// lacks.
     #[must_use]
     pub fn of_bundle(path: &str, bytes: usize, files: &[&str], gaps: &[String]) -> Answer {
         let summary = format!(

@@ -196,7 +196,8 @@ pub(super) fn folded(mut problems: Vec<Finding>) -> Vec<Finding> {
     problems
 }
 
-/// For an unreachable node: a sentence about its last packet to a neighbour. It may forward without the controller.
+/// For an unreachable node: a sentence about its last packet to a neighbour. It may forward without
+/// the controller.
 pub(crate) fn last_heard(snapshot: &Snapshot, name: &str) -> Option<String> {
     let node = snapshot.nodes.get(name).filter(|it| it.trouble.is_some())?;
     let traffic = snapshot.exam.traffic.iter().filter(|it| it.from == name);

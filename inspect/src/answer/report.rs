@@ -40,7 +40,8 @@ impl Report {
     }
 
     /// Returns the verdict about `subject`, then the findings with the worst first, then `fields`
-    /// and the lines of `listing`. The JSON has the keys of the object `facts` instead of those two.
+    /// and the lines of `listing`. The JSON has the keys of the object `facts` instead of those
+    /// two.
     #[must_use]
     pub fn answer(
         mut self,

@@ -1,6 +1,7 @@
 //! `weft trace`: the verdict about a packet, from its paths and the state of the nodes on them.
 //!
-//! A path that the flows end is a problem whatever the nodes do. A path that they deliver counts only if all of its nodes have them.
+//! A path that the flows end is a problem whatever the nodes do. A path that they deliver counts
+//! only if all of its nodes have them.
 //!
 //! Must not: say "delivered" about a path through a node that is in doubt.
 
@@ -73,7 +74,8 @@ pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
     answer
 }
 
-/// Ends the answer with the result for scripts. With a listing, the answer becomes a comment before it.
+/// Ends the answer with the result for scripts. With a listing, the answer becomes a comment before
+/// it.
 pub(super) fn finish(answer: &mut Answer, request: &Trace, traced: &Traced) {
     if !request.forms.is_empty() {
         let findings = json!(answer.findings());

@@ -14,7 +14,8 @@ use crate::fabric::{Cell, Column, Fabric, NAMED, Row};
 use crate::snapshot::{LISTED, Pod};
 
 impl Directory {
-    /// Counts pods. The nodes in `alone` have a column each, and all others fold into zones. The switches in `first` always have a row.
+    /// Counts pods. The nodes in `alone` have a column each, and all others fold into zones. The
+    /// switches in `first` always have a row.
     pub(crate) fn fabric<'a>(
         &self,
         nodes: impl Iterator<Item = &'a str>,
@@ -120,7 +121,8 @@ impl Directory {
         (columns.collect(), column_of.collect())
     }
 
-    /// The pods of a switch on a node, those that are not attached first. An empty name selects all.
+    /// The pods of a switch on a node, those that are not attached first. An empty name selects
+    /// all.
     pub(crate) fn pods(&self, switch: &str, node: &str) -> Vec<Pod> {
         let switches = self
             .switches
@@ -145,7 +147,8 @@ impl Directory {
         pods.collect()
     }
 
-    /// The node of a pod's port, and whether it is attached. `None` for hosts, and for the port by which a tenant's pod only reaches its host.
+    /// The node of a pod's port, and whether it is attached. `None` for hosts, and for the port by
+    /// which a tenant's pod only reaches its host.
     fn place_of<'a>(&'a self, port: &'a LogicalSwitchPort) -> Option<(&'a str, bool)> {
         if port.options.contains_key(keys::HOST) || port.options.contains_key(keys::PEERS) {
             return None;

@@ -22,7 +22,8 @@ pub(crate) enum Named<'a> {
 }
 
 impl Name {
-    /// Reads `web.shop.svc`, or `db-0.db.shop.svc` for a pod of a StatefulSet, with or without the cluster's domain.
+    /// Reads `web.shop.svc`, or `db-0.db.shop.svc` for a pod of a StatefulSet, with or without the
+    /// cluster's domain.
     fn in_dns(&self) -> Option<Name> {
         let text = match Vec::from_iter(self.text.split('.'))[..] {
             [name, namespace, "svc", ..] => format!("svc/{namespace}/{name}"),
@@ -39,7 +40,8 @@ impl Name {
         (object, !POD.iter().any(|kind| name.text.starts_with(kind)))
     }
 
-    /// `namespace/name`, without a kind. The text alone is tried first, because a namespace may be named `service`.
+    /// `namespace/name`, without a kind. The text alone is tried first, because a namespace may be
+    /// named `service`.
     fn qualified(&self, kinds: &[&str]) -> [String; 2] {
         let bare = kinds.iter().find_map(|kind| self.text.strip_prefix(kind));
         [self.text.as_str(), bare.unwrap_or(&self.text)].map(|text| match text.contains('/') {
@@ -112,7 +114,8 @@ impl Directory {
     pub(crate) fn port_named(&self, name: &Name) -> Option<&LogicalSwitchPort> {
         let of_pod = |pod: &String| {
             let first = self.port(&pod.replacen('/', "_", 1))?;
-            // A port with `weft-peers` has no default route. The pod's first secondary interface has it.
+            // A port with `weft-peers` has no default route. The pod's first secondary interface
+            // has it.
             let next = first.options.get(keys::PEERS);
             let next = next.and_then(|_| first.external_ids.get(keys::SECONDARY));
             let next = next.and_then(|list| list.split([' ', '=']).nth(1));
@@ -188,7 +191,8 @@ fn edits_if_near(typed: &str, known: &str) -> Option<usize> {
         .filter(|edits| *edits <= EDITS)
 }
 
-/// Rules out most names faster than their distance does: each letter that is not near its place takes an edit.
+/// Rules out most names faster than their distance does: each letter that is not near its place
+/// takes an edit.
 fn may_be_near(typed: &[u8], known: &[u8]) -> bool {
     let around = |at: usize| {
         known

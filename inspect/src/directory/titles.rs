@@ -21,7 +21,8 @@ impl Directory {
         Some((ChangeKind::Network, text))
     }
 
-    /// Returns whether a switch, router or router port changes in a way that no change of another row describes.
+    /// Returns whether a switch, router or router port changes in a way that no change of another
+    /// row describes.
     pub(super) fn has_new_settings(&self, change: &Change) -> bool {
         match change {
             Change::LogicalSwitch(uuid, Some(new)) => self.switches.get(uuid).is_some_and(|old| {

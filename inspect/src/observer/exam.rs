@@ -1,4 +1,5 @@
-//! Names in examinations: finds the node and the object of a query, and names the objects behind flows and packets.
+//! Names in examinations: finds the node and the object of a query, and names the objects behind
+//! flows and packets.
 //!
 //! Must not: name a pod by an address that several pods have.
 

@@ -1,7 +1,7 @@
 //! The latest changes, and how long the nodes took for each.
 //!
-//! A *batch* is the changes of one compilation, or one event of a node. It is complete when every reachable node that it affects has
-//! acknowledged it.
+//! A *batch* is the changes of one compilation, or one event of a node. It is complete when every
+//! reachable node that it affects has acknowledged it.
 //!
 //! Must not: grow with time, or with the changes that an unreachable node misses.
 
@@ -45,7 +45,8 @@ struct Pending {
 }
 
 impl Journal {
-    /// Adds an event that no node has to acknowledge. A repetition is left out, so that one node cannot displace all other entries.
+    /// Adds an event that no node has to acknowledge. A repetition is left out, so that one node
+    /// cannot displace all other entries.
     pub(super) fn note(&mut self, text: String, now_ms: u64) {
         let texts = vec![text];
         let last = self.batches.values().next_back();

@@ -9,7 +9,8 @@ use crate::exam::TunnelTraffic;
 use crate::fabric::Column;
 use crate::words::{duration, size};
 
-/// Returns a row of the table. `None` without traffic. An arc is wider for more bytes, and dashed if it is idle.
+/// Returns a row of the table. `None` without traffic. An arc is wider for more bytes, and dashed
+/// if it is idle.
 pub(super) fn row(columns: &[Column], traffic: &[TunnelTraffic]) -> Option<Markup> {
     let find = |name: &String| {
         columns

@@ -250,7 +250,8 @@ impl<'a> Ends<'a, '_> {
         })
     }
 
-    /// Returns the host that forwards a client's packet. If the receiver is a node, replaces it by the address of node ports.
+    /// Returns the host that forwards a client's packet. If the receiver is a node, replaces it by
+    /// the address of node ports.
     fn entrance(
         &self,
         client: IpAddr,

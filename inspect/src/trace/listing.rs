@@ -1,4 +1,5 @@
-//! A trace in the three forms of ovn-trace(8). Tunnels, choices and rules, which `ovn-trace` does not show, are comments.
+//! A trace in the three forms of ovn-trace(8). Tunnels, choices and rules, which `ovn-trace` does
+//! not show, are comments.
 //!
 //! Must not: pass on control characters in names.
 
@@ -213,7 +214,8 @@ fn enter<'a>(event: &'a Event, at: &mut Place<'a>) -> Option<String> {
                 } if [FLOOD, UNKNOWN].contains(&&**name) => {
                     return Some(format!("multicast(dp={:?}, mcgroup={name:?})", at.datapath));
                 }
-                // These skip the ingress pipeline of the switch, so the packet has no `inport` there.
+                // These skip the ingress pipeline of the switch, so the packet has no `inport`
+                // there.
                 Action::Locate { .. } | Action::Deliver { .. } => at.inport = "",
                 _ => {}
             }

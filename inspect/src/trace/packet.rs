@@ -1,4 +1,5 @@
-//! The packet of a trace: the first one that the sender would send, or the one that a microflow describes.
+//! The packet of a trace: the first one that the sender would send, or the one that a microflow
+//! describes.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -39,7 +40,8 @@ pub(super) fn transport(text: Option<&str>, port: Option<u16>) -> Result<Transpo
     }
 }
 
-/// Chooses among the receiver's addresses and ports. Prefers a family that the sender has, then IPv4, then TCP.
+/// Chooses among the receiver's addresses and ports. Prefers a family that the sender has, then
+/// IPv4, then TCP.
 pub(super) fn target<'a>(
     from: &LogicalSwitchPort,
     to: &Named<'a>,
@@ -102,7 +104,8 @@ fn no_address(name: &str) -> Unsent {
     Unsent::Impossible(format!("{name} has no address of this family."), remedy)
 }
 
-/// Returns the packet with which a port starts a connection. `typed` is the address by which the user has named the sender.
+/// Returns the packet with which a port starts a connection. `typed` is the address by which the
+/// user has named the sender.
 pub(super) fn first_packet(
     directory: &Directory,
     (from, switch): (&LogicalSwitchPort, DatapathRef),
@@ -160,8 +163,8 @@ pub(super) fn first_packet(
     Ok(packet)
 }
 
-/// Returns the destination MAC that the sender uses: the receiver's within a subnet, else that of the router port with the smallest
-/// network that contains `source`, or with a host route to it.
+/// Returns the destination MAC that the sender uses: the receiver's within a subnet, else that of
+/// the router port with the smallest network that contains `source`, or with a host route to it.
 fn first_hop(
     directory: &Directory,
     (from, switch): (&LogicalSwitchPort, DatapathRef),

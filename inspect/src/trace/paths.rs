@@ -1,7 +1,7 @@
 //! From the events of a trace to the end of each path, in plain words.
 //!
-//! A packet that leaves by a port is not always delivered: it may be a reset for the sender, or reach another tenant's pod with the
-//! same address.
+//! A packet that leaves by a port is not always delivered: it may be a reset for the sender, or
+//! reach another tenant's pod with the same address.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -206,7 +206,8 @@ impl<'a> Walk<'a> {
         path
     }
 
-    /// Returns the receiver that the user has named, if a packet out of this port does not reach it.
+    /// Returns the receiver that the user has named, if a packet out of this port does not reach
+    /// it.
     fn missed_receiver(&self, at: &Position<'_>, port: &str) -> Option<String> {
         match self.sending.to.as_ref()? {
             Named::Port(wanted) => {

@@ -1,7 +1,7 @@
 //! The task that allocates addresses and tags in a northbound database.
 //!
-//! It wakes up for changes of the database, and submits what is missing as one transaction. After a refused write or a lost
-//! connection it tries again.
+//! It wakes up for changes of the database, and submits what is missing as one transaction. After a
+//! refused write or a lost connection it tries again.
 
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ use crate::problem_log::{held_back, log};
 #[error("northbound database: the connection was closed")]
 pub struct Closed;
 
-/// Allocates `dynamic` addresses and tags in a northbound database until cancelled. Waits for a database that cannot be used yet.
+/// Allocates `dynamic` addresses and tags in a northbound database until cancelled. Waits for a
+/// database that cannot be used yet.
 ///
 /// # Errors
 /// When the database's connection is closed for good.

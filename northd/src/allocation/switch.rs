@@ -78,7 +78,8 @@ impl Pool {
         }
     }
 
-    /// Marks what a port has as used, if it still fits the request and no other port uses it. Returns whether the port keeps it.
+    /// Marks what a port has as used, if it still fits the request and no other port uses it.
+    /// Returns whether the port keeps it.
     pub(super) fn keep(&mut self, request: &Request, had: Option<&str>) -> bool {
         let words: Vec<&str> = had.into_iter().flat_map(str::split_whitespace).collect();
         let Some((mac, addresses)) = words.split_first() else {
@@ -120,7 +121,8 @@ impl Pool {
         true
     }
 
-    /// Allocates addresses for a port: `MAC [IPv4] [IPv6]`, or `None` if the switch is not configured to allocate any.
+    /// Allocates addresses for a port: `MAC [IPv4] [IPv6]`, or `None` if the switch is not
+    /// configured to allocate any.
     pub(super) fn allocate(
         &mut self,
         request: &Request,
@@ -199,7 +201,8 @@ impl Pool {
         Some(Ipv6Addr::from_bits(high | u128::from(low)))
     }
 
-    /// A MAC address that contains the IPv4 address. Without one, or if it is in use, the MAC address follows from the port's UUID.
+    /// A MAC address that contains the IPv4 address. Without one, or if it is in use, the MAC
+    /// address follows from the port's UUID.
     fn free_mac(&self, ipv4: Option<Ipv4Addr>, port: Uuid) -> String {
         let text = |bytes: [u8; 6]| {
             let bytes = bytes.map(|byte| format!("{byte:02x}"));

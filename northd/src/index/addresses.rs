@@ -1,15 +1,16 @@
 //! Addresses: which interface has which address, on every network.
 //!
-//! All addresses of an interface follow from one 32-bit number, its **index**. It is the IPv4 address, the low 32 bits of the IPv6
-//! address, and the last four bytes of the MAC address ([`Addressing`]). So weft assigns indices, not addresses.
+//! All addresses of an interface follow from one 32-bit number, its **index**. It is the IPv4
+//! address, the low 32 bits of the IPv6 address, and the last four bytes of the MAC address
+//! ([`Addressing`]). So weft assigns indices, not addresses.
 //!
 //! ```text
 //!   what pods ask for, and have stored ─▶ assign ─▶ Space of each network ─┬─▶ SubnetPool: one subnet for all nodes
 //!                                                                          └─▶ Domain of its router: a part for each node
 //! ```
 //!
-//! Invariants: no index is in use twice in a domain or subnet. A released index is used again only when no fresh one is left,
-//! the first released one first.
+//! Invariants: no index is in use twice in a domain or subnet. A released index is used again only
+//! when no fresh one is left, the first released one first.
 
 mod adoption;
 mod assign;
@@ -52,7 +53,8 @@ pub(crate) struct Addresses {
     identities: BTreeMap<Uuid, String>,
     /// Ports that may need another address, some more than once.
     dirty: Vec<PortId>,
-    /// Ports that have no address, or not the one that their pod asks for. They are tried again when an address was released.
+    /// Ports that have no address, or not the one that their pod asks for. They are tried again
+    /// when an address was released.
     waiting: BTreeSet<PortId>,
     has_released: bool,
     /// Ports with an assignment that may differ from the stored one.
@@ -101,7 +103,8 @@ impl Addresses {
         }
     }
 
-    /// Adds assignments that pods had before a restart. Only the next [`Addresses::assign`] uses them.
+    /// Adds assignments that pods had before a restart. Only the next [`Addresses::assign`] uses
+    /// them.
     pub(crate) fn restore(&mut self, records: Vec<Record>) {
         let records = records.into_iter();
         self.records
@@ -239,7 +242,8 @@ impl Addresses {
         }
     }
 
-    /// Returns a note for each changed assignment that its pod has not stored yet. Assignments that are stored get their ports.
+    /// Returns a note for each changed assignment that its pod has not stored yet. Assignments that
+    /// are stored get their ports.
     pub(crate) fn take_notes(&mut self, pods: &Pods) -> Vec<Note> {
         let mut notes = Vec::new();
         for port in std::mem::take(&mut self.unstored) {
@@ -390,7 +394,8 @@ impl Addresses {
             }
             IpNet::V6(_) => None,
         });
-        // An IPv6 subnet that overlaps the cluster's network covers the whole space: the index is in the low bits.
+        // An IPv6 subnet that overlaps the cluster's network covers the whole space: the index is
+        // in the low bits.
         let ipv6 = || {
             let cluster = &self.settings.cluster_cidrs;
             let overlaps = |subnet: &&IpNet| cluster.iter().any(|cidr| overlap(cidr, subnet));

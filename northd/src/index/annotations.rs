@@ -11,7 +11,8 @@
 //! | `weft.dev/health-checks` | Pod | `true`: it answers the health checks of its node |
 //! | `weft.dev/load-balancer-ip` | Service | `ADDRESS[,ADDRESS]`: its load balancer addresses |
 //!
-//! With an API server, weft writes these itself, and reads them after a restart ([`Note`](super::Note)):
+//! With an API server, weft writes these itself, and reads them after a restart
+//! ([`Note`](super::Note)):
 //!
 //! | annotation | on | value |
 //! | --- | --- | --- |

@@ -1,11 +1,13 @@
-//! Choice of numbers and addresses by the hash of a name, so that it does not depend on what came first.
+//! Choice of numbers and addresses by the hash of a name, so that it does not depend on what came
+//! first.
 
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 use uuid::Uuid;
 
-/// Returns a free number below `size`. Tries [`ATTEMPTS`] hashes of the name, and then takes the lowest free number. `None` if no number is free.
+/// Returns a free number below `size`. Tries [`ATTEMPTS`] hashes of the name, and then takes the
+/// lowest free number. `None` if no number is free.
 pub(crate) fn choose(name: &str, size: u64, is_free: impl Fn(u64) -> bool) -> Option<u64> {
     let hashed = |attempt: u32| {
         let hash = Uuid::new_v5(&NUMBERS, format!("{name}\0{attempt}").as_bytes());
@@ -29,6 +31,7 @@ pub(crate) fn address_at(network: &IpNet, offset: u64) -> IpAddr {
     }
 }
 
-/// Namespace of the hashes. It must never change, because then the Services and hosts of existing clusters would get other addresses.
+/// Namespace of the hashes. It must never change, because then the Services and hosts of existing
+/// clusters would get other addresses.
 const NUMBERS: Uuid = uuid::uuid!("c0a7b2c1-6d0e-4f51-9a3d-6f3f2f0a7d55");
 const ATTEMPTS: u32 = 32;

@@ -13,25 +13,29 @@ pub struct Config {
     pub cluster_cidrs: Vec<IpNet>,
     /// Name of the router that joins all namespaces without a router of their own.
     pub router: String,
-    /// Networks that cluster addresses of Services are chosen from, at most one per family. Empty if every Service comes with its address, as
-    /// from an API server.
+    /// Networks that cluster addresses of Services are chosen from, at most one per family. Empty
+    /// if every Service comes with its address, as from an API server.
     pub service_cidrs: Vec<IpNet>,
     /// Networks that addresses of `LoadBalancer` Services are chosen from, at most one per family.
     pub load_balancer_pool: Vec<IpNet>,
-    /// Networks that nodes route to Services, and that no address is chosen from. They hold `externalIPs` and the addresses that another load
-    /// balancer has assigned. With hosts, a Service can name addresses of these networks and of `load_balancer_pool`, and no others.
+    /// Networks that nodes route to Services, and that no address is chosen from. They hold
+    /// `externalIPs` and the addresses that another load balancer has assigned. With hosts, a
+    /// Service can name addresses of these networks and of `load_balancer_pool`, and no others.
     pub external_cidrs: Vec<IpNet>,
-    /// Networks that the API server chooses cluster addresses from. A Service cannot name their addresses for clients outside, even if they are part
-    /// of `external_cidrs`.
+    /// Networks that the API server chooses cluster addresses from. A Service cannot name their
+    /// addresses for clients outside, even if they are part of `external_cidrs`.
     pub reserved_cidrs: Vec<IpNet>,
-    /// Networks in which namespaces on the cluster's router may have subnets if hosts take part. Hosts have routes to these networks.
+    /// Networks in which namespaces on the cluster's router may have subnets if hosts take part.
+    /// Hosts have routes to these networks.
     pub namespace_cidrs: Vec<IpNet>,
-    /// Range of node ports. It must be the range for which the nodes were set up: their hosts send these ports into the pod network.
+    /// Range of node ports. It must be the range for which the nodes were set up: their hosts send
+    /// these ports into the pod network.
     pub node_ports: RangeInclusive<u16>,
-    /// True if endpoints are derived from the pods that a Service selects, because there are no EndpointSlices.
+    /// True if endpoints are derived from the pods that a Service selects, because there are no
+    /// EndpointSlices.
     pub derive_endpoints: bool,
-    /// Connects the hosts of the nodes to the pod network, so that hosts and pods reach each other. Other comments say that "hosts take part". `None`
-    /// connects only pods.
+    /// Connects the hosts of the nodes to the pod network, so that hosts and pods reach each other.
+    /// Other comments say that "hosts take part". `None` connects only pods.
     pub hosts: Option<HostConfig>,
     /// Where address assignments are stored while no controller runs.
     pub records: Records,
@@ -40,12 +44,15 @@ pub struct Config {
 /// Where address assignments are stored while no controller runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Records {
-    /// In the rows, in a database that outlives the process: see [`Index::reset`](super::Index::reset) and
+    /// In the rows, in a database that outlives the process: see
+    /// [`Index::reset`](super::Index::reset) and
     /// [`Index::restore_hosts`](super::Index::restore_hosts).
     Rows,
-    /// In annotations of Pods and Nodes: see [`Translation::notes`](super::Translation::notes). A pod has a port once its annotation is written.
+    /// In annotations of Pods and Nodes: see [`Translation::notes`](super::Translation::notes). A
+    /// pod has a port once its annotation is written.
     Annotations,
-    /// In annotations that another replica writes. This index assigns nothing: a pod without an annotation waits for it.
+    /// In annotations that another replica writes. This index assigns nothing: a pod without an
+    /// annotation waits for it.
     Others,
 }
 
@@ -79,8 +86,9 @@ pub enum ConfigError {
 }
 
 impl Default for Config {
-    /// Stand-alone and dual-stack: `10.128.0.0/14` and `fd77:6566:7400::/64`, a unique local network that spells
-    /// the project's name; for Services `10.96.0.0/16` and `fd77:6566:7400:3::/112`.
+    /// Stand-alone and dual-stack: `10.128.0.0/14` and `fd77:6566:7400::/64`, a unique local
+    /// network that spells the project's name; for Services `10.96.0.0/16` and
+    /// `fd77:6566:7400:3::/112`.
     fn default() -> Self {
         let ipv4 = Ipv4Net::new_assert([10, 128, 0, 0].into(), 14);
         let ipv6 = Ipv6Net::new_assert([0xfd77, 0x6566, 0x7400, 0, 0, 0, 0, 0].into(), 64);

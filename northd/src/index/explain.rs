@@ -1,4 +1,5 @@
-//! Facts for operators that the rows do not contain: why a Service has no endpoints, and how many addresses are left.
+//! Facts for operators that the rows do not contain: why a Service has no endpoints, and how many
+//! addresses are left.
 
 use std::cmp::Reverse;
 
@@ -7,7 +8,8 @@ use super::id::ServiceId;
 use super::labels::LabelSet;
 
 impl Index {
-    /// Explains in full sentences why a Service has no endpoints. `None` if there is no such Service.
+    /// Explains in full sentences why a Service has no endpoints. `None` if there is no such
+    /// Service.
     #[must_use]
     pub fn explain_service(&self, namespace: &str, name: &str) -> Option<String> {
         let selector = self
@@ -46,7 +48,8 @@ impl Index {
         self.services.selector_of(&ServiceId::new(namespace, name)) == Some(None)
     }
 
-    /// For each family of the cluster (`ipv4`, `ipv6`): the number of its pod addresses, and of those that were given to nodes.
+    /// For each family of the cluster (`ipv4`, `ipv6`): the number of its pod addresses, and of
+    /// those that were given to nodes.
     #[must_use]
     pub fn address_usage(&self) -> Vec<(&'static str, u64, u64)> {
         let (all, used) = (self.settings.space.size(), self.addresses.given_to_nodes());

@@ -20,7 +20,8 @@ pub struct ForeignKind {
     pub name: &'static str,
     /// Plural of the name, as in paths of the API server.
     pub plural: &'static str,
-    /// `GROUP/VERSION` that may serve the same objects. If it does, this kind is not read. Empty if there is none.
+    /// `GROUP/VERSION` that may serve the same objects. If it does, this kind is not read. Empty if
+    /// there is none.
     pub original: &'static str,
     /// [`ObjectRef::full_kind`] of its objects.
     pub full_name: &'static str,
@@ -40,7 +41,8 @@ pub struct ForeignPolicy {
 }
 
 impl ForeignKind {
-    /// The kind with this `GROUP/VERSION` and name, if it is a policy of another network. The version may be any.
+    /// The kind with this `GROUP/VERSION` and name, if it is a policy of another network. The
+    /// version may be any.
     #[must_use]
     pub fn find(api_version: &str, name: &str) -> Option<&'static Self> {
         Self::in_group(api_version.split_once('/')?.0, name)

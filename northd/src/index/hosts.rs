@@ -1,13 +1,14 @@
-//! Hosts: the nodes, and the addresses of their hosts in the pod network. Hosts have addresses only if they take part
-//! ([`Config::hosts`](super::Config::hosts)).
+//! Hosts: the nodes, and the addresses of their hosts in the pod network. Hosts have addresses only
+//! if they take part ([`Config::hosts`](super::Config::hosts)).
 //!
 //! ```text
 //!   router cluster ── cluster_to__join ═ _join_to_cluster ── switch _join ── _join_n1  (weft0 of n1)
 //!     0.0.0.0/0 via n1's host, on n1 alone                              └── _join_n2
 //! ```
 //!
-//! A host has a number, which gives its address in each join network. The number is a hash of the node's name. If two names have the same hash, the node
-//! that came first has this number, and the other one gets another. If they come together, the first by name has it.
+//! A host has a number, which gives its address in each join network. The number is a hash of the
+//! node's name. If two names have the same hash, the node that came first has this number, and the
+//! other one gets another. If they come together, the first by name has it.
 
 mod health;
 mod node;
@@ -123,7 +124,8 @@ impl Hosts {
         format!("unknown node \"{node}\"; {known}")
     }
 
-    /// The parts of the cluster's address space that a node's `spec.podCIDRs` names, and what is wrong with them.
+    /// The parts of the cluster's address space that a node's `spec.podCIDRs` names, and what is
+    /// wrong with them.
     pub(crate) fn pod_spans(&self, node: &str) -> (Vec<Span>, Vec<Diagnostic>) {
         let entry = self.nodes.get(node);
         entry.map_or_else(Default::default, |it| it.spans(node, &self.settings))
@@ -140,7 +142,8 @@ impl Hosts {
         std::mem::take(&mut self.changed)
     }
 
-    /// Gives the hosts of these nodes their addresses, and releases those of nodes that are gone. Returns the problems.
+    /// Gives the hosts of these nodes their addresses, and releases those of nodes that are gone.
+    /// Returns the problems.
     pub(crate) fn assign(&mut self, nodes: &BTreeSet<Arc<str>>) -> Vec<(Arc<str>, Diagnostic)> {
         let mut problems = Vec::new();
         if !self.settings.has_hosts() {
@@ -215,8 +218,8 @@ impl Hosts {
         }
     }
 
-    /// Returns a note for each address that its Node has not stored yet. A restart cannot compute an address from the name alone, because two names may have
-    /// the same hash.
+    /// Returns a note for each address that its Node has not stored yet. A restart cannot compute
+    /// an address from the name alone, because two names may have the same hash.
     pub(crate) fn take_notes(&mut self) -> Vec<Note> {
         let unstored = std::mem::take(&mut self.unstored);
         let notes = unstored.into_iter().filter_map(|name| {

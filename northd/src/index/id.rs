@@ -1,4 +1,5 @@
-//! Identifiers of pods, Services, networks, interfaces and ports, and the names that they have in the database.
+//! Identifiers of pods, Services, networks, interfaces and ports, and the names that they have in
+//! the database.
 //!
 //! ```text
 //!  identifier                           switch, and `namespace` of its rows   port            `pod` of its row
@@ -9,9 +10,11 @@
 //!  shop/web, interface net1                                                   shop_web_net1   shop/web/net1
 //! ```
 //!
-//! UUIDs of rows follow from these names, and weft reads the rows of earlier versions after a restart. So the format of the names must not change.
+//! UUIDs of rows follow from these names, and weft reads the rows of earlier versions after a
+//! restart. So the format of the names must not change.
 //!
-//! Identifiers sort as their names do. Networks are set up and pods get their addresses in this order.
+//! Identifiers sort as their names do. Networks are set up and pods get their addresses in this
+//! order.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -65,7 +68,8 @@ pub(crate) struct InterfaceId {
     pub(crate) name: Option<Arc<str>>,
 }
 
-/// A port: an interface on a network. An interface that moves to another network gets another port of the same name.
+/// A port: an interface on a network. An interface that moves to another network gets another port
+/// of the same name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PortId {
     pub(crate) network: NetworkId,
@@ -276,7 +280,8 @@ impl PartialOrd for InterfaceId {
     }
 }
 
-/// Compares the first parts of two names. The flag says whether a `/` follows, which sorts after `-` and before letters.
+/// Compares the first parts of two names. The flag says whether a `/` follows, which sorts after
+/// `-` and before letters.
 fn compare((a, is_a_followed): (&str, bool), (b, is_b_followed): (&str, bool)) -> Ordering {
     if a == b || !is_a_followed && !is_b_followed {
         return a.cmp(b);
@@ -288,7 +293,8 @@ fn compare((a, is_a_followed): (&str, bool), (b, is_b_followed): (&str, bool)) -
 
 /// Name of a pod's interface on [`NetworkId::Tenant`].
 pub(crate) const TENANT_INTERFACE: &str = "tenant0";
-/// Second part of the name of [`NetworkId::Tenant`]. No NetworkAttachmentDefinition can have this name.
+/// Second part of the name of [`NetworkId::Tenant`]. No NetworkAttachmentDefinition can have this
+/// name.
 const TENANT_NETWORK: &str = "_tenant";
 
 #[cfg(test)]

@@ -5,8 +5,9 @@
 //!               └─ with the network ─▶ identity in the port's row
 //! ```
 //!
-//! A pod gets its identity with its address, and keeps it. Otherwise its node and all receivers would have to change at the same moment.
-//! The annotation holds the digest, so a user who edits it stays among the identities of the same network.
+//! A pod gets its identity with its address, and keeps it. Otherwise its node and all receivers
+//! would have to change at the same moment. The annotation holds the digest, so a user who edits it
+//! stays among the identities of the same network.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -61,7 +62,8 @@ impl Identity {
 }
 
 impl NbRow {
-    /// UUID and identity of a pod's port, for [`Index::restore_identities`](super::Index::restore_identities). `None` for other rows.
+    /// UUID and identity of a pod's port, for
+    /// [`Index::restore_identities`](super::Index::restore_identities). `None` for other rows.
     #[must_use]
     pub fn identity(&self) -> Option<(Uuid, String)> {
         let Self::LogicalSwitchPort(port) = self else {

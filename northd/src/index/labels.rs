@@ -6,9 +6,9 @@
 //!   pods and their labels ───────┘
 //! ```
 //!
-//! Services and NetworkPolicies select by label. Users of equal selectors share one entry.
-//! The cost of a change is proportional to its effects: a pod with known labels needs one look-up, and a selector is compared only with pods that have one
-//! of its labels.
+//! Services and NetworkPolicies select by label. Users of equal selectors share one entry. The cost
+//! of a change is proportional to its effects: a pod with known labels needs one look-up, and a
+//! selector is compared only with pods that have one of its labels.
 //!
 //! Invariant: every pod is here, whether it has a port or not.
 
@@ -227,8 +227,9 @@ impl Labels {
         namespace.map_or(NONE, |it| it.selectors_of(&pod.name))
     }
 
-    /// Pods that each selector has begun or ceased to match since the last call. A pod may be included although it matches as before. Pods that a new
-    /// selector matched from the start are not included: [`Labels::members`] returns them.
+    /// Pods that each selector has begun or ceased to match since the last call. A pod may be
+    /// included although it matches as before. Pods that a new selector matched from the start are
+    /// not included: [`Labels::members`] returns them.
     pub(crate) fn take_changes(&mut self) -> BTreeMap<SelectorId, BTreeSet<PodId>> {
         std::mem::take(&mut self.changes)
     }

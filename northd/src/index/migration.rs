@@ -9,8 +9,8 @@
 //! connection then pass this one host, and the old network never carries an address of weft's.
 //!
 //! A node that has *moved* starts its new pods on weft. The address decides about a running pod,
-//! not the node: the pods of DaemonSets outlive a drain. An old pod on a moved node also gets a port
-//! of weft's, because its next sandbox will ask for one.
+//! not the node: the pods of DaemonSets outlive a drain. An old pod on a moved node also gets a
+//! port of weft's, because its next sandbox will ask for one.
 //!
 //! Without an old network this sub-index stays empty.
 

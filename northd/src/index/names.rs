@@ -2,8 +2,8 @@
 //!
 //! Must not: accept a name that the API server refuses, because names become parts of row names.
 
-/// Returns whether a name is a label, like the name of a namespace: lower case letters, digits and `-`, at most 63, not
-/// `-` at either end.
+/// Returns whether a name is a label, like the name of a namespace: lower case letters, digits and
+/// `-`, at most 63, not `-` at either end.
 #[must_use]
 pub fn is_label(name: &str) -> bool {
     let inner = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
@@ -13,7 +13,8 @@ pub fn is_label(name: &str) -> bool {
         && !name.ends_with('-')
 }
 
-/// Returns whether a name is a subdomain, like the name of a pod or node: labels joined by dots, at most 253 characters.
+/// Returns whether a name is a subdomain, like the name of a pod or node: labels joined by dots, at
+/// most 253 characters.
 #[must_use]
 pub fn is_subdomain(name: &str) -> bool {
     name.len() <= 253

@@ -17,7 +17,8 @@ use crate::index::names::is_label;
 pub(crate) struct NetworkSpec {
     /// Router that the network is on.
     pub(crate) router: Arc<str>,
-    /// Subnets that all nodes share, IPv4 first. Empty if each node has blocks of the router's address space.
+    /// Subnets that all nodes share, IPv4 first. Empty if each node has blocks of the router's
+    /// address space.
     pub(crate) subnets: Vec<IpNet>,
 }
 
@@ -71,7 +72,8 @@ impl Declaration {
         }
     }
 
-    /// Reads the configuration of a NetworkAttachmentDefinition. Its network has a router of its own, of the same name.
+    /// Reads the configuration of a NetworkAttachmentDefinition. Its network has a router of its
+    /// own, of the same name.
     pub(crate) fn of_attachment(network: &NetworkId, config: &str) -> Self {
         let mut problems = Vec::new();
         let mut refuse = |message| problems.push(network.problem(SUBNETS, message));

@@ -1,7 +1,10 @@
-//! Networks: the network of each namespace and each NetworkAttachmentDefinition, or the reason why it has none.
+//! Networks: the network of each namespace and each NetworkAttachmentDefinition, or the reason why
+//! it has none.
 //!
-//! A network never changes: it is removed, and another one is added. If an object asks for something that cannot be used, its pods keep the network that
-//! they have. If pods store their addresses in annotations, a network stays until its last pod is gone, because kubelets know the pods by these addresses.
+//! A network never changes: it is removed, and another one is added. If an object asks for
+//! something that cannot be used, its pods keep the network that they have. If pods store their
+//! addresses in annotations, a network stays until its last pod is gone, because kubelets know the
+//! pods by these addresses.
 //!
 //! Invariant: networks on one router do not overlap.
 
@@ -98,7 +101,8 @@ impl Networks {
         }
     }
 
-    /// Takes settings with other [`Records`]. A network that its pods have not stored is checked again.
+    /// Takes settings with other [`Records`]. A network that its pods have not stored is checked
+    /// again.
     pub(crate) fn change_role(&mut self, settings: &Arc<Settings>, pods: &Pods) {
         self.settings = Arc::clone(settings);
         for (network, entry) in &self.entries {
@@ -147,7 +151,8 @@ impl Networks {
 
     /// A subnet on a router that overlaps a prefix, and its network.
     pub(crate) fn overlapping(&self, router: &str, prefix: IpNet) -> Option<(&IpNet, &NetworkId)> {
-        // Subnets do not overlap each other, so only the last one that begins before the prefix ends can.
+        // Subnets do not overlap each other, so only the last one that begins before the prefix
+        // ends can.
         let mut before = self
             .subnets
             .get(router)?
@@ -157,8 +162,9 @@ impl Networks {
             .filter(|(subnet, _)| overlap(subnet, &prefix))
     }
 
-    /// Removes networks that are no longer wanted, then adds those that are. Networks of running pods are added first, so that no other
-    /// network takes their addresses. If a network was removed, those that were refused are tried again.
+    /// Removes networks that are no longer wanted, then adds those that are. Networks of running
+    /// pods are added first, so that no other network takes their addresses. If a network was
+    /// removed, those that were refused are tried again.
     pub(crate) fn translate(
         &mut self,
         pods: &Pods,
@@ -209,7 +215,8 @@ impl Networks {
             let field = super::annotations::field(NETWORKS);
             return Some(port.interface.problem(field, message));
         }
-        // A user who reads the Events of the pod does not see those of the network's object. So this one refers to them.
+        // A user who reads the Events of the pod does not see those of the network's object. So
+        // this one refers to them.
         if self.settings.records != Records::Annotations {
             return None;
         }
@@ -231,7 +238,8 @@ impl Networks {
         Some(port.interface.problem("", message))
     }
 
-    /// Removes a network that is no longer wanted, or not with these settings. Returns its router if the network existed.
+    /// Removes a network that is no longer wanted, or not with these settings. Returns its router
+    /// if the network existed.
     fn remove_unless_wanted(
         &mut self,
         network: &NetworkId,
@@ -350,7 +358,8 @@ impl Networks {
         in_force.cloned()
     }
 
-    /// Returns whether pods use a network already, or have stored that they do. Earlier versions stored only the address.
+    /// Returns whether pods use a network already, or have stored that they do. Earlier versions
+    /// stored only the address.
     fn is_kept(&self, network: &NetworkId, pods: &Pods) -> bool {
         let Some(asked) = self.asked(network, pods) else {
             return false;
@@ -367,7 +376,8 @@ impl Networks {
             || addresses.any(|it| subnets.iter().any(|subnet| subnet.contains(&it)))
     }
 
-    /// Reports what an object asks for and does not have yet, because its pods keep another network.
+    /// Reports what an object asks for and does not have yet, because its pods keep another
+    /// network.
     fn postponed(&self, network: &NetworkId, pods: &Pods) -> Vec<Diagnostic> {
         let Some(asked) = self.asked(network, pods) else {
             return Vec::new();

@@ -1,6 +1,7 @@
 //! Objects that the index accepts. They are Kubernetes' own types, except for pods.
 //!
-//! A cluster has very many pods, and a complete one takes 2.6 kB, mostly for fields without a value. So a pod is reduced to the fields that weft uses.
+//! A cluster has very many pods, and a complete one takes 2.6 kB, mostly for fields without a
+//! value. So a pod is reduced to the fields that weft uses.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -127,7 +128,8 @@ pub struct Pod {
     pub name: Arc<str>,
     /// Its UID.
     pub uid: Option<Arc<str>>,
-    /// UID that the pod has on its node, if the API server has another one. This is so for static pods, which a kubelet reads from a file.
+    /// UID that the pod has on its node, if the API server has another one. This is so for static
+    /// pods, which a kubelet reads from a file.
     pub mirrored: Option<Arc<str>>,
     /// The node that it is bound to.
     pub node: Option<Arc<str>>,
@@ -143,7 +145,8 @@ pub struct Pod {
     pub is_on_host: bool,
     /// True if all its containers have ended.
     pub has_ended: bool,
-    /// True if it is ready. Without a kubelet there is no such condition, and a pod counts as ready.
+    /// True if it is ready. Without a kubelet there is no such condition, and a pod counts as
+    /// ready.
     pub is_ready: bool,
     /// True if it is being deleted.
     pub is_terminating: bool,

@@ -6,9 +6,10 @@
 //!     namespace shop is a tenant           secondary interface tenant0, on the tenant's own network
 //! ```
 //!
-//! If hosts take part ([`Config::hosts`](super::Config::hosts)), a namespace with a router of its own is a **tenant**, and its pods have two interfaces. The
-//! first one is on the cluster's router, where only their host and the cluster's DNS can reach them. All other traffic uses `tenant0`, which also gets the
-//! addresses that a pod asks for.
+//! If hosts take part ([`Config::hosts`](super::Config::hosts)), a namespace with a router of its
+//! own is a **tenant**, and its pods have two interfaces. The first one is on the cluster's router,
+//! where only their host and the cluster's DNS can reach them. All other traffic uses `tenant0`,
+//! which also gets the addresses that a pod asks for.
 
 mod interface;
 mod options;
@@ -40,7 +41,8 @@ pub(crate) struct Pods {
     selections: BTreeMap<PodId, status::Selections>,
     /// Namespaces that are tenants.
     tenants: BTreeSet<Arc<str>>,
-    /// Pods that arrived before their namespace. Until it arrives, northd does not know whether they are a tenant's.
+    /// Pods that arrived before their namespace. Until it arrives, northd does not know whether
+    /// they are a tenant's.
     postponed: BTreeMap<PodId, Pod>,
     changes: PodChanges,
 }
@@ -52,8 +54,8 @@ pub(crate) struct PodChanges {
     pub(crate) requests: BTreeSet<PortId>,
     /// Ports of pods that have stored another assignment.
     pub(crate) stored: BTreeSet<PortId>,
-    /// Networks that got their first port or lost their last one. In a replica that follows another one, also the networks of pods with another stored
-    /// assignment.
+    /// Networks that got their first port or lost their last one. In a replica that follows another
+    /// one, also the networks of pods with another stored assignment.
     pub(crate) networks: BTreeSet<NetworkId>,
     /// Pods with changed secondary interfaces. The row of the first port names them.
     pub(crate) secondary: BTreeSet<PodId>,
@@ -145,7 +147,8 @@ impl Pods {
             .collect()
     }
 
-    /// Sets whether a namespace is a tenant. Returns the ports that its pods do not need any more. A running pod keeps its interfaces until it is recreated.
+    /// Sets whether a namespace is a tenant. Returns the ports that its pods do not need any more.
+    /// A running pod keeps its interfaces until it is recreated.
     pub(crate) fn set_tenant(&mut self, namespace: &Arc<str>, is_tenant: bool) -> Vec<PortId> {
         let is_changed = match is_tenant {
             true => self.tenants.insert(Arc::clone(namespace)),
@@ -238,7 +241,8 @@ impl Pods {
         self.secondary.get(pod).into_iter().flatten()
     }
 
-    /// Notes that weft or another plugin may provide a network now. The rows of its pods name only the interfaces that weft provides.
+    /// Notes that weft or another plugin may provide a network now. The rows of its pods name only
+    /// the interfaces that weft provides.
     pub(crate) fn mark_users_dirty(&mut self, network: &NetworkId) {
         let pods = self.secondary.iter();
         let users = pods.filter(|(_, networks)| networks.values().any(|it| it == network));
@@ -285,7 +289,8 @@ impl Pods {
         })
     }
 
-    /// Replaces the list of a pod's secondary interfaces. Returns the ports that are not on it any more.
+    /// Replaces the list of a pod's secondary interfaces. Returns the ports that are not on it any
+    /// more.
     fn set_secondary(&mut self, pod: &PodId, now: BTreeMap<Arc<str>, NetworkId>) -> Vec<PortId> {
         let before = self.secondary.remove(pod).unwrap_or_default();
         if before != now {
@@ -356,7 +361,8 @@ impl Pods {
         }
         match interfaces.get_mut(&port.interface) {
             Some(interface) => {
-                // An event may be older than the annotation. So its absence means nothing, unless this is another pod.
+                // An event may be older than the annotation. So its absence means nothing, unless
+                // this is another pod.
                 let is_another_pod = interface.spec.uid != spec.uid;
                 if (stored.is_some() || is_another_pod) && stored != interface.stored {
                     interface.stored = stored;

@@ -1,6 +1,8 @@
-//! Records: assignments that pods had before a restart, from rows that northd wrote or from annotations of pods.
+//! Records: assignments that pods had before a restart, from rows that northd wrote or from
+//! annotations of pods.
 //!
-//! The annotation contains the UID of its pod, because a copied manifest has the same annotation and is another pod.
+//! The annotation contains the UID of its pod, because a copied manifest has the same annotation
+//! and is another pod.
 //! Must not: be trusted; a record that does not fit the objects is ignored.
 
 use std::borrow::Cow;
@@ -127,7 +129,8 @@ struct Written {
 }
 
 impl Allocation {
-    /// Returns whether a stored assignment equals this one. A MAC address or network that an earlier version did not store counts as equal.
+    /// Returns whether a stored assignment equals this one. A MAC address or network that an
+    /// earlier version did not store counts as equal.
     pub(crate) fn is(&self, stored: &Self) -> bool {
         let has_other_mac = stored.mac.is_some() && stored.mac != self.mac;
         let has_other_network = stored.network.is_some() && stored.network != self.network;

@@ -115,8 +115,8 @@ rows! {
 }
 
 impl NbRow {
-    /// The operation that deletes the row. `None` if the database deletes it when its switch, router
-    /// or port group no longer refers to it.
+    /// The operation that deletes the row. `None` if the database deletes it when its switch,
+    /// router or port group no longer refers to it.
     #[must_use]
     pub fn deletion(&self) -> Option<Operation> {
         match self {

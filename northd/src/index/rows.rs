@@ -172,12 +172,14 @@ pub(crate) fn owned<'a>(
     owned
 }
 
-/// UUID of a switch's port to its router. It follows from a name that ends with an underscore, which no name of a pod's port does.
+/// UUID of a switch's port to its router. It follows from a name that ends with an underscore,
+/// which no name of a pod's port does.
 pub(crate) fn switch_side_id(switch: &str) -> Uuid {
     RowId::<LogicalSwitchPort>::derived(&format!("{switch}_to_")).uuid()
 }
 
-/// MAC address of a router port: `0a:57` and four bytes of its UUID. Those of pods begin with `0a:58`.
+/// MAC address of a router port: `0a:57` and four bytes of its UUID. Those of pods begin with
+/// `0a:58`.
 pub(crate) fn router_mac(uuid: Uuid) -> String {
     let (first, ..) = uuid.as_fields();
     let [a, b, c, d] = first.to_be_bytes();

@@ -1,4 +1,5 @@
-//! Services: the virtual addresses of each one, the endpoints behind them, and the rows that result.
+//! Services: the virtual addresses of each one, the endpoints behind them, and the rows that
+//! result.
 //!
 //! ```text
 //!  Service ───────▶ Spec ──▶ claims: addresses, ports ─┐
@@ -6,10 +7,12 @@
 //!  Pod ───────────▶ Backend┴▶ endpoints of each port ──┘   groups: the rows of a router
 //! ```
 //!
-//! A changed endpoint affects only the rows of its Service. `docs/reference/services.md` describes the rows.
+//! A changed endpoint affects only the rows of its Service. `docs/reference/services.md` describes
+//! the rows.
 //!
-//! Invariants: which Service has an address follows from the objects, not from their order, except for assigned addresses. A problem of one Service
-//! affects no other Service, and only the part that it is about.
+//! Invariants: which Service has an address follows from the objects, not from their order, except
+//! for assigned addresses. A problem of one Service affects no other Service, and only the part
+//! that it is about.
 
 mod assign;
 mod backend;
@@ -67,7 +70,8 @@ pub(crate) struct Services {
     claims: Claims,
     /// Services to look at again.
     dirty: BTreeSet<ServiceId>,
-    /// Services that need an address from a network, and have none. They are tried again when an address in it is released.
+    /// Services that need an address from a network, and have none. They are tried again when an
+    /// address in it is released.
     waiting: BTreeMap<IpNet, BTreeSet<ServiceId>>,
     /// Services that may lack an address in their status.
     unstored: BTreeSet<ServiceId>,
@@ -198,7 +202,8 @@ impl Services {
         }
     }
 
-    /// Looks again at Services with endpoints on any of these nodes, and at those that all nodes answer health checks for.
+    /// Looks again at Services with endpoints on any of these nodes, and at those that all nodes
+    /// answer health checks for.
     pub(crate) fn mark_nodes_dirty(&mut self, nodes: &BTreeSet<Arc<str>>, labels: &Labels) {
         let backends = self.backends.iter();
         let on_nodes = backends.filter(|(_, backend)| nodes.contains(&backend.node));
@@ -218,7 +223,8 @@ impl Services {
         self.dirty.extend(checked.map(|(id, _)| id.clone()));
     }
 
-    /// Looks again at Services that may be on another router now, and at those on routers with other subnets.
+    /// Looks again at Services that may be on another router now, and at those on routers with
+    /// other subnets.
     pub(crate) fn mark_networks_dirty(&mut self, changes: &NetworkChanges, cluster: &Cluster<'_>) {
         for network in &changes.networks {
             if let NetworkId::Namespace(namespace) | NetworkId::Tenant(namespace) = network {
@@ -294,7 +300,8 @@ impl Services {
         self.unstored.append(&mut seen);
     }
 
-    /// Claims what a Service requests, and what it was assigned. Returns the other Services that are affected.
+    /// Claims what a Service requests, and what it was assigned. Returns the other Services that
+    /// are affected.
     fn claim(&mut self, id: &ServiceId, cluster: &Cluster<'_>) -> BTreeSet<ServiceId> {
         let Some(entry) = self.entries.get(id) else {
             return BTreeSet::new();

@@ -31,7 +31,8 @@ pub(crate) struct Settings {
     pub(crate) addressing: Addressing,
     /// Indices of pods on the cluster's router.
     pub(crate) space: Span,
-    /// Indices of pods on all other routers, if hosts take part. It does not overlap `space`, because these pods also have an address on the cluster's router.
+    /// Indices of pods on all other routers, if hosts take part. It does not overlap `space`,
+    /// because these pods also have an address on the cluster's router.
     pub(crate) tenants_space: Span,
 }
 
@@ -54,7 +55,8 @@ impl Settings {
             .chain(&config.load_balancer_pool)
             .chain(&config.external_cidrs)
             .collect();
-        // Subnets of namespaces are on the cluster's router alone, so tenants may use the same addresses.
+        // Subnets of namespaces are on the cluster's router alone, so tenants may use the same
+        // addresses.
         let tenants_space = tenants_space(space, &all);
         let all: Vec<&IpNet> = all.into_iter().chain(&config.namespace_cidrs).collect();
         for (number, network) in all.iter().enumerate() {
@@ -87,7 +89,8 @@ impl Settings {
         !self.join_cidrs.is_empty()
     }
 
-    /// Returns whether an address is in a network of external addresses, which nodes route to Services.
+    /// Returns whether an address is in a network of external addresses, which nodes route to
+    /// Services.
     pub(crate) fn is_for_services(&self, address: IpAddr) -> bool {
         let mut networks = self.load_balancer_pool.iter().chain(&self.external_cidrs);
         networks.any(|network| network.contains(&address))
@@ -95,7 +98,8 @@ impl Settings {
 
     /// The reason why a Service cannot name an external address, with the remedy. `None` if it can.
     ///
-    /// Without hosts, pods reach nothing outside the cluster. So a Service that names an address there takes no traffic from anything else.
+    /// Without hosts, pods reach nothing outside the cluster. So a Service that names an address
+    /// there takes no traffic from anything else.
     pub(crate) fn refusal(&self, address: IpAddr) -> Option<String> {
         let mut clusters = self.service_cidrs.iter().chain(&self.reserved_cidrs);
         if let Some(network) = clusters.find(|network| network.contains(&address)) {
@@ -203,8 +207,8 @@ fn check_families(networks: &[IpNet]) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Chooses the address space of tenants: a /14 in a private network that overlaps no configured network, as close to the end as possible. If there is none,
-/// tenants use the cluster's space.
+/// Chooses the address space of tenants: a /14 in a private network that overlaps no configured
+/// network, as close to the end as possible. If there is none, tenants use the cluster's space.
 fn tenants_space(cluster: Span, taken: &[&IpNet]) -> Span {
     let is_free = |span: &Span| {
         let network = Ipv4Net::new(span.first().into(), span.length());
@@ -221,6 +225,7 @@ fn tenants_space(cluster: Span, taken: &[&IpNet]) -> Span {
 
 /// Indices of pods if the cluster has no IPv4 network: as many as with the default network.
 const INDICES_WITHOUT_IPV4: (u32, u8) = (0x0a80_0000, 14);
-/// Networks that tenants' addresses are taken from: 10.0.0.0/8 and 172.16.0.0/12 (RFC 1918), and 100.64.0.0/10 (RFC 6598).
+/// Networks that tenants' addresses are taken from: 10.0.0.0/8 and 172.16.0.0/12 (RFC 1918), and
+/// 100.64.0.0/10 (RFC 6598).
 const PRIVATE: [(u32, u8); 3] = [(0x0a00_0000, 8), (0xac10_0000, 12), (0x6440_0000, 10)];
 const TENANTS_LENGTH: u8 = 14;

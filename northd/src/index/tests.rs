@@ -738,7 +738,8 @@ fn the_row_of_a_switch_is_built_once_for_all_changes_of_its_pods() {
         index.apply(pod("shop", &format!("web-{number}"), "n1", &[]));
     }
     assert_eq!(built(&mut index), 1);
-    // A pod of the same name takes the place of each. Its port has other contents, and the switch the same ports.
+    // A pod of the same name takes the place of each. Its port has other contents, and the switch
+    // the same ports.
     for number in 0..100 {
         let name = format!("web-{number}");
         let mut pod = bare_pod("shop", &name, "n1", &[]);

@@ -1,4 +1,5 @@
-//! Translation: updates the sub-indexes one after the other, each with the changes of those before it.
+//! Translation: updates the sub-indexes one after the other, each with the changes of those before
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -133,7 +134,8 @@ impl Index {
         self.services.take_notes(&cluster)
     }
 
-    /// First ports of tenants' pods whose peers have changed: the host of their node, or the cluster's DNS.
+    /// First ports of tenants' pods whose peers have changed: the host of their node, or the
+    /// cluster's DNS.
     fn ports_with_other_peers(&mut self) -> Vec<PortId> {
         let is_dns_changed = self.services.update_dns();
         let hosts = self.hosts.touched();

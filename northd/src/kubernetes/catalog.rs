@@ -6,7 +6,8 @@
 //!
 //! Unless something has changed, the API server answers with status 304 and no body.
 //!
-//! Invariant: while an API server starts, its list may be incomplete. So a kind that is missing here may still be served.
+//! Invariant: while an API server starts, its list may be incomplete. So a kind that is missing
+//! here may still be served.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -72,7 +72,8 @@ pub struct Way {
     pub record: Option<PathBuf>,
 }
 
-/// Creates a client of the API server that `way` selects. The client connects with its first request.
+/// Creates a client of the API server that `way` selects. The client connects with its first
+/// request.
 ///
 /// A request that fails or is not answered in 30 s is logged, and repeated once.
 ///

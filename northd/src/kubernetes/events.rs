@@ -1,7 +1,8 @@
 //! Events on objects that have a problem. The log has the same messages.
 //!
-//! Objects that belong together may arrive one after the other, for example a Service and its EndpointSlices. So an Event waits for a moment, and is dropped if its problem is
-//! resolved by then.
+//! Objects that belong together may arrive one after the other, for example a Service and its
+//! EndpointSlices. So an Event waits for a moment, and is dropped if its problem is resolved by
+//! then.
 
 use std::collections::VecDeque;
 use std::time::Duration;

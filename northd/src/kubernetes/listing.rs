@@ -1,6 +1,7 @@
 //! Lists: which objects still exist when a watch restarts.
 //!
-//! A watch starts with a list, and does so again if the API server no longer has its revision (status 410). Objects that are not on the list were deleted.
+//! A watch starts with a list, and does so again if the API server no longer has its revision
+//! (status 410). Objects that are not on the list were deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 

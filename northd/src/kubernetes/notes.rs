@@ -1,11 +1,13 @@
-//! Notes: annotations of Pods and Nodes, and addresses in the status of Services, written to the API server.
+//! Notes: annotations of Pods and Nodes, and addresses in the status of Services, written to the
+//! API server.
 //!
-//! Each annotation or field has one patch at a time. An annotation is written by Server-Side Apply, so that weft owns it and not the rest of the object.
-//! Other controllers write to the list of a Service's load balancer addresses too. So weft reads the Service, adds or removes its own entries, and
-//! writes the list only if the Service has not changed since.
+//! Each annotation or field has one patch at a time. An annotation is written by Server-Side Apply,
+//! so that weft owns it and not the rest of the object. Other controllers write to the list of a
+//! Service's load balancer addresses too. So weft reads the Service, adds or removes its own
+//! entries, and writes the list only if the Service has not changed since.
 //!
-//! Every patch contains the UID. So it neither creates an object that was deleted nor changes a new one of the same name. A failed write is retried with
-//! back-off, and does not delay other notes.
+//! Every patch contains the UID. So it neither creates an object that was deleted nor changes a new
+//! one of the same name. A failed write is retried with back-off, and does not delay other notes.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -59,7 +61,8 @@ struct Failure {
 
 enum Outcome {
     Written,
-    /// The object does not exist any more, or the API server finds the note invalid. Another attempt would fail too.
+    /// The object does not exist any more, or the API server finds the note invalid. Another
+    /// attempt would fail too.
     Dropped,
     Failed(kube::Error),
 }
@@ -86,7 +89,8 @@ impl Notes {
         self.begin();
     }
 
-    /// Waits until notes are written, and returns all that are. One translation follows for all of them. Cancel-safe.
+    /// Waits until notes are written, and returns all that are. One translation follows for all of
+    /// them. Cancel-safe.
     pub(super) async fn next(&mut self) -> Vec<Note> {
         let mut written = vec![self.next_one().await];
         while let Some(note) = self.next_one().now_or_never() {
@@ -198,7 +202,8 @@ async fn write(client: Client, note: Note) -> (Note, Outcome) {
     let outcome = match written {
         Ok(()) => Outcome::Written,
         Err(kube::Error::Api(status)) if status.code == 404 => Outcome::Dropped,
-        // 409: the object has another UID, or does not exist. A Service may also have changed since it was read, and then another attempt succeeds.
+        // 409: the object has another UID, or does not exist. A Service may also have changed since
+        // it was read, and then another attempt succeeds.
         Err(kube::Error::Api(status)) if status.code == 409 && object.kind != "Service" => {
             Outcome::Dropped
         }
@@ -229,7 +234,8 @@ where
             "annotations": { (&*note.key): note.value },
         },
     });
-    // A patch replaces all fields of its manager, so the annotation of each secondary interface has a manager of its own.
+    // A patch replaces all fields of its manager, so the annotation of each secondary interface has
+    // a manager of its own.
     let manager = match note
         .key
         .split_once('.')
@@ -239,9 +245,11 @@ where
         Some((_, interface)) => format!("{MANAGER}-{interface}"),
         None => MANAGER.to_owned(),
     };
-    // A conflict with another manager is overridden, because no other program assigns these addresses.
+    // A conflict with another manager is overridden, because no other program assigns these
+    // addresses.
     let terms = PatchParams::apply(&manager).force();
-    // Annotations can be written through the status. This needs less permission: it cannot change a pod's image.
+    // Annotations can be written through the status. This needs less permission: it cannot change a
+    // pod's image.
     let request = Request::new(objects.resource_url());
     let request = request.patch_subresource("status", name, &terms, &Patch::Apply(patch));
     let mut request = request.map_err(kube::Error::BuildRequest)?;
@@ -285,7 +293,8 @@ static FAILURES: LogLimit = LogLimit::new(10, Duration::from_secs(10));
 static REFUSALS: LogLimit = LogLimit::new(10, Duration::from_secs(10));
 /// Number of failures after which a problem is reported.
 const REPORTED_AFTER: u32 = 4;
-/// Number of concurrent writes: as many as an API server handles for one client without queueing (its default priority level).
+/// Number of concurrent writes: as many as an API server handles for one client without queueing
+/// (its default priority level).
 const AT_A_TIME: usize = 32;
 
 #[cfg(test)]

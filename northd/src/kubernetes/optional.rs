@@ -34,8 +34,8 @@ enum Step {
 }
 
 impl Optional {
-    /// Changes of all objects. Never ends. While the kind is not served, there is an empty list with the name `listed_as`. `watch` ends when the
-    /// kind is no longer served.
+    /// Changes of all objects. Never ends. While the kind is not served, there is an empty list
+    /// with the name `listed_as`. `watch` ends when the kind is no longer served.
     pub(super) fn changes(
         self,
         client: &Client,
@@ -91,8 +91,8 @@ impl Optional {
         }
     }
 
-    /// The version in which the API server serves the kind. Retries until it answers. Until an API server knows all of its kinds, it answers with
-    /// status 503 rather than 404.
+    /// The version in which the API server serves the kind. Retries until it answers. Until an API
+    /// server knows all of its kinds, it answers with status 503 rather than 404.
     async fn served(&self, client: &Client) -> Option<&'static str> {
         for version in self.0.api.versions {
             let group = format!("{}/{version}", self.0.api.group);

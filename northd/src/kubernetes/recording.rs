@@ -5,10 +5,11 @@
 //!              └─ lines ─▶ FILE
 //! ```
 //!
-//! Each line is a JSON object: a request, the status of its answer, a part of the answer (a watch has many), or its end. Lines are in the order
-//! in which things happened.
+//! Each line is a JSON object: a request, the status of its answer, a part of the answer (a watch
+//! has many), or its end. Lines are in the order in which things happened.
 //!
-//! A recording contains the complete objects. It contains no credentials, because they are added to requests later.
+//! A recording contains the complete objects. It contains no credentials, because they are added to
+//! requests later.
 //!
 //! Must not: be on by default, because a recording grows without bound.
 

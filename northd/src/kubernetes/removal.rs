@@ -1,8 +1,10 @@
 //! Removal: takes back what weft has written on Services, Nodes and Pods.
 //!
-//! Every change goes through the status, so the permissions of the controllers suffice. A patch names the revision that it was computed from.
+//! Every change goes through the status, so the permissions of the controllers suffice. A patch
+//! names the revision that it was computed from.
 //!
-//! Must not: remove what users or other controllers have written, or run beside a controller, which would write everything again.
+//! Must not: remove what users or other controllers have written, or run beside a controller, which
+//! would write everything again.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -37,10 +39,12 @@ pub enum RemovalError {
     Left(usize),
 }
 
-/// Removes weft's load balancer addresses, conditions and annotations from all objects. `namespace` is that of the controllers.
+/// Removes weft's load balancer addresses, conditions and annotations from all objects. `namespace`
+/// is that of the controllers.
 ///
 /// # Errors
-/// A controller still exists, or a request fails. An object that cannot be changed does not stop the others.
+/// A controller still exists, or a request fails. An object that cannot be changed does not stop
+/// the others.
 pub async fn clean_up(client: &Client, namespace: &str) -> Result<(), RemovalError> {
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
     let running = ListParams::default()

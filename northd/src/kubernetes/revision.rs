@@ -1,10 +1,12 @@
 //! The revision of the API server that the rows correspond to, in `NB_Global.nb_cfg`.
 //!
-//! An object's `resourceVersion` is the revision of the whole API server at which the object was written. It is a number that grows, and all replicas read
-//! the same one. So `nb_cfg` means the same in the database of each replica, and `hv_cfg` is the revision that all nodes have applied.
+//! An object's `resourceVersion` is the revision of the whole API server at which the object was
+//! written. It is a number that grows, and all replicas read the same one. So `nb_cfg` means the
+//! same in the database of each replica, and `hv_cfg` is the revision that all nodes have applied.
 //!
 //! Invariant: `nb_cfg` never decreases.
-//! Must not: be used on a database that other programs write to, or that had a row before. There `nb_cfg` belongs to them.
+//! Must not: be used on a database that other programs write to, or that had a row before. There
+//! `nb_cfg` belongs to them.
 
 use std::time::Duration;
 
@@ -33,8 +35,8 @@ pub(super) struct Revision {
 }
 
 impl Revision {
-    /// Starts with the current revision of the API server. Objects on the lists that follow may all be older, for example if the latest change was a
-    /// deletion.
+    /// Starts with the current revision of the API server. Objects on the lists that follow may all
+    /// be older, for example if the latest change was a deletion.
     pub(super) async fn begin(
         client: &kube::Client,
         nb: &Connection,
@@ -66,7 +68,8 @@ impl Revision {
         self.highest = self.highest.max(revision);
     }
 
-    /// The operations that write the revision, for the transaction with the rows that follow from it. Call [`Revision::written`] after it.
+    /// The operations that write the revision, for the transaction with the rows that follow from
+    /// it. Call [`Revision::written`] after it.
     pub(super) fn operations(&self) -> Vec<Operation> {
         self.wanted().update_from(&self.row)
     }

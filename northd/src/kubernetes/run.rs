@@ -1,7 +1,8 @@
 //! The task that keeps a northbound database in line with an API server.
 //!
-//! It wakes up for changes of objects, written notes and events of the database. Each time it translates what has changed, and submits
-//! what is missing. Changes that arrive together are one step.
+//! It wakes up for changes of objects, written notes and events of the database. Each time it
+//! translates what has changed, and submits what is missing. Changes that arrive together are one
+//! step.
 //!
 //! ```text
 //!  follows ─gets the Lease─▶ catches up (`catch_up`) ─▶ leads ─loses the Lease─▶ follows
@@ -38,19 +39,22 @@ use crate::problem_log::{held_back, publish};
 /// Configuration of [`run_kubernetes`].
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Addresses and names of the cluster. `derive_endpoints`, `service_cidrs` and `records` are ignored, because they follow from the use of an API
-    /// server.
+    /// Addresses and names of the cluster. `derive_endpoints`, `service_cidrs` and `records` are
+    /// ignored, because they follow from the use of an API server.
     pub index: index::Config,
-    /// Receives `true` once the database holds the rows of all objects. A reader that takes an empty database for complete
-    /// would treat every pod as deleted.
+    /// Receives `true` once the database holds the rows of all objects. A reader that takes an
+    /// empty database for complete would treat every pod as deleted.
     pub synchronized: Option<watch::Sender<bool>>,
     /// Receives the nodes, each with its host's own addresses, whenever they change.
     pub nodes: Option<watch::Sender<BTreeMap<Arc<str>, Vec<IpAddr>>>>,
-    /// Receives a line for each problem of an object, whenever they change. At most a hundred, then their number.
+    /// Receives a line for each problem of an object, whenever they change. At most a hundred, then
+    /// their number.
     pub problems: Option<watch::Sender<Vec<String>>>,
-    /// True if this replica leads. Only the leader assigns addresses and writes to the API server. The other replicas derive the same rows from what it wrote.
+    /// True if this replica leads. Only the leader assigns addresses and writes to the API server.
+    /// The other replicas derive the same rows from what it wrote.
     pub leads: watch::Receiver<bool>,
-    /// Whether `NB_Global.nb_cfg` is set to the revision of the API server that the rows correspond to. Only for a database that no other program writes to.
+    /// Whether `NB_Global.nb_cfg` is set to the revision of the API server that the rows correspond
+    /// to. Only for a database that no other program writes to.
     pub says_revision: bool,
 }
 
@@ -65,10 +69,12 @@ pub enum Error {
     Database(#[from] DatabaseError),
 }
 
-/// Keeps the northbound database in line with the API server, until cancelled. Waits for an API server that cannot be reached.
+/// Keeps the northbound database in line with the API server, until cancelled. Waits for an API
+/// server that cannot be reached.
 ///
 /// # Errors
-/// At the start: the configuration or the database cannot be used. Later: the database's connection is closed for good.
+/// At the start: the configuration or the database cannot be used. Later: the database's connection
+/// is closed for good.
 pub async fn run_kubernetes(
     config: Config,
     client: kube::Client,
@@ -246,7 +252,8 @@ impl Task {
                 self.translate();
                 self.report_problems();
                 if !std::mem::replace(&mut self.has_compared, true) {
-                    // Rows of objects that were deleted before this index started are not among its changes.
+                    // Rows of objects that were deleted before this index started are not among its
+                    // changes.
                     self.keeper.mark_all_dirty(self.index.rows());
                 }
                 let revision = self.revision.as_ref().map(Revision::operations);

@@ -1,7 +1,7 @@
 //! Watches: one stream of changes of all kinds of objects that weft reads.
 //!
-//! After a lost connection, a watch continues at its last revision. If the API server no longer has that revision, the watch starts again with a list. Failures
-//! are retried with back-off.
+//! After a lost connection, a watch continues at its last revision. If the API server no longer has
+//! that revision, the watch starts again with a list. Failures are retried with back-off.
 
 use std::fmt::Debug;
 
@@ -98,7 +98,8 @@ where
     changes_of(events, kind, move |it| Input::Typed(object(Box::new(it))))
 }
 
-/// The changes that a watch reports. `kind` is the name of its lists. After a failure, the watch waits with back-off.
+/// The changes that a watch reports. `kind` is the name of its lists. After a failure, the watch
+/// waits with back-off.
 fn changes_of<K>(
     events: impl Stream<Item = watcher::Result<Event<K>>> + Send + 'static,
     kind: &'static str,
@@ -135,5 +136,6 @@ where
     changes.boxed()
 }
 
-/// Field selector for pods that may have an address: they are bound to a node and have not ended. A pod that ends is reported as deleted.
+/// Field selector for pods that may have an address: they are bound to a node and have not ended. A
+/// pod that ends is reported as deleted.
 const PODS: &str = "spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed";

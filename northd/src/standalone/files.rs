@@ -10,7 +10,8 @@ use std::sync::Arc;
 use thiserror::Error;
 use weft_files::{FolderWatch, WatchError, Writers};
 
-/// Contents of each file, or why it cannot be read. `None` for a file that is being written; its previous contents stay in force.
+/// Contents of each file, or why it cannot be read. `None` for a file that is being written; its
+/// previous contents stay in force.
 pub type Files = BTreeMap<Arc<Path>, Option<Result<String, String>>>;
 
 /// A directory that cannot be read or watched.

@@ -1,7 +1,7 @@
 //! Manifests: objects from the text of files, each with the file that it came from.
 //!
-//! A file is a list of documents. If an edit makes one of them unreadable, the version before the edit stays
-//! in force, so that a half-written file changes nothing. A Deployment becomes its pods.
+//! A file is a list of documents. If an edit makes one of them unreadable, the version before the
+//! edit stays in force, so that a half-written file changes nothing. A Deployment becomes its pods.
 
 mod parse;
 mod policy;
@@ -33,8 +33,8 @@ pub struct Sourced<T> {
     pub value: T,
 }
 
-/// Reads a directory once: its objects, and the pods of its Deployments. A pod has a node only if its
-/// manifest names one.
+/// Reads a directory once: its objects, and the pods of its Deployments. A pod has a node only if
+/// its manifest names one.
 ///
 /// # Errors
 /// The directory cannot be read. A problem with a file or an object is a diagnostic.
@@ -188,7 +188,8 @@ impl Collected {
         });
     }
 
-    /// Reports annotations that have weft's prefix and no effect. A typing error in `weft.dev/router` would put a tenant's pods on the cluster's router.
+    /// Reports annotations that have weft's prefix and no effect. A typing error in
+    /// `weft.dev/router` would put a tenant's pods on the cluster's router.
     fn check_annotations<'a>(&mut self, file: &Arc<Path>, manifest: &'a Manifest) {
         let (kind, annotations, field, known): (_, _, _, &[&str]) = match manifest {
             Manifest::Object(Input::Untyped(object)) => {

@@ -12,7 +12,8 @@ use super::Sourced;
 use crate::diagnostic::Diagnostic;
 use crate::index::{Input, Object};
 
-/// Removes Nodes that are not in the nodes file. Returns a Node for each entry of the file without a manifest, and the problems.
+/// Removes Nodes that are not in the nodes file. Returns a Node for each entry of the file without
+/// a manifest, and the problems.
 pub(super) fn settle(
     objects: &mut Vec<Sourced<Input>>,
     nodes: &BTreeSet<Arc<str>>,

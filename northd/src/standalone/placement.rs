@@ -1,7 +1,8 @@
 //! Placement: the node and the UID of pods that have none in their manifest.
 //!
-//! A pod keeps its node while the node exists. A new pod goes to the node with the fewest pods of its workload, then with
-//! the fewest pods, then to the first by name. So the same history gives the same placement.
+//! A pod keeps its node while the node exists. A new pod goes to the node with the fewest pods of
+//! its workload, then with the fewest pods, then to the first by name. So the same history gives
+//! the same placement.
 //!
 //! Must not: consider resources, taints or affinities; that is the work of a scheduler.
 
@@ -116,8 +117,8 @@ fn workload((namespace, pod): &PodName) -> PodName {
     (Arc::clone(namespace), workload)
 }
 
-/// Sets a pod's node, and its UID if it has none. The UID depends on the node: a pod that moves is another pod, as in Kubernetes, so that
-/// the interface of the old one cannot claim the port.
+/// Sets a pod's node, and its UID if it has none. The UID depends on the node: a pod that moves is
+/// another pod, as in Kubernetes, so that the interface of the old one cannot claim the port.
 fn settle(pod: &mut Pod, (namespace, name): &PodName, node: &Arc<str>) {
     pod.uid.get_or_insert_with(|| {
         let identity = format!("{namespace}/{name}@{node}");

@@ -34,10 +34,11 @@ pub struct Config {
     pub manifests: PathBuf,
     /// Addresses and names of the cluster.
     pub index: index::Config,
-    /// Receives `true` once the database holds the rows of all manifests. A reader that takes an empty database for complete
-    /// would treat every pod as deleted.
+    /// Receives `true` once the database holds the rows of all manifests. A reader that takes an
+    /// empty database for complete would treat every pod as deleted.
     pub synchronized: Option<watch::Sender<bool>>,
-    /// Receives a line for each problem of an object, whenever they change. At most a hundred, then their number.
+    /// Receives a line for each problem of an object, whenever they change. At most a hundred, then
+    /// their number.
     pub problems: Option<watch::Sender<Vec<String>>>,
 }
 

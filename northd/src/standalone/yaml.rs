@@ -40,7 +40,8 @@ pub(crate) struct Fault {
     pub(crate) message: String,
 }
 
-/// Splits a file into documents. A line `---`, which may have content after a space, begins the next document (YAML 1.2 §9.1.2).
+/// Splits a file into documents. A line `---`, which may have content after a space, begins the
+/// next document (YAML 1.2 §9.1.2).
 pub(crate) fn documents(text: &str) -> Vec<Document> {
     let mut current = Document {
         text: String::new(),
@@ -52,7 +53,8 @@ pub(crate) fn documents(text: &str) -> Vec<Document> {
             .strip_prefix("---")
             .filter(|rest| rest.trim().is_empty() || rest.starts_with([' ', '\t']));
         if let Some(rest) = after_dashes {
-            // The line may have content after the dashes. Spaces in place of the dashes keep its column.
+            // The line may have content after the dashes. Spaces in place of the dashes keep its
+            // column.
             let next = Document {
                 text: format!("   {rest}"),
                 lines_before: number,
@@ -90,7 +92,8 @@ impl Document {
     }
 }
 
-/// Writes messages for the author of a manifest. The place of the error is not in the message, because [`Fault`] has it.
+/// Writes messages for the author of a manifest. The place of the error is not in the message,
+/// because [`Fault`] has it.
 struct Plain;
 
 impl MessageFormatter for Plain {

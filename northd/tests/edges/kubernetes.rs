@@ -1,7 +1,8 @@
 //! Kubernetes mode, with the recorded answers of a real API server.
 //!
-//! To make a new recording, set KUBECONFIG to an empty API server of the new version. Start `weft nb` and `weft northd --kubernetes --record-api FILE`, run
-//! `recordings/shop.sh`, and stop both programs. The cluster needs no running node.
+//! To make a new recording, set KUBECONFIG to an empty API server of the new version. Start
+//! `weft nb` and `weft northd --kubernetes --record-api FILE`, run `recordings/shop.sh`, and stop
+//! both programs. The cluster needs no running node.
 
 use std::time::Duration;
 
@@ -38,7 +39,8 @@ async fn objects_of_an_api_server_become_rows() {
     let northd = run_kubernetes(config, player.client(), rows.connect(), cancel.clone());
     let northd = tokio::spawn(northd);
     player.finish(PATIENCE).await.unwrap();
-    // The pod `once` has ended, `web-1` was recreated, and `last` was created after a restart of the API server.
+    // The pod `once` has ended, `web-1` was recreated, and `last` was created after a restart of
+    // the API server.
     rows.await_ports(&[
         "_join_n1@n1 100.64.184.37/32",
         "_join_n2@n2 100.64.135.26/32",

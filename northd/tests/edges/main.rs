@@ -1,4 +1,5 @@
-//! northd, end to end: a directory of YAML or an API server on one side, a northbound database on the other; and the rows of the examples.
+//! northd, end to end: a directory of YAML or an API server on one side, a northbound database on
+//! the other; and the rows of the examples.
 
 mod kubernetes;
 mod quickstart;

@@ -42,7 +42,8 @@ impl Rows {
         self.connection.transact(operations).await.unwrap();
     }
 
-    /// Waits until the pods have exactly these ports, each as `NAME@NODE ADDRESS` with its first address.
+    /// Waits until the pods have exactly these ports, each as `NAME@NODE ADDRESS` with its first
+    /// address.
     pub(crate) async fn await_ports(&mut self, expected: &[&str]) {
         self.await_that(&format!("the ports are {expected:?}"), |rows| {
             ports(rows) == expected

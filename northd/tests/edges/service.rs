@@ -52,7 +52,8 @@ async fn a_service_follows_its_pods_and_a_repair_keeps_the_additions_of_others()
         .await_that("two endpoints", |rows| vip(rows) == two)
         .await;
 
-    // A user adds a load balancer to the group and an option to the row, and removes the virtual address.
+    // A user adds a load balancer to the group and an option to the row, and removes the virtual
+    // address.
     let group = RowId::<LoadBalancerGroup>::derived("cluster").uuid();
     let own = LoadBalancer {
         uuid: Uuid::from_u128(7),

@@ -51,7 +51,8 @@ async fn a_half_written_file_changes_nothing() {
         .await_ports(&["shop_web-0@n1 10.128.0.1/32", "shop_web-1@n2 10.128.1.1/32"])
         .await;
     world.write("shop.yaml", &SHOP[..SHOP.len() - 30]);
-    // northd reads all files together. Once this pod has its port, northd has also seen the half-written file.
+    // northd reads all files together. Once this pod has its port, northd has also seen the
+    // half-written file.
     world.write(
         "more.yaml",
         "kind: Pod\nmetadata: {name: db, namespace: shop}\nspec: {nodeName: n2, containers: []}\n",
@@ -81,7 +82,8 @@ async fn pods_without_a_node_move_when_nodes_change() {
 async fn a_restart_keeps_every_address_and_node() {
     let mut world = World::start(&[("shop.yaml", SHOP)]).await;
     world.await_port("shop_web-1@n2 10.128.1.1/32").await;
-    // The new pods do not get the addresses of the deleted ones. Without the rows, a restart would assign those.
+    // The new pods do not get the addresses of the deleted ones. Without the rows, a restart would
+    // assign those.
     world.write("shop.yaml", &SHOP.replace("name: web", "name: app"));
     world
         .await_ports(&["shop_app-0@n1 10.128.0.9/32", "shop_app-1@n2 10.128.1.9/32"])

@@ -1,7 +1,8 @@
-//! Instructions of a flow: apply-actions, and others that weft reads but does not send (OpenFlow 1.5 §7.2.5).
+//! Instructions of a flow: apply-actions, and others that weft reads but does not send (OpenFlow
+//! 1.5 §7.2.5).
 //!
-//! A flow's list contains the actions of apply-actions, followed by the other instructions in the order in which a
-//! switch executes them: clear-actions, write-actions, write-metadata, goto-table.
+//! A flow's list contains the actions of apply-actions, followed by the other instructions in the
+//! order in which a switch executes them: clear-actions, write-actions, write-metadata, goto-table.
 
 use super::Action;
 use super::table::{Kind, Number};
@@ -9,7 +10,8 @@ use super::wire::{decode_actions, encode_actions};
 use crate::error::{DecodeError, EncodeError};
 use crate::wire::{Reader, Writer};
 
-/// Maximum number of instructions in one flow. Each type can occur once, and OpenFlow 1.5 has fewer types than this.
+/// Maximum number of instructions in one flow. Each type can occur once, and OpenFlow 1.5 has fewer
+/// types than this.
 const INSTRUCTIONS_MAX: usize = 8;
 
 /// Decodes all remaining instructions.

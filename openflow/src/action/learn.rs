@@ -1,4 +1,5 @@
-//! `learn(…)`: installs a flow that is derived from a packet (Open vSwitch `struct nx_action_learn2`, ovs-actions(7)).
+//! `learn(…)`: installs a flow that is derived from a packet (Open vSwitch
+//! `struct nx_action_learn2`, ovs-actions(7)).
 //!
 //! ```text
 //! │ timeouts, priority, cookie, flags, table │ (limit, result bit) │ parts: header, source, destination │ padding
@@ -20,7 +21,8 @@ use crate::text::Piece;
 use crate::value::{parse, set_field_text};
 use crate::wire::{Reader, Writer};
 
-/// Parameters of [`Action::Learn`]. Every packet that reaches the action installs or replaces the learned flow.
+/// Parameters of [`Action::Learn`]. Every packet that reaches the action installs or replaces the
+/// learned flow.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Learn {
     /// Table of the learned flow.
@@ -39,7 +41,8 @@ pub struct Learn {
     pub fin_hard_timeout: u16,
     /// Sends an OFPT_FLOW_REMOVED to the controller when the learned flow is removed.
     pub send_flow_rem: bool,
-    /// Removes all flows with this table and cookie together with the flow that contains this action.
+    /// Removes all flows with this table and cookie together with the flow that contains this
+    /// action.
     pub delete_learned: bool,
     /// Maximum number of flows with this table and cookie. 0 disables the limit.
     pub limit: u32,
@@ -311,7 +314,8 @@ fn encode_part(writer: &mut Writer, part: LearnPart) -> Result<(), EncodeError> 
     Ok(())
 }
 
-/// Encodes the header of a field. In this action, Open vSwitch prefers the NXM number to the OXM number.
+/// Encodes the header of a field. In this action, Open vSwitch prefers the NXM number to the OXM
+/// number.
 fn encode_field(writer: &mut Writer, field: Field) {
     let spec = field.spec();
     let (class, first) = spec.nxm.or(spec.oxm).unwrap_or(field.number());

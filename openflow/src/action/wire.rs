@@ -1,7 +1,7 @@
 //! Encoding of actions (OpenFlow 1.5 §7.2.6, Open vSwitch `lib/ofp-actions.c`).
 //!
-//! An action consists of type, length and body, padded to a multiple of 8 bytes. A Nicira action has type 0xffff,
-//! vendor 0x2320 and a subtype.
+//! An action consists of type, length and body, padded to a multiple of 8 bytes. A Nicira action
+//! has type 0xffff, vendor 0x2320 and a subtype.
 //!
 //! Must not: recurse deeper than `DEPTH_MAX`, in either direction.
 
@@ -298,7 +298,8 @@ pub(super) fn subfield(field: Field, offset: u16, bits: u16) -> Result<Subfield,
         .ok_or(bad)
 }
 
-/// Unpacks a subfield. The upper ten bits contain its offset, the lower six its number of bits minus one.
+/// Unpacks a subfield. The upper ten bits contain its offset, the lower six its number of bits
+/// minus one.
 fn packed_subfield(field: Field, packed: u16) -> Result<Subfield, DecodeError> {
     subfield(field, packed >> 6, (packed & 0x3f).saturating_add(1))
 }

@@ -1,4 +1,5 @@
-//! Flow text, compared with what `ovs-ofctl --no-stats --no-names dump-flows` prints for Open vSwitch 3.1.
+//! Flow text, compared with what `ovs-ofctl --no-stats --no-names dump-flows` prints for Open
+//! vSwitch 3.1.
 
 use super::*;
 

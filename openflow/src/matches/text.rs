@@ -1,8 +1,9 @@
-//! Text of matches, in the order and with the abbreviations of `ovs-ofctl` (Open vSwitch `match_format`).
+//! Text of matches, in the order and with the abbreviations of `ovs-ofctl` (Open vSwitch
+//! `match_format`).
 //!
-//! `ip`, `tcp6`, `arp`, … are abbreviations of Ethernet type and IP protocol. The parser accepts them, the names in the
-//! field table, and older names such as `dl_vlan`. The meaning of `tp_dst` and `icmp_type` depends on the protocol
-//! before them.
+//! `ip`, `tcp6`, `arp`, … are abbreviations of Ethernet type and IP protocol. The parser accepts
+//! them, the names in the field table, and older names such as `dl_vlan`. The meaning of `tp_dst`
+//! and `icmp_type` depends on the protocol before them.
 
 use std::fmt;
 use std::str::FromStr;
@@ -52,7 +53,8 @@ const BEFORE_PROTOCOL: [Field; 14] = [
     Field::CtTpDst,
 ];
 
-/// Fields that are printed after the protocol, in this order. The first member of a family stands for all members.
+/// Fields that are printed after the protocol, in this order. The first member of a family stands
+/// for all members.
 const AFTER_PROTOCOL: [Field; 56] = [
     Field::Reg(0),
     Field::TunId,
@@ -105,7 +107,8 @@ const AFTER_PROTOCOL: [Field; 56] = [
     Field::SctpSrc,
     Field::SctpDst,
     Field::TcpFlags,
-    // The normal form of a match replaces these. They are here so that the two lists contain every field.
+    // The normal form of a match replaces these. They are here so that the two lists contain every
+    // field.
     Field::InPortOxm,
     Field::VlanVid,
     Field::VlanPcp,
@@ -144,7 +147,8 @@ impl fmt::Display for Match {
 }
 
 impl Match {
-    /// Returns the abbreviation for Ethernet type and IP protocol, and the IP protocol if the abbreviation includes it.
+    /// Returns the abbreviation for Ethernet type and IP protocol, and the IP protocol if the
+    /// abbreviation includes it.
     fn protocol(&self) -> Option<(&'static str, Option<u128>)> {
         let ethernet = self.exact_value(Field::EthType)?;
         let protocol = self.exact_value(Field::IpProto);
@@ -183,7 +187,8 @@ impl Match {
         }
     }
 
-    /// Returns the name that `ovs-ofctl` prints for a field: an older name only if the protocol makes it unambiguous.
+    /// Returns the name that `ovs-ofctl` prints for a field: an older name only if the protocol
+    /// makes it unambiguous.
     fn name_of(&self, field: Field) -> String {
         let is = |names: [&str; 2]| self.protocol().is_some_and(|(of, _)| names.contains(&of));
         let name = match field {

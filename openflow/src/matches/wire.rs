@@ -1,7 +1,8 @@
-//! Encoding of matches: `ofp_match` and its OXM fields (OpenFlow 1.5 §7.2.3, Open vSwitch `lib/nx-match.c`).
+//! Encoding of matches: `ofp_match` and its OXM fields (OpenFlow 1.5 §7.2.3, Open vSwitch
+//! `lib/nx-match.c`).
 //!
-//! The encoder writes the same bytes as Open vSwitch: registers in pairs as `OXM_OF_PKT_REG`, VLAN as `OXM_OF_VLAN_VID`
-//! and `_PCP`, and the ingress port in 32 bits.
+//! The encoder writes the same bytes as Open vSwitch: registers in pairs as `OXM_OF_PKT_REG`, VLAN
+//! as `OXM_OF_VLAN_VID` and `_PCP`, and the ingress port in 32 bits.
 //!
 //! Must not: write fields longer than 255 bytes. Their length has only one byte.
 
@@ -133,8 +134,8 @@ impl Match {
                         Field::InPortOxm.all_ones(),
                     )?;
                 }
-                // These fields do not fill their bytes. Open vSwitch ignores the unused bits, so even an exact match has a
-                // mask.
+                // These fields do not fill their bytes. Open vSwitch ignores the unused bits, so
+                // even an exact match has a mask.
                 Field::CtState | Field::TunFlags => encode_masked(writer, entry),
                 _ => encode_field(writer, entry.field, entry.value, entry.mask)?,
             }
@@ -176,7 +177,8 @@ impl Match {
     }
 }
 
-/// Decodes header, value and mask of a field, as in a set-field action. The field table must list the field.
+/// Decodes header, value and mask of a field, as in a set-field action. The field table must list
+/// the field.
 pub(crate) fn decode_field(reader: &mut Reader<'_>) -> Result<MatchField, DecodeError> {
     let header = FieldHeader::decode(reader)?;
     let field = header.known(reader.what())?;
@@ -216,8 +218,9 @@ fn decode_body(
         true => reader.number(half)?,
         false => field.all_ones(),
     };
-    // A mask with all bits of the sent bytes is an exact match, although the field may have unused high bits. This does not
-    // hold for a Geneve option (`bytes` is 0), which may be longer than what was sent.
+    // A mask with all bits of the sent bytes is an exact match, although the field may have unused
+    // high bits. This does not hold for a Geneve option (`bytes` is 0), which may be longer than
+    // what was sent.
     let mask = match mask == wire_ones && bytes != 0 {
         true => field.all_ones(),
         false => mask,
@@ -293,8 +296,8 @@ pub(crate) fn encode_header(writer: &mut Writer, field: Field, has_mask: bool, b
     writer.u8(u8::try_from(length).unwrap_or(u8::MAX));
 }
 
-/// Returns the length in which a Geneve option is sent, in bytes: the fewest 4-byte words that contain `number`. Open
-/// vSwitch adds zeros at the high end.
+/// Returns the length in which a Geneve option is sent, in bytes: the fewest 4-byte words that
+/// contain `number`. Open vSwitch adds zeros at the high end.
 fn option_bytes(number: u128) -> usize {
     let bits = 128_u32.saturating_sub(number.leading_zeros()).max(1);
     usize::try_from(bits.div_ceil(32).saturating_mul(4)).unwrap_or(16)

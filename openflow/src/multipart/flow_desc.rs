@@ -1,5 +1,5 @@
-//! OFPMP_FLOW_DESC: flows with their counters, in the format of OpenFlow 1.5 and Open vSwitch 3.1 (§7.3.5.2,
-//! `struct ofp15_flow_desc`).
+//! OFPMP_FLOW_DESC: flows with their counters, in the format of OpenFlow 1.5 and Open vSwitch 3.1
+//! (§7.3.5.2, `struct ofp15_flow_desc`).
 
 use crate::action::{decode_instructions, encode_instructions};
 use crate::error::{DecodeError, EncodeError};

@@ -31,7 +31,8 @@ pub struct Listed<'a> {
 }
 
 impl<'a> Listing<'a> {
-    /// Splits a complete message. `None` if it is no part of such a dump, or if its lengths are invalid.
+    /// Splits a complete message. `None` if it is no part of such a dump, or if its lengths are
+    /// invalid.
     #[must_use]
     pub fn of(message: &'a [u8]) -> Option<Listing<'a>> {
         let mut reader = Reader::new("dump", message);

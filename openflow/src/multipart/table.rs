@@ -1,5 +1,5 @@
-//! OFPMP_TABLE_FEATURES and OFPMP_TABLE_DESC: capabilities and configuration of tables (OpenFlow 1.5 §7.3.5.4,
-//! §7.3.5.18).
+//! OFPMP_TABLE_FEATURES and OFPMP_TABLE_DESC: capabilities and configuration of tables (OpenFlow
+//! 1.5 §7.3.5.4, §7.3.5.18).
 
 use bytes::Bytes;
 

@@ -6,8 +6,8 @@ use openflow_rs::{
 
 use crate::{flows, hex, messages};
 
-/// Returns whether a flow contains a Geneve option. The codec sends such an option in 4-byte words, because it does not
-/// know the length. `ovs-ofctl` sends as few bytes as possible.
+/// Returns whether a flow contains a Geneve option. The codec sends such an option in 4-byte words,
+/// because it does not know the length. `ovs-ofctl` sends as few bytes as possible.
 fn has_option(text: &str) -> bool {
     text.contains("->tun_metadata") || text.contains("tun_metadata0=")
 }

@@ -36,8 +36,8 @@ fn the_error_for_a_truncated_message_contains_its_whole_length() {
     );
 }
 
-/// Types of messages that end with data of any length, so that a shorter message is also valid: errors, packet-ins and
-/// packet-outs.
+/// Types of messages that end with data of any length, so that a shorter message is also valid:
+/// errors, packet-ins and packet-outs.
 const OPEN_ENDED: [u8; 3] = [1, 10, 13];
 
 #[test]

@@ -123,7 +123,8 @@ fn fields_have_unique_numbers_and_names() {
 
 #[test]
 fn a_match_keeps_a_field_that_is_not_in_the_table() {
-    // NXOXM_NSH_SPI=5: `ovs-ofctl -O OpenFlow15 add-flow SWITCH dl_type=0x894f,nsh_spi=5,actions=drop`.
+    // NXOXM_NSH_SPI=5: `ovs-ofctl -O OpenFlow15 add-flow SWITCH
+    // dl_type=0x894f,nsh_spi=5,actions=drop`.
     let flow: Flow = "dl_type=0x894f,oxm(0xffff0808,00.5a.d6.50.00.00.00.05) actions=drop"
         .parse()
         .expect("a valid flow");

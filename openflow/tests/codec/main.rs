@@ -1,4 +1,5 @@
-//! Tests of the codec with captured messages of Open vSwitch 3.1 and `ovs-ofctl`, and with invalid messages.
+//! Tests of the codec with captured messages of Open vSwitch 3.1 and `ovs-ofctl`, and with invalid
+//! messages.
 //!
 //! | file in `golden/` | first line of each pair | second line |
 //! | --- | --- | --- |
@@ -48,7 +49,8 @@ fn pairs(text: &'static str) -> Vec<(&'static str, Vec<u8>)> {
         .collect()
 }
 
-/// Decodes bytes that may be invalid. If they are valid, the message must survive encoding and decoding.
+/// Decodes bytes that may be invalid. If they are valid, the message must survive encoding and
+/// decoding.
 fn decode_and_check(bytes: &[u8]) -> Result<(Header, Message), DecodeError> {
     let (header, message) = Message::decode(bytes)?;
     match message.encode(header.xid) {
@@ -62,7 +64,8 @@ fn decode_and_check(bytes: &[u8]) -> Result<(Header, Message), DecodeError> {
                 hex(&again)
             );
         }
-        // The encoder adds padding that the sender has left out, which can make the message too long.
+        // The encoder adds padding that the sender has left out, which can make the message too
+        // long.
         Err(openflow_rs::EncodeError::TooLong { .. }) if bytes.len() > 60_000 => {}
         Err(error) => panic!("{}: {message:?}: {error}", hex(bytes)),
     }

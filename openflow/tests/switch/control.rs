@@ -31,7 +31,8 @@ impl Control {
             .await
             .unwrap_or_else(|error| panic!("{error}"));
         let (sender, mut receiver) = connection.split();
-        // If the channel is full, the task stops reading. The tests never request that many messages at a time.
+        // If the channel is full, the task stops reading. The tests never request that many
+        // messages at a time.
         let (queue, received) = mpsc::channel(100_000);
         tokio::spawn(async move {
             while let Ok(Some(message)) = receiver.receive().await {
@@ -104,7 +105,8 @@ impl Control {
         }
     }
 
-    /// Sends a message until the switch accepts it. Until then it may refuse it only with `expected`.
+    /// Sends a message until the switch accepts it. Until then it may refuse it only with
+    /// `expected`.
     pub(crate) async fn apply_eventually(&mut self, message: Message, expected: &str) {
         let deadline = tokio::time::Instant::now() + TIMEOUT;
         while let Some(error) = self.attempt(&message).await {

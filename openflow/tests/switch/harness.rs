@@ -1,4 +1,5 @@
-//! Starts a real Open vSwitch for one test. Its processes end when the value is dropped, also after a panic.
+//! Starts a real Open vSwitch for one test. Its processes end when the value is dropped, also after
+//! a panic.
 
 use std::fs;
 use std::path::PathBuf;
@@ -113,7 +114,8 @@ impl Switch {
             .collect()
     }
 
-    /// Checks that the switch has logged no warning or error, except those that contain one of the `expected` texts.
+    /// Checks that the switch has logged no warning or error, except those that contain one of the
+    /// `expected` texts.
     pub(crate) fn audit(&self, expected: &[&str]) {
         let log = fs::read_to_string(self.path("vs.log")).expect("a log");
         let is_warning = |line: &&str| {

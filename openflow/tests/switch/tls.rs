@@ -94,7 +94,8 @@ async fn a_listening_switch_must_have_a_certificate_with_the_expected_name() {
         let error = Connection::connect(&remote, Some(&other), TIMEOUT).await;
         let error = error.expect_err("the certificate is for n1").to_string();
         assert!(error.contains("for n1, not for n2"), "{error}");
-        // The switch notices the closed connection while it reads or while it writes, and logs different messages.
+        // The switch notices the closed connection while it reads or while it writes, and logs
+        // different messages.
         switch.audit(&[
             "SSL_accept",
             "|rconn|",

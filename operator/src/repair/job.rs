@@ -9,7 +9,8 @@ use kube::{Api, ResourceExt as _};
 
 use crate::setup::condition;
 
-/// Deletes the Job of a node if it has ended. Returns false if there is none, if it runs, or if it has just ended.
+/// Deletes the Job of a node if it has ended. Returns false if there is none, if it runs, or if it
+/// has just ended.
 pub(super) async fn delete_finished(
     nodes: &Api<Node>,
     jobs: &Api<Job>,
@@ -35,7 +36,8 @@ pub(super) async fn delete_finished(
     Ok(true)
 }
 
-/// Returns whether a Job has succeeded or failed. One that succeeded a moment ago may have repaired the host. `now` is in seconds since 1970.
+/// Returns whether a Job has succeeded or failed. One that succeeded a moment ago may have repaired
+/// the host. `now` is in seconds since 1970.
 fn has_ended(job: &Job, now: i64) -> bool {
     let Some(status) = &job.status else {
         return false;

@@ -41,7 +41,8 @@ enum Shown {
     Works,
     /// The fault was written at this time.
     Fault(Instant),
-    /// The host has never answered, so the condition stays as it is. This was reported at this time.
+    /// The host has never answered, so the condition stays as it is. This was reported at this
+    /// time.
     Ignored(Instant),
 }
 
@@ -58,7 +59,8 @@ pub(super) enum Step {
 impl Repairs {
     /// Returns the steps that are due: at most one for each node.
     pub(super) fn due(&mut self, hosts: &Hosts, now: Instant) -> Vec<Step> {
-        // The state of a host is unknown while its switch restarts, and right after its node was set up. Another replica may write the condition then.
+        // The state of a host is unknown while its switch restarts, and right after its node was
+        // set up. Another replica may write the condition then.
         self.0.retain(|name, node| {
             if hosts.contains_key(name) {
                 node.seen = now;
@@ -162,9 +164,11 @@ impl Node {
     }
 }
 
-/// Time that a host may be missing before its node's condition shows it. An interface needs a moment after a restart of Open vSwitch.
+/// Time that a host may be missing before its node's condition shows it. An interface needs a
+/// moment after a restart of Open vSwitch.
 const GRACE: Duration = Duration::from_secs(10);
-/// Time that a host may be missing before its node is set up again. After a boot, the leader does that by itself.
+/// Time that a host may be missing before its node is set up again. After a boot, the leader does
+/// that by itself.
 const SETUP_TIME: Duration = Duration::from_secs(60);
 /// Pause between the first two repairs of a node. It doubles with each repair.
 const FIRST_PAUSE: Duration = Duration::from_secs(120);

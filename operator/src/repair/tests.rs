@@ -89,7 +89,8 @@ impl Server {
         }
     }
 
-    /// Returns status and reason of the condition, whether the Job exists, and the number of Events.
+    /// Returns status and reason of the condition, whether the Job exists, and the number of
+    /// Events.
     fn found(&self) -> (String, bool, usize) {
         let objects = self.0.lock().unwrap();
         let text = |key: &str| objects.condition[key].as_str().unwrap_or_default();

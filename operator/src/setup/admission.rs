@@ -1,7 +1,9 @@
-//! Checks that the admission policy `weft-setup` is in force: the API server must refuse a Job that differs from the template.
+//! Checks that the admission policy `weft-setup` is in force: the API server must refuse a Job that
+//! differs from the template.
 //!
-//! An API server stops following CronJobs when the last policy with one as its parameter is deleted, and starts again only with its own restart. After
-//! a reinstallation it may therefore admit every Job of weft's, and no object shows that.
+//! An API server stops following CronJobs when the last policy with one as its parameter is
+//! deleted, and starts again only with its own restart. After a reinstallation it may therefore
+//! admit every Job of weft's, and no object shows that.
 //!
 //! Must not: create a Job. The request is a dry run.
 

@@ -1,4 +1,5 @@
-//! The end of a change of the CAs: the old ones are trusted until all nodes are set up, at most until a deadline.
+//! The end of a change of the CAs: the old ones are trusted until all nodes are set up, at most
+//! until a deadline.
 //!
 //! | nodes that are not set up yet | the change ends |
 //! | --- | --- |
@@ -6,7 +7,8 @@
 //! | only nodes that are down, or that cannot be set up | at the deadline. They are set up again when they return |
 //! | others | when they are set up, or when a user ends the change |
 //!
-//! Anybody with a key of the old CAs can use it until then. So an Event on each missing Node says what ends it earlier.
+//! Anybody with a key of the old CAs can use it until then. So an Event on each missing Node says
+//! what ends it earlier.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +27,8 @@ use crate::trust::{TrustedUntil, time_text};
 pub(super) struct Reports(BTreeMap<String, Instant>);
 
 impl Setup<'_> {
-    /// Ends the change of the CAs if that is possible, and reports the nodes that it waits for. `now` is in seconds since 1970.
+    /// Ends the change of the CAs if that is possible, and reports the nodes that it waits for.
+    /// `now` is in seconds since 1970.
     pub(super) async fn end_change(
         &self,
         client: &Client,

@@ -1,4 +1,5 @@
-//! Decides from a node's boot ID and its setup Jobs when its condition `NetworkUnavailable` changes.
+//! Decides from a node's boot ID and its setup Jobs when its condition `NetworkUnavailable`
+//! changes.
 //!
 //! A boot removes what the setup did on the host. So a Job counts only for the boot in which it was
 //! created, and a Job of an earlier boot shows that the host is missing. Both follow from the

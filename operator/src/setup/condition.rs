@@ -7,11 +7,14 @@
 //! | true | `WeftHostMissing` | the host is not connected to the network, for example after a boot |
 //! | true | `WeftHostSilent` | the host no longer answers probes ([`repair`](crate::repair)) |
 //!
-//! The messages of `WeftHostMissing` and `WeftIsSetUp` record whether the host has answered before, so that a boot does not erase it.
+//! The messages of `WeftHostMissing` and `WeftIsSetUp` record whether the host has answered before,
+//! so that a boot does not erase it.
 //!
-//! Some clouds create nodes with this condition set to true. A taint keeps pods away while it is true.
+//! Some clouds create nodes with this condition set to true. A taint keeps pods away while it is
+//! true.
 //!
-//! A completed Job shows that the node was set up, not whether its network still works. So a Job does not end `WeftHostSilent`; an answer does.
+//! A completed Job shows that the node was set up, not whether its network still works. So a Job
+//! does not end `WeftHostSilent`; an answer does.
 
 use futures::future::join_all;
 use k8s_openapi::api::batch::v1::Job;
@@ -97,7 +100,8 @@ pub(super) fn node_of(job: &Job) -> Option<&str> {
     pod.node_name.as_deref()
 }
 
-/// Returns whether a setup Job has succeeded. One that is being deleted no longer counts, because its node will be set up again.
+/// Returns whether a setup Job has succeeded. One that is being deleted no longer counts, because
+/// its node will be set up again.
 pub(super) fn is_done(job: &Job) -> bool {
     job.metadata.deletion_timestamp.is_none()
         && job.status.as_ref().and_then(|status| status.succeeded) > Some(0)
@@ -108,7 +112,8 @@ pub(crate) fn job_selector(node: &Node) -> String {
     format!("{NODE}={}", SetupNode::of(node).label())
 }
 
-/// Returns whether a condition says that the node's host has answered, and is silent or missing now.
+/// Returns whether a condition says that the node's host has answered, and is silent or missing
+/// now.
 pub(super) fn has_lost_host(condition: &NodeCondition) -> bool {
     condition.type_ == CONDITION && condition.status == "True" && has_answered(condition)
 }
@@ -153,8 +158,8 @@ pub(crate) async fn confirm(nodes: &Api<Node>, name: &str) -> Result<(), kube::E
     write(nodes, name, &current, ("False", ANSWERS, message)).await
 }
 
-/// Sets the condition to true. Returns false if the host is silent and has never answered: neither according to the caller (`has_worked`) nor to the
-/// condition.
+/// Sets the condition to true. Returns false if the host is silent and has never answered: neither
+/// according to the caller (`has_worked`) nor to the condition.
 pub(crate) async fn set(
     nodes: &Api<Node>,
     name: &str,
@@ -164,7 +169,8 @@ pub(crate) async fn set(
     let Some(node) = nodes.get_opt(name).await? else {
         return Ok(true);
     };
-    // The node still works with the network that weft is to replace, so pods may be scheduled there.
+    // The node still works with the network that weft is to replace, so pods may be scheduled
+    // there.
     if Stage::recorded(node.metadata.annotations.as_ref()) == Some(Stage::Installing) {
         return Ok(true);
     }
@@ -186,7 +192,8 @@ pub(crate) async fn set(
     Ok(true)
 }
 
-/// Returns the condition; an empty one if the node does not have it, and `None` if the node does not exist.
+/// Returns the condition; an empty one if the node does not have it, and `None` if the node does
+/// not exist.
 async fn read(nodes: &Api<Node>, name: &str) -> Result<Option<NodeCondition>, kube::Error> {
     Ok(nodes.get_opt(name).await?.map(condition_of))
 }
@@ -215,7 +222,8 @@ async fn write(
         "lastHeartbeatTime": now,
         "lastTransitionTime": since.map_or_else(|| now.clone(), |since| since.0.to_string()),
     });
-    // A strategic merge patch replaces only the condition of this type. The others belong to the kubelet.
+    // A strategic merge patch replaces only the condition of this type. The others belong to the
+    // kubelet.
     let patch = Patch::Strategic(json!({"status": {"conditions": [condition]}}));
     nodes
         .patch_status(name, &PatchParams::default(), &patch)

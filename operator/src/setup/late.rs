@@ -1,5 +1,5 @@
-//! Follows the setup Jobs: which ones have succeeded, and which ones take too long. A late Job is reported with an Event on its Node
-//! that quotes the Job's last output.
+//! Follows the setup Jobs: which ones have succeeded, and which ones take too long. A late Job is
+//! reported with an Event on its Node that quotes the Job's last output.
 //!
 //! Must not: retry a Job. The kubelet does that.
 
@@ -33,7 +33,8 @@ pub(super) struct WatchedJobs {
     awaited: BTreeSet<String>,
     /// Number of the nodes that wait for them.
     waiting: usize,
-    /// Nodes with a Job that the API server refuses, each with the time of the first refusal in seconds since 1970.
+    /// Nodes with a Job that the API server refuses, each with the time of the first refusal in
+    /// seconds since 1970.
     pub(super) refused: BTreeMap<String, i64>,
     /// Nodes with a refusal that was reported, each with the time of its next report.
     reported: BTreeMap<String, Instant>,
@@ -46,7 +47,8 @@ struct Unfinished {
 }
 
 impl WatchedJobs {
-    /// Records the state of a Job. Returns whether it has succeeded since it was last recorded. `now` is in seconds since 1970.
+    /// Records the state of a Job. Returns whether it has succeeded since it was last recorded.
+    /// `now` is in seconds since 1970.
     pub(super) fn observe(&mut self, job: &Job, now: i64) -> bool {
         let name = job.name_any();
         self.all.insert(name.clone(), SetupJob::of(&job.metadata));
@@ -99,7 +101,8 @@ impl WatchedJobs {
         self.unfinished.values().map(|job| job.report_at).min()
     }
 
-    /// Reports the nodes with a Job that the API server refuses, unless they were reported recently. `refused` has the reasons.
+    /// Reports the nodes with a Job that the API server refuses, unless they were reported
+    /// recently. `refused` has the reasons.
     pub(super) async fn report_refusals(
         &mut self,
         client: &Client,
@@ -162,7 +165,8 @@ async fn report(
     Ok(())
 }
 
-/// Returns why a pod makes no progress: the last line of a container that ended, or the reason why one does not start.
+/// Returns why a pod makes no progress: the last line of a container that ended, or the reason why
+/// one does not start.
 fn last_output(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
     let containers = [&status.container_statuses, &status.init_container_statuses];

@@ -9,7 +9,8 @@ use weft_schema::internal::migration::{ANNOTATION, Stage};
 
 use super::plan::{Plan, SetupNode};
 
-/// Writes the annotation of each node that has reached another stage. Without a migration, removes it.
+/// Writes the annotation of each node that has reached another stage. Without a migration, removes
+/// it.
 pub(super) async fn record<'a>(
     api: &Api<Node>,
     nodes: impl Iterator<Item = &'a SetupNode>,
@@ -30,7 +31,8 @@ pub(super) async fn record<'a>(
     Ok(())
 }
 
-/// Returns the stage that a node's last successful set-up has left it in. `None` without a migration.
+/// Returns the stage that a node's last successful set-up has left it in. `None` without a
+/// migration.
 pub(super) fn reached(node: &SetupNode, plan: &Plan<'_>) -> Option<Stage> {
     let wanted = node.wanted?;
     Some(

@@ -1,7 +1,7 @@
 //! Decides which setup Jobs to create and which to delete.
 //!
-//! The goal is one current Job for each node, and none for nodes that no longer exist. The caller takes the returned steps and
-//! plans again, until there are none.
+//! The goal is one current Job for each node, and none for nodes that no longer exist. The caller
+//! takes the returned steps and plans again, until there are none.
 //!
 //! | reason for a new setup | when |
 //! | --- | --- |
@@ -11,11 +11,12 @@
 //! | another version (upgrade, CAs), and the node was not ready for [`DOWN_AFTER`] | at once: no network that works is at risk |
 //! | another version, and the node is ready | in its turn: one node first, then a tenth of the nodes at a time |
 //!
-//! A node is ready if its kubelet says so and its host answers. The next nodes have their turn when all earlier ones are set up and
-//! ready, and the first one has been so for [`PROVEN_AFTER`]. So a version that fails stops at its first nodes.
-//! Nodes do not wait for a node that was not ready before its setup began: it is down, or it is joining. They do wait for a host that
-//! has stopped answering, because its repair or a boot begins another setup. If the nodes are to trust other CAs, they wait for a setup
-//! that fails no longer than [`AWAITED_MAX`].
+//! A node is ready if its kubelet says so and its host answers. The next nodes have their turn when
+//! all earlier ones are set up and ready, and the first one has been so for [`PROVEN_AFTER`]. So a
+//! version that fails stops at its first nodes. Nodes do not wait for a node that was not ready
+//! before its setup began: it is down, or it is joining. They do wait for a host that has stopped
+//! answering, because its repair or a boot begins another setup. If the nodes are to trust other
+//! CAs, they wait for a setup that fails no longer than [`AWAITED_MAX`].
 //!
 //! Invariant: a node never has two Jobs at a time, because they would undo each other's work.
 
@@ -33,7 +34,8 @@ use crate::trust::VALID;
 pub(super) struct SetupNode {
     pub(super) name: String,
     pub(super) uid: String,
-    /// Boot ID, which changes with every boot. Empty until the kubelet has reported it. Until then, the node gets no Job.
+    /// Boot ID, which changes with every boot. Empty until the kubelet has reported it. Until then,
+    /// the node gets no Job.
     pub(super) boot: String,
     /// Addresses of the node's database and switch, and of its tunnels: those of type `InternalIP`,
     /// or else those of type `ExternalIP`.
@@ -53,19 +55,24 @@ pub(super) struct SetupNode {
 /// An existing setup Job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SetupJob {
-    /// Name of the Job: `weft-setup-HASH-SECONDS`, with a hash of all that the setup depends on, and the time of creation.
+    /// Name of the Job: `weft-setup-HASH-SECONDS`, with a hash of all that the setup depends on,
+    /// and the time of creation.
     pub(super) name: String,
     /// [`SetupNode::label`].
     pub(super) node: String,
-    /// [`SetupNode::state`] when the Job was created. `None` if an earlier version of weft created the Job.
+    /// [`SetupNode::state`] when the Job was created. `None` if an earlier version of weft created
+    /// the Job.
     pub(super) state: Option<String>,
-    /// [`Target::authorities_label`] when the Job was created. `None` if an earlier version of weft created the Job.
+    /// [`Target::authorities_label`] when the Job was created. `None` if an earlier version of weft
+    /// created the Job.
     pub(super) authorities: Option<String>,
-    /// [`SetupNode::boot_label`] when the Job was created. `None` if an earlier version of weft created the Job.
+    /// [`SetupNode::boot_label`] when the Job was created. `None` if an earlier version of weft
+    /// created the Job.
     pub(super) boot: Option<String>,
     /// Time at which the Job succeeded, in seconds since 1970. `None` if it has not.
     pub(super) succeeded: Option<i64>,
-    /// Time at which the Job was deleted, in seconds since 1970. The Job exists until its pod has ended.
+    /// Time at which the Job was deleted, in seconds since 1970. The Job exists until its pod has
+    /// ended.
     pub(super) deleted: Option<i64>,
 }
 
@@ -80,7 +87,8 @@ pub(super) struct Target<'a> {
     pub(super) replaces_authorities: bool,
     /// A text that changes with the configuration.
     pub(super) settings: &'a str,
-    /// Nodes with a Job that the API server refuses, each with the time of the first refusal in seconds since 1970.
+    /// Nodes with a Job that the API server refuses, each with the time of the first refusal in
+    /// seconds since 1970.
     pub(super) refused: &'a BTreeMap<String, i64>,
 }
 
@@ -108,7 +116,8 @@ pub(super) enum Missing {
     Waiting,
     /// Its setup has begun.
     Begun,
-    /// Its setup has begun, and cannot end: the node is down, or the setup has failed for [`AWAITED_MAX`].
+    /// Its setup has begun, and cannot end: the node is down, or the setup has failed for
+    /// [`AWAITED_MAX`].
     Stuck,
 }
 
@@ -167,7 +176,8 @@ impl SetupNode {
         }
     }
 
-    /// Returns whether the node has been out of service for so long that another version puts nothing at risk.
+    /// Returns whether the node has been out of service for so long that another version puts
+    /// nothing at risk.
     fn is_down(&self, now: i64) -> bool {
         let since = self.unready_since;
         since.is_some_and(|since| now.saturating_sub(since) >= DOWN_AFTER)
@@ -202,7 +212,8 @@ impl SetupNode {
         hash(&[&self.boot])
     }
 
-    /// Returns the start of the names of this node's Jobs. It changes whenever the node must be set up again.
+    /// Returns the start of the names of this node's Jobs. It changes whenever the node must be set
+    /// up again.
     fn job_prefix(&self, version: &str) -> String {
         format!("weft-setup-{}-", self.fingerprint(version))
     }
@@ -241,8 +252,8 @@ impl Progress {
         match self.unready_since {
             None if self.succeeded.is_some() => false,
             None => !replaces_authorities || !is_late(self.begun, now),
-            // The setup may have cut the node off, or the node has broken down meanwhile. Only the first must stop the others, and both
-            // look the same. So the wait has a limit.
+            // The setup may have cut the node off, or the node has broken down meanwhile. Only the
+            // first must stop the others, and both look the same. So the wait has a limit.
             Some(since) => (since > self.begun || self.has_lost_host) && !is_late(since, now),
         }
     }
@@ -304,7 +315,8 @@ pub(super) fn plan<'a>(
     let mut waiting = Vec::new();
     // True until a node works with the target version.
     let mut is_first = true;
-    // True if such a node has worked for long enough. Nodes that trust a stolen CA do not wait for that.
+    // True if such a node has worked for long enough. Nodes that trust a stolen CA do not wait for
+    // that.
     let mut is_proven = replaces_authorities;
     for node in nodes.values().filter(|node| !node.boot.is_empty()) {
         let own = by_node.remove(&*node.label()).unwrap_or_default();
@@ -346,7 +358,8 @@ pub(super) fn plan<'a>(
         }
         if let (Some(succeeded), None) = (progress.succeeded, node.unready_since) {
             is_first = false;
-            // Not since the setup began: to pull images may take longer than to notice a silent host.
+            // Not since the setup began: to pull images may take longer than to notice a silent
+            // host.
             is_proven |= now.saturating_sub(succeeded) >= PROVEN_AFTER;
         }
         if let Some(missing) = progress.missing(now) {
@@ -359,7 +372,8 @@ pub(super) fn plan<'a>(
         (false, false) => 0,
         (false, true) => (nodes.len() / TURNS).max(1),
     };
-    // Nodes on which the last setup failed come last. It may fail again, for a reason of their own, and would hold up the others.
+    // Nodes on which the last setup failed come last. It may fail again, for a reason of their own,
+    // and would hold up the others.
     waiting.sort_by_key(|(_, own)| !own.iter().any(|job| job.succeeded.is_some()));
     for (node, own) in waiting.into_iter().take(turn) {
         kept.retain(|name| own.iter().all(|job| job.name != *name));
@@ -383,7 +397,8 @@ fn trusts_others(jobs: &[SetupJob], target: &Target<'_>) -> bool {
     labels.any(|label| *label != wanted)
 }
 
-/// Returns a hash of 16 hexadecimal digits. It distinguishes nodes and versions, but does not protect against forgery.
+/// Returns a hash of 16 hexadecimal digits. It distinguishes nodes and versions, but does not
+/// protect against forgery.
 fn hash(parts: &[&str]) -> String {
     let mut digest = sha1_smol::Sha1::new();
     for part in parts {
@@ -397,11 +412,14 @@ fn hash(parts: &[&str]) -> String {
 const RENEWED_AFTER: i64 = VALID as i64 * 86_400 / 3 * 2;
 /// Number of turns in which the nodes after the first one are set up.
 const TURNS: usize = 10;
-/// Time in seconds that the first node must work with another version. It is longer than probes need to notice a silent host.
+/// Time in seconds that the first node must work with another version. It is longer than probes
+/// need to notice a silent host.
 const PROVEN_AFTER: i64 = 60;
-/// Time in seconds after which a node that is not ready counts as out of service, rather than as restarting.
+/// Time in seconds after which a node that is not ready counts as out of service, rather than as
+/// restarting.
 const DOWN_AFTER: i64 = 300;
-/// Time in seconds after which a setup counts as failed, and after which nodes no longer wait for one that is not ready.
+/// Time in seconds after which a setup counts as failed, and after which nodes no longer wait for
+/// one that is not ready.
 const AWAITED_MAX: i64 = 3600;
 
 #[cfg(test)]

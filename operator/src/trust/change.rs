@@ -8,8 +8,9 @@
 //!  end ───▶  new                   new                 new                         new
 //! ```
 //!
-//! Between `begin` and `end` every node is set up again: it gets a certificate of the new CA, and trusts both controllers' CAs.
-//! After `end` it is set up once more, and then trusts only the new one.
+//! Between `begin` and `end` every node is set up again: it gets a certificate of the new CA, and
+//! trusts both controllers' CAs. After `end` it is set up once more, and then trusts only the new
+//! one.
 
 use std::collections::BTreeMap;
 
@@ -73,8 +74,8 @@ mod tests {
         let (old, new) = (new().unwrap(), new().unwrap());
         let between = begin(old.clone(), new.clone());
         assert!(is_under_way(&between));
-        // New certificates of nodes are signed by the new CA at once. Those of controllers are signed by the old one, because
-        // some nodes do not trust the new one yet.
+        // New certificates of nodes are signed by the new CA at once. Those of controllers are
+        // signed by the old one, because some nodes do not trust the new one yet.
         assert_eq!(between[NODES.1], new[NODES.1]);
         assert_eq!(between[BEFORE], old[NODES.0]);
         assert_eq!(between[CONTROLLERS.1], old[CONTROLLERS.1]);

@@ -1,7 +1,8 @@
 //! The time until which the old CAs stay trusted while CAs are being replaced.
 //!
-//! It is in an annotation of the Secret `weft-authorities`. The leader writes it, and users can change it: `now` ends the change at
-//! once. A Secret without the annotation, as earlier versions of weft write it, gets one when the leader first reads it.
+//! It is in an annotation of the Secret `weft-authorities`. The leader writes it, and users can
+//! change it: `now` ends the change at once. A Secret without the annotation, as earlier versions
+//! of weft write it, gets one when the leader first reads it.
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -13,12 +14,14 @@ use super::{AUTHORITIES, Trust};
 pub(crate) enum TrustedUntil {
     /// A user has ended it.
     Now,
-    /// The time at which it ends, in seconds since 1970. Nodes that can still be set up get their new certificates first.
+    /// The time at which it ends, in seconds since 1970. Nodes that can still be set up get their
+    /// new certificates first.
     Time(i64),
 }
 
 impl Trust {
-    /// Reads until when the old CAs stay trusted, and sets that time if there is none. `now` is in seconds since 1970.
+    /// Reads until when the old CAs stay trusted, and sets that time if there is none. `now` is in
+    /// seconds since 1970.
     pub(crate) async fn old_trusted_until(&self, now: i64) -> Result<TrustedUntil, kube::Error> {
         let until = now.saturating_add(TRUSTED_FOR);
         // If the Secret is gone, this replica restarts soon.
@@ -73,7 +76,8 @@ fn parse(text: &str) -> Option<TrustedUntil> {
 
 /// Annotation of the Secret: a time, or `now`.
 pub(super) const TRUSTED_UNTIL: &str = "weft.dev/old-trusted-until";
-/// Time in seconds after which a change of the CAs ends without the nodes that cannot be set up: a day.
+/// Time in seconds after which a change of the CAs ends without the nodes that cannot be set up: a
+/// day.
 const TRUSTED_FOR: i64 = 86_400;
 
 #[cfg(test)]

@@ -1,8 +1,9 @@
-//! The place of the Secret with both CAs: a namespace of its own, in which no pod runs. A user who may create pods in a
-//! namespace can read its Secrets.
+//! The place of the Secret with both CAs: a namespace of its own, in which no pod runs. A user who
+//! may create pods in a namespace can read its Secrets.
 //!
-//! Earlier versions read the Secret in weft's own namespace, and create new CAs if it is missing. So after an upgrade the Secret
-//! stays in use there until the last of their replicas has ended. Then it is moved.
+//! Earlier versions read the Secret in weft's own namespace, and create new CAs if it is missing.
+//! So after an upgrade the Secret stays in use there until the last of their replicas has ended.
+//! Then it is moved.
 //!
 //! ```text
 //!  earlier place ─▶ no earlier replica runs ─▶ copy to the new place ─▶ delete it at the earlier place
@@ -43,7 +44,8 @@ enum Earlier {
     Gone,
     /// Replicas of an earlier version use it, or another replica is moving it.
     InUse,
-    /// It is not the Secret that was moved: an administrator or an earlier version has created it since.
+    /// It is not the Secret that was moved: an administrator or an earlier version has created it
+    /// since.
     Unused(core::ObjectReference),
 }
 
@@ -79,7 +81,8 @@ impl Storage {
     ) -> Result<Option<T>, kube::Error> {
         match get(self.secrets.clone()).await {
             Ok(None) => {}
-            // Only the image was upgraded. The manifests of this version, which grant access to the new place, were not applied.
+            // Only the image was upgraded. The manifests of this version, which grant access to the
+            // new place, were not applied.
             Err(kube::Error::Api(status)) if status.code == 403 => {}
             found => return found,
         }
@@ -95,7 +98,8 @@ impl Storage {
         self.secrets.create(&PostParams::default(), secret).await
     }
 
-    /// Writes the Secret where it was read. The API server refuses it if the Secret was written (409) or moved (404) since.
+    /// Writes the Secret where it was read. The API server refuses it if the Secret was written
+    /// (409) or moved (404) since.
     pub(super) async fn replace(&self, secret: &core::Secret) -> Result<core::Secret, kube::Error> {
         let secrets = match secret.namespace().as_deref() {
             Some(NAMESPACE) => &self.secrets,
@@ -182,7 +186,8 @@ impl Storage {
 const NAMESPACE: &str = "weft-authorities";
 /// Annotation of a Secret that was moved: its UID at the earlier place.
 const MOVED: &str = "weft.dev/moved";
-/// Selects the controllers of earlier versions. The manifests of this version give the pods the second label.
+/// Selects the controllers of earlier versions. The manifests of this version give the pods the
+/// second label.
 const EARLIER_REPLICAS: &str =
     "app.kubernetes.io/component=controller,!weft.dev/authorities-namespace";
 const NOT_USED: &str = "weft uses the Secret of this name in namespace weft-authorities; delete this one, \

@@ -16,7 +16,8 @@ use crate::server::lock::LockMode;
 
 type Answer<T> = oneshot::Receiver<Result<T, Error>>;
 
-/// A client that asks for a monitor, a lock and a transaction, in this order, as soon as it knows the schema.
+/// A client that asks for a monitor, a lock and a transaction, in this order, as soon as it knows
+/// the schema.
 #[derive(Debug)]
 pub struct ClientEnd {
     session: Session,
@@ -29,7 +30,8 @@ pub struct ClientEnd {
 }
 
 impl ClientEnd {
-    /// A client that has just connected. The first request that [`ClientEnd::receive`] returns is `get_schema`.
+    /// A client that has just connected. The first request that [`ClientEnd::receive`] returns is
+    /// `get_schema`.
     pub fn new(
         database: &str,
         tables: Vec<MonitorTable>,
@@ -84,8 +86,8 @@ impl ClientEnd {
             .collect()
     }
 
-    /// Returns whether the server granted the lock. Only the first call after the server's answer returns this; any other call
-    /// returns false.
+    /// Returns whether the server granted the lock. Only the first call after the server's answer
+    /// returns this; any other call returns false.
     pub fn holds_lock(&mut self) -> bool {
         match self.lock.try_recv() {
             Ok(Ok(held)) => *held.borrow(),

@@ -1,7 +1,8 @@
-//! A monitor's copy of the rows, kept current by the server's updates (RFC 7047 §4.1.6, ovsdb-server(7) §4.1.14).
+//! A monitor's copy of the rows, kept current by the server's updates (RFC 7047 §4.1.6,
+//! ovsdb-server(7) §4.1.14).
 //!
-//! A copy with a limit is one of many, and its reader keeps little of each row. So it keeps short rows as
-//! JSON, which takes a third of the memory. Other copies share their rows with the reader.
+//! A copy with a limit is one of many, and its reader keeps little of each row. So it keeps short
+//! rows as JSON, which takes a third of the memory. Other copies share their rows with the reader.
 //!
 //! Must not: trust an update. One that does not fit the copy is an error, not a panic.
 
@@ -201,7 +202,8 @@ fn leave_out_defaults(row: &mut Row, table: &TableSchema) {
     });
 }
 
-/// Longest row that is kept as JSON, in bytes. Longer ones would take long to parse for each change.
+/// Longest row that is kept as JSON, in bytes. Longer ones would take long to parse for each
+/// change.
 const JSON_MAX: usize = 1024;
 
 #[cfg(test)]

@@ -1,12 +1,14 @@
-//! The client's side of a session, as a state machine: commands, messages and time in; bytes, answers and events out.
+//! The client's side of a session, as a state machine: commands, messages and time in; bytes,
+//! answers and events out.
 //!
 //! ```text
 //! connected ─▶ get_schema ─▶ ready: requests locks and monitors again, sends the commands that waited
 //! ```
 //!
-//! After a reconnect a monitor requests only the changes since the last transaction it knows. Its reader gets a snapshot if the
-//! server no longer has them. With an older server, which has no `monitor_cond_since`, the session uses `monitor_cond` or, if
-//! that is missing too, `monitor`. A monitor with conditions needs one of the first two.
+//! After a reconnect a monitor requests only the changes since the last transaction it knows. Its
+//! reader gets a snapshot if the server no longer has them. With an older server, which has no
+//! `monitor_cond_since`, the session uses `monitor_cond` or, if that is missing too, `monitor`. A
+//! monitor with conditions needs one of the first two.
 
 mod answer;
 
@@ -106,7 +108,8 @@ enum Method {
 #[derive(Debug)]
 enum Pending {
     Schema,
-    /// The names of the server's databases, for the error message: the wanted one is not among them.
+    /// The names of the server's databases, for the error message: the wanted one is not among
+    /// them.
     Databases,
     Transact {
         operations: Vec<Operation>,
@@ -132,7 +135,8 @@ enum Pending {
 struct MonitorState {
     tables: Vec<MonitorTable>,
     replica: Replica,
-    /// The last transaction that the replica includes. Nil if unknown: the next connection then gets a snapshot.
+    /// The last transaction that the replica includes. Nil if unknown: the next connection then
+    /// gets a snapshot.
     last_id: Uuid,
     mailbox: Arc<Mailbox>,
     /// Receives the mailbox with the first answer; `None` afterwards.
@@ -173,7 +177,8 @@ impl Session {
         self.message_time = time;
     }
 
-    /// Sets the most bytes of JSON that a monitor's rows may take. A connection with more is closed.
+    /// Sets the most bytes of JSON that a monitor's rows may take. A connection with more is
+    /// closed.
     pub(super) fn bound_replicas(&mut self, bytes_max: Option<usize>) {
         self.replica_bytes_max = bytes_max;
     }
@@ -186,8 +191,8 @@ impl Session {
         self.state == State::Ready
     }
 
-    /// False while many commands wait for a connection or many requests for an answer. Further commands then stay in the channel,
-    /// so that callers wait.
+    /// False while many commands wait for a connection or many requests for an answer. Further
+    /// commands then stay in the channel, so that callers wait.
     pub(super) fn has_room(&self) -> bool {
         self.waiting.len() < Self::MAX_WAITING && self.pending.len() < Self::MAX_WAITING
     }
@@ -274,7 +279,8 @@ impl Session {
         let silence = now.saturating_duration_since(self.last_heard);
         let patience = self.probe.saturating_mul(2);
         if self.is_probed && silence >= patience {
-            // The limit, not the measured time: a reason that differs each time would be logged each time.
+            // The limit, not the measured time: a reason that differs each time would be logged
+            // each time.
             return Err(format!("silent for {} s", patience.as_secs()));
         }
         if !self.is_probed && silence >= self.probe {
@@ -411,7 +417,8 @@ impl Session {
         }
     }
 
-    /// Handles the arrival of a part of a message. The server is alive, but must complete the message in time.
+    /// Handles the arrival of a part of a message. The server is alive, but must complete the
+    /// message in time.
     ///
     /// # Errors
     /// If the message takes too long. The caller closes the connection.
@@ -497,7 +504,8 @@ impl Session {
         }
     }
 
-    /// Requests the locks and monitors of the last connection again, then carries out the commands that waited.
+    /// Requests the locks and monitors of the last connection again, then carries out the commands
+    /// that waited.
     fn resume(&mut self) {
         self.state = State::Ready;
         for name in self.locks.keys().cloned().collect::<Vec<String>>() {
@@ -616,7 +624,8 @@ impl Command {
     }
 }
 
-/// The operation as JSON. A select also asks for `_uuid`, because its result has the rows' identities.
+/// The operation as JSON. A select also asks for `_uuid`, because its result has the rows'
+/// identities.
 fn with_uuid(operation: &Operation) -> Value {
     let mut json = operation.to_json();
     if let (Operation::Select { .. }, Some(Value::Array(columns))) =
@@ -634,7 +643,8 @@ fn transaction_id(value: &Value) -> Result<Uuid, String> {
 
 impl MonitorState {
     /// # Errors
-    /// If the updates do not fit the rows. Some may have been applied, so the next connection gets a snapshot.
+    /// If the updates do not fit the rows. Some may have been applied, so the next connection gets
+    /// a snapshot.
     fn take_in(
         &mut self,
         updates: &Value,
@@ -647,7 +657,8 @@ impl MonitorState {
     }
 }
 
-/// Most bytes of answers to the server's requests in each [`ANSWERS_PERIOD`]. A server sends an echo request every few seconds.
+/// Most bytes of answers to the server's requests in each [`ANSWERS_PERIOD`]. A server sends an
+/// echo request every few seconds.
 const ANSWERS_MAX: usize = 64 << 10;
 const ANSWERS_PERIOD: Duration = Duration::from_secs(1);
 /// Default of [`Session::bound_messages`].

@@ -1,5 +1,5 @@
-//! Checks a database: computes counts and indexes from the rows alone, and compares them with the ones that
-//! transactions maintain.
+//! Checks a database: computes counts and indexes from the rows alone, and compares them with the
+//! ones that transactions maintain.
 //!
 //! Tests and fuzzers call it after every transaction. A server never does.
 //!
@@ -14,8 +14,9 @@ use crate::row::Row;
 use crate::schema::RefType;
 
 impl Database {
-    /// Describes each fault of the database: values that their columns do not allow, references to missing rows, rows
-    /// without a needed reference, too many rows, and counts and indexes that do not match the rows.
+    /// Describes each fault of the database: values that their columns do not allow, references to
+    /// missing rows, rows without a needed reference, too many rows, and counts and indexes that do
+    /// not match the rows.
     pub fn audit(&self) -> Vec<String> {
         let mut flaws = Vec::new();
         let mut strong: HashMap<RowKey, u32> = HashMap::new();

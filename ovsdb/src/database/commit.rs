@@ -1,8 +1,9 @@
-//! Commits a transaction: checks references, row limits and indexes, then makes the changes permanent.
+//! Commits a transaction: checks references, row limits and indexes, then makes the changes
+//! permanent.
 //!
-//! Reference counts change by the references that the touched rows gained and lost. The commit deletes non-root rows
-//! without a strong reference, which may leave others without one. Then it refuses strong references to missing rows,
-//! and removes weak ones.
+//! Reference counts change by the references that the touched rows gained and lost. The commit
+//! deletes non-root rows without a strong reference, which may leave others without one. Then it
+//! refuses strong references to missing rows, and removes weak ones.
 //!
 //! Must not: change counts or indexes before every check has passed.
 
@@ -23,7 +24,8 @@ struct Counts {
     strong: BTreeMap<RowKey, i64>,
     /// By referenced row, then by referencing row.
     weak: BTreeMap<RowKey, BTreeMap<RowKey, i64>>,
-    /// The version of each touched row whose references the counts include. `None` means that there was no row.
+    /// The version of each touched row whose references the counts include. `None` means that there
+    /// was no row.
     counted: BTreeMap<RowKey, Option<Arc<Row>>>,
 }
 
@@ -84,7 +86,8 @@ impl Transaction<'_> {
                     let Some(datum) = datum else { continue };
                     for (table, kind, uuid) in column.of(&datum) {
                         let count = match kind {
-                            // A reference from a row to itself does not protect it from deletion as garbage.
+                            // A reference from a row to itself does not protect it from deletion as
+                            // garbage.
                             RefType::Strong if (table, uuid) == *key => continue,
                             RefType::Strong => counts.strong.entry((table, uuid)).or_default(),
                             RefType::Weak => counts
@@ -273,8 +276,8 @@ impl Transaction<'_> {
                 table.schema.indexes.iter().zip(&table.indexes).enumerate()
             {
                 let values = table.index_key(columns, &stored.row);
-                // The index is from before this transaction, so its entries for touched rows may be wrong. `taken` has
-                // the current values of those rows.
+                // The index is from before this transaction, so its entries for touched rows may be
+                // wrong. `taken` has the current values of those rows.
                 let holder = index
                     .get(&values)
                     .filter(|holder| !self.before.contains_key(&(key.0, **holder)));

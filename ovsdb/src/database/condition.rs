@@ -11,7 +11,8 @@ use crate::operation::{Condition, Function};
 use crate::schema::{BaseType, ColumnType};
 use crate::value::{AtomType, Datum};
 
-/// Refuses a condition on an unknown column, and a relation or value that the column's type does not allow.
+/// Refuses a condition on an unknown column, and a relation or value that the column's type does
+/// not allow.
 pub(crate) fn check(table: &Table, condition: &Condition) -> Result<(), Refusal> {
     if matches!(condition.function, Function::True | Function::False) {
         return Ok(());

@@ -50,8 +50,8 @@ impl RowDelta {
         }
     }
 
-    /// Differences of the changed columns, in the form of an update2. Empty for a row that was inserted or deleted.
-    /// Computed once for all monitors.
+    /// Differences of the changed columns, in the form of an update2. Empty for a row that was
+    /// inserted or deleted. Computed once for all monitors.
     pub(crate) fn difference(&self) -> &Row {
         self.difference
             .get_or_init(|| match (&self.old, &self.new) {
@@ -176,8 +176,8 @@ impl History {
         }
     }
 
-    /// All changes after a transaction, merged. `None` if the history does not have it. `current` is the identity
-    /// of the last transaction.
+    /// All changes after a transaction, merged. `None` if the history does not have it. `current`
+    /// is the identity of the last transaction.
     pub(crate) fn since(&self, id: Uuid, current: Uuid) -> Option<Arc<Delta>> {
         if id == current {
             return Some(Arc::new(Delta {

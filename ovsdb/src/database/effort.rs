@@ -1,4 +1,5 @@
-//! Limits for the work of one transaction, during which all other clients wait. Work is counted before it is done.
+//! Limits for the work of one transaction, during which all other clients wait. Work is counted
+//! before it is done.
 //!
 //! Must not: count what the size of the request limits already.
 
@@ -87,8 +88,8 @@ fn add(sum: &Cell<usize>, more: usize) -> usize {
     sum.get()
 }
 
-/// Maximum number of values that a request compares: 500 conditions for all rows of a table with 100,000. This takes
-/// a second or two, in which all other clients wait.
+/// Maximum number of values that a request compares: 500 conditions for all rows of a table with
+/// 100,000. This takes a second or two, in which all other clients wait.
 pub(crate) const COMPARED_MAX: usize = 50_000_000;
 /// Cost of a row's copy, in comparisons.
 const COPY: usize = 50;

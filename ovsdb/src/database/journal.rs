@@ -5,9 +5,9 @@
 //! database ──▶ one record: all rows             record ──▶ replayed as a transaction, with all checks
 //! ```
 //!
-//! Since Open vSwitch 2.15, a record with `_is_diff` holds differences for columns that may have several elements. If
-//! such a column holds its default, Open vSwitch reads the difference as the new value, so the new value is written.
-//! Ephemeral columns are in no record.
+//! Since Open vSwitch 2.15, a record with `_is_diff` holds differences for columns that may have
+//! several elements. If such a column holds its default, Open vSwitch reads the difference as the
+//! new value, so the new value is written. Ephemeral columns are in no record.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -135,7 +135,8 @@ impl Database {
         Ok(())
     }
 
-    /// Undoes the last transactions, given their merged changes. Returns the changes that this makes.
+    /// Undoes the last transactions, given their merged changes. Returns the changes that this
+    /// makes.
     pub(crate) fn revert(&mut self, done: &Delta) -> Option<Arc<Delta>> {
         let mut transaction = Transaction::new(self);
         for change in &done.rows {
@@ -146,8 +147,9 @@ impl Database {
         transaction.commit().ok().flatten()
     }
 
-    /// Copies the rows to a database with another schema. Removed columns are dropped. New columns hold their defaults, and so
-    /// does a column that held its old default, if its new type does not allow that value.
+    /// Copies the rows to a database with another schema. Removed columns are dropped. New columns
+    /// hold their defaults, and so does a column that held its old default, if its new type does
+    /// not allow that value.
     pub(crate) fn convert(&self, schema: DatabaseSchema) -> Result<Converted, ReplayError> {
         let mut database = Database::new(schema);
         let mut dropped = Vec::new();
@@ -254,8 +256,8 @@ fn replayed(
     Ok(new)
 }
 
-/// The entry of a changed row: for every persistent column its difference, or its new value if the old one was the
-/// default.
+/// The entry of a changed row: for every persistent column its difference, or its new value if the
+/// old one was the default.
 fn changed_columns(table: &Table, old: &StoredRow, new: &StoredRow, difference: &Row) -> Row {
     let columns = difference.iter().filter_map(|(name, difference)| {
         let column = table

@@ -1,8 +1,9 @@
-//! Estimates how long rows are as JSON, without writing them. A row counts at least with the memory that it takes until
-//! it is written.
+//! Estimates how long rows are as JSON, without writing them. A row counts at least with the memory
+//! that it takes until it is written.
 //!
-//! The estimate is exact but for numbers, characters that JSON escapes, and defaults: it counts the default of a column also
-//! where a row has another value. A set of numbers or UUIDs takes a single step, whatever its size.
+//! The estimate is exact but for numbers, characters that JSON escapes, and defaults: it counts the
+//! default of a column also where a row has another value. A set of numbers or UUIDs takes a single
+//! step, whatever its size.
 //!
 //! Must not: allocate for each row.
 
@@ -13,7 +14,8 @@ use uuid::Uuid;
 use crate::database::{StoredRow, Table};
 use crate::value::{Atom, Datum};
 
-/// Length, in bytes, of rows with these columns in an answer to a `select`. `None` means all columns.
+/// Length, in bytes, of rows with these columns in an answer to a `select`. `None` means all
+/// columns.
 pub(super) fn of_rows(
     table: &Table,
     rows: &[(Uuid, StoredRow)],
@@ -49,7 +51,8 @@ pub(super) fn of_datum(datum: &Datum) -> usize {
             atoms => of_atoms(atoms.len(), atoms.iter()).saturating_add(SET_OR_MAP),
         },
         Datum::Map(map) => {
-            // `[key,value]`, of which one comma is counted with the key and the other with the value.
+            // `[key,value]`, of which one comma is counted with the key and the other with the
+            // value.
             let brackets = map.len().saturating_mul(2);
             of_atoms(map.len(), map.keys())
                 .saturating_add(of_atoms(map.len(), map.values()))

@@ -9,7 +9,8 @@ use crate::row::Row;
 use crate::schema::{ColumnSchema, ColumnType};
 use crate::value::{Atom, AtomType, Datum, Map, Real, Set};
 
-/// Refuses a mutation of an unknown or immutable column, and a value that the column's type does not allow.
+/// Refuses a mutation of an unknown or immutable column, and a value that the column's type does
+/// not allow.
 pub(crate) fn check(table: &Table, mutation: &Mutation) -> Result<(), Refusal> {
     let schema = column(table, mutation)?;
     if !schema.mutable {

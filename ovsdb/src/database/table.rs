@@ -17,13 +17,15 @@ use crate::value::{Atom, Datum};
 pub(crate) struct Table {
     pub(crate) layout: Arc<Layout>,
     pub(crate) rows: BTreeMap<Uuid, StoredRow>,
-    /// Number of strong references to a row, except from itself. A row without any is not in the map.
+    /// Number of strong references to a row, except from itself. A row without any is not in the
+    /// map.
     pub(crate) strong: HashMap<Uuid, u32>,
     /// For each index of the schema, in order: the row with these values.
     pub(crate) indexes: Vec<HashMap<Vec<Datum>, Uuid>>,
 }
 
-/// The parts of a table that never change. Changed rows share them, and so can be written without the database.
+/// The parts of a table that never change. Changed rows share them, and so can be written without
+/// the database.
 #[derive(Debug)]
 pub(crate) struct Layout {
     pub(crate) name: Arc<str>,
@@ -91,8 +93,8 @@ impl Table {
         }
     }
 
-    /// Looks the conditions up in an index. Returns `None` if they do not fix all columns of any, `Some(None)` if no
-    /// row had these values at the last commit.
+    /// Looks the conditions up in an index. Returns `None` if they do not fix all columns of any,
+    /// `Some(None)` if no row had these values at the last commit.
     pub(crate) fn find_by_index(&self, conditions: &[Condition]) -> Option<Option<Uuid>> {
         let fixed = |column: &Arc<str>| {
             let equal = conditions
@@ -129,7 +131,8 @@ impl Layout {
         row.share_names(|name| Some(self.schema.columns.get_key_value(name)?.0));
     }
 
-    /// Adds the defaults that a stored row must hold to a new row, for example those of mandatory references.
+    /// Adds the defaults that a stored row must hold to a new row, for example those of mandatory
+    /// references.
     pub(crate) fn complete(&self, row: &mut Row) {
         for (column, default) in self.defaults.iter() {
             let kind = self.schema.column(column).map(|schema| &schema.kind);

@@ -1,4 +1,5 @@
-//! Carries out operations one after the other. Changes rows in place, and keeps the old ones for a rollback.
+//! Carries out operations one after the other. Changes rows in place, and keeps the old ones for a
+//! rollback.
 //!
 //! Must not: leave a change behind when it is dropped without a commit.
 
@@ -23,8 +24,8 @@ pub(crate) enum Attempt {
         outputs: Vec<Output>,
         delta: Option<Arc<Delta>>,
     },
-    /// The transaction is undone. The operation after the last output failed, or the commit if there is an output for
-    /// each.
+    /// The transaction is undone. The operation after the last output failed, or the commit if
+    /// there is an output for each.
     Failed {
         outputs: Vec<Output>,
         refusal: Refusal,
@@ -131,7 +132,8 @@ pub(super) struct Transaction<'d> {
 }
 
 impl Database {
-    /// Carries out operations. If `bad` is given, it is the error of the next operation, so that the transaction fails.
+    /// Carries out operations. If `bad` is given, it is the error of the next operation, so that
+    /// the transaction fails.
     pub(crate) fn attempt(
         &mut self,
         operations: &[Operation],
@@ -154,7 +156,8 @@ impl Database {
                 Ok(output) => outputs.push(output),
                 Err(Stop::Refused(refusal)) => return Attempt::Failed { outputs, refusal },
                 Err(Stop::AnswerTooLong) => {
-                    // Without this, the refusal would come at the end of an answer of nearly the maximum length.
+                    // Without this, the refusal would come at the end of an answer of nearly the
+                    // maximum length.
                     let rows = |output: &&mut Output| matches!(output, Output::Rows { .. });
                     let selected = outputs.iter_mut().filter(rows);
                     selected.for_each(|output| *output = Output::Empty);
@@ -321,8 +324,8 @@ impl<'d> Transaction<'d> {
             if row.get(column).is_some() {
                 continue;
             }
-            // The default of a column need not satisfy its constraints. The commit refuses a default that references no
-            // row.
+            // The default of a column need not satisfy its constraints. The commit refuses a
+            // default that references no row.
             let Err(problem) = column_schema.kind.check(schema.value(&row, column)) else {
                 continue;
             };
@@ -622,7 +625,8 @@ fn count(len: usize) -> u64 {
 
 #[cfg(test)]
 thread_local! {
-    /// Number of rows that this thread has written or deleted, to measure the work of a transaction.
+    /// Number of rows that this thread has written or deleted, to measure the work of a
+    /// transaction.
     pub(super) static WRITES: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }
 

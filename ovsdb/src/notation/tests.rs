@@ -238,8 +238,9 @@ fn operations_read_as_they_print() {
     );
 }
 
-/// Sends every prefix of a request, and the request with each byte changed. The server refuses or carries it out
-/// without a panic, and still answers the next request of this and of another client.
+/// Sends every prefix of a request, and the request with each byte changed. The server refuses or
+/// carries it out without a panic, and still answers the next request of this and of another
+/// client.
 #[test]
 fn damaged_requests_affect_no_client() {
     let json: Vec<Value> = operations().iter().map(Operation::to_json).collect();

@@ -1,7 +1,7 @@
 //! Reads operations from JSON, and prints them (RFC 7047 §5.2).
 //!
-//! Decoding follows the schema and stops at the first bad operation. The ones before it are carried out and then undone,
-//! because the answer has their results before the error (RFC 7047 §4.1.3).
+//! Decoding follows the schema and stops at the first bad operation. The ones before it are carried
+//! out and then undone, because the answer has their results before the error (RFC 7047 §4.1.3).
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use crate::schema::{DatabaseSchema, TableSchema};
 
 impl DatabaseSchema {
-    /// Lists what `other` does to the tables of this schema, such as `adds column ACL.tier`. Empty if the tables are equal.
+    /// Lists what `other` does to the tables of this schema, such as `adds column ACL.tier`. Empty
+    /// if the tables are equal.
     pub fn changes_in(&self, other: &DatabaseSchema) -> Vec<String> {
         let mut changes = Vec::new();
         let tables: BTreeSet<_> = self.tables.keys().chain(other.tables.keys()).collect();

@@ -1,7 +1,8 @@
 //! Reads schemas from JSON, and prints them (RFC 7047 §3.2).
 //!
-//! Unknown members are refused, because a constraint that is silently ignored is worse than an error. Members that start with
-//! an underscore are ignored. Printing omits members with their default value, as Open vSwitch does.
+//! Unknown members are refused, because a constraint that is silently ignored is worse than an
+//! error. Members that start with an underscore are ignored. Printing omits members with their
+//! default value, as Open vSwitch does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,8 +39,8 @@ impl DatabaseSchema {
     /// Reads a schema.
     ///
     /// # Errors
-    /// When the value is not a valid schema: it has unknown or missing members, bad types, or a `refTable` or an index
-    /// that names something unknown.
+    /// When the value is not a valid schema: it has unknown or missing members, bad types, or a
+    /// `refTable` or an index that names something unknown.
     pub fn from_json(value: &Value) -> Result<DatabaseSchema> {
         let object = object(value, "database")?;
         known(object, &["name", "version", "cksum", "tables"], "database")?;

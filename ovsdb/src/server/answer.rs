@@ -1,5 +1,5 @@
-//! The result of a `transact` as JSON: one element for each operation, null for those not reached, and an additional one if
-//! the commit failed (RFC 7047 §4.1.3).
+//! The result of a `transact` as JSON: one element for each operation, null for those not reached,
+//! and an additional one if the commit failed (RFC 7047 §4.1.3).
 //!
 //! Must not: read the database, which may have changed since the transaction.
 

@@ -1,12 +1,12 @@
-//! The state that all sessions of a server share: databases, locks, transactions that wait, and pending messages of
-//! each session.
+//! The state that all sessions of a server share: databases, locks, transactions that wait, and
+//! pending messages of each session.
 //!
-//! A commit passes its delta, shared, to every session that watches the database, and wakes the session. The session
-//! turns it into its own updates once its client reads. Deltas that pile up are merged into one, so a slow client takes
-//! at most the memory of the rows that changed.
+//! A commit passes its delta, shared, to every session that watches the database, and wakes the
+//! session. The session turns it into its own updates once its client reads. Deltas that pile up
+//! are merged into one, so a slow client takes at most the memory of the rows that changed.
 //!
-//! With a database in a file, a transaction is answered once it is on disk (`saving.rs`). Other clients see its changes
-//! at once.
+//! With a database in a file, a transaction is answered once it is on disk (`saving.rs`). Other
+//! clients see its changes at once.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Weak};
@@ -125,7 +125,8 @@ impl Core {
     const MAX_BLOCKED_BYTES_PER_SESSION: usize = 32 << 20;
     /// Maximum length of the rows in an answer. A weft client reads no longer message.
     const MAX_ANSWER_BYTES: usize = Limits::REPLIES.bytes;
-    /// Like [`COMPARED_MAX`], for each further attempt of a transaction that waits, because every commit can cause one.
+    /// Like [`COMPARED_MAX`], for each further attempt of a transaction that waits, because every
+    /// commit can cause one.
     const MAX_COMPARED_AGAIN: usize = 200_000;
 
     pub(crate) fn new(mut databases: Vec<Database>) -> Core {
@@ -168,7 +169,8 @@ impl Core {
         self.databases.get_mut(id)
     }
 
-    /// Opens a session. The notification wakes it when it has messages, or when its deadline has changed.
+    /// Opens a session. The notification wakes it when it has messages, or when its deadline has
+    /// changed.
     pub(crate) fn open(&mut self) -> (SessionId, Arc<Notify>) {
         self.last_session = self.last_session.saturating_add(1);
         let (id, inbox) = (SessionId(self.last_session), Inbox::default());
@@ -195,7 +197,8 @@ impl Core {
             .for_each(|m| m.close());
     }
 
-    /// Carries out a transaction. Returns `None` if it has to wait; its [`Reply`] then receives the outcome.
+    /// Carries out a transaction. Returns `None` if it has to wait; its [`Reply`] then receives the
+    /// outcome.
     pub(crate) fn transact(&mut self, request: Request, now: Instant) -> Option<Outcome> {
         let own = self
             .blocked
@@ -246,8 +249,8 @@ impl Core {
                 .any(|blocked| blocked.request.is(session, id))
     }
 
-    /// Cancels a transaction that waits for a condition. Returns false if there is none with this id. A transaction that is being
-    /// saved cannot be cancelled.
+    /// Cancels a transaction that waits for a condition. Returns false if there is none with this
+    /// id. A transaction that is being saved cannot be cancelled.
     pub(crate) fn cancel(&mut self, session: SessionId, id: &Value) -> bool {
         let before = self.blocked.len();
         self.blocked
@@ -293,8 +296,8 @@ impl Core {
                     );
                 }
                 Attempt::Blocked { .. } => {
-                    // Unreachable, because `can_wait` is false. If it happens, clearing the deadline prevents
-                    // an endless loop.
+                    // Unreachable, because `can_wait` is false. If it happens, clearing the
+                    // deadline prevents an endless loop.
                     blocked.deadline = None;
                     self.blocked.push(blocked);
                 }
@@ -435,8 +438,8 @@ impl Core {
         database.attempt(&request.operations, request.bad.clone(), &context)
     }
 
-    /// Passes a commit's changes to all monitors, then retries the transactions that wait for the changed tables. Their
-    /// commits are published in turn.
+    /// Passes a commit's changes to all monitors, then retries the transactions that wait for the
+    /// changed tables. Their commits are published in turn.
     pub(super) fn publish(&mut self, database: usize, delta: Arc<Delta>, now: Instant) {
         let mut unpublished = VecDeque::from([delta]);
         while let Some(delta) = unpublished.pop_front() {
@@ -558,8 +561,8 @@ impl Core {
 
     fn notice(&mut self, session: SessionId, notice: Notice) {
         if let Some(inbox) = self.sessions.get_mut(&session) {
-            // A session has a limited number of locks and waiting transactions. A lock can change hands many times, so
-            // only the latest notice about it is kept.
+            // A session has a limited number of locks and waiting transactions. A lock can change
+            // hands many times, so only the latest notice about it is kept.
             if let Notice::Locked(name) | Notice::Stolen(name) = &notice {
                 inbox.notices.retain(
                     |old| !matches!(old, Notice::Locked(n) | Notice::Stolen(n) if n == name),
@@ -604,7 +607,8 @@ impl Inbox {
 }
 
 impl Blocked {
-    /// Sets the deadline by a timeout, which counts from the first attempt. `None` means that there is none.
+    /// Sets the deadline by a timeout, which counts from the first attempt. `None` means that there
+    /// is none.
     fn set_timeout(&mut self, timeout_ms: Option<u64>) {
         self.deadline =
             timeout_ms.and_then(|ms| self.started.checked_add(Duration::from_millis(ms)));

@@ -1,7 +1,7 @@
 //! Locks of clients (RFC 7047 §4.1.8).
 //!
-//! Each lock has a queue of sessions. The first one holds the lock. A session that steals it moves to the front, and
-//! the previous holder is next in the queue.
+//! Each lock has a queue of sessions. The first one holds the lock. A session that steals it moves
+//! to the front, and the previous holder is next in the queue.
 //!
 //! Must not: notify sessions; callers do that, for the sessions that these functions return.
 
@@ -28,7 +28,8 @@ impl Locks {
         self.0.get(name).and_then(VecDeque::front) == Some(&session)
     }
 
-    /// Requests a lock. Returns whether the session holds it now, and the session that it was stolen from.
+    /// Requests a lock. Returns whether the session holds it now, and the session that it was
+    /// stolen from.
     pub(crate) fn request(
         &mut self,
         session: SessionId,
@@ -93,7 +94,8 @@ impl Locks {
         Ok(next)
     }
 
-    /// Releases all locks of a session. Returns the locks that pass to another session, with that session.
+    /// Releases all locks of a session. Returns the locks that pass to another session, with that
+    /// session.
     pub(crate) fn release_all(&mut self, session: SessionId) -> Vec<(String, SessionId)> {
         let names: Vec<String> = self
             .0

@@ -1,8 +1,8 @@
 //! Messages for a client, in order.
 //!
-//! Short ones are text at once. An update, or an answer with many rows, stays a list of rows, which are shared with the database, and is
-//! turned into text piece by piece as the client reads. So the text of a long answer is never in memory as a whole, and is
-//! written without the core.
+//! Short ones are text at once. An update, or an answer with many rows, stays a list of rows, which
+//! are shared with the database, and is turned into text piece by piece as the client reads. So the
+//! text of a long answer is never in memory as a whole, and is written without the core.
 //!
 //! Must not: need the core, after a message was added.
 
@@ -57,8 +57,8 @@ impl Outbox {
         })
     }
 
-    /// Takes the next bytes to send: [`SEND_BYTES`] and the rest of a row or message, or all if there are fewer. Empty if
-    /// there are none.
+    /// Takes the next bytes to send: [`SEND_BYTES`] and the rest of a row or message, or all if
+    /// there are fewer. Empty if there are none.
     pub(crate) fn take(&mut self) -> Vec<u8> {
         let mut out = Vec::new();
         while out.len() < SEND_BYTES {

@@ -1,7 +1,7 @@
 //! `_Server`: the database that lists a server's databases (ovsdb-server(5)).
 //!
-//! Tools read it before they use a database. All databases of this server are stand-alone, so they are always connected
-//! and leader.
+//! Tools read it before they use a database. All databases of this server are stand-alone, so they
+//! are always connected and leader.
 
 use crate::database::Database;
 use crate::operation::Operation;

@@ -1,4 +1,5 @@
-//! Transactions that wait for the disk. They are answered once written, and undone if they cannot be written.
+//! Transactions that wait for the disk. They are answered once written, and undone if they cannot
+//! be written.
 //!
 //! ```text
 //! Core: commit in memory, send updates ─▶ unsaved: request and outcome wait here
@@ -7,10 +8,11 @@
 //!                                                   │ not_saved: all are undone, newest first, and refused
 //! ```
 //!
-//! While one fsync runs, the next group gathers. Only clients that wait for an answer notice how slow the disk is.
-//! Monitors see an undone transaction as another change.
+//! While one fsync runs, the next group gathers. Only clients that wait for an answer notice how
+//! slow the disk is. Monitors see an undone transaction as another change.
 //!
-//! The writer is a thread, not a task: the disk would block an async worker. Lock order: core, then backlog.
+//! The writer is a thread, not a task: the disk would block an async worker. Lock order: core, then
+//! backlog.
 //!
 //! Must not: hold the core while the disk works.
 
@@ -32,7 +34,8 @@ use crate::storage::log::{Log, NotSaved};
 #[derive(Debug)]
 pub(super) struct Saving {
     database: usize,
-    /// Oldest first. The writer has taken the deltas of the first ones; the rest are in the backlog.
+    /// Oldest first. The writer has taken the deltas of the first ones; the rest are in the
+    /// backlog.
     unsaved: VecDeque<Unsaved>,
     /// Unsaved transactions of each session.
     loads: HashMap<SessionId, Load>,
@@ -58,8 +61,8 @@ struct Unsaved {
     bytes: usize,
 }
 
-/// Deltas for the writer. Bounded, because a session may have a limited number of unsaved transactions
-/// ([`Core::is_behind`]), and callers in this process wait for each answer.
+/// Deltas for the writer. Bounded, because a session may have a limited number of unsaved
+/// transactions ([`Core::is_behind`]), and callers in this process wait for each answer.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     state: Mutex<State>,
@@ -93,8 +96,8 @@ impl Core {
         backlog
     }
 
-    /// Keeps a committed transaction until it is saved. Returns it at once, for the caller to answer, if it changed no row or
-    /// its database has no file.
+    /// Keeps a committed transaction until it is saved. Returns it at once, for the caller to
+    /// answer, if it changed no row or its database has no file.
     pub(super) fn save(
         &mut self,
         request: Request,
@@ -168,8 +171,8 @@ impl Core {
         }
     }
 
-    /// Takes what a rewrite of the file needs: all current rows, the backlog, and the number of unsaved transactions. The rows
-    /// include the changes in the backlog.
+    /// Takes what a rewrite of the file needs: all current rows, the backlog, and the number of
+    /// unsaved transactions. The rows include the changes in the backlog.
     fn gather(&mut self) -> Option<(Snapshot, Vec<Arc<Delta>>, usize)> {
         let saving = self.saving.as_ref()?;
         let (deltas, count) = (saving.backlog.take(), saving.unsaved.len());
@@ -387,7 +390,8 @@ impl Work {
 }
 
 impl Drop for Work {
-    /// Refuses unsaved and later transactions, also after a panic of the thread: nothing will write them.
+    /// Refuses unsaved and later transactions, also after a panic of the thread: nothing will write
+    /// them.
     fn drop(&mut self) {
         let reason = format!("{}: the file is closed", self.log.path().display());
         self.with_core(|core| {
@@ -399,8 +403,8 @@ impl Drop for Work {
     }
 }
 
-/// Unsaved transactions, and bytes of them and their answers, after which the server stops reading from a client until the disk catches
-/// up.
+/// Unsaved transactions, and bytes of them and their answers, after which the server stops reading
+/// from a client until the disk catches up.
 const MAX_UNSAVED: usize = 1024;
 const MAX_UNSAVED_BYTES: usize = 16 << 20;
 

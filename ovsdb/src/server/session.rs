@@ -1,7 +1,8 @@
-//! A client's session over the wire, as a state machine: messages and time in, bytes out (RFC 7047 §4.1).
+//! A client's session over the wire, as a state machine: messages and time in, bytes out (RFC 7047
+//! §4.1).
 //!
-//! Pending updates are written before any answer. So a client has seen a change before it gets the answer to the
-//! request that made it, or to a later one.
+//! Pending updates are written before any answer. So a client has seen a change before it gets the
+//! answer to the request that made it, or to a later one.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,7 +32,8 @@ pub(crate) struct Session {
     monitors: Vec<Monitor>,
     /// Messages for the client.
     out: Outbox,
-    /// Silence after which the server sends an echo request. Twice as long ends the session. `None` never ends it.
+    /// Silence after which the server sends an echo request. Twice as long ends the session. `None`
+    /// never ends it.
     probe: Option<Duration>,
     last_heard: Instant,
     is_probed: bool,
@@ -45,7 +47,8 @@ struct Monitor {
     database: usize,
     notation: Notation,
     watch: Arc<Watch>,
-    /// Bounds the memory it takes: the length of the request that started it, or the size of its current conditions and id.
+    /// Bounds the memory it takes: the length of the request that started it, or the size of its
+    /// current conditions and id.
     bytes: usize,
 }
 
@@ -111,8 +114,8 @@ impl Session {
         probe.into_iter().chain(core.deadline(self.id)).min()
     }
 
-    /// Ends waits that have timed out, and probes a silent client. Returns false if the client has been silent for too
-    /// long.
+    /// Ends waits that have timed out, and probes a silent client. Returns false if the client has
+    /// been silent for too long.
     pub(crate) fn tick(&mut self, core: &mut Core, now: Instant) -> bool {
         core.expire(now);
         self.collect(core);
@@ -249,8 +252,9 @@ impl Session {
         }
     }
 
-    /// Accepts a conversion (ovsdb-server(7), Schema Conversion) to the served schema, or to an older one whose columns are all
-    /// served, and changes nothing. Another schema would break the clients in this process.
+    /// Accepts a conversion (ovsdb-server(7), Schema Conversion) to the served schema, or to an
+    /// older one whose columns are all served, and changes nothing. Another schema would break the
+    /// clients in this process.
     fn convert(&self, core: &Core, params: &[Value]) -> Result<Value, Refused> {
         let served = core
             .database(self.database(core, "convert", params)?)
@@ -480,8 +484,8 @@ impl Monitor {
         }
     }
 
-    /// Writes an update up to its `<table-updates>`. [`UPDATE_END`] follows them. `last` is the identity of the last
-    /// transaction in it.
+    /// Writes an update up to its `<table-updates>`. [`UPDATE_END`] follows them. `last` is the
+    /// identity of the last transaction in it.
     fn write_update_start(&self, last: Uuid, out: &mut Vec<u8>) {
         let method = match self.notation {
             Notation::Update => "update",

@@ -35,7 +35,8 @@ async fn a_peer_without_a_certificate_takes_no_place_of_a_client() {
         let stream = tokio::net::TcpStream::connect((&*host, port)).await;
         silent.push(stream.expect("connected"));
     }
-    // The server accepts connections in order, so it has the silent ones once it answers this client.
+    // The server accepts connections in order, so it has the silent ones once it answers this
+    // client.
     let remote = Remote::Ssl { host, port };
     let client = dial(&remote, Some(&tls.to_anyone()), Duration::from_secs(20)).await;
     let mut client = client.expect("a client");

@@ -1,11 +1,13 @@
-//! Updates of monitors. They are written once their client reads, without the core, so they delay no other client.
+//! Updates of monitors. They are written once their client reads, without the core, so they delay
+//! no other client.
 //!
 //! ```text
 //! commit ─▶ Published ─┬─▶ Update of a monitor ─▶ outbox of its client ─┐
 //!                      └─▶ Update of a monitor ─▶ outbox of its client ─┴─▶ text, once for all that watch the same
 //! ```
 //!
-//! A client that does not read keeps the changed rows, and at most [`Published::MAX_TEXTS`] texts of each change.
+//! A client that does not read keeps the changed rows, and at most [`Published::MAX_TEXTS`] texts
+//! of each change.
 //!
 //! Must not: need the core.
 

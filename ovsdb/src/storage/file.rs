@@ -10,8 +10,8 @@ use crate::storage::lock::LockFile;
 
 /// Storage of a log. Tests have an implementation that fails and blocks on request.
 pub(crate) trait Medium: Send + std::fmt::Debug {
-    /// Writes bytes at an offset, which is the end of the file. An error comes with the number of bytes written before
-    /// it.
+    /// Writes bytes at an offset, which is the end of the file. An error comes with the number of
+    /// bytes written before it.
     fn append(&mut self, offset: u64, bytes: &[u8]) -> Result<(), (usize, io::Error)>;
 
     /// Removes everything from an offset on, durably.

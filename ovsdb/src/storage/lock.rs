@@ -1,7 +1,9 @@
-//! The lock file next to a database file, `.NAME.~lock~`: a POSIX record lock, which Open vSwitch's programs take too.
+//! The lock file next to a database file, `.NAME.~lock~`: a POSIX record lock, which Open vSwitch's
+//! programs take too.
 //!
-//! Such a lock belongs to the process, so the kernel would grant it to the same process again. A list of the locks that
-//! this process holds prevents that. The kernel releases the lock when the process ends; the lock file stays.
+//! Such a lock belongs to the process, so the kernel would grant it to the same process again. A
+//! list of the locks that this process holds prevents that. The kernel releases the lock when the
+//! process ends; the lock file stays.
 //!
 //! Must not: wait for a lock.
 
@@ -20,8 +22,8 @@ use crate::storage::{StorageError, io_error};
 /// A lock that is held until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct LockFile {
-    /// The kernel releases the lock when this or any other descriptor of the file is closed. `None` only while
-    /// dropping.
+    /// The kernel releases the lock when this or any other descriptor of the file is closed. `None`
+    /// only while dropping.
     file: Option<fs::File>,
     path: PathBuf,
 }
@@ -75,13 +77,15 @@ impl LockFile {
 impl Drop for LockFile {
     fn drop(&mut self) {
         let mut held = HELD.lock().unwrap_or_else(PoisonError::into_inner);
-        // Closed before another thread can take the lock again: closing a descriptor later would release that lock too.
+        // Closed before another thread can take the lock again: closing a descriptor later would
+        // release that lock too.
         drop(self.file.take());
         held.remove(&self.path);
     }
 }
 
-/// Path of the lock file. The folder's path is resolved, so that every path to the database gives the same one.
+/// Path of the lock file. The folder's path is resolved, so that every path to the database gives
+/// the same one.
 fn lock_path(database: &Path) -> Option<PathBuf> {
     let folder = match database.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => folder,

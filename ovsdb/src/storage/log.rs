@@ -1,4 +1,5 @@
-//! The log of a database: appends changes, tracks the length of the file, and repairs it when a write fails.
+//! The log of a database: appends changes, tracks the length of the file, and repairs it when a
+//! write fails.
 //!
 //! ```text
 //! deltas ─▶ records, one write ─▶ fsync ─▶ saved
@@ -6,8 +7,8 @@
 //!               └─────────▶ fails: the content of the file is unknown, so it is rewritten from memory
 //! ```
 //!
-//! Invariant: the file holds the records of all deltas that were reported saved. It holds no part of any other, except while
-//! the log is broken.
+//! Invariant: the file holds the records of all deltas that were reported saved. It holds no part
+//! of any other, except while the log is broken.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -31,11 +32,13 @@ pub(crate) struct Log {
     length: u64,
     /// Bytes of the log after its last compaction.
     base: u64,
-    /// True if the content on disk is unknown. The log must then be rewritten before anything is appended.
+    /// True if the content on disk is unknown. The log must then be rewritten before anything is
+    /// appended.
     is_broken: bool,
 }
 
-/// Only the first `saved` deltas were saved. If the log is broken, `saved` is 0 and the file may hold any of them.
+/// Only the first `saved` deltas were saved. If the log is broken, `saved` is 0 and the file may
+/// hold any of them.
 #[derive(Debug)]
 pub(crate) struct NotSaved {
     pub(crate) saved: usize,
@@ -139,8 +142,8 @@ impl Log {
         replaced.map_err(|not| not.error)
     }
 
-    /// Removes what a broken log may hold of deltas that were not saved. The log stays broken, because older records may be lost
-    /// too.
+    /// Removes what a broken log may hold of deltas that were not saved. The log stays broken,
+    /// because older records may be lost too.
     pub(crate) fn drop_unsaved(&mut self) -> io::Result<()> {
         self.medium.cut(self.length)
     }

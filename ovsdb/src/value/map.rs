@@ -1,6 +1,7 @@
 //! A sorted map from atom to atom that is cheap to clone and compare.
 //!
-//! Stored as a shared sorted slice of pairs, or as nothing when empty; see [`Set`](crate::value::Set).
+//! Stored as a shared sorted slice of pairs, or as nothing when empty; see
+//! [`Set`](crate::value::Set).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -95,8 +96,9 @@ impl Map {
         old
     }
 
-    /// The difference that turns `self` into `new`, as a `modify` of an update2 carries it: pairs of keys that exist
-    /// in one of the two, and, where the values differ, the new pair. [`Map::apply_difference`] applies it.
+    /// The difference that turns `self` into `new`, as a `modify` of an update2 carries it: pairs
+    /// of keys that exist in one of the two, and, where the values differ, the new pair.
+    /// [`Map::apply_difference`] applies it.
     pub fn difference_to(&self, new: &Map) -> Map {
         if self.same_storage(new) {
             return Map::new();

@@ -1,7 +1,7 @@
 //! A sorted set of atoms that is cheap to clone and compare.
 //!
-//! A set of one is stored in place, a larger one as a shared sorted slice. A change builds a new slice, so clones of the old
-//! set stay as they are.
+//! A set of one is stored in place, a larger one as a shared sorted slice. A change builds a new
+//! slice, so clones of the old set stay as they are.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -145,7 +145,8 @@ impl Set {
         }
     }
 
-    /// Elements in exactly one of the two sets. A `modify` of an update2 carries them for a set column.
+    /// Elements in exactly one of the two sets. A `modify` of an update2 carries them for a set
+    /// column.
     pub fn symmetric_difference(&self, other: &Set) -> Set {
         if self.same_storage(other) {
             return Set::new();

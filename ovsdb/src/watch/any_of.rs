@@ -1,6 +1,7 @@
 //! The conditions of a monitor for one table, of which one has to hold.
 //!
-//! Clients name the rows that they want with thousands of `==` conditions. These are looked up, so their number costs a row nothing.
+//! Clients name the rows that they want with thousands of `==` conditions. These are looked up, so
+//! their number costs a row nothing.
 //!
 //! Must not: get a condition that was not checked against the schema.
 
@@ -38,7 +39,8 @@ impl AnyOf {
         any_of
     }
 
-    /// Refuses conditions that would delay other clients, with the rows that the table has now or with each change.
+    /// Refuses conditions that would delay other clients, with the rows that the table has now or
+    /// with each change.
     pub(super) fn check_effort(&self, table: &Table) -> Result<(), Refusal> {
         let of_rows = COMPARED_MAX.checked_div(table.rows.len());
         let most = of_rows.map_or(OTHERS_MAX, |most| most.min(OTHERS_MAX));

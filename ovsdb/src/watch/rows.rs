@@ -1,4 +1,5 @@
-//! Whole rows as JSON: the initial rows of a monitor, the rows that new conditions show or hide, and those of a `select`.
+//! Whole rows as JSON: the initial rows of a monitor, the rows that new conditions show or hide,
+//! and those of a `select`.
 //!
 //! Rows are collected while the database is at hand, and written later without it.
 //!

@@ -1,6 +1,7 @@
 //! `GET /metrics` over plain HTTP.
 //!
-//! Clients are not authenticated. So scrapes within [`FRESH`] share one text, and no client can keep the controller busy.
+//! Clients are not authenticated. So scrapes within [`FRESH`] share one text, and no client can
+//! keep the controller busy.
 //!
 //! Must not: serve anything else.
 

@@ -1,4 +1,5 @@
-//! Adds to a snapshot what only northd knows: problems of objects, why Services have no endpoints, and the use of addresses.
+//! Adds to a snapshot what only northd knows: problems of objects, why Services have no endpoints,
+//! and the use of addresses.
 //!
 //! Must not: lose the controller's facts if northd is busy.
 

@@ -8,7 +8,8 @@ use weft_inspect::snapshot::{Problem, ProblemKind};
 use weft_stream::internal::lasting_problems;
 use weft_stream::{Tls, TlsFiles};
 
-/// Does nothing unless the snapshot is about all objects. Checks `certificates` too, if there are any.
+/// Does nothing unless the snapshot is about all objects. Checks `certificates` too, if there are
+/// any.
 pub(super) async fn add(snapshot: &mut Snapshot, certificates: Option<TlsFiles>) {
     if snapshot.subjects.is_some() {
         return;

@@ -1,6 +1,8 @@
-//! Both ends of the query socket: a client sends a `Query` as one line of JSON, and gets a `Snapshot` as another.
+//! Both ends of the query socket: a client sends a `Query` as one line of JSON, and gets a
+//! `Snapshot` as another.
 //!
-//! It is not the status socket, because the clients of that one send nothing, and liveness probes depend on it.
+//! It is not the status socket, because the clients of that one send nothing, and liveness probes
+//! depend on it.
 //!
 //! Must not: stop the replica if the socket cannot be opened.
 
@@ -20,7 +22,8 @@ pub fn query_socket(status_socket: &Path) -> PathBuf {
     status_socket.with_added_extension("query")
 }
 
-/// Sends a query, as one line of JSON, to the replica with this status socket. Returns the line of its reply.
+/// Sends a query, as one line of JSON, to the replica with this status socket. Returns the line of
+/// its reply.
 ///
 /// # Errors
 /// No replica listens there, or it has not answered in time.

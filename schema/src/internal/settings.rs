@@ -5,8 +5,8 @@
 //!  options of weft run and weft northd ─────┘
 //! ```
 //!
-//! A new setting is a row of [`SETTINGS`] and a field of [`Features`]. `make docs` writes the tables
-//! in docs/reference/configuration.md from the rows, so their links start in that folder.
+//! A new setting is a row of [`SETTINGS`] and a field of [`Features`]. `make docs` writes the
+//! tables in docs/reference/configuration.md from the rows, so their links start in that folder.
 //!
 //! Must not: check that settings fit together, or fill in defaults that depend on the cluster.
 

@@ -1,6 +1,7 @@
 //! `Copp`: control plane protection, with meters for packets that are sent to the controller.
 //!
-//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the complete schema.
+//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the
+//! complete schema.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
 //! `DHCP_Options`: the DHCP options for the ports of one subnet.
 //!
-//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the complete schema.
+//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the
+//! complete schema.
 
 use std::collections::BTreeMap;
 

@@ -20,7 +20,8 @@ table! {
     health_check: Vec<Uuid>, strong("Load_Balancer_Health_Check");
     /// `PORT_NAME:SOURCE_IP` by address of the endpoint, for health checks.
     ip_port_mappings: BTreeMap<String, String>;
-    /// Header fields that are hashed to choose an endpoint. Empty means addresses, protocol and ports.
+    /// Header fields that are hashed to choose an endpoint. Empty means addresses, protocol and
+    /// ports.
     selection_fields: BTreeSet<String>,
         one_of(&[
             "eth_src", "eth_dst", "ip_src", "ip_dst", "ipv6_src", "ipv6_dst", "tp_src", "tp_dst",

@@ -1,6 +1,7 @@
 //! `Logical_Router`: one distributed router.
 //!
-//! It owns its ports, routes, policies and NAT rules. Must not: assume that `name` is unique. OVN allows duplicates.
+//! It owns its ports, routes, policies and NAT rules. Must not: assume that `name` is unique. OVN
+//! allows duplicates.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
 //! `Logical_Switch`: one L2 broadcast domain.
 //!
-//! It owns its ports, ACLs, QoS rules and forwarding groups: the database deletes their rows when no switch refers to them.
+//! It owns its ports, ACLs, QoS rules and forwarding groups: the database deletes their rows when
+//! no switch refers to them.
 //!
 //! Must not: assume that `name` is unique. OVN allows duplicates.
 

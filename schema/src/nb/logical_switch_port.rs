@@ -1,8 +1,8 @@
 //! `Logical_Switch_Port`: a port of a logical switch.
 //!
-//! With an empty `type`, it is the interface of a VM or container. It is bound to the OVS interface that has its `name` in
-//! `external_ids:iface-id`. With the type `router`, it is connected to the [`LogicalRouterPort`](super::LogicalRouterPort) in
-//! `options:router-port`.
+//! With an empty `type`, it is the interface of a VM or container. It is bound to the OVS interface
+//! that has its `name` in `external_ids:iface-id`. With the type `router`, it is connected to the
+//! [`LogicalRouterPort`](super::LogicalRouterPort) in `options:router-port`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,8 @@ table! {
 
     /// Name, unique in the database.
     name: String;
-    /// Empty, `router`, `localnet`, `localport`, `l2gateway`, `vtep`, `external`, `virtual`, `remote`.
+    /// Empty, `router`, `localnet`, `localport`, `l2gateway`, `vtep`, `external`, `virtual`,
+    /// `remote`.
     kind = "type": String;
     /// Depends on the type; see ovn-nb(5).
     options: BTreeMap<String, String>;

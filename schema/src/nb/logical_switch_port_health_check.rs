@@ -1,6 +1,7 @@
 //! `Logical_Switch_Port_Health_Check`: a probe of a switch port.
 //!
-//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the complete schema.
+//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the
+//! complete schema.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
 //! `NB_Global`: one row about the whole database.
 //!
-//! `ovn-nbctl --wait` uses `nb_cfg`, `sb_cfg` and `hv_cfg`. A client increments `nb_cfg`. The controller copies it to `sb_cfg` when
-//! it is compiled, and to `hv_cfg` when every connected node has acknowledged it.
+//! `ovn-nbctl --wait` uses `nb_cfg`, `sb_cfg` and `hv_cfg`. A client increments `nb_cfg`. The
+//! controller copies it to `sb_cfg` when it is compiled, and to `hv_cfg` when every connected node
+//! has acknowledged it.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
 //! `Network_Function`: a program that packets pass on their way, such as a firewall.
 //!
-//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the complete schema.
+//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the
+//! complete schema.
 
 use std::collections::BTreeMap;
 

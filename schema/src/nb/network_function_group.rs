@@ -1,6 +1,7 @@
 //! `Network_Function_Group`: network functions that take the place of each other.
 //!
-//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the complete schema.
+//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the
+//! complete schema.
 
 use std::collections::BTreeMap;
 

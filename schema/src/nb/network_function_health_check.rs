@@ -1,6 +1,7 @@
 //! `Network_Function_Health_Check`: how network functions are probed.
 //!
-//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the complete schema.
+//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the
+//! complete schema.
 
 use std::collections::BTreeMap;
 

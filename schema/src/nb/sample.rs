@@ -1,6 +1,7 @@
 //! `Sample`: the settings for samples of packets.
 //!
-//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the complete schema.
+//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the
+//! complete schema.
 
 use uuid::Uuid;
 

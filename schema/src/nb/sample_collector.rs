@@ -1,6 +1,7 @@
 //! `Sample_Collector`: a receiver of samples.
 //!
-//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the complete schema.
+//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the
+//! complete schema.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
 //! `Sampling_App`: the number that identifies a kind of sample.
 //!
-//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the complete schema.
+//! Not served yet: the compiler ignores this table. It exists because clients of OVN expect the
+//! complete schema.
 
 use std::collections::BTreeMap;
 

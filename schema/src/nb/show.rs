@@ -1,10 +1,12 @@
 //! The text of `ovn-nbctl show`, from typed rows.
 //!
-//! The text is identical to that of the tool in version 23.03; tests compare both. Ports, addresses and NAT rules are sorted by
-//! UUID or text. Switches and routers have the order of the hash table in OVS' C client library ([`client_order`]). That order has
-//! no meaning, but it is always the same for the same rows.
+//! The text is identical to that of the tool in version 23.03; tests compare both. Ports, addresses
+//! and NAT rules are sorted by UUID or text. Switches and routers have the order of the hash table
+//! in OVS' C client library ([`client_order`]). That order has no meaning, but it is always the
+//! same for the same rows.
 //!
-//! Unlike the tool, it escapes control characters. So text in a row can neither begin a line that looks like another row, nor control a terminal.
+//! Unlike the tool, it escapes control characters. So text in a row can neither begin a line that
+//! looks like another row, nor control a terminal.
 
 pub mod client_order;
 
@@ -152,7 +154,8 @@ fn print_router(rows: &Shown, router: &LogicalRouter, text: &mut String) -> fmt:
         if !port.networks.is_empty() {
             writeln!(text, "        networks: [{}]", quoted(&port.networks))?;
         }
-        // The tool tries to sort these by priority but never reads that column, so they stay sorted by UUID.
+        // The tool tries to sort these by priority but never reads that column, so they stay sorted
+        // by UUID.
         let candidates = ascending(&port.gateway_chassis, &rows.gateway_chassis);
         if !candidates.is_empty() {
             let names: Vec<String> = candidates

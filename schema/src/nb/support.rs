@@ -6,8 +6,8 @@
 //!          ◀── tests: every column of the schema is here
 //! ```
 //!
-//! To serve a column or option, change its line in `table.rs`, and run `make docs`. If a whole table is served now, replace its reason by
-//! lines for its columns.
+//! To serve a column or option, change its line in `table.rs`, and run `make docs`. If a whole
+//! table is served now, replace its reason by lines for its columns.
 
 mod markdown;
 mod table;
@@ -43,7 +43,8 @@ pub struct Setting {
     pub default: &'static str,
     /// What weft does with it.
     pub support: Support,
-    /// Limits of what is served, or the reason why it has no effect. Empty if there is nothing to add.
+    /// Limits of what is served, or the reason why it has no effect. Empty if there is nothing to
+    /// add.
     pub text: &'static str,
 }
 
@@ -84,7 +85,8 @@ impl Unserved {
     }
 }
 
-/// Returns the settings of a row that have no effect and are to be reported. A map with several unknown keys is returned once.
+/// Returns the settings of a row that have no effect and are to be reported. A map with several
+/// unknown keys is returned once.
 #[must_use]
 pub fn unserved(table: &str, row: &impl Fields) -> Vec<Unserved> {
     let support = TABLES.iter().find(|support| support.name == table);

@@ -7,7 +7,8 @@ use weft_ovsdb::{Datum, Mutator, Operation, Row};
 
 use super::*;
 
-/// The snapshot has a line for each table and column, in the format of the schema language, to compare with OVN's ovn-nb.ovsschema.
+/// The snapshot has a line for each table and column, in the format of the schema language, to
+/// compare with OVN's ovn-nb.ovsschema.
 #[test]
 fn the_generated_schema_is_ovns() {
     let schema = database_schema().to_json();
@@ -202,7 +203,8 @@ fn every_table_that_is_referred_to_exists() {
     }
 }
 
-/// If a row is inserted without such a column, the database stores one default element. The typed row must contain it too.
+/// If a row is inserted without such a column, the database stores one default element. The typed
+/// row must contain it too.
 #[test]
 fn a_set_that_must_not_be_empty_is_read_with_its_default_element() {
     let mut database = weft_ovsdb::Database::new(database_schema());

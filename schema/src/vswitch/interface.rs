@@ -1,7 +1,8 @@
 //! `Interface`: a network device attached to a port.
 //!
-//! The CNI plugin and the controller communicate through `external_ids`. The plugin writes the name of the logical port
-//! (`iface-id`), and the controller answers in the same row; see [`crate::keys`].
+//! The CNI plugin and the controller communicate through `external_ids`. The plugin writes the name
+//! of the logical port (`iface-id`), and the controller answers in the same row; see
+//! [`crate::keys`].
 //!
 //! Must not: be deleted directly. The database deletes a row when no port refers to it.
 

@@ -1,7 +1,7 @@
 //! `QoS`, and the columns of `Interface` and `Port` that limit the rate of packets.
 //!
-//! weft writes these columns and never reads them. So [`Policing`] and [`Shaping`] are separate from [`super::Interface`] and
-//! [`super::Port`], which contain only monitored columns.
+//! weft writes these columns and never reads them. So [`Policing`] and [`Shaping`] are separate
+//! from [`super::Interface`] and [`super::Port`], which contain only monitored columns.
 //!
 //! Must not: be monitored.
 

@@ -1,12 +1,13 @@
-//! Runs the real `ovn-nbctl` with two servers that have the generated schema: weft's and the real `ovsdb-server`. The output must be
-//! the same.
+//! Runs the real `ovn-nbctl` with two servers that have the generated schema: weft's and the real
+//! `ovsdb-server`. The output must be the same.
 
 mod server;
 mod show;
 
 use server::{Nbctl, Server};
 
-/// Arguments of `ovn-nbctl`, with a line for each invocation. `--` separates the commands of one transaction.
+/// Arguments of `ovn-nbctl`, with a line for each invocation. `--` separates the commands of one
+/// transaction.
 const SCRIPT: &[&str] = &[
     "show",
     "ls-add sw0",

@@ -41,7 +41,8 @@ impl Server {
         }
     }
 
-    /// Starts the real `ovsdb-server` with the schema that weft generates. This fails if `ovsdb-tool` refuses the schema.
+    /// Starts the real `ovsdb-server` with the schema that weft generates. This fails if
+    /// `ovsdb-tool` refuses the schema.
     pub(crate) async fn real() -> Self {
         let directory = TempDir::new().unwrap();
         let path = |name: &str| directory.path().join(name);
@@ -134,8 +135,9 @@ impl<'a> Nbctl<'a> {
 }
 
 impl Printed {
-    /// Returns the sorted lines of the output without UUIDs, because UUIDs and order differ in each run. If a transaction was
-    /// refused, only the kind of error is kept, because the servers describe the details differently.
+    /// Returns the sorted lines of the output without UUIDs, because UUIDs and order differ in each
+    /// run. If a transaction was refused, only the kind of error is kept, because the servers
+    /// describe the details differently.
     pub(crate) fn normalized(&self) -> (bool, Vec<String>, Vec<String>) {
         let lines = |text: &str| {
             let mut lines: Vec<String> = text

@@ -153,8 +153,8 @@ async fn every_kind_of_line_is_the_same_as_in_ovn_nbctl() {
     check(&server).await;
 }
 
-/// The order depends on the number of rows and on their UUIDs, so this test uses many sizes. The UUIDs look random but are the same
-/// in every run.
+/// The order depends on the number of rows and on their UUIDs, so this test uses many sizes. The
+/// UUIDs look random but are the same in every run.
 #[tokio::test]
 async fn rows_have_the_order_of_ovn_nbctl_in_databases_of_any_size() {
     for size in (0..24).chain([31, 32, 33, 63, 64, 65, 100, 200]) {

@@ -8,13 +8,13 @@
 //!
 //! Each machine has one folder with all that it needs, the CA certificate that it trusts included.
 //!
-//! A node's files are numbered, because Open vSwitch does not notice when a file's content changes: a new certificate needs
-//! a new name. weft notices it, so a controller's files keep their names.
+//! A node's files are numbered, because Open vSwitch does not notice when a file's content changes:
+//! a new certificate needs a new name. weft notices it, so a controller's files keep their names.
 //!
 //! Invariants:
 //! - Key files are readable only by their owner (0600), from the moment of their creation.
-//! - Keys and certificates are not overwritten, except those of a controller when they are renewed. Copies of a CA's
-//!   certificate are replaced when the CA has changed.
+//! - Keys and certificates are not overwritten, except those of a controller when they are renewed.
+//!   Copies of a CA's certificate are replaced when the CA has changed.
 //!
 //! Must not: sign a node's certificate with the controllers' CA, or the reverse.
 
@@ -119,8 +119,8 @@ impl Directory {
     /// Issues a certificate for a node, in files with new names.
     ///
     /// # Errors
-    /// If the node has a certificate and `existing` is [`Existing::Refuse`], if the directory has no CAs, or if a file cannot be
-    /// written.
+    /// If the node has a certificate and `existing` is [`Existing::Refuse`], if the directory has
+    /// no CAs, or if a file cannot be written.
     pub fn node(
         &self,
         name: &PeerName,
@@ -163,12 +163,12 @@ impl Directory {
 
     /// Issues a certificate for a controller, or for a client of the northbound database.
     ///
-    /// The returned files contain the nodes' CA certificate. The controllers' one is in the same folder, for connections to a
-    /// northbound database.
+    /// The returned files contain the nodes' CA certificate. The controllers' one is in the same
+    /// folder, for connections to a northbound database.
     ///
     /// # Errors
-    /// If there is a certificate and `existing` is [`Existing::Refuse`], if the directory has no CAs, or if a file cannot be
-    /// written.
+    /// If there is a certificate and `existing` is [`Existing::Refuse`], if the directory has no
+    /// CAs, or if a file cannot be written.
     pub fn controller(
         &self,
         name: &PeerName,
@@ -188,8 +188,8 @@ impl Directory {
         make_folder(&folder)?;
         let ca_certificate = self.copy_authority(Side::Nodes, &folder)?;
         self.copy_authority(Side::Controllers, &folder)?;
-        // Each file is replaced atomically. A process that reads them between the two renames finds a mismatch and keeps
-        // the old pair (see `Tls`).
+        // Each file is replaced atomically. A process that reads them between the two renames finds
+        // a mismatch and keeps the old pair (see `Tls`).
         let (new_key, new_certificate) = (folder.join("key.new"), folder.join("cert.new"));
         for left_over in [&new_key, &new_certificate] {
             // An interrupted run may have left these files behind.
@@ -210,7 +210,8 @@ impl Directory {
         })
     }
 
-    /// Path of the certificate of the controllers' CA. Nodes and clients of the northbound database trust this CA.
+    /// Path of the certificate of the controllers' CA. Nodes and clients of the northbound database
+    /// trust this CA.
     #[must_use]
     pub fn controllers_ca(&self) -> PathBuf {
         self.certificate(Side::Controllers)

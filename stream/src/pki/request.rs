@@ -4,8 +4,8 @@
 //!  node: Requested ── request (PEM) ──▶ Request: signature checked, names one node ──▶ Authority::sign
 //! ```
 //!
-//! Must not: decide whether a node may have the certificate. A request proves only that its sender has the private key,
-//! not that the sender is the node that it names.
+//! Must not: decide whether a node may have the certificate. A request proves only that its sender
+//! has the private key, not that the sender is the node that it names.
 
 use rcgen::{CertificateSigningRequestParams, KeyPair, PublicKey, SanType};
 
@@ -49,7 +49,8 @@ impl Request {
     /// Parses and checks a request (PEM).
     ///
     /// # Errors
-    /// If the text is not a request, its signature does not match its key, or it does not name exactly one node.
+    /// If the text is not a request, its signature does not match its key, or it does not name
+    /// exactly one node.
     pub fn read(request: &str) -> Result<Request, PkiError> {
         let no = |why: String| PkiError::NoRequest(why);
         let read = CertificateSigningRequestParams::from_pem(request);

@@ -1,8 +1,9 @@
 //! TLS errors, each with a text that names the cause and the remedy.
 //!
-//! A peer that refuses this process's certificate sends an alert and closes the connection. In TLS 1.3 the alert arrives
-//! after the handshake has succeeded here. An alert alone does not name the cause, so it is explained with the validity of
-//! this process's own certificate ([`OwnCertificate`]).
+//! A peer that refuses this process's certificate sends an alert and closes the connection. In TLS
+//! 1.3 the alert arrives after the handshake has succeeded here. An alert alone does not name the
+//! cause, so it is explained with the validity of this process's own certificate
+//! ([`OwnCertificate`]).
 
 use std::io;
 use std::path::PathBuf;
@@ -17,7 +18,8 @@ use super::rustls_error;
 
 /// Why a TLS connection with a peer failed.
 ///
-/// Each text says what the peer does ("shows no certificate …"). The caller puts the peer's name before it.
+/// Each text says what the peer does ("shows no certificate …"). The caller puts the peer's name
+/// before it.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsFailure {
     /// The peer has no certificate, or does not send it.
@@ -111,7 +113,8 @@ pub enum TlsFailure {
         "closed the connection during the TLS handshake; check that it speaks TLS, and has a key and a certificate (ovs-vsctl get-ssl)"
     )]
     Closed,
-    /// The peer closed the connection after the handshake without sending data. It may have refused this process's certificate.
+    /// The peer closed the connection after the handshake without sending data. It may have refused
+    /// this process's certificate.
     #[error(
         "closed the connection right after the TLS handshake; it may have refused {}: check that it trusts the CA that signed this certificate",
         certificate.display()
@@ -168,7 +171,8 @@ impl TlsFailure {
             },
             Error::InvalidCertificate(error) => TlsFailure::from_certificate(error, own),
             Error::AlertReceived(alert) => TlsFailure::from_alert(*alert, own),
-            // A TLS peer does not send malformed records, so these bytes come from another protocol.
+            // A TLS peer does not send malformed records, so these bytes come from another
+            // protocol.
             Error::InvalidMessage(_) => TlsFailure::NotTls,
             Error::PeerIncompatible(
                 PeerIncompatible::ServerDoesNotSupportTls12Or13
@@ -225,8 +229,8 @@ impl TlsFailure {
         }
         let certificate = own.files.certificate.clone();
         let (now, validity) = (OffsetDateTime::now_utc(), own.validity);
-        // The dates count before the alert, because peers send different alerts for them. Open vSwitch reports a
-        // certificate that is not valid yet as a bad one.
+        // The dates count before the alert, because peers send different alerts for them. Open
+        // vSwitch reports a certificate that is not valid yet as a bad one.
         if now > validity.until {
             let since = date(validity.until);
             TlsFailure::OursExpired { certificate, since }

@@ -15,14 +15,16 @@ use rustls::{InconsistentKeys, RootCertStore};
 use time::OffsetDateTime;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// Paths of the private key, its certificate and the CA certificates: PEM files, as for `ovs-vsctl set-ssl`.
+/// Paths of the private key, its certificate and the CA certificates: PEM files, as for
+/// `ovs-vsctl set-ssl`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TlsFiles {
     /// This process's private key.
     pub private_key: PathBuf,
     /// This process's certificate, followed by the intermediate certificates, if any.
     pub certificate: PathBuf,
-    /// Certificates of the CAs that peers are verified against. Two of them while one CA replaces another.
+    /// Certificates of the CAs that peers are verified against. Two of them while one CA replaces
+    /// another.
     pub ca_certificate: PathBuf,
 }
 
@@ -75,7 +77,8 @@ pub(super) struct Validity {
     pub(super) until: OffsetDateTime,
 }
 
-/// Identifies the version of each file by its metadata, so that a change is noticed without reading. `None` for a missing file.
+/// Identifies the version of each file by its metadata, so that a change is noticed without
+/// reading. `None` for a missing file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Stamp([Option<[i64; 5]>; 3]);
 
@@ -94,7 +97,8 @@ impl TlsFiles {
                 i64::from_ne_bytes(metadata.ino().to_ne_bytes()),
                 metadata.mtime(),
                 metadata.mtime_nsec(),
-                // This time also changes with the permissions, which may have prevented an earlier read.
+                // This time also changes with the permissions, which may have prevented an earlier
+                // read.
                 metadata.ctime(),
                 metadata.ctime_nsec(),
             ])

@@ -1,10 +1,10 @@
 //! The name in a node's certificate.
 //!
-//! The certificate of node `n1` has the subject alternative name `DNS:n1`. In some clouds a node's name is an IP address;
-//! its certificate then has `IP:192.0.2.1`. The common name is ignored.
+//! The certificate of node `n1` has the subject alternative name `DNS:n1`. In some clouds a node's
+//! name is an IP address; its certificate then has `IP:192.0.2.1`. The common name is ignored.
 //!
-//! Names follow Kubernetes' rule for nodes (RFC 1123 subdomain). It allows no upper-case letters, so two different names
-//! are never equal to TLS, which ignores case.
+//! Names follow Kubernetes' rule for nodes (RFC 1123 subdomain). It allows no upper-case letters,
+//! so two different names are never equal to TLS, which ignores case.
 
 use std::fmt;
 use std::net::IpAddr;

@@ -25,7 +25,8 @@ use super::rustls_error;
 pub(crate) struct Secured {
     stream: TlsStream<TcpStream>,
     own_certificate: Arc<OwnCertificate>,
-    /// The peer may still refuse this process's certificate. In TLS 1.3 a client learns of that only after the handshake.
+    /// The peer may still refuse this process's certificate. In TLS 1.3 a client learns of that
+    /// only after the handshake.
     may_be_refused: bool,
 }
 
@@ -63,7 +64,8 @@ impl Secured {
 
     /// Lists the names in the peer's certificate, for messages.
     pub(crate) fn names(&self) -> String {
-        // rustls lists the names only when verification fails, so a name is verified that no certificate has.
+        // rustls lists the names only when verification fails, so a name is verified that no
+        // certificate has.
         let unused = ServerName::from(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
         match self.verify(&unused) {
             Err(Error::InvalidCertificate(CertificateError::NotValidForNameContext {
@@ -97,7 +99,8 @@ impl Secured {
         );
         match error.kind() {
             _ if is_end && self.may_be_refused => Some(io::Error::other(self.closed_at_once())),
-            // The peer closed without `close_notify`, as when its process is killed. Readers detect a truncated message themselves.
+            // The peer closed without `close_notify`, as when its process is killed. Readers detect
+            // a truncated message themselves.
             io::ErrorKind::UnexpectedEof => None,
             _ => Some(error),
         }
@@ -109,8 +112,8 @@ impl Secured {
         }
     }
 
-    /// Explains a failed write. If the peer sent an alert before it closed, the alert is the cause; the write error only
-    /// shows that the connection is closed.
+    /// Explains a failed write. If the peer sent an alert before it closed, the alert is the cause;
+    /// the write error only shows that the connection is closed.
     fn explain_write(&mut self, cx: &mut Context<'_>, error: io::Error) -> io::Error {
         let mut unread = [0; 1024];
         if self.may_be_refused

@@ -1,8 +1,8 @@
-//! Verification of the certificate that a dialled peer shows: a trusted CA signed it, and it contains the expected name,
-//! if there is one.
+//! Verification of the certificate that a dialled peer shows: a trusted CA signed it, and it
+//! contains the expected name, if there is one.
 //!
-//! rustls's own verifier always requires a name, and Open vSwitch's certificates need not have one. So this verifier calls
-//! rustls's two checks separately.
+//! rustls's own verifier always requires a name, and Open vSwitch's certificates need not have one.
+//! So this verifier calls rustls's two checks separately.
 
 use std::sync::Arc;
 

@@ -1,7 +1,8 @@
 //! Rules about documents: every path and heading that they name exists, and the guides are short.
 //!
-//! The first rule covers relative Markdown links, and code in backticks that looks like a path of this repository because its
-//! first part is a root folder. It skips placeholders (`<file>`, `*`, `NAME`) and accepts `file:line`.
+//! The first rule covers relative Markdown links, and code in backticks that looks like a path of
+//! this repository because its first part is a root folder. It skips placeholders (`<file>`, `*`,
+//! `NAME`) and accepts `file:line`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

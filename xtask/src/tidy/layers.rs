@@ -1,4 +1,5 @@
-//! Rule about layers: some modules of the compiler may import only the modules below them (`LAYERS`).
+//! Rule about layers: some modules of the compiler may import only the modules below them
+//! (`LAYERS`).
 //!
 //! The engine, for example, is generic, so it may import only itself.
 
@@ -8,7 +9,8 @@ use anyhow::{Context, Result};
 
 use super::Finding;
 
-/// Files that start with the first path may name only modules of the crate that start with one of the others.
+/// Files that start with the first path may name only modules of the crate that start with one of
+/// the others.
 const LAYERS: &[(&str, &[&str])] = &[
     ("compiler/src/engine", &["engine"]),
     ("compiler/src/model", MODELS),

@@ -4,7 +4,8 @@
 //! files ─▶ text.rs: lines of prose ─▶ phrases of PHRASES, counted for each folder ─▶ more than LIMITS: the folder's worst lines
 //! ```
 //!
-//! A phrase is a place to look, not an error: a folder may have a few of them. Names of tests are not counted.
+//! A phrase is a place to look, not an error: a folder may have a few of them. Names of tests are
+//! not counted.
 
 mod text;
 
@@ -92,7 +93,8 @@ const COMPONENT: &str = "the component's name, it, which or that; users and oper
 const NONE: &str = "none, another, all, or the components by name";
 const SUBJECT: &str = "a noun phrase or a verb: The address of, Returns, Sends";
 
-/// Folders that may still have more phrases. The list can only get shorter: a folder that passes must leave it.
+/// Folders that may still have more phrases. The list can only get shorter: a folder that passes
+/// must leave it.
 const NOT_REWRITTEN: &[&str] = &[];
 
 /// Lines that are shown of a folder that fails.

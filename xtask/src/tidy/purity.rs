@@ -1,5 +1,5 @@
-//! Rules about purity: some crates and folders do no IO, know no clock and start no task, so that tests drive them with
-//! plain values.
+//! Rules about purity: some crates and folders do no IO, know no clock and start no task, so that
+//! tests drive them with plain values.
 //!
 //! ```text
 //! CRATES   what `cargo tree` lists for them      has none of RUNTIMES
@@ -15,8 +15,8 @@ use anyhow::{Context, Result, bail};
 use super::Finding;
 use crate::cargo;
 
-/// Pure crates, by folder and name. They are checked without their default features: the feature `io` of
-/// `openflow` and `ovsdb` adds connections.
+/// Pure crates, by folder and name. They are checked without their default features: the feature
+/// `io` of `openflow` and `ovsdb` adds connections.
 const CRATES: &[(&str, &str)] = &[
     ("compiler", "weft-compiler"),
     ("expr", "weft-expr"),
@@ -130,15 +130,16 @@ fn names(line: &str, word: &str) -> bool {
     })
 }
 
-/// Lists what a package links, without its default features: a line for each crate, its depth before its name.
+/// Lists what a package links, without its default features: a line for each crate, its depth
+/// before its name.
 fn tree(root: &Path, package: &str) -> Result<String> {
     let output = cargo::command()
         .args(["tree", "--locked", "--no-default-features", "--package"])
         .arg(package)
         .args(["--edges=normal,no-proc-macro", "--prefix=depth"])
         .arg("--format= {p}")
-        // A user may have configured cargo to unify features across the workspace, which would add `io`. Cargo that
-        // does not know the setting ignores it.
+        // A user may have configured cargo to unify features across the workspace, which would add
+        // `io`. Cargo that does not know the setting ignores it.
         .arg("--config=resolver.feature-unification=\"selected\"")
         .current_dir(root)
         .output()

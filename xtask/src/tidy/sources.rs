@@ -1,6 +1,8 @@
-//! Rules about Rust files: a header, a size, and a target that compiles them.
+//! Rules about Rust files: a header, a size, the width of comments, and a target that compiles
+//! them.
 //!
-//! The rule finds compiled files as rustc does, by following `mod` lines from each target's root file.
+//! The rule finds compiled files as rustc does, by following `mod` lines from each target's root
+//! file.
 
 use std::{
     collections::BTreeSet,
@@ -14,6 +16,8 @@ use super::{Finding, packages};
 
 /// Limit for the lines of a file. A longer one probably covers two concepts.
 const LINES_MAX: usize = 800;
+/// Limit for the characters of a line with a comment. rustfmt has the same for code.
+const WIDTH_MAX: usize = 100;
 
 pub(super) fn check(
     root: &Path,
@@ -54,7 +58,27 @@ fn check_text(file: &str, text: &str) -> Vec<Finding> {
             format!("has {lines} lines, more than {LINES_MAX}: find the two concepts in it and split the file"),
         ));
     }
+    if let Some(line) = first_wide_comment(text) {
+        let message = format!("line {line} is a comment of more than {WIDTH_MAX} columns: wrap it");
+        findings.push(Finding::new(file, message));
+    }
     findings
+}
+
+/// Returns the number of the first line with a comment that is too wide. Tables, code blocks and
+/// single words, such as links, cannot be wrapped.
+fn first_wide_comment(text: &str) -> Option<usize> {
+    let mut is_in_block = false;
+    let position = text.lines().position(|line| {
+        let Some(comment) = line.trim_start().strip_prefix("//") else {
+            return false;
+        };
+        let comment = comment.trim_start_matches(['/', '!']).trim_start();
+        is_in_block ^= comment.starts_with("```");
+        let is_prose = !is_in_block && !comment.starts_with('|') && comment.contains(' ');
+        is_prose && line.chars().count() > WIDTH_MAX
+    });
+    position.map(|position| position + 1)
 }
 
 /// The root file of each target: library, binaries, tests, benches, examples, build script.
@@ -67,8 +91,8 @@ fn target_roots(metadata: &Value) -> Vec<PathBuf> {
         .collect()
 }
 
-/// Adds the file, and the files that its `mod` lines name. With `owns_folder`, those are in the same folder (`lib.rs`,
-/// `mod.rs`).
+/// Adds the file, and the files that its `mod` lines name. With `owns_folder`, those are in the
+/// same folder (`lib.rs`, `mod.rs`).
 fn follow(file: &Path, owns_folder: bool, compiled: &mut BTreeSet<PathBuf>) {
     if !compiled.insert(file.to_owned()) {
         return;
@@ -165,6 +189,17 @@ mod tests {
         assert_eq!(
             messages("ovsdb/src/atom.rs", "//! Short.\n"),
             Vec::<String>::new()
+        );
+    }
+
+    #[test]
+    fn a_wide_comment_is_found_unless_it_cannot_be_wrapped() {
+        let words = "word ".repeat(20);
+        let fixed = format!("//! | {words} |\n//! ```text\n//! {words}\n//! ```\n");
+        assert_eq!(first_wide_comment(&fixed), None);
+        assert_eq!(
+            first_wide_comment(&format!("{fixed}    // {words}\n")),
+            Some(5)
         );
     }
 

@@ -34,16 +34,16 @@ pub(super) struct Job {
     pub modules: PathBuf,
     /// Working directory of the commands.
     pub folder: PathBuf,
-    /// Folders that the commands need at these paths. The guest mounts other file systems over `/tmp`, `/run` and
-    /// others, and then makes needed folders there visible again.
+    /// Folders that the commands need at these paths. The guest mounts other file systems over
+    /// `/tmp`, `/run` and others, and then makes needed folders there visible again.
     pub needed: Vec<PathBuf>,
     /// Programs with their arguments.
     pub commands: Vec<Vec<OsString>>,
 }
 
 impl Job {
-    /// Encodes the job as words. A zero byte ends a word, because no path or argument contains one. An empty word ends
-    /// a list.
+    /// Encodes the job as words. A zero byte ends a word, because no path or argument contains one.
+    /// An empty word ends a list.
     pub(super) fn to_bytes(&self) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
         let mut word = |word: &[u8]| bytes.extend(word.iter().copied().chain([0]));
@@ -98,8 +98,8 @@ impl Job {
     }
 }
 
-/// Runs the job and never returns if this is the first process of a virtual machine. Returns at once in any other
-/// process.
+/// Runs the job and never returns if this is the first process of a virtual machine. Returns at
+/// once in any other process.
 pub(crate) fn run_if_first_process() {
     if process::id() != 1 || !Path::new(JOB).exists() {
         return;
@@ -180,7 +180,8 @@ fn mount_root() -> Result<()> {
 }
 
 fn mount_rest(job: &Job) -> Result<()> {
-    // Open these folders first: once other file systems are mounted over them, no path leads to them.
+    // Open these folders first: once other file systems are mounted over them, no path leads to
+    // them.
     let hidden = job
         .needed
         .iter()
@@ -249,8 +250,8 @@ fn is_hidden(path: &Path) -> bool {
     FILE_SYSTEMS.iter().any(|(_, at)| path.starts_with(at))
 }
 
-/// Runs a program to its end. Also reaps other processes that end meanwhile, because orphans become children of the
-/// first process.
+/// Runs a program to its end. Also reaps other processes that end meanwhile, because orphans become
+/// children of the first process.
 fn run_command(job: &Job, command: &[OsString], line: &File) -> Result<ExitStatus> {
     // A pipe, because programs would take the serial line for a terminal.
     let (mut reader, writer) = io::pipe()?;
@@ -273,7 +274,8 @@ fn run_command(job: &Job, command: &[OsString], line: &File) -> Result<ExitStatu
     let child = started
         .spawn()
         .with_context(|| format!("start {}", command[0].display()))?;
-    // `started` holds the writing end of the pipe. Reading ends only after all writing ends are closed.
+    // `started` holds the writing end of the pipe. Reading ends only after all writing ends are
+    // closed.
     drop(started);
     let mut copy_to = line.try_clone()?;
     let copying = std::thread::Builder::new()

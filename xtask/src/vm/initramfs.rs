@@ -1,9 +1,11 @@
-//! The guest's initial files: this program as `/init`, the libraries that it has loaded, the modules to reach the
-//! host's files, and its job.
+//! The guest's initial files: this program as `/init`, the libraries that it has loaded, the
+//! modules to reach the host's files, and its job.
 //!
-//! Source: `Documentation/driver-api/early-userspace/buffer-format.rst` (the "newc" kind of cpio archive).
+//! Source: `Documentation/driver-api/early-userspace/buffer-format.rst` (the "newc" kind of cpio
+//! archive).
 //!
-//! Must not: need root. An archive records the owner of a file, so that no file has to belong to root here.
+//! Must not: need root. An archive records the owner of a file, so that no file has to belong to
+//! root here.
 
 use std::{
     collections::BTreeSet,

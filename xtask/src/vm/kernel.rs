@@ -27,8 +27,8 @@ pub(super) struct Kernel {
 }
 
 impl Kernel {
-    /// Files of these modules and their dependencies, in the order to load them. Modules that are built into the kernel
-    /// have no file.
+    /// Files of these modules and their dependencies, in the order to load them. Modules that are
+    /// built into the kernel have no file.
     pub(super) fn files_of(&self, names: &[&str]) -> Result<Vec<PathBuf>> {
         let read = |file: &str| {
             let path = self.modules.join(file);
@@ -200,7 +200,8 @@ fn output(command: &mut Command) -> Result<String> {
 
 /// The kernel's modules and their dependencies: `modules.dep(5)`.
 struct Index {
-    /// For each name, the module's file and the files of its dependencies. The last dependency must be loaded first.
+    /// For each name, the module's file and the files of its dependencies. The last dependency must
+    /// be loaded first.
     modules: BTreeMap<String, (String, Vec<String>)>,
     builtin: BTreeSet<String>,
 }

@@ -29,7 +29,8 @@ pub(crate) enum Accelerator {
     Kvm,
     /// Emulated by qemu, ten to twenty times slower.
     Emulation,
-    /// Emulated, with a clock that counts the guest's instructions. Other work on the host then changes no measured time.
+    /// Emulated, with a clock that counts the guest's instructions. Other work on the host then
+    /// changes no measured time.
     Counting,
 }
 
@@ -38,7 +39,8 @@ impl Accelerator {
     pub(crate) fn of_this_machine() -> Accelerator {
         let opened = OpenOptions::new().read(true).write(true).open("/dev/kvm");
         let processor = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-        // A host that is itself a virtual machine may have the device without the processor's support.
+        // A host that is itself a virtual machine may have the device without the processor's
+        // support.
         if opened.is_ok() && has_virtualization(&processor) {
             Accelerator::Kvm
         } else {
@@ -74,8 +76,8 @@ impl Accelerator {
         }
     }
 
-    /// The processor model. An emulated one lacks features that the kernel would use all the time, without a benefit
-    /// here: a fifth level of page tables, and memory protection.
+    /// The processor model. An emulated one lacks features that the kernel would use all the time,
+    /// without a benefit here: a fifth level of page tables, and memory protection.
     fn processor(self) -> &'static str {
         match self {
             Accelerator::Kvm => "max",
@@ -277,7 +279,8 @@ impl Drop for Running {
     }
 }
 
-/// Reads lines from a serial line. The channel is bounded: a slow reader slows the guest down, and no line is lost.
+/// Reads lines from a serial line. The channel is bounded: a slow reader slows the guest down, and
+/// no line is lost.
 fn lines_of(output: ChildStdout) -> Result<Receiver<String>> {
     let (sender, receiver) = sync_channel(16);
     thread::Builder::new()
@@ -305,8 +308,9 @@ fn lines_of(output: ChildStdout) -> Result<Receiver<String>> {
 const KVM_BOOT_TIME: Duration = Duration::from_secs(20);
 const MEMORY: &str = "2G";
 const CONSOLE_TAIL: usize = 40;
-/// The kernel's command line. A panic ends the machine at once. No clock source is set: on a busy host the kernel
-/// calibrates an emulated processor's time stamp counter wrongly, and a clock based on it runs several times too fast.
+/// The kernel's command line. A panic ends the machine at once. No clock source is set: on a busy
+/// host the kernel calibrates an emulated processor's time stamp counter wrongly, and a clock based
+/// on it runs several times too fast.
 const KERNEL_LINE: &str = "console=ttyS0 loglevel=5 panic=-1 mitigations=off rdinit=/init";
 
 #[cfg(test)]

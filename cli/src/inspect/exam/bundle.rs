@@ -1,4 +1,5 @@
-//! `weft bundle`: the answers of the other commands, and in a cluster the pods, Events and logs of weft, as one archive.
+//! `weft bundle`: the answers of the other commands, and in a cluster the pods, Events and logs of
+//! weft, as one archive.
 //!
 //! A part that fails is named and left out, because bundles are made when things are broken.
 //!

@@ -149,7 +149,8 @@ impl Sink<'_> {
         })
     }
 
-    /// Replaces the content of the file. A capture that cannot start leaves an earlier one in place.
+    /// Replaces the content of the file. A capture that cannot start leaves an earlier one in
+    /// place.
     async fn start(&mut self) -> io::Result<()> {
         if self.arguments.write.is_none() {
             return Ok(());

@@ -1,8 +1,10 @@
-//! The three blocks of pcapng that a capture needs (draft-ietf-opsawg-pcapng §4.1 to §4.3), in big-endian order.
+//! The three blocks of pcapng that a capture needs (draft-ietf-opsawg-pcapng §4.1 to §4.3), in
+//! big-endian order.
 
 use weft_inspect::exam::Frame;
 
-/// A section of version 1.0 and unknown length, and an Ethernet interface with times in microseconds.
+/// A section of version 1.0 and unknown length, and an Ethernet interface with times in
+/// microseconds.
 pub(super) fn header() -> Vec<u8> {
     let section = block(
         0x0a0d_0d0a,

@@ -86,7 +86,8 @@ impl Access {
     }
 }
 
-/// The user that owns the other end of a loopback connection (proc_net(5)). `None` if the kernel does not list it as established.
+/// The user that owns the other end of a loopback connection (proc_net(5)). `None` if the kernel
+/// does not list it as established.
 pub(super) fn user_of(stream: &TcpStream) -> Option<u32> {
     let listed = |address| match address {
         Ok(SocketAddr::V4(it)) => Some(format!(

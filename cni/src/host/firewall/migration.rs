@@ -10,8 +10,8 @@
 //! | from an old pod to a pod of weft, directly or by a cluster address | kept |
 //! | any other that kube-proxy has sent to a pod of weft, and wants to masquerade | the host's, with a port that marks it as forwarded, so that policies apply to it |
 //!
-//! The old network's addresses may be those of the nodes' own network, as in a VPC. Packets to other
-//! machines there leave by the uplink, and are masqueraded as always.
+//! The old network's addresses may be those of the nodes' own network, as in a VPC. Packets to
+//! other machines there leave by the uplink, and are masqueraded as always.
 //!
 //! Must not: change a rule of the old network or of kube-proxy.
 
@@ -65,7 +65,8 @@ pub(super) fn text(old: &OldNetwork, own: &[IpNet], services: &[IpNet]) -> Strin
             format!("{from_old} {direct} {keep}"),
         ];
         let forwarded = [
-            // A node port: the client may be on another node, and its replies would bypass this one.
+            // A node port: the client may be on another node, and its replies would bypass this
+            // one.
             format!("{from_old} {masquerade}"),
             format!("{inward} meta mark & {MASQUERADE:#x} != 0 {masquerade}"),
         ];

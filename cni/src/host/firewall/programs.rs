@@ -1,14 +1,17 @@
-//! Connections of a node to its own programs on ports in the range of node ports, such as the kubelet's probes of a pod on the host's network.
+//! Connections of a node to its own programs on ports in the range of node ports, such as the
+//! kubelet's probes of a pod on the host's network.
 //!
-//! The kernel finds the receiving socket only for a packet that arrives, and then it is too late to translate a packet of the node itself. So a copy of a
-//! connection's first packet goes ahead over `lo`:
+//! The kernel finds the receiving socket only for a packet that arrives, and then it is too late to
+//! translate a packet of the node itself. So a copy of a connection's first packet goes ahead over
+//! `lo`:
 //!
 //! ```text
 //! output       to a local address and a node port ── copy ─▶ prerouting   has a socket: add address and port to a set. Else remove them. Drop
 //!              address and port are in the set: not translated
 //! ```
 //!
-//! The kernel usually handles the copy before the packet continues. If it does not, the next connection finds the port in the set.
+//! The kernel usually handles the copy before the packet continues. If it does not, the next
+//! connection finds the port in the set.
 //!
 //! Must not: deliver a copy, or change the mark of a packet that has one.
 
@@ -16,8 +19,8 @@ use std::ops::RangeInclusive;
 
 use super::{TABLE, TRANSLATION};
 
-/// Returns the commands that add this to weft's table. `dup` needs a table for each family. That table also drops its copies, because an earlier version
-/// of the set-up replaces only `inet weft`.
+/// Returns the commands that add this to weft's table. `dup` needs a table for each family. That
+/// table also drops its copies, because an earlier version of the set-up replaces only `inet weft`.
 pub(super) fn text(node_ports: &RangeInclusive<u16>) -> String {
     let ports = format!("{}-{}", node_ports.start(), node_ports.end());
     let priority = TRANSLATION - 1;

@@ -313,7 +313,8 @@ impl AddressUnit<'_> {
         for (set, number) in &self.sets {
             let (scope, stage) = (nodes_of(&[*set]), Stage::LsInLb);
             let mut add = draft.flows(EVERY_SWITCH, &scope);
-            // A request that is neither new nor translated is invalid, and must not pass as a reply.
+            // A request that is neither new nor translated is invalid, and must not pass as a
+            // reply.
             let request = SET.is(*number) & to_vip(vip);
             add(stage, priority::VIP_INVALID, request, vec![Action::Drop]);
             let reply = SET.is(*number) & to(vip.address) & from_served.clone();

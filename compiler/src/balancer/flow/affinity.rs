@@ -95,9 +95,9 @@ impl Affinity {
         draft.physical(scope, flow);
     }
 
-    /// Fills table `endpoint`: a flow for each endpoint, and one that sends all other clients to the
-    /// group. `is_of_node`: the endpoints are one node's own list, and replace those of all nodes.
-    /// Returns the action that looks the client up.
+    /// Fills table `endpoint`: a flow for each endpoint, and one that sends all other clients to
+    /// the group. `is_of_node`: the endpoints are one node's own list, and replace those of all
+    /// nodes. Returns the action that looks the client up.
     pub(super) fn select(
         self,
         draft: &mut Draft,

@@ -104,8 +104,8 @@ fn record_ends(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), family:
     }
     // The usual end skips the stages with ACLs, which saves a pass through the datapath. ACLs would
     // allow it, because its connection is not blocked, and would not log it, because it has no
-    // label. As the highest flow of the table, it also gives the datapath's flows of all replies one
-    // mask. The kernel tries the masks one by one for each new connection.
+    // label. As the highest flow of the table, it also gives the datapath's flows of all replies
+    // one mask. The kernel tries the masks one by one for each new connection.
     let label = subfield(Symbol::CtAclLabel.whole());
     let usual_end = tcp(family, FIN | ACK, FIN | SYN | RST | ACK)
         .masked(Field::CtState, REPLY | ESTABLISHED, REPLY | ESTABLISHED)

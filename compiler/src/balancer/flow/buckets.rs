@@ -287,7 +287,8 @@ fn buckets_of(
     buckets.collect()
 }
 
-/// Returns the actions of a bucket with affinity: the switch learns a flow with the endpoint's number.
+/// Returns the actions of a bucket with affinity: the switch learns a flow with the endpoint's
+/// number.
 fn remember(number: u32) -> Vec<OfAction> {
     vec![
         OfAction::set(Field::Reg(register::ENDPOINT), number),

@@ -1,8 +1,8 @@
 //! Weights for the buckets of a group that selects by the datapath's hash (`dp_hash`).
 //!
 //! Open vSwitch gives such a group a power of two of *slots*, and assigns each slot to a bucket.
-//! The low bits of the hash select the slot. All connections of a slot share a flow of the datapath,
-//! so `ovs-vswitchd` handles the first packet of each slot, not of each connection.
+//! The low bits of the hash select the slot. All connections of a slot share a flow of the
+//! datapath, so `ovs-vswitchd` handles the first packet of each slot, not of each connection.
 //!
 //! The number of slots is the sum of all weights divided by the smallest, rounded up, and at least
 //! 16. With ten equal weights, six endpoints would get two slots and four would get one. So the

@@ -70,8 +70,8 @@ impl Model {
         changes
     }
 
-    /// The expected location of an address: a node, no location (`Some(None)`: a static route decides, there is no route, or one discards the packets
-    /// of a port), or any.
+    /// The expected location of an address: a node, no location (`Some(None)`: a static route
+    /// decides, there is no route, or one discards the packets of a port), or any.
     fn truth(&self, address: IpAddr) -> Option<Option<NodeName>> {
         let mut best: Option<(u8, Kind)> = None;
         let mut owner = None;

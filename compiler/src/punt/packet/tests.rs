@@ -1,4 +1,5 @@
-//! Valid packets get a correct error or reset, and packets that must not be answered get none. No input causes a panic or a wrong checksum.
+//! Valid packets get a correct error or reset, and packets that must not be answered get none. No
+//! input causes a panic or a wrong checksum.
 
 use openflow_rs::Action;
 use proptest::prelude::*;

@@ -37,8 +37,8 @@ struct Connection {
 type Side = (u128, u128);
 
 impl Connections {
-    /// Looks up a packet in a zone. Returns a translated copy for each connection that it may belong to. If there is none, returns the packet marked
-    /// as new.
+    /// Looks up a packet in a zone. Returns a translated copy for each connection that it may
+    /// belong to. If there is none, returns the packet marked as new.
     pub(super) fn track(&self, zone: &str, packet: &Packet) -> Vec<Packet> {
         let Some(headers) = Headers::of(packet) else {
             return vec![packet.clone()];
@@ -153,13 +153,15 @@ impl Connections {
                 false => Ipv6Addr::from_bits(address).into(),
             };
             let port = u16::try_from(port).ok();
-            // A backend without a port keeps the packet's port, so both forms can mean this endpoint.
+            // A backend without a port keeps the packet's port, so both forms can mean this
+            // endpoint.
             [port, None].map(|port| Backend { address, port })
         });
         endpoints.collect()
     }
 
-    /// Creates a connection to an endpoint in a zone, with the packet's `ct_mark`. Returns the translated packet.
+    /// Creates a connection to an endpoint in a zone, with the packet's `ct_mark`. Returns the
+    /// translated packet.
     pub(super) fn commit(&mut self, zone: &Arc<str>, packet: &Packet, backend: Backend) -> Packet {
         self.make(
             zone,
@@ -170,7 +172,8 @@ impl Connections {
         )
     }
 
-    /// Translates a packet in a zone: in the same way as its connection, or as the first packet of a new one. Ports do not change.
+    /// Translates a packet in a zone: in the same way as its connection, or as the first packet of
+    /// a new one. Ports do not change.
     pub(super) fn translate(
         &mut self,
         zone: &Arc<str>,

@@ -1,11 +1,14 @@
-//! Parses and builds packets: Ethernet with ARP, IPv4, IPv6, ICMP, ICMPv6, neighbour discovery, TCP and UDP, with correct checksums.
+//! Parses and builds packets: Ethernet with ARP, IPv4, IPv6, ICMP, ICMPv6, neighbour discovery, TCP
+//! and UDP, with correct checksums.
 //!
-//! A [`Frame`] consists of the fields that flows can match, and a payload of all other bytes. The payload starts after the header of TCP and UDP, and
-//! after the checksum of ICMP. An unknown protocol's message is all payload.
+//! A [`Frame`] consists of the fields that flows can match, and a payload of all other bytes. The
+//! payload starts after the header of TCP and UDP, and after the checksum of ICMP. An unknown
+//! protocol's message is all payload.
 //!
-//! Invariants: `parse(build(frame)) == frame` if the fields of the frame are consistent. Parsing verifies every checksum and length, and returns an
-//! error instead of a guess. These parts are lost: IP options, IPv6 extension headers before the transport, TCP's options, sequence numbers and
-//! window, and all options of neighbour discovery except a link-layer address that comes first.
+//! Invariants: `parse(build(frame)) == frame` if the fields of the frame are consistent. Parsing
+//! verifies every checksum and length, and returns an error instead of a guess. These parts are
+//! lost: IP options, IPv6 extension headers before the transport, TCP's options, sequence numbers
+//! and window, and all options of neighbour discovery except a link-layer address that comes first.
 #![cfg_attr(
     not(test),
     deny(
@@ -43,7 +46,8 @@ pub enum FrameError {
 }
 
 impl Frame {
-    /// Parses a frame without Ethernet's frame check sequence. Ignores padding after IP packets and ARP messages.
+    /// Parses a frame without Ethernet's frame check sequence. Ignores padding after IP packets and
+    /// ARP messages.
     ///
     /// # Errors
     /// If the frame is truncated or malformed, or if a checksum is wrong.
@@ -197,7 +201,8 @@ impl Frame {
         };
         loop {
             match proto {
-                // Hop-by-hop, routing and destination options: length in units of 8 bytes, the first not counted.
+                // Hop-by-hop, routing and destination options: length in units of 8 bytes, the
+                // first not counted.
                 0 | 43 | 60 => {
                     proto = reader.number(1)?;
                     let units = usize::try_from(reader.number(1)?).unwrap_or(usize::MAX);
@@ -259,8 +264,8 @@ impl Frame {
         self.set(Field::IpFrag, is_later << 1 | u128::from(more) | is_later);
     }
 
-    /// Returns the offset in units of 8 bytes, and whether more fragments follow. The original offset is not known, so a later fragment is always the
-    /// last one, at offset 1.
+    /// Returns the offset in units of 8 bytes, and whether more fragments follow. The original
+    /// offset is not known, so a later fragment is always the last one, at offset 1.
     fn fragment(&self) -> (u128, bool) {
         let is_later = self.get(Field::IpFrag) & 2 != 0;
         (u128::from(is_later), self.get(Field::IpFrag) == 1)
@@ -271,7 +276,8 @@ impl Frame {
             rest: body,
             what: "transport header",
         };
-        // Later fragments have no transport header. The first one has it, but its checksum covers all fragments.
+        // Later fragments have no transport header. The first one has it, but its checksum covers
+        // all fragments.
         if self.get(Field::IpFrag) & 2 != 0 {
             self.payload = body.to_vec();
             return Ok(());
@@ -342,7 +348,8 @@ impl Frame {
         };
         bytes.extend(&self.payload);
         let sum = checksum(&[&self.pseudo_header(&bytes), &bytes]);
-        // In UDP, 0 means that there is no checksum, so a checksum of 0 is sent as 0xffff (RFC 768).
+        // In UDP, 0 means that there is no checksum, so a checksum of 0 is sent as 0xffff (RFC
+        // 768).
         let sum = if sum == 0 && self.get(Field::IpProto) == UDP {
             0xffff
         } else {
@@ -352,7 +359,8 @@ impl Frame {
         bytes
     }
 
-    /// Returns the pseudo-header that checksums of TCP, UDP and ICMPv6 include (RFC 9293 §3.1, RFC 8200 §8.1).
+    /// Returns the pseudo-header that checksums of TCP, UDP and ICMPv6 include (RFC 9293 §3.1, RFC
+    /// 8200 §8.1).
     fn pseudo_header(&self, transport: &[u8]) -> Vec<u8> {
         let (source, destination, width) = match self.get(Field::EthType) {
             IP4 => (Field::Ip4Src, Field::Ip4Dst, 4),
@@ -528,7 +536,8 @@ fn length_of(bytes: &[u8]) -> u128 {
     u128::try_from(bytes.len()).unwrap_or(u128::MAX)
 }
 
-/// Returns the Internet checksum (RFC 1071) of the joined pieces. All but the last must have an even length.
+/// Returns the Internet checksum (RFC 1071) of the joined pieces. All but the last must have an
+/// even length.
 ///
 /// The result is 0 if the pieces include their own correct checksum.
 fn checksum(pieces: &[&[u8]]) -> u16 {

@@ -13,7 +13,8 @@ use crate::pipeline::Stage;
 
 /// The network that packets cross.
 pub trait Network {
-    /// Flows of a datapath's stage on `node`, in any order. Includes those that apply to every datapath of its kind.
+    /// Flows of a datapath's stage on `node`, in any order. Includes those that apply to every
+    /// datapath of its kind.
     fn flows(&self, node: &NodeName, datapath: DatapathRef, stage: Stage) -> Vec<&LogicalFlow>;
     /// The flows of a stage that match a packet.
     fn matching(
@@ -29,7 +30,8 @@ pub trait Network {
             .map(Cow::Borrowed)
             .collect()
     }
-    /// The state that connection tracking reports in a pipeline. `None`: it follows from earlier packets.
+    /// The state that connection tracking reports in a pipeline. `None`: it follows from earlier
+    /// packets.
     fn given_state(&self, _pipeline: Pipeline) -> Option<CtState> {
         None
     }
@@ -46,7 +48,8 @@ pub trait Network {
     fn outlet(&self, datapath: DatapathRef, port: &str) -> Option<Outlet>;
     /// All ports of a datapath: the members of its multicast groups.
     fn ports(&self, datapath: DatapathRef) -> Vec<Arc<str>>;
-    /// The localnet port that connects a switch to a physical network on this node, if there is one.
+    /// The localnet port that connects a switch to a physical network on this node, if there is
+    /// one.
     fn uplink(&self, _datapath: DatapathRef, _node: &NodeName) -> Option<Arc<str>> {
         None
     }
@@ -78,7 +81,8 @@ pub enum Outlet {
     Unbound,
     /// A physical network, on each of these nodes.
     Localnet(BTreeSet<NodeName>),
-    /// The ingress pipeline of another datapath. Packets stay on their node, unless the other datapath is a router that is bound to one node.
+    /// The ingress pipeline of another datapath. Packets stay on their node, unless the other
+    /// datapath is a router that is bound to one node.
     Joined {
         /// The other datapath.
         datapath: DatapathRef,
@@ -101,7 +105,8 @@ pub struct Delivery {
 /// The result of sending a packet.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Outcome {
-    /// Copies of the packet that left the network. If a hash selects among several paths, the copies of all paths are included.
+    /// Copies of the packet that left the network. If a hash selects among several paths, the
+    /// copies of all paths are included.
     pub deliveries: BTreeSet<Delivery>,
     /// The path of the packet.
     pub trace: Trace,

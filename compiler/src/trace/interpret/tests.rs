@@ -1,4 +1,5 @@
-//! The interpreter on a network of two nodes, with two switches and a router between them. The flows are written as text.
+//! The interpreter on a network of two nodes, with two switches and a router between them. The
+//! flows are written as text.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -83,8 +84,9 @@ fn n1() -> NodeName {
     "n1".into()
 }
 
-/// Returns a network with common flows and those in `extra`. Each line is `datapath | stage | priority | match | actions`, with ` @ node` at the end if
-/// only that node has the flow.
+/// Returns a network with common flows and those in `extra`. Each line is
+/// `datapath | stage | priority | match | actions`, with ` @ node` at the end if only that node has
+/// the flow.
 fn fixture(extra: &str) -> Fixture {
     let common = "
         switch | ls_in_check_port_sec | 50 | 1 | next;

@@ -29,10 +29,12 @@ pub enum Event {
         stage: Stage,
         /// The flow.
         flow: LogicalFlow,
-        /// The rule behind the flow, if a user has written one: `NetworkPolicy shop/db (ACL np:shop/db:in0)`.
+        /// The rule behind the flow, if a user has written one:
+        /// `NetworkPolicy shop/db (ACL np:shop/db:in0)`.
         rule: Option<Arc<str>>,
     },
-    /// Several flows of the highest priority matched, and their actions differ. Open vSwitch may run any of them.
+    /// Several flows of the highest priority matched, and their actions differ. Open vSwitch may
+    /// run any of them.
     Ambiguous,
     /// No flow matched the packet, so it was dropped.
     Missed(Stage),
@@ -45,7 +47,8 @@ pub enum Event {
     },
     /// The controller answers with a packet of this kind, unless the meter drops the request.
     Made(Replacement),
-    /// A load balancer may select this endpoint by the packet's hash. The other endpoints have events of their own.
+    /// A load balancer may select this endpoint by the packet's hash. The other endpoints have
+    /// events of their own.
     Balanced {
         /// The endpoint.
         backend: Backend,

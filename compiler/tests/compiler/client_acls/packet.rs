@@ -16,9 +16,11 @@ pub(super) struct Sent<'a> {
 /// Parses `FROM > TO KIND NUMBER`.
 ///
 /// - `FROM`: a port, or `PORT=ADDRESS` for a packet with another source.
-/// - `TO`: a port or an address. Addresses outside are behind the port `out`. A multicast reaches several ports, and one of them is `Sent::to`.
-/// - `KIND`: `tcp`, `udp` and `sctp` with a destination port or `SOURCE:DESTINATION`; `icmp` with a type; `ip` with the number of a protocol; `arp` for an
-///   answer, or with an address for a request. A 6 at the end selects IPv6.
+/// - `TO`: a port or an address. Addresses outside are behind the port `out`. A multicast reaches
+///   several ports, and one of them is `Sent::to`.
+/// - `KIND`: `tcp`, `udp` and `sctp` with a destination port or `SOURCE:DESTINATION`; `icmp` with a
+///   type; `ip` with the number of a protocol; `arp` for an answer, or with an address for a
+///   request. A 6 at the end selects IPv6.
 pub(super) fn parse(text: &str) -> Sent<'_> {
     let words: Vec<&str> = text.split(' ').collect();
     let [from, ">", to, kind, ref detail @ ..] = words[..] else {

@@ -1,6 +1,7 @@
 //! The same ACLs in a real Open vSwitch.
 //!
-//! The interpreter evaluates the match of an ACL. Only a switch shows whether the flows agree in which sets and ports are clauses of conjunctive matches.
+//! The interpreter evaluates the match of an ACL. Only a switch shows whether the flows agree in
+//! which sets and ports are clauses of conjunctive matches.
 
 #[allow(
     clippy::disallowed_methods,

@@ -1,10 +1,14 @@
-//! ACLs as ovn-kubernetes and Neutron write them, each with a packet that it decides and one that it does not.
+//! ACLs as ovn-kubernetes and Neutron write them, each with a packet that it decides and one that
+//! it does not.
 //!
-//! Names of groups and sets are shorter than the hashes and UUIDs of a real database where the form does not matter.
+//! Names of groups and sets are shorter than the hashes and UUIDs of a real database where the form
+//! does not matter.
 
-/// Purpose; owner, direction, priority, tier, action and match; a packet that the ACL decides; and one that it does not.
+/// Purpose; owner, direction, priority, tier, action and match; a packet that the ACL decides; and
+/// one that it does not.
 ///
-/// The owner is a port group (`@`) or a switch. The direction `after-lb` is `from-lport` with `apply-after-lb`.
+/// The owner is a port group (`@`) or a switch. The direction `after-lb` is `from-lport` with
+/// `apply-after-lb`.
 pub(super) type Row = [&'static str; 4];
 
 /// ACLs of ovn-kubernetes.
@@ -597,7 +601,8 @@ pub(super) const NEUTRON: &[Row] = &[
     ],
 ];
 
-/// ACLs of ovn-kubernetes for ports of routers. They allow the multicast that routers relay, and weft's routers relay none.
+/// ACLs of ovn-kubernetes for ports of routers. They allow the multicast that routers relay, and
+/// weft's routers relay none.
 pub(super) const ROUTER_PORTS: [&str; 2] = [
     "after-lb 1012 2 allow inport == @clusterRtrPortGroup && (ip4.mcast || mldv1 || mldv2 || (ip6.dst[120..127] == 0xff && ip6.dst[116] == 1))",
     "to-lport 1012 2 allow outport == @clusterRtrPortGroup && (ip4.mcast || mldv1 || mldv2 || (ip6.dst[120..127] == 0xff && ip6.dst[116] == 1))",

@@ -1,4 +1,5 @@
-//! Flushes after changes of flows, groups and zones. The packet cases test that a real switch executes them.
+//! Flushes after changes of flows, groups and zones. The packet cases test that a real switch
+//! executes them.
 
 use std::sync::Arc;
 

@@ -3,7 +3,8 @@
 //! A layer is held by reference, in its latest version. Only the keys that the switch lacks in that
 //! version are listed, so a node that is up to date needs no memory for the entries of its layers.
 //!
-//! Must not: read all entries of a layer, except after a read of the switch or when it comes or goes.
+//! Must not: read all entries of a layer, except after a read of the switch or when it comes or
+//! goes.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;

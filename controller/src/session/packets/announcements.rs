@@ -1,4 +1,5 @@
-//! Sends the gratuitous ARP requests of new flows: when the switch has its flows, and again after 1, 2, 4 and 8 s, since some may be lost.
+//! Sends the gratuitous ARP requests of new flows: when the switch has its flows, and again after
+//! 1, 2, 4 and 8 s, since some may be lost.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

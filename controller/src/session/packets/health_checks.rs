@@ -6,8 +6,10 @@
 //!                            └────── interval ───────┘
 //! ```
 //!
-//! The flow that returns an endpoint's answers also describes the check ([`HealthCheck`]), so the node with the flow sends the probes. The first probe
-//! waits until the switch has all flows, because answers would be lost before that. While the switch is disconnected, endpoints keep their last state.
+//! The flow that returns an endpoint's answers also describes the check ([`HealthCheck`]), so the
+//! node with the flow sends the probes. The first probe waits until the switch has all flows,
+//! because answers would be lost before that. While the switch is disconnected, endpoints keep
+//! their last state.
 //!
 //! The time is an argument, so a replayed recording sends the same probes.
 
@@ -43,14 +45,16 @@ pub(super) struct HealthChecks {
     sent: u32,
     /// Unexpected answers that are no flood yet.
     strays: Allowance,
-    /// Time of the last flood of unexpected answers. Real ones may be lost in it, so probes from before it do not count as timed out.
+    /// Time of the last flood of unexpected answers. Real ones may be lost in it, so probes from
+    /// before it do not count as timed out.
     flooded: Option<Instant>,
 }
 
 #[derive(Debug)]
 struct CheckedEndpoint {
     check: HealthCheck,
-    /// Number of flows with this check. Two load balancers may check an endpoint from different addresses.
+    /// Number of flows with this check. Two load balancers may check an endpoint from different
+    /// addresses.
     flows: usize,
     next: Option<Instant>,
     /// The pending probe, and when it was sent.
@@ -115,7 +119,8 @@ impl Sender for HealthChecks {
             let next = match endpoint.open.take() {
                 Some((_, sent)) => {
                     if self.flooded.is_none_or(|at| at < sent) {
-                        // A TCP endpoint must accept the connection. A UDP endpoint need not answer.
+                        // A TCP endpoint must accept the connection. A UDP endpoint need not
+                        // answer.
                         let is_success = target.2 == Protocol::Udp;
                         effects.extend(endpoint.add_result(is_success));
                     }
@@ -268,10 +273,11 @@ fn target_of(check: &HealthCheck) -> Target {
 
 /// Time between the first probes of two endpoints.
 const SPACING: Duration = Duration::from_millis(2);
-/// Number of unexpected answers in a second that counts as a flood. It may use up the rate of the meter, so that real answers are dropped.
+/// Number of unexpected answers in a second that counts as a flood. It may use up the rate of the
+/// meter, so that real answers are dropped.
 const FLOOD: usize = 200;
-/// Distance between the sequence numbers of consecutive probes. An endpoint that still tracks an earlier connection from the same port accepts a new one
-/// only with a higher sequence number.
+/// Distance between the sequence numbers of consecutive probes. An endpoint that still tracks an
+/// earlier connection from the same port accepts a new one only with a higher sequence number.
 const SEQUENCE_STEP: u32 = 0x0101_0101;
 
 #[cfg(test)]

@@ -8,8 +8,9 @@
 //!
 //! `compiler/src/host_probe.rs` has the flows and the packets.
 //!
-//! Invariants: a busy controller or switch is not a silent host. A probe counts as missed only if the switch has returned its copy, which takes the same
-//! path as the answer. Misses are counted anew after each disconnect.
+//! Invariants: a busy controller or switch is not a silent host. A probe counts as missed only if
+//! the switch has returned its copy, which takes the same path as the answer. Misses are counted
+//! anew after each disconnect.
 //!
 //! The time is an argument, so a replayed recording sends the same probes.
 
@@ -38,7 +39,8 @@ pub(super) struct HostProbes {
 struct Target {
     key: EncodedKey,
     probe: HostProbe,
-    /// Time of the next probe, or of the timeout of the pending one. `None` until the switch has all flows.
+    /// Time of the next probe, or of the timeout of the pending one. `None` until the switch has
+    /// all flows.
     next: Option<Instant>,
     pending: Option<Pending>,
     has_answered: bool,
@@ -179,7 +181,8 @@ impl Responder for HostProbes {
                 let is_repaired = target.misses >= MISSES;
                 (target.misses, target.pending) = (0, None);
                 if is_repaired {
-                    // The other family may be about to answer as well. Its earlier misses would only change the reported reason for a moment.
+                    // The other family may be about to answer as well. Its earlier misses would
+                    // only change the reported reason for a moment.
                     let others = self.targets.iter_mut();
                     others.for_each(|target| target.misses = target.misses.min(1));
                 }
@@ -262,7 +265,8 @@ fn share(probe: &HostProbe) -> f64 {
 
 /// Time between two probes that are answered, in probe intervals of the session: 15 s by default.
 const INTERVAL: u32 = 3;
-/// Number of consecutive misses after which a host counts as silent. With the default probe interval, a lost address is reported after 20 to 35 s.
+/// Number of consecutive misses after which a host counts as silent. With the default probe
+/// interval, a lost address is reported after 20 to 35 s.
 const MISSES: u32 = 4;
 
 #[cfg(test)]

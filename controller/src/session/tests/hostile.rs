@@ -4,7 +4,8 @@ use openflow_rs::{Action, Flow, FlowDesc, PortNo};
 
 use super::*;
 
-/// Returns a session that has begun to read the switch, and the transaction ID of the request for flows.
+/// Returns a session that has begun to read the switch, and the transaction ID of the request for
+/// flows.
 fn reading() -> (Peer, u32) {
     let mut peer = Peer::ready();
     peer.deliver(&["10.0.0.1"], 2);

@@ -1,10 +1,11 @@
 //! Suites of the Kubernetes project about networks and their policies (`make conformance`).
 //!
-//! Their programs and images are not part of this repository. `e2e.test` and `ginkgo` have to be in the `PATH`. Go builds the second
-//! suite from the module proxy. Where nodes cannot pull images, `WEFT_PREPARE` names a program that loads them: it gets the
-//! name of the cluster.
+//! Their programs and images are not part of this repository. `e2e.test` and `ginkgo` have to be in
+//! the `PATH`. Go builds the second suite from the module proxy. Where nodes cannot pull images,
+//! `WEFT_PREPARE` names a program that loads them: it gets the name of the cluster.
 //!
-//! Must not: change a result. What is skipped has its reason here, or in `e2e/tests/kind/sig-network.txt`.
+//! Must not: change a result. What is skipped has its reason here, or in
+//! `e2e/tests/kind/sig-network.txt`.
 
 use std::env;
 use std::fs::{self, File};
@@ -49,7 +50,8 @@ fn load_images(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Runs the tests of `e2e.test` that match `focus`, several at a time, and compares their results with the expected ones.
+/// Runs the tests of `e2e.test` that match `focus`, several at a time, and compares their results
+/// with the expected ones.
 fn e2e_test(cluster: &Cluster, name: &str, focus: &str, expected: &str) -> Result<()> {
     load_images(cluster)?;
     let expected = Expected::read(expected)?;
@@ -94,13 +96,15 @@ pub(crate) fn kubernetes_own_tests_of_the_network_have_the_expected_results(
     }
     let expected = include_str!("../sig-network.txt");
     let outcome = e2e_test(cluster, "sig-network", r"\[sig-network\]", expected);
-    // The last suite listens on fixed ports of hosts, which the connections of the control plane may occupy.
+    // The last suite listens on fixed ports of hosts, which the connections of the control plane
+    // may occupy.
     let role = "node-role.kubernetes.io/control-plane";
     cluster.kubectl(&format!("taint nodes -l {role} {role}:NoSchedule"))?;
     outcome.context("the expected results are in e2e/tests/kind/sig-network.txt")
 }
 
-/// The test's address needs a permission, which would overlap the ServiceCIDR that another test creates.
+/// The test's address needs a permission, which would overlap the ServiceCIDR that another test
+/// creates.
 pub(crate) fn kubernetes_own_test_of_external_addresses_passes(cluster: &Cluster) -> Result<()> {
     let allow = |networks| {
         let before = set_ups(cluster)?;
@@ -165,7 +169,8 @@ pub(crate) fn the_suite_for_policies_of_the_cluster_passes(cluster: &Cluster) ->
     outcome
 }
 
-/// Edits the copy of the suite, which has no option for this. Without SCTP sockets none of its pods would become ready.
+/// Edits the copy of the suite, which has no option for this. Without SCTP sockets none of its pods
+/// would become ready.
 fn leave_sctp_out(suite: &Path) -> Result<()> {
     let replace = |file: &str, old: &str, new: &str| {
         let text = fs::read_to_string(suite.join(file))?;

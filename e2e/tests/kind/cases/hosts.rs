@@ -64,8 +64,8 @@ pub(crate) fn outside_clients_reach_node_ports_host_ports_and_load_balancers(
     let answers = answers_of(answers)?;
     ensure!(answers.len() == shop.places.len() * 4, "{output}");
     for (to, answers) in shop.places.iter().zip(answers.chunks(4)) {
-        // At the first port any endpoint answers, and it sees the node's address. At the others the pod on that node answers, and
-        // it sees the client's address.
+        // At the first port any endpoint answers, and it sees the node's address. At the others the
+        // pod on that node answers, and it sees the client's address.
         for answer in &answers[1..] {
             let is_right = answer.by == to.pod && answer.to == own.trim();
             ensure!(is_right, "{own} to {}: {answers:?}", to.node);
@@ -102,7 +102,8 @@ pub(crate) fn load_balancer_address(cluster: &Cluster) -> Result<String> {
     ))
 }
 
-/// Checks the ports from which external load balancers learn which nodes have endpoints. Here all nodes have one.
+/// Checks the ports from which external load balancers learn which nodes have endpoints. Here all
+/// nodes have one.
 fn health_check_ports_answer(cluster: &Cluster, shop: &Shop) -> Result<()> {
     cluster.wait("rollout status -n weft-system daemonset/health")?;
     let port = "get service -n shop web-local -o jsonpath={.spec.healthCheckNodePort}";

@@ -9,7 +9,8 @@ use crate::cluster::{Cluster, eventually};
 
 pub(crate) fn every_node_becomes_ready(cluster: &Cluster) -> Result<()> {
     cluster.wait("wait --for=condition=Ready nodes --all")?;
-    // No credentials for the API server and no process of weft stay on a node. The CNI plugin only runs for short times.
+    // No credentials for the API server and no process of weft stay on a node. The CNI plugin only
+    // runs for short times.
     for node in cluster.nodes()? {
         eventually(|| {
             let running = cluster.on_node(&node, "ps -eo args")?;
@@ -108,7 +109,8 @@ pub(crate) fn remove(cluster: &Cluster, weft: &str, uninstall: &str) -> Result<(
     Ok(())
 }
 
-/// The pods of earlier cases have outlived the removal. They need no restart, and neither does the cluster's DNS.
+/// The pods of earlier cases have outlived the removal. They need no restart, and neither does the
+/// cluster's DNS.
 pub(crate) fn a_reinstallation_with_helm_attaches_running_pods_again(
     cluster: &Cluster,
 ) -> Result<()> {
@@ -122,8 +124,8 @@ pub(crate) fn a_reinstallation_with_helm_attaches_running_pods_again(
     Ok(())
 }
 
-/// Prints leftovers of the host network, Open vSwitch and the CNI plugin. It matches whole words, because interfaces of
-/// running pods can have names such as weft0c1f….
+/// Prints leftovers of the host network, Open vSwitch and the CNI plugin. It matches whole words,
+/// because interfaces of running pods can have names such as weft0c1f….
 const LEFT: &str = "ip -o link | grep -wE 'weft0|br-int|br-phy|ovs-netdev'
 (ip route; ip -6 route; ip rule) | grep -wE 'weft0|br-phy|metric 2003134068|lookup 17[78]'
 nft list tables | grep weft

@@ -65,7 +65,8 @@ pub(crate) fn a_recreated_pod_with_the_same_name_is_a_new_pod(cluster: &Cluster)
         cluster.wait("wait -n shop --for=condition=Ready pod/db-0")?;
         let address = cluster.kubectl("get pod -n shop db-0 -o jsonpath={.status.podIP}")?;
         for from in &shop.places {
-            // No input: nc would lose the answer if the server closed the connection with unread data.
+            // No input: nc would lose the answer if the server closed the connection with unread
+            // data.
             let ask = format!("nc -w 20 {address} 5432 </dev/null");
             let answer = cluster.in_pod("shop", &from.pod, &ask)?;
             ensure!(answer.trim() == "db-0", "{}: {answer}", from.pod);

@@ -4,8 +4,9 @@
 //! after the removal of kube-proxy. Clients write each result into a file of their node, because
 //! their pods are replaced on the way.
 //!
-//! Clients on the hosts' network join after the installation. kind has the userspace datapath, which
-//! moves each node's address to a bridge, and the kernel then ends the connections that it masquerades.
+//! Clients on the hosts' network join after the installation. kind has the userspace datapath,
+//! which moves each node's address to a bridge, and the kernel then ends the connections that it
+//! masquerades.
 
 mod old_network;
 
@@ -263,7 +264,8 @@ fn shell(cluster: &Cluster, script: &str, node: &str) -> Result<()> {
 const ADDRESSES: &str = "get service -n moving web -o jsonpath={.spec.clusterIPs[*]}";
 /// Text of the script that moves a node.
 const MOVE: &str = "weft.dev/network=weft";
-/// Three replicas that end as production servers do: they still serve while their endpoint is removed.
+/// Three replicas that end as production servers do: they still serve while their endpoint is
+/// removed.
 const SERVERS: &str = "
 apiVersion: v1
 kind: Namespace

@@ -296,7 +296,8 @@ pub(crate) fn late_pod_answers(cluster: &Cluster, from: &Place) -> Result<()> {
     let has_port = || anyhow::Ok(!cluster.on_node(&node, port)?.trim().is_empty());
     ensure!(has_port()?, "{node} has no port of the pod");
     cluster.kubectl("delete pod -n shop late")?;
-    // The kubelet removes the port later, and the userspace datapath may then lose a packet that the case counts.
+    // The kubelet removes the port later, and the userspace datapath may then lose a packet that
+    // the case counts.
     eventually(|| {
         ensure!(!has_port()?, "{node} still has the port of the pod");
         Ok(())
@@ -337,8 +338,9 @@ pub(crate) fn has_no_gap(
     Strangers::start(cluster)?.stay_out(|| loses_nothing(cluster, from, to, happens))
 }
 
-/// Fails if a ping between pods is lost during `happens` or shortly after it. `happens` must not add or remove ports: the
-/// userspace datapath of kind's nodes may then lose packets of other ports (docs/reference/datapaths.md).
+/// Fails if a ping between pods is lost during `happens` or shortly after it. `happens` must not
+/// add or remove ports: the userspace datapath of kind's nodes may then lose packets of other ports
+/// (docs/reference/datapaths.md).
 pub(crate) fn loses_nothing(
     cluster: &Cluster,
     from: &Place,
@@ -370,7 +372,8 @@ pub(crate) fn loses_nothing(
     })
 }
 
-/// Sends pings from a pod, one every 10 ms, without using the API server. Returns the lost ones with their times.
+/// Sends pings from a pod, one every 10 ms, without using the API server. Returns the lost ones
+/// with their times.
 fn ping(cluster: &Cluster, from: &Place, to: &str, times: usize) -> Result<Vec<String>> {
     let ping = format!("ping -D -c {times} -i 0.01 {to} || true");
     let output = cluster.in_network_of(&from.node, &from.pod_address, &ping)?;

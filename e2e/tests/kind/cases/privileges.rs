@@ -94,7 +94,8 @@ async fn creates_no_other_object(client: Client) -> Result<()> {
         ..ConfigMap::default()
     };
     check(maps.create(&dry_run(), &map).await, false).context("a ConfigMap")?;
-    // No permission at all in the namespace with pods, and only for one name in the namespace of the CAs.
+    // No permission at all in the namespace with pods, and only for one name in the namespace of
+    // the CAs.
     for namespace in [NAMESPACE, "weft-authorities"] {
         let secrets = Api::<Secret>::namespaced(client.clone(), namespace);
         let secret = Secret {

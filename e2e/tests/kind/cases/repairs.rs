@@ -1,4 +1,5 @@
-//! Faults of one node that no probe of Kubernetes notices. weft reports each, and repairs what it can.
+//! Faults of one node that no probe of Kubernetes notices. weft reports each, and repairs what it
+//! can.
 
 use anyhow::{Result, ensure};
 

@@ -1,4 +1,5 @@
-//! The namespace `shop`, which most cases use: on every node a web server and a client on the host network, and Services.
+//! The namespace `shop`, which most cases use: on every node a web server and a client on the host
+//! network, and Services.
 //!
 //! Starting pods takes long on a small machine, so they are created once and shared.
 
@@ -126,8 +127,8 @@ spec:
     })
 }
 
-/// Sends a ping each way between all nodes. The userspace datapath loses the first packet to a node,
-/// because it has to resolve that node's address (docs/reference/datapaths.md).
+/// Sends a ping each way between all nodes. The userspace datapath loses the first packet to a
+/// node, because it has to resolve that node's address (docs/reference/datapaths.md).
 fn resolve_neighbours(cluster: &Cluster, places: &[Place]) -> Result<()> {
     let ping = |to: &Place| format!("ping -c 1 -W 1 {} || true\n", to.pod_address);
     let script: String = places.iter().map(ping).collect();
@@ -144,7 +145,8 @@ fn cluster_ip(cluster: &Cluster, service: &str, family: usize) -> Result<String>
 }
 
 impl Shop {
-    /// Sends requests from a pod to each target (`ADDRESS PORT`), `times` times. Returns the answers.
+    /// Sends requests from a pod to each target (`ADDRESS PORT`), `times` times. Returns the
+    /// answers.
     pub(crate) fn request(
         &self,
         cluster: &Cluster,
@@ -203,7 +205,8 @@ pub(crate) fn pods_on_all_nodes_reach_each_other(cluster: &Cluster) -> Result<()
             writeln!(script, "ping6 -c 1 -w 20 {}", to.pod_address6)?;
         }
         cluster.in_pod("shop", &from.pod, &script)?;
-        // No pod listens on this UDP port, so each answers with an ICMP error. Without the timeout nslookup would retry.
+        // No pod listens on this UDP port, so each answers with an ICMP error. Without the timeout
+        // nslookup would retry.
         let by_udp = BY_UDP.replace("ADDRESSES", &addresses.join(" "));
         let errors = cluster.in_pod("shop", &from.pod, &by_udp)?;
         ensure!(errors.is_empty(), "{}: {errors}", from.pod);
@@ -318,7 +321,8 @@ const BY_UDP: &str = "for address in ADDRESSES; do timeout 3 nslookup -type=a na
 for address in ADDRESSES; do grep -q refused /$address || echo no ICMP error of $address; done";
 const RESOLVE: &str =
     "nslookup -type=a web.shop.svc.cluster.local | sed -n 's/^Address: //p' | tail -n 1";
-/// Does not close its side first, because a proxy before the API server may then end the connection.
+/// Does not close its side first, because a proxy before the API server may then end the
+/// connection.
 const CONNECT_TO_API_SERVER: &str = "address=$(nslookup -type=a kubernetes.default.svc.cluster.local | sed -n 's/^Address: //p' | tail -n 1)
 nc -w 20 $address 443 -e sh -c \"printf 'GET / HTTP/1.0\\r\\n\\r\\n'; cat >&2; true\" 2>&1";
 const SERVICES: &str = "

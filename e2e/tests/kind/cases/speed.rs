@@ -1,7 +1,8 @@
-//! Measures the time until a pod is ready, compared with a simple CNI plugin on the same node, and counts the requests to the
-//! API server.
+//! Measures the time until a pod is ready, compared with a simple CNI plugin on the same node, and
+//! counts the requests to the API server.
 //!
-//! Must not: fail because of a time, since machines differ. The number of requests does not depend on the machine.
+//! Must not: fail because of a time, since machines differ. The number of requests does not depend
+//! on the machine.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -71,7 +72,8 @@ pub(crate) fn a_pod_needs_one_request_to_the_api_server(cluster: &Cluster) -> Re
 pub(crate) fn two_hundred_pods_at_once(cluster: &Cluster) -> Result<()> {
     let nodes = cluster.nodes()?;
     let controllers = nodes.first().context("a node")?;
-    // Resident memory in KiB and processor time in seconds of the leader, which is the larger process.
+    // Resident memory in KiB and processor time in seconds of the leader, which is the larger
+    // process.
     let used = || {
         let processes = cluster.on_node(controllers, "ps -C weft -o rss=,cputimes=")?;
         let figures = |line: &str| {

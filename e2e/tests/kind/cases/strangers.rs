@@ -1,6 +1,8 @@
-//! Pods that policies keep from the shop's last web server, and a count of their packets that arrive there.
+//! Pods that policies keep from the shop's last web server, and a count of their packets that
+//! arrive there.
 //!
-//! The web servers admit each other, so the packets that other cases count between them pass a policy too.
+//! The web servers admit each other, so the packets that other cases count between them pass a
+//! policy too.
 
 use std::fmt::Write as _;
 
@@ -62,7 +64,8 @@ impl<'a> Strangers<'a> {
         Ok(())
     }
 
-    /// Sends pings from all pods during `happens`, without the API server. Returns how many were sent and how many arrived.
+    /// Sends pings from all pods during `happens`, without the API server. Returns how many were
+    /// sent and how many arrived.
     fn count(&self, happens: impl FnOnce() -> Result<()>) -> Result<(u64, u64)> {
         let (cluster, to) = (self.cluster, &self.server.pod_address);
         let at_server = |command: &str| cluster.in_network_of(&self.server.node, to, command);

@@ -1,4 +1,5 @@
-//! Namespaces with their own subnets, on the cluster's network and on a tenant's. Kubelet probes must reach the tenant's pods.
+//! Namespaces with their own subnets, on the cluster's network and on a tenant's. Kubelet probes
+//! must reach the tenant's pods.
 
 use std::fmt::Write as _;
 
@@ -9,8 +10,8 @@ use super::faults::configure;
 use super::shop::{self, SERVE, answers_of};
 use crate::cluster::{Cluster, eventually};
 
-/// Pods keep their network if the annotation changes later. Running controllers apply the new configuration without a
-/// restart.
+/// Pods keep their network if the annotation changes later. Running controllers apply the new
+/// configuration without a restart.
 pub(crate) fn a_namespace_with_subnets_keeps_them_while_it_has_pods(
     cluster: &Cluster,
 ) -> Result<()> {
@@ -106,7 +107,8 @@ spec:
     }
     cluster.apply(&manifests)?;
     cluster.wait("wait -n red --for=condition=Ready pods --all")?;
-    // The request needs the cluster's DNS, and a Service whose endpoints are on the tenant's network.
+    // The request needs the cluster's DNS, and a Service whose endpoints are on the tenant's
+    // network.
     let request = "printf 'GET /cgi-bin/name HTTP/1.0\\r\\n\\r\\n' | nc -w 20 web.red.svc.cluster.local 80 | tail -n 1 | grep . || echo '- web'\n";
     for from in names {
         for answer in answers_of(&cluster.in_pod("red", from, &request.repeat(5))?)? {

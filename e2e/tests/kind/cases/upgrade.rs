@@ -32,8 +32,8 @@ pub(crate) fn an_upgrade_loses_no_packet(cluster: &Cluster) -> Result<()> {
             set_ups_end(cluster, &before, cluster.nodes()?.len())
         })
     };
-    // If the previous version ignores policies, the next case adds them. A pod's first policy drops the answer to a
-    // ping that is under way, because conntrack has not seen the request.
+    // If the previous version ignores policies, the next case adds them. A pod's first policy drops
+    // the answer to a ping that is under way, because conntrack has not seen the request.
     match is_from_first_release {
         false => Strangers::start(cluster)?.stay_out(upgrade)?,
         true => upgrade()?,

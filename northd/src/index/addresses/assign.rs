@@ -1,10 +1,12 @@
-//! Assignment: which address a port gets or keeps, and why it does not have the one that it should have.
+//! Assignment: which address a port gets or keeps, and why it does not have the one that it should
+//! have.
 //!
-//! First, addresses that are no longer wanted are released. Then ports get theirs in an order in which no pod takes what belongs to
-//! another: pods that had an address before, pods that ask for one, and all others, each by name.
+//! First, addresses that are no longer wanted are released. Then ports get theirs in an order in
+//! which no pod takes what belongs to another: pods that had an address before, pods that ask for
+//! one, and all others, each by name.
 //!
-//! If pods store their addresses in annotations, they keep them as long as they live: the interfaces exist, and kubelets know the
-//! pods by these addresses.
+//! If pods store their addresses in annotations, they keep them as long as they live: the
+//! interfaces exist, and kubelets know the pods by these addresses.
 //!
 //! Must not: take an address from a port that may keep it.
 
@@ -26,7 +28,8 @@ use crate::index::record::Allocation;
 use crate::index::settings::display_list;
 
 impl Addresses {
-    /// Assigns addresses to ports that need one. Returns every port that it looked at, with the reason if the port does not have what it should have.
+    /// Assigns addresses to ports that need one. Returns every port that it looked at, with the
+    /// reason if the port does not have what it should have.
     pub(crate) fn assign(
         &mut self,
         pods: &Pods,
@@ -53,8 +56,8 @@ impl Addresses {
             let [recorded, of_tenants, running, asking, others] = &mut order;
             let had = interface.and_then(|it| self.address_before(&port, it));
             let class = match had.is_some() {
-                // The pod may have got this address on another network, before its namespace became a tenant. So pods that had their address
-                // on this network come first.
+                // The pod may have got this address on another network, before its namespace became
+                // a tenant. So pods that had their address on this network come first.
                 true if pods.is_first_of_tenant(&port) => of_tenants,
                 true => recorded,
                 false if interface.is_some_and(|it| self.address_in_status(it).is_some()) => {
@@ -136,7 +139,8 @@ impl Addresses {
                 .identities
                 .remove(&uuid)
                 .map(|it| Identity::OfRow(it.into())),
-            // Routers reach subnets that span nodes, and the pods of tenants, by switching. Such packets carry no identity.
+            // Routers reach subnets that span nodes, and the pods of tenants, by switching. Such
+            // packets carry no identity.
             (None, _) if place.block_length.is_none() || pods.is_tenant(&pod.namespace) => None,
             (None, _) if port.interface.name.is_some() => None,
             (None, _) => labels.of_pod(pod).map(Digest::of).map(Identity::OfLabels),
@@ -163,7 +167,8 @@ impl Addresses {
         };
         let is_same_pod = match &interface.request {
             Ok(request) if self.settings.records == Records::Rows => *request == held.request,
-            // An invalid request does not take the address away. If addresses are stored in annotations, no new request does.
+            // An invalid request does not take the address away. If addresses are stored in
+            // annotations, no new request does.
             _ => interface.spec.is_of(&held.request),
         };
         let is_stored = || {
@@ -192,8 +197,8 @@ impl Addresses {
         (is_wanted && is_same_pod).then_some((record.address, record.block_length))
     }
 
-    /// The request with which a port gets its previous address again: any address, and the previous MAC address. `None` if the port had no address, or if its
-    /// pod's own request applies.
+    /// The request with which a port gets its previous address again: any address, and the previous
+    /// MAC address. `None` if the port had no address, or if its pod's own request applies.
     fn request_before(&self, port: &PortId, interface: &Interface) -> Option<Arc<Request>> {
         self.address_before(port, interface)?;
         let mac = match &interface.stored {

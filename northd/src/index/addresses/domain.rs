@@ -8,11 +8,13 @@
 //!         address of a pod        10.128.1.9
 //! ```
 //!
-//! A node takes an aggregate for its first pod, and another one when that is full. So other nodes need few prefixes to
-//! reach all pods of a node. A pod has a [single] address, or one in a block of its network. The first address of a block is the gateway of its pods. The last one stays unused, because
-//! routers (OVN's too) drop packets from a network's broadcast address.
+//! A node takes an aggregate for its first pod, and another one when that is full. So other nodes
+//! need few prefixes to reach all pods of a node. A pod has a [single] address, or one in a block
+//! of its network. The first address of a block is the gateway of its pods. The last one stays
+//! unused, because routers (OVN's too) drop packets from a network's broadcast address.
 //!
-//! When no aggregate is left, blocks become smaller, down to a /30. A block is released with its last address.
+//! When no aggregate is left, blocks become smaller, down to a /30. A block is released with its
+//! last address.
 //!
 //! Pods in subnets without IPv4 get indices that no other pod of the domain has or can get.
 //!
@@ -45,7 +47,8 @@ pub(super) struct Domain {
     pairs: BTreeMap<(NetworkId, Arc<str>), BTreeSet<u32>>,
     /// Number of single addresses of each network that has any.
     singles: BTreeMap<NetworkId, usize>,
-    /// Indices of pods in subnets without IPv4. They are counted, because no address determines them.
+    /// Indices of pods in subnets without IPv4. They are counted, because no address determines
+    /// them.
     counted: Pool,
     /// Networks that got or lost a gateway since [`Domain::take_changed`].
     changed: BTreeSet<NetworkId>,
@@ -135,8 +138,8 @@ impl Domain {
         })
     }
 
-    /// Takes this address. If it is in no block yet, a block of `length` bits is taken for it, or a smaller one if that is not free. `None` is the usual
-    /// length.
+    /// Takes this address. If it is in no block yet, a block of `length` bits is taken for it, or a
+    /// smaller one if that is not free. `None` is the usual length.
     ///
     /// # Errors
     /// The address, its block or its aggregate is in use, or it is outside the space.
@@ -241,7 +244,8 @@ impl Domain {
         self.counted.give_back(index);
     }
 
-    /// Reserves a subnet for a network, so that neither nodes nor pods without IPv4 get its indices. Replaces the network's earlier reservation.
+    /// Reserves a subnet for a network, so that neither nodes nor pods without IPv4 get its
+    /// indices. Replaces the network's earlier reservation.
     ///
     /// # Errors
     /// A part of the subnet is in use.
@@ -268,7 +272,8 @@ impl Domain {
         self.aggregates.end_reservation(network);
     }
 
-    /// Gives a node the aggregates that its `spec.podCIDRs` names. When they are full, it takes others.
+    /// Gives a node the aggregates that its `spec.podCIDRs` names. When they are full, it takes
+    /// others.
     ///
     /// # Errors
     /// Spans that are in use, and for what. The node has the others.
@@ -333,8 +338,8 @@ impl Domain {
         }
     }
 
-    /// A free block in the node's aggregates: one that no network has had, else the one that was released first,
-    /// else one that overlaps several released ones.
+    /// A free block in the node's aggregates: one that no network has had, else the one that was
+    /// released first, else one that overlaps several released ones.
     fn free_block(&self, node: &Arc<str>, length: u8) -> Option<Span> {
         let aggregates = || self.aggregates.of_node(node);
         let spans = |span: Span| span.split(length.max(span.length()));

@@ -1,4 +1,5 @@
-//! A pool of numbers. Fresh numbers are taken first, ascending, then the one that was released first.
+//! A pool of numbers. Fresh numbers are taken first, ascending, then the one that was released
+//! first.
 //!
 //! Each call takes logarithmic time.
 

@@ -40,8 +40,8 @@ pub(super) struct Held {
     pub(super) identity: Option<Identity>,
     /// UUID of the port.
     pub(super) port: Uuid,
-    /// True if the assignment is stored. Only then does the port exist, because after a restart another pod could get an address that
-    /// is not stored.
+    /// True if the assignment is stored. Only then does the port exist, because after a restart
+    /// another pod could get an address that is not stored.
     pub(super) is_stored: bool,
 }
 
@@ -314,7 +314,8 @@ impl Space {
         domain.has_singles(&self.id) || self.takes_singles && domain.has_blocks(&self.id)
     }
 
-    /// Addresses and lengths of the port on the router: the gateways of the subnets, or of the blocks and single addresses.
+    /// Addresses and lengths of the port on the router: the gateways of the subnets, or of the
+    /// blocks and single addresses.
     pub(super) fn router_networks(&self, domain: &Domain) -> BTreeSet<String> {
         if let Some(pool) = &self.subnets {
             return pool.prefixed(pool.gateway()).collect();
@@ -336,8 +337,8 @@ fn in_subnet(pool: &SubnetPool, index: u32) -> Place {
     }
 }
 
-/// The index of the addresses that a pod asks for. An IPv4 and an IPv6 address must have the same index. `whole` describes, for messages, where the
-/// addresses must be.
+/// The index of the addresses that a pod asks for. An IPv4 and an IPv6 address must have the same
+/// index. `whole` describes, for messages, where the addresses must be.
 fn common_index(
     request: &Request,
     addressing: Addressing,

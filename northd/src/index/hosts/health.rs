@@ -1,7 +1,10 @@
-//! Health checks of external load balancers: the nodes that understand [count addresses](weft_schema::node_health), and the state of each.
+//! Health checks of external load balancers: the nodes that understand [count
+//! addresses](weft_schema::node_health), and the state of each.
 //!
-//! A node understands them if it has a pod on the host's network with the annotation [`HEALTH_CHECKS`]. The pod becomes ready once a check has reached
-//! it that way. Until then, checks of Services go to the node's own address. So controllers, pods and hosts can be upgraded in any order.
+//! A node understands them if it has a pod on the host's network with the annotation
+//! [`HEALTH_CHECKS`]. The pod becomes ready once a check has reached it that way. Until then,
+//! checks of Services go to the node's own address. So controllers, pods and hosts can be upgraded
+//! in any order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -56,7 +59,8 @@ impl Hosts {
         ready.map(|it| &it.node).filter(|node| self.has_node(node))
     }
 
-    /// The load balancer behind `/healthz`, if a node uses it. A node counts as one endpoint, unless it is being deleted.
+    /// The load balancer behind `/healthz`, if a node uses it. A node counts as one endpoint,
+    /// unless it is being deleted.
     pub(super) fn health_row(&self) -> Option<LoadBalancer> {
         let nodes = self.responders.values().filter_map(|it| {
             let count = u8::from(!self.nodes.get(&it.node)?.is_leaving);

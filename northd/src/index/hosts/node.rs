@@ -66,12 +66,14 @@ impl Node {
         }
     }
 
-    /// The parts of the cluster's address space that `spec.podCIDRs` names, and the problems. In a dual-stack cluster only the IPv4 networks count, because
-    /// the IPv6 addresses follow from them.
+    /// The parts of the cluster's address space that `spec.podCIDRs` names, and the problems. In a
+    /// dual-stack cluster only the IPv4 networks count, because the IPv6 addresses follow from
+    /// them.
     ///
     /// Pods use only a small part of an IPv6 cluster CIDR. A node's network in the rest of it, such
     /// as the /64 that kubeadm assigns, is valid and has no effect. So is, with an API server, a
-    /// network outside the cluster CIDRs: it belongs to an earlier pod network, and cannot be changed.
+    /// network outside the cluster CIDRs: it belongs to an earlier pod network, and cannot be
+    /// changed.
     pub(super) fn spans(&self, name: &str, settings: &Settings) -> (Vec<Span>, Vec<Diagnostic>) {
         let mut spans = Vec::new();
         let mut problems = Vec::new();

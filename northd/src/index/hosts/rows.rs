@@ -24,8 +24,8 @@ impl Hosts {
         !self.numbers.is_empty()
     }
 
-    /// The rows of hosts that changed, and those that hosts share; `None` for rows that are gone. `groups` are the load balancer groups of the
-    /// hosts' switch.
+    /// The rows of hosts that changed, and those that hosts share; `None` for rows that are gone.
+    /// `groups` are the load balancer groups of the hosts' switch.
     pub(crate) fn take_rows(&mut self, groups: Vec<Uuid>) -> Vec<(Uuid, Option<NbRow>)> {
         let touched = std::mem::take(&mut self.touched);
         let mut rows = Vec::new();
@@ -127,7 +127,8 @@ impl Hosts {
         })
     }
 
-    /// The value of [`keys::HOST_PROBES`]. The last address of a network belongs to no pod, because the last address of a block is not allocated.
+    /// The value of [`keys::HOST_PROBES`]. The last address of a network belongs to no pod, because
+    /// the last address of a block is not allocated.
     fn probes(&self) -> String {
         let ports = &self.settings.node_ports;
         let mut words = vec![format!("{}-{}", ports.start(), ports.end())];
@@ -204,8 +205,9 @@ pub(crate) fn record_of(port: &LogicalSwitchPort) -> Option<(Arc<str>, IpAddr)> 
     Some((node.as_str().into(), first.parse().ok()?))
 }
 
-/// Discards packets for addresses of the cluster that no pod has. The default route would send them to the host, and the host would send them back. This
-/// route also saves flows: other nodes reach all pods of a node by one prefix, because any node may discard packets for its unused addresses.
+/// Discards packets for addresses of the cluster that no pod has. The default route would send them
+/// to the host, and the host would send them back. This route also saves flows: other nodes reach
+/// all pods of a node by one prefix, because any node may discard packets for its unused addresses.
 fn discard(cidr: &IpNet) -> LogicalRouterStaticRoute {
     LogicalRouterStaticRoute {
         uuid: discard_id(cidr),
@@ -216,7 +218,8 @@ fn discard(cidr: &IpNet) -> LogicalRouterStaticRoute {
     }
 }
 
-/// Rejects connections to node ports that no Service has. Hosts send all node ports into the pod network, and without an answer clients would wait.
+/// Rejects connections to node ports that no Service has. Hosts send all node ports into the pod
+/// network, and without an answer clients would wait.
 fn unserved_node_ports() -> LoadBalancer {
     let addresses = [IpAddr::from(NODE_PORTS.0), NODE_PORTS.1.into()];
     let vips = addresses.map(|address| (address.to_string(), String::new()));
@@ -261,7 +264,8 @@ fn discard_id(cidr: &IpNet) -> Uuid {
     RowId::<LogicalRouterStaticRoute>::derived(&format!("{JOIN} discard {cidr}")).uuid()
 }
 
-/// Name of the hosts' switch. Names of namespaces and of pods' ports cannot begin with an underscore.
+/// Name of the hosts' switch. Names of namespaces and of pods' ports cannot begin with an
+/// underscore.
 const JOIN: &str = "_join";
 /// Name of the load balancer of node ports that no Service has. No row of a Service has this name.
 const UNSERVED: &str = "_node-ports";

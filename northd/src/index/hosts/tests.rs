@@ -55,7 +55,8 @@ fn a_host_has_a_port_on_the_join_switch_and_is_the_default_route_of_its_nodes_po
         unreachable!()
     };
     assert_eq!(router.ports, [router_port.uuid]);
-    // Each node has a default route per family. Packets for unused addresses of the cluster are discarded.
+    // Each node has a default route per family. Packets for unused addresses of the cluster are
+    // discarded.
     let routes = router
         .static_routes
         .iter()
@@ -121,7 +122,8 @@ fn a_hosts_address_follows_from_its_nodes_name_and_stays_after_other_nodes_go_an
     let distinct: BTreeSet<_> = before.values().collect();
     assert_eq!(distinct.len(), 200);
 
-    // Half of the nodes are removed. The others keep their addresses, also after a restart, which reads them from the rows.
+    // Half of the nodes are removed. The others keep their addresses, also after a restart, which
+    // reads them from the rows.
     crowded.set_nodes(all.iter().copied().skip(100));
     crowded.translate();
     let mut restarted = index(&all[100..], &join);

@@ -1,6 +1,7 @@
 //! The pods of one namespace by their labels, and the selectors that cover the namespace.
 //!
-//! Pods with equal labels form a group. A selector is compared with a group once, not with each of its pods.
+//! Pods with equal labels form a group. A selector is compared with a group once, not with each of
+//! its pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -10,7 +10,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
 /// Labels of an object.
 pub(crate) type LabelSet = BTreeMap<String, String>;
 
-/// Conditions on the labels of one object; all of them must hold. Without any, every object matches.
+/// Conditions on the labels of one object; all of them must hold. Without any, every object
+/// matches.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct LabelSelector {
     /// Sorted, each once. Copies of a selector share them.
@@ -46,9 +47,11 @@ pub(super) enum Namespaces {
     Matching(LabelSelector),
 }
 
-/// A key by which selectors are found from labels, and labels from selectors. Only objects with one of a selector's anchors can match it.
+/// A key by which selectors are found from labels, and labels from selectors. Only objects with one
+/// of a selector's anchors can match it.
 ///
-/// It is a hash of a label or of its key. A collision only adds a candidate, which is then compared with the selector.
+/// It is a hash of a label or of its key. A collision only adds a candidate, which is then compared
+/// with the selector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Anchor(u64);
 
@@ -106,7 +109,8 @@ impl LabelSelector {
         })
     }
 
-    /// The valid conditions of a selector. They match every object that it will match once the others are corrected.
+    /// The valid conditions of a selector. They match every object that it will match once the
+    /// others are corrected.
     pub(crate) fn valid_part(selector: &meta::LabelSelector) -> Self {
         let mut valid = selector.clone();
         if let Some(expressions) = &mut valid.match_expressions {
@@ -176,7 +180,8 @@ impl PodSelector {
         Self::across(LabelSelector::default(), LabelSelector::default())
     }
 
-    /// The only namespace with pods that it can match; `None` if its namespaces are selected by label.
+    /// The only namespace with pods that it can match; `None` if its namespaces are selected by
+    /// label.
     pub(super) fn namespace(&self) -> Option<&Arc<str>> {
         match &self.namespaces {
             Namespaces::One(namespace) => Some(namespace),
@@ -235,7 +240,8 @@ impl fmt::Display for PodSelector {
     }
 }
 
-/// A name with all characters escaped that labels cannot have. So the texts of different selectors differ.
+/// A name with all characters escaped that labels cannot have. So the texts of different selectors
+/// differ.
 fn plain(text: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._/".contains(letter);
     let mut plain = String::with_capacity(text.len());

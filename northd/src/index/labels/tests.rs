@@ -1,4 +1,5 @@
-//! Label selection: single cases, and random histories compared with a direct evaluation of each selector.
+//! Label selection: single cases, and random histories compared with a direct evaluation of each
+//! selector.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
 use proptest::prelude::*;

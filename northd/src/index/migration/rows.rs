@@ -21,8 +21,8 @@ use crate::index::row::NbRow;
 use crate::index::rows::owned;
 
 impl Migration {
-    /// Returns the rows that may have changed; `None` for those that are gone. Must be called before
-    /// the hosts' rows are taken, because the next hops follow from the hosts that changed.
+    /// Returns the rows that may have changed; `None` for those that are gone. Must be called
+    /// before the hosts' rows are taken, because the next hops follow from the hosts that changed.
     pub(crate) fn take_rows(&mut self, hosts: &Hosts) -> Vec<(Uuid, Option<NbRow>)> {
         if !self.is_active() {
             return Vec::new();

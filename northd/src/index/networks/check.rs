@@ -12,7 +12,8 @@ use crate::index::settings::{display_list, overlap};
 use crate::index::span::Span;
 
 impl Networks {
-    /// Checks the subnets of a network that does not exist yet. If pods use it already (`is_kept`), it is accepted even if hosts no longer route it.
+    /// Checks the subnets of a network that does not exist yet. If pods use it already (`is_kept`),
+    /// it is accepted even if hosts no longer route it.
     pub(super) fn check(
         &self,
         network: &NetworkId,
@@ -52,8 +53,8 @@ impl Networks {
         Ok(())
     }
 
-    /// Checks a subnet on the cluster's router, where Services and hosts are. Hosts must route the subnet to the pods, and their routes are fixed when a node is
-    /// set up.
+    /// Checks a subnet on the cluster's router, where Services and hosts are. Hosts must route the
+    /// subnet to the pods, and their routes are fixed when a node is set up.
     fn check_routing(&self, subnet: &IpNet) -> Result<(), String> {
         let settings = &self.settings;
         if settings.has_hosts() {

@@ -3,7 +3,8 @@
 //! Without it, ovn-kubernetes' annotation can switch them on. Otherwise the cluster's layout
 //! decides, except that the floods of a network with subnets always cross nodes.
 //!
-//! Unlike subnets and router, it takes effect at once, so it is no part of a network's specification.
+//! Unlike subnets and router, it takes effect at once, so it is no part of a network's
+//! specification.
 //!
 //! Must not: remove a network or refuse a namespace.
 

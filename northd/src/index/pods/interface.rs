@@ -29,7 +29,8 @@ pub(crate) struct InterfaceSpec {
     pub(super) addresses: Option<Arc<str>>,
     /// MAC address that the pod asks for, as it writes it.
     pub(super) mac: Option<Arc<str>>,
-    /// The stored assignment of its interface on its tenant's network, also if its namespace is not a tenant now.
+    /// The stored assignment of its interface on its tenant's network, also if its namespace is not
+    /// a tenant now.
     pub(super) stored_for_tenant: Option<Arc<str>>,
     /// The first address in the pod's status. `None` for secondary interfaces.
     pub(crate) shown: Option<IpAddr>,
@@ -49,7 +50,8 @@ pub(crate) struct Request {
 }
 
 impl InterfaceSpec {
-    /// Reads the first interface of a pod. `None` if the pod has no interfaces: it is on no node yet, on the host's network, or has ended.
+    /// Reads the first interface of a pod. `None` if the pod has no interfaces: it is on no node
+    /// yet, on the host's network, or has ended.
     pub(super) fn of(pod: &Pod) -> Option<Self> {
         let node = pod.node.clone()?;
         if pod.is_on_host || pod.has_ended {

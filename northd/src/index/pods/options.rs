@@ -1,4 +1,5 @@
-//! The keys of a network selection besides its network and addresses: `default-route`, `bandwidth`, and those that weft cannot serve.
+//! The keys of a network selection besides its network and addresses: `default-route`, `bandwidth`,
+//! and those that weft cannot serve.
 //!
 //! Must not: drop a key without a message, or refuse an interface because of one.
 

@@ -1,6 +1,7 @@
 //! Secondary interfaces: the list of networks in a pod's annotation.
 //!
-//! The annotation is that of the Network Plumbing Working Group's specification (v1.3), as Multus reads it.
+//! The annotation is that of the Network Plumbing Working Group's specification (v1.3), as Multus
+//! reads it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -112,7 +113,8 @@ pub(super) fn read(text: &str, pod: &PodId) -> Result<Selected, String> {
     Ok(selected)
 }
 
-/// Returns whether Linux accepts a name for an interface, and Kubernetes as part of an annotation's name.
+/// Returns whether Linux accepts a name for an interface, and Kubernetes as part of an annotation's
+/// name.
 fn is_interface(name: &str) -> bool {
     let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     (1..16).contains(&name.len())

@@ -1,7 +1,8 @@
-//! What a pod with secondary networks learns about them: the keys that have no effect, and the annotation `network-status`.
+//! What a pod with secondary networks learns about them: the keys that have no effect, and the
+//! annotation `network-status`.
 //!
-//! Multus writes the same annotation. So weft leaves a value alone that has the addresses of all interfaces, and writes none for a pod with a network of
-//! another plugin.
+//! Multus writes the same annotation. So weft leaves a value alone that has the addresses of all
+//! interfaces, and writes none for a pod with a network of another plugin.
 //!
 //! Must not: report anything about networks of other plugins.
 

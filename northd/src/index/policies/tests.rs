@@ -58,7 +58,8 @@ fn groups(index: &Index) -> BTreeMap<&str, &nb::PortGroup> {
     rows.collect()
 }
 
-/// `TIER PRIORITY ACTION MATCH` of every ACL. Each group appears as its selector, and as its named port if it has one.
+/// `TIER PRIORITY ACTION MATCH` of every ACL. Each group appears as its selector, and as its named
+/// port if it has one.
 fn acls(index: &Index) -> Vec<String> {
     let groups = groups(index);
     let mut acls = BTreeSet::new();
@@ -209,7 +210,8 @@ fn a_named_port_is_the_number_that_each_pod_gives_it() {
             "2 1001 allow-related outport == @<shop: app=db http=tcp/9090> && tcp.dst == 9090",
         ]
     );
-    // A pod that changes its number joins the others with this number, and the last one takes its rule along.
+    // A pod that changes its number joins the others with this number, and the last one takes its
+    // rule along.
     index.apply(pod("shop", "db", "db", 9090));
     index.translate();
     assert_eq!(acls(&index).len(), 2);

@@ -75,7 +75,8 @@ pub(super) fn router(
     Some(row.into())
 }
 
-/// The ports that join a network's switch and its router: the switch's, and the router's. `None` while the network has no gateway.
+/// The ports that join a network's switch and its router: the switch's, and the router's. `None`
+/// while the network has no gateway.
 pub(super) fn router_pair(network: &NetworkId, cluster: &Cluster<'_>) -> Option<(NbRow, NbRow)> {
     let router = &cluster.networks.spec(network)?.router;
     let addresses = cluster.addresses.router_networks(network);

@@ -66,7 +66,8 @@ pub(super) fn port(port: &PortId, cluster: &Cluster<'_>, dns: &[IpAddr]) -> Opti
     Some(row.into())
 }
 
-/// The ports of a pod's secondary interfaces as its node reads them, `net1=shop_web_net1 …`; `None` without any.
+/// The ports of a pod's secondary interfaces as its node reads them, `net1=shop_web_net1 …`; `None`
+/// without any.
 fn secondary_ports(pod: &PodId, cluster: &Cluster<'_>) -> Option<String> {
     let is_ours = |network: &NetworkId| !cluster.networks.is_of_another_plugin(network);
     let interfaces = cluster.pods.secondary_of(pod);
@@ -83,8 +84,8 @@ fn secondary_ports(pod: &PodId, cluster: &Cluster<'_>) -> Option<String> {
     (!ports.is_empty()).then(|| ports.join(" "))
 }
 
-/// Options of the first port of a tenant's pod. They name the only addresses that it exchanges packets with: its node's host, which probes it, and the
-/// cluster's DNS.
+/// Options of the first port of a tenant's pod. They name the only addresses that it exchanges
+/// packets with: its node's host, which probes it, and the cluster's DNS.
 fn peers(host: &[IpAddr], dns: &[IpAddr]) -> [(String, String); 2] {
     let list = |addresses: &[IpAddr]| {
         let mut networks: Vec<IpNet> = addresses.iter().copied().map(IpNet::from).collect();

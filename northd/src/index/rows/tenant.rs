@@ -4,8 +4,9 @@
 //!   router red: 10.128.1.9/32 via 10.9.8.5 ─▶ tenant0 (10.9.8.5) ─ pod ─ eth0 (10.128.1.9)
 //! ```
 //!
-//! Names of headless Services resolve to the addresses of first interfaces. Linux accepts packets for any of its addresses on any interface, so the
-//! tenant's router sends them to `tenant0`. That port lists them too, for port security and for the address sets of policies.
+//! Names of headless Services resolve to the addresses of first interfaces. Linux accepts packets
+//! for any of its addresses on any interface, so the tenant's router sends them to `tenant0`. That
+//! port lists them too, for port security and for the address sets of policies.
 //!
 //! Must not: connect a tenant's router to another one.
 
@@ -20,7 +21,8 @@ use crate::index::cluster::Cluster;
 use crate::index::id::{NetworkId, PortId};
 use crate::index::row::NbRow;
 
-/// The shown addresses of a port's pod, each with the port's own address of that family. Empty unless the port is on a tenant's network.
+/// The shown addresses of a port's pod, each with the port's own address of that family. Empty
+/// unless the port is on a tenant's network.
 pub(super) fn shown_addresses(port: &PortId, cluster: &Cluster<'_>) -> Vec<(IpAddr, IpAddr)> {
     let (addresses, first) = (cluster.addresses, PortId::first(&port.interface.pod));
     let is_of_tenant = matches!(port.network, NetworkId::Tenant(_));
@@ -71,7 +73,8 @@ pub(super) fn possible_routes(router: &str, cluster: &Cluster<'_>) -> Vec<Uuid> 
     ports.flat_map(route_ids).collect()
 }
 
-/// UUIDs of a port's routes. They need no hash of their own, because a router lists all of them whenever one changes.
+/// UUIDs of a port's routes. They need no hash of their own, because a router lists all of them
+/// whenever one changes.
 fn route_ids(port: Uuid) -> [Uuid; 2] {
     [4, 6].map(|family| Uuid::from_u128(port.as_u128() ^ family))
 }

@@ -1,6 +1,7 @@
 //! Addresses and node ports for Services that request none.
 //!
-//! They are chosen by hash of the Service's name among those that no Service claims, and stay as long as no Service requests them.
+//! They are chosen by hash of the Service's name among those that no Service claims, and stay as
+//! long as no Service requests them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -214,5 +215,6 @@ fn choose_node_port(
     chosen.map(number)
 }
 
-/// Cluster addresses at the start of a network that are left for Services that request one, as in Kubernetes. A small network reserves a sixteenth.
+/// Cluster addresses at the start of a network that are left for Services that request one, as in
+/// Kubernetes. A small network reserves a sixteenth.
 const RESERVED: u64 = 256;

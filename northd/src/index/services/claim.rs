@@ -1,7 +1,8 @@
 //! Claims: which Service has which virtual address, port and node port.
 //!
-//! If several Services claim the same, the first in the order of [`Origin`] has it, then the older one, then the lower name. So the result follows from
-//! the objects, not from the order in which they came.
+//! If several Services claim the same, the first in the order of [`Origin`] has it, then the older
+//! one, then the lower name. So the result follows from the objects, not from the order in which
+//! they came.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -14,9 +15,11 @@ use crate::index::protocol::Protocol;
 /// Something that only one Service can have.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Claim {
-    /// An address with all its ports. It belongs to the Service that has it as a cluster address. Other Services may share it if there is none.
+    /// An address with all its ports. It belongs to the Service that has it as a cluster address.
+    /// Other Services may share it if there is none.
     Address(IpAddr),
-    /// An address from outside the cluster. Several Services may request it, but it is assigned to one only.
+    /// An address from outside the cluster. Several Services may request it, but it is assigned to
+    /// one only.
     External(IpAddr),
     /// A virtual address and port on a router.
     Vip(Arc<str>, IpAddr, Protocol, u16),
@@ -31,9 +34,11 @@ pub(super) enum Origin {
     Cluster,
     /// It is a cluster address that weft has assigned.
     AssignedCluster,
-    /// Another load balancer has given it to the Service: the status has it, and the Service's author cannot write there.
+    /// Another load balancer has given it to the Service: the status has it, and the Service's
+    /// author cannot write there.
     Given,
-    /// weft has recorded the address in the status. Any Service can get there by naming the address with a free port, so the earlier record counts.
+    /// weft has recorded the address in the status. Any Service can get there by naming the address
+    /// with a free port, so the earlier record counts.
     Recorded(Tenure),
     /// The Service names it.
     Requested,
@@ -54,7 +59,8 @@ pub(super) struct Claims {
 }
 
 impl Claims {
-    /// Replaces the claims of a Service. Returns the other Services that may have gained or lost something by it.
+    /// Replaces the claims of a Service. Returns the other Services that may have gained or lost
+    /// something by it.
     pub(super) fn set(
         &mut self,
         service: &ServiceId,

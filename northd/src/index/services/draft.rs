@@ -208,7 +208,8 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Reports virtual addresses of a family that no endpoint has, while endpoints of the other family exist.
+    /// Reports virtual addresses of a family that no endpoint has, while endpoints of the other
+    /// family exist.
     fn check_families(&mut self, vips: &[Vip], endpoints: &[Endpoints]) {
         let has = |family| {
             let mut addresses = endpoints.iter().flat_map(Endpoints::keys);
@@ -249,7 +250,8 @@ fn health_claim(number: u16) -> Claim {
     Claim::NodePort(Protocol::Tcp, number)
 }
 
-/// Number of pairs of a virtual address and an endpoint above which a row would be too large to send.
+/// Number of pairs of a virtual address and an endpoint above which a row would be too large to
+/// send.
 const PAIRS_MAX: usize = 250_000;
 /// Number of problems that are reported of one EndpointSlice.
 const FAULTS_SHOWN: usize = 10;

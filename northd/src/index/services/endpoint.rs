@@ -24,7 +24,8 @@ pub(crate) struct Endpoint {
 /// The endpoints of one port, by address and port number.
 pub(crate) type Endpoints = BTreeMap<(IpAddr, u16), Endpoint>;
 
-/// Adds an endpoint. While an endpoint moves between slices, both may have it; then a ready one replaces one that is not.
+/// Adds an endpoint. While an endpoint moves between slices, both may have it; then a ready one
+/// replaces one that is not.
 pub(crate) fn add(endpoints: &mut Endpoints, at: (IpAddr, u16), endpoint: Endpoint) {
     match endpoints.get_mut(&at) {
         Some(there) if there.is_ready || !endpoint.is_ready => {
@@ -36,7 +37,8 @@ pub(crate) fn add(endpoints: &mut Endpoints, at: (IpAddr, u16), endpoint: Endpoi
     }
 }
 
-/// The endpoints of one port and family that are used: the ready ones, or else those that still serve.
+/// The endpoints of one port and family that are used: the ready ones, or else those that still
+/// serve.
 pub(crate) fn usable(endpoints: &Endpoints, family: Family) -> Vec<(IpAddr, u16)> {
     let of_family = || {
         endpoints
@@ -56,7 +58,8 @@ pub(crate) fn usable(endpoints: &Endpoints, family: Family) -> Vec<(IpAddr, u16)
         .collect()
 }
 
-/// Like [`usable`], for nodes that use only their own endpoints: a node without a ready endpoint uses one that still serves.
+/// Like [`usable`], for nodes that use only their own endpoints: a node without a ready endpoint
+/// uses one that still serves.
 pub(crate) fn usable_locally(endpoints: &Endpoints, family: Family) -> Vec<(IpAddr, u16)> {
     let mut used: BTreeSet<(IpAddr, u16)> = usable(endpoints, family).into_iter().collect();
     let of_family = endpoints
@@ -101,7 +104,8 @@ pub(crate) fn residence<'a>(
     placement
 }
 
-/// The zones and nodes that each endpoint of these families is meant for. Hints are used only if every ready endpoint of the family has one.
+/// The zones and nodes that each endpoint of these families is meant for. Hints are used only if
+/// every ready endpoint of the family has one.
 pub(crate) fn hints<'a>(
     endpoints: impl Iterator<Item = &'a Endpoints> + Clone,
     families: &BTreeSet<Family>,

@@ -1,7 +1,8 @@
 //! The load balancer addresses in a Service's status, and which of them are weft's.
 //!
-//! The list belongs to no single controller, so weft records which addresses it has added: in a condition of the same status. Authors of Services may
-//! not write a status, so they cannot change the record.
+//! The list belongs to no single controller, so weft records which addresses it has added: in a
+//! condition of the same status. Authors of Services may not write a status, so they cannot change
+//! the record.
 //!
 //! Invariants: entries of other controllers stay as they are.
 
@@ -12,8 +13,8 @@ use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
-/// Field of a Service with its load balancer addresses. A [`Note`](crate::index::Note) for it has those of weft, separated by commas; empty if weft
-/// has none there.
+/// Field of a Service with its load balancer addresses. A [`Note`](crate::index::Note) for it has
+/// those of weft, separated by commas; empty if weft has none there.
 pub const INGRESS: &str = "status.loadBalancer.ingress";
 
 /// weft's `spec.loadBalancerClass`. It selects weft in a cluster that has other load balancers too.
@@ -22,7 +23,8 @@ pub const LOAD_BALANCER_CLASS: &str = "weft.dev/load-balancer";
 /// The entries of a Service's `status.loadBalancer.ingress`, by their writer.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Ingress {
-    /// Addresses that weft has recorded as its own. Another controller may have removed them from the list since.
+    /// Addresses that weft has recorded as its own. Another controller may have removed them from
+    /// the list since.
     pub(crate) recorded: BTreeSet<IpAddr>,
     /// True if the Service had named the recorded addresses; false if weft has allocated them.
     pub(crate) is_named: bool,
@@ -34,12 +36,14 @@ pub(crate) struct Ingress {
     pub(crate) others: Vec<core::LoadBalancerIngress>,
 }
 
-/// The right of a Service to a recorded address. Of two Services with the same address, the one with the lower value has had it first.
+/// The right of a Service to a recorded address. Of two Services with the same address, the one
+/// with the lower value has had it first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Tenure {
     /// Time at which it was recorded, in whole seconds. `None` if it is not known.
     since: Option<Timestamp>,
-    /// True if the Service had named it. weft allocates only addresses that no Service has, so this decides within a second.
+    /// True if the Service had named it. weft allocates only addresses that no Service has, so this
+    /// decides within a second.
     is_named: bool,
 }
 
@@ -108,7 +112,8 @@ impl Ingress {
 
     /// Returns whether the status has to be written for these addresses of weft's.
     ///
-    /// If another controller has replaced them by its own, they stay away: two controllers that undo each other's changes would never stop.
+    /// If another controller has replaced them by its own, they stay away: two controllers that
+    /// undo each other's changes would never stop.
     pub(crate) fn differs(&self, addresses: &BTreeSet<IpAddr>) -> bool {
         self.recorded != *addresses || self.others.is_empty() && self.own() != *addresses
     }
@@ -125,7 +130,8 @@ pub(crate) fn has_recorded_addresses(service: &core::Service) -> bool {
     !Ingress::of(service).recorded.is_empty()
 }
 
-/// The status of a Service with these addresses of weft's, and with everything in it that others have written.
+/// The status of a Service with these addresses of weft's, and with everything in it that others
+/// have written.
 pub(crate) fn status_with(
     service: &core::Service,
     addresses: &BTreeSet<IpAddr>,
@@ -178,7 +184,8 @@ pub(crate) fn read(list: &str) -> BTreeSet<IpAddr> {
         .collect()
 }
 
-/// The load balancer addresses that a Service names itself. With an invalid text it names none, and gets one from the pool.
+/// The load balancer addresses that a Service names itself. With an invalid text it names none, and
+/// gets one from the pool.
 fn named(service: &core::Service) -> BTreeSet<IpAddr> {
     let annotations = service.metadata.annotations.as_ref();
     let list = annotations.and_then(|all| all.get(crate::index::LOAD_BALANCER_IP));
@@ -186,7 +193,8 @@ fn named(service: &core::Service) -> BTreeSet<IpAddr> {
     list.map_or_else(BTreeSet::new, |list| read(list))
 }
 
-/// The address of an entry. `None` for a host name, and for a proxy: it has its address itself, and connects to a node port.
+/// The address of an entry. `None` for a host name, and for a proxy: it has its address itself, and
+/// connects to a node port.
 fn virtual_address(entry: &core::LoadBalancerIngress) -> Option<IpAddr> {
     let address = entry.ip.as_deref().filter(|_| !is_proxy(entry))?;
     address.parse().ok()
@@ -204,7 +212,8 @@ fn entry(address: IpAddr) -> core::LoadBalancerIngress {
     }
 }
 
-/// Returns whether weft was the last writer of the list, and wrote no record. Earlier versions replaced the whole list by Server-Side Apply.
+/// Returns whether weft was the last writer of the list, and wrote no record. Earlier versions
+/// replaced the whole list by Server-Side Apply.
 fn is_from_earlier_version(service: &core::Service) -> bool {
     let mut managers = service.metadata.managed_fields.iter().flatten();
     managers.any(|entry| {
@@ -217,7 +226,8 @@ fn is_from_earlier_version(service: &core::Service) -> bool {
 
 /// Type of the condition that records weft's addresses. Its message has them separated by commas.
 const RECORD: &str = "weft.dev/LoadBalancer";
-/// Separates an address from its time, in further items of the message. These are for addresses that are older than the condition's last change.
+/// Separates an address from its time, in further items of the message. These are for addresses
+/// that are older than the condition's last change.
 const SINCE: &str = " since ";
 /// Reason of the condition if weft has allocated the addresses.
 const ALLOCATED: &str = "Allocated";

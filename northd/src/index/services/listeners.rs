@@ -1,4 +1,5 @@
-//! Resolves the receivers of traces that no row names: named ports, headless Services, and Services as outside clients reach them.
+//! Resolves the receivers of traces that no row names: named ports, headless Services, and Services
+//! as outside clients reach them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -45,7 +46,8 @@ impl Headless {
 }
 
 impl Index {
-    /// Resolves a Service, with the name or number of a port. `None` if it has neither a virtual address nor a selector.
+    /// Resolves a Service, with the name or number of a port. `None` if it has neither a virtual
+    /// address nor a selector.
     #[must_use]
     pub fn listeners_of_service(
         &self,
@@ -140,7 +142,8 @@ impl Index {
         })
     }
 
-    /// Nothing translates the ports of a headless Service. So a number stays, and a name stands for the target port, as in SRV records.
+    /// Nothing translates the ports of a headless Service. So a number stays, and a name stands for
+    /// the target port, as in SRV records.
     fn behind(
         &self,
         service: &Headless,

@@ -1,4 +1,5 @@
-//! Questions of Services to the other sub-indexes: routers, addresses of pods, and which addresses are in reach.
+//! Questions of Services to the other sub-indexes: routers, addresses of pods, and which addresses
+//! are in reach.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -36,8 +37,8 @@ impl Cluster<'_> {
         node.map(|node| node.addresses.clone()).unwrap_or_default()
     }
 
-    /// Replaces the addresses of a tenant's endpoints. EndpointSlices have those of the pods' first interfaces, on the cluster's router, and the
-    /// tenant's Services are on its own.
+    /// Replaces the addresses of a tenant's endpoints. EndpointSlices have those of the pods' first
+    /// interfaces, on the cluster's router, and the tenant's Services are on its own.
     pub(super) fn on_tenants_network(&self, namespace: &Arc<str>, known: Endpoints) -> Endpoints {
         let mut endpoints = Endpoints::new();
         for ((address, port), endpoint) in known {

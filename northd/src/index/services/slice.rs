@@ -168,7 +168,8 @@ impl Slice {
         Some(read)
     }
 
-    /// Field and message for each port that fits no port of the Service. A derived slice has none, because it only lags behind its Service.
+    /// Field and message for each port that fits no port of the Service. A derived slice has none,
+    /// because it only lags behind its Service.
     pub(super) fn unused_ports(&self, ports: &[Port]) -> impl Iterator<Item = (String, String)> {
         let own = self.ports.keys().filter(|_| !self.is_derived);
         let unused = own.filter(|(name, protocol)| {
@@ -194,7 +195,8 @@ let message = format!("the name \"{name}\" fits no {protocol} port of the Servic
     }
 }
 
-/// Reads an endpoint. Without conditions it is ready, serves if it is ready, and is not terminating, as the API defines it.
+/// Reads an endpoint. Without conditions it is ready, serves if it is ready, and is not
+/// terminating, as the API defines it.
 fn read_endpoint(endpoint: &discovery::Endpoint) -> Endpoint {
     let conditions = endpoint.conditions.as_ref();
     let ready = conditions.and_then(|all| all.ready).unwrap_or(true);

@@ -14,7 +14,8 @@ pub(super) use self::read::read;
 /// A Service that has virtual addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Spec {
-    /// Creation time, as text that sorts by time. If two Services claim the same, the older one has it.
+    /// Creation time, as text that sorts by time. If two Services claim the same, the older one has
+    /// it.
     pub(crate) created: Option<String>,
     pub(crate) selector: BTreeMap<String, String>,
     /// Families of its virtual addresses, the first one first.
@@ -25,7 +26,8 @@ pub(crate) struct Spec {
     pub(crate) wants_cluster: bool,
     /// Addresses from outside the cluster, without those that it still has to be assigned.
     pub(crate) external: Vec<External>,
-    /// Addresses that other controllers have written into its status. No other Service gets its ports there, even if weft does not serve them.
+    /// Addresses that other controllers have written into its status. No other Service gets its
+    /// ports there, even if weft does not serve them.
     pub(crate) given: BTreeSet<IpAddr>,
     /// True if it needs load balancer addresses from the pool.
     pub(crate) wants_pool: bool,

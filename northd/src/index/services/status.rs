@@ -1,6 +1,7 @@
 //! The load balancer addresses that weft adds to a Service's status, or removes from it.
 //!
-//! Users and other programs look for them there. weft reads them too, so a Service keeps its address after a restart.
+//! Users and other programs look for them there. weft reads them too, so a Service keeps its
+//! address after a restart.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -70,8 +71,8 @@ impl Services {
         }
     }
 
-    /// The load balancer addresses that weft writes into a Service's status: those at which the Service has at least one port, and that no other
-    /// controller has written.
+    /// The load balancer addresses that weft writes into a Service's status: those at which the
+    /// Service has at least one port, and that no other controller has written.
     fn published_addresses(
         &self,
         id: &ServiceId,

@@ -509,7 +509,8 @@ fn a_service_has_the_addresses_of_its_status_and_those_that_it_names_or_else_one
             true => assert!(external[0].starts_with("203.0.113."), "{external:?}"),
         }
     }
-    // Another load balancer serves this class. It has not assigned an address yet, and needs node ports.
+    // Another load balancer serves this class. It has not assigned an address yet, and needs node
+    // ports.
     next["metadata"]["annotations"] = json!(null);
     next["spec"]["loadBalancerIP"] = json!(null);
     next["spec"]["loadBalancerClass"] = json!("example.org/x");

@@ -37,7 +37,8 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Annotations of a namespace. Their networks do not overlap, so the result does not depend on the order of steps.
+/// Annotations of a namespace. Their networks do not overlap, so the result does not depend on the
+/// order of steps.
 fn network(namespace: u8, kind: u8) -> Vec<(&'static str, String)> {
     let subnets = format!("10.{namespace}.0.0/28,fd00:{namespace}::/64");
     match kind {
@@ -201,7 +202,8 @@ proptest! {
     }
 }
 
-/// Checks that references resolve, names are unique, and no two ports on one router have the same address.
+/// Checks that references resolve, names are unique, and no two ports on one router have the same
+/// address.
 fn check_sound(rows: &BTreeMap<Uuid, NbRow>) -> Result<(), TestCaseError> {
     let mut names = BTreeSet::new();
     let mut referenced = BTreeSet::new();

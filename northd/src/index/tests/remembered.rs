@@ -1,4 +1,5 @@
-//! Assignments in annotations: a port exists only after its annotation, and addresses stay the same after a restart.
+//! Assignments in annotations: a port exists only after its annotation, and addresses stay the same
+//! after a restart.
 
 use super::*;
 
@@ -69,7 +70,8 @@ fn a_pod_has_a_port_once_its_address_is_stored() {
 
 #[test]
 fn after_a_restart_pods_have_their_stored_addresses() {
-    // Without stored addresses, db would get the first one, because pods get theirs in the order of their names.
+    // Without stored addresses, db would get the first one, because pods get theirs in the order of
+    // their names.
     let db = r#"{"address":"10.128.0.2/29","uid":"uid-shop-db"}"#;
     let mut index = remembering();
     index.apply(pod("shop", "db", "n1", &[(ALLOCATION, db)]));
@@ -185,7 +187,8 @@ fn pods_keep_their_network_until_none_of_them_is_left() {
     let first = r#"{"address":"10.7.0.2","mac":"0a:58:0a:07:00:02","network":"cluster 10.7.0.0/24","uid":"uid-shop-web-1"}"#;
     assert_eq!(written(&next), [format!("Pod shop/web-1: {first}")]);
 
-    // The pods also keep their network if nodes no longer route it, or if another namespace asks for it. Annotations of earlier versions do not name the network.
+    // The pods also keep their network if nodes no longer route it, or if another namespace asks
+    // for it. Annotations of earlier versions do not name the network.
     let before = r#"{"address":"10.7.0.2","uid":"uid-shop-web-1"}"#;
     for (subnets, allocation) in [("10.7.1.0/24", first), ("10.7.0.0/24", before)] {
         for records in [Records::Annotations, Records::Others] {
@@ -298,7 +301,8 @@ fn a_host_keeps_the_address_that_its_node_has_stored() {
     let translation = index.translate();
     let own = written(&translation);
     assert_eq!(own.len(), 2, "{own:?}");
-    // The Node n2 has stored the address that n1 would get. This happens if both names have the same hash and n2 was added first.
+    // The Node n2 has stored the address that n1 would get. This happens if both names have the
+    // same hash and n2 was added first.
     let first = translation.notes[0].value.clone();
     let mut index = Index::new(Config {
         hosts: Some(HostConfig::default()),

@@ -143,7 +143,8 @@ fn weft_ignores_networks_of_other_plugins() {
         ids.any(|ids| ids.contains_key(keys::SECONDARY))
     };
     assert!(!is_told(&index));
-    // weft provides the network now, and the pod gets a port there. Then the interface moves to another network.
+    // weft provides the network now, and the pod gets a port there. Then the interface moves to
+    // another network.
     for (name, networks) in [("blue", "office/blue"), ("red", "office/red@net1")] {
         index.apply(network(name, BLUE));
         index.apply(pod("shop", "web", "n1", &[(NETWORKS, networks)]));

@@ -8,7 +8,8 @@ use serde_json::Value;
 
 use super::*;
 
-/// Answers like an API server with one Service. Right after the first read, another controller adds its entry to the status.
+/// Answers like an API server with one Service. Right after the first read, another controller adds
+/// its entry to the status.
 fn answer(service: &mut Value, method: &Method, body: &[u8]) -> (u16, Value) {
     let before = service.clone();
     if *method == Method::GET {

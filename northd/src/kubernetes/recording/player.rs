@@ -1,7 +1,8 @@
 //! Replays a recording: a client that gets the recorded answers.
 //!
-//! Everything happens in the recorded order. A request, and each part of an answer, waits until all earlier lines have happened. A request that
-//! is not in the recording gets no answer, and [`Player::finish`] reports it.
+//! Everything happens in the recorded order. A request, and each part of an answer, waits until all
+//! earlier lines have happened. A request that is not in the recording gets no answer, and
+//! [`Player::finish`] reports it.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,4 +1,5 @@
-//! Policies in files, which no API server has validated. A rule with a misspelt `from` would admit every sender.
+//! Policies in files, which no API server has validated. A rule with a misspelt `from` would admit
+//! every sender.
 //!
 //! Must not: let an error open a pod.
 
@@ -132,7 +133,8 @@ pub(super) fn complete(policy: NetworkPolicy, spec: &Value) -> Result<NetworkPol
     }
 }
 
-/// A policy that allows nothing, for the pods and directions of `spec`. If these cannot be read either, it is for all.
+/// A policy that allows nothing, for the pods and directions of `spec`. If these cannot be read
+/// either, it is for all.
 pub(super) fn closed(metadata: ObjectMeta, spec: &Value) -> NetworkPolicy {
     let types = spec
         .get("policyTypes")

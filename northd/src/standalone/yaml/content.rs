@@ -1,7 +1,8 @@
 //! Conversion of a YAML document to an object, through JSON.
 //!
-//! Kubernetes' types are large, and the program already contains the code that reads them from JSON, for the API server. So a document is written as JSON. If
-//! the JSON does not fit the type, the position of the error in it identifies the value in the YAML.
+//! Kubernetes' types are large, and the program already contains the code that reads them from
+//! JSON, for the API server. So a document is written as JSON. If the JSON does not fit the type,
+//! the position of the error in it identifies the value in the YAML.
 
 use std::borrow::Cow;
 use std::fmt::{self, Write as _};

@@ -93,7 +93,8 @@ impl Cluster {
         taken
     }
 
-    /// Takes steps until there are none left, and returns the steps of each plan. If nodes wait, time passes once.
+    /// Takes steps until there are none left, and returns the steps of each plan. If nodes wait,
+    /// time passes once.
     fn settle(&mut self, version: &str) -> Vec<String> {
         let (mut all, mut has_waited) = (Vec::new(), false);
         loop {
@@ -170,7 +171,8 @@ fn a_version_that_fails_on_the_first_node_reaches_no_other() {
         (n3, Missing::Waiting),
     ];
     assert_eq!(cluster.missing("v2"), expected);
-    // The next version begins elsewhere, so a node that fails for its own reasons holds up no other.
+    // The next version begins elsewhere, so a node that fails for its own reasons holds up no
+    // other.
     let steps = cluster.settle("v3");
     let expected =
         ["n2", "n3", "n1"].map(|node| [format!("delete {node}"), format!("create {node}")]);
@@ -362,7 +364,8 @@ fn a_job_that_cannot_be_deleted_because_its_node_is_down_leaves_no_steps() {
     cluster.jobs[0].deleted = Some(cluster.now);
     assert_eq!(cluster.settle("v2"), ["delete n2", "create n2"]);
     assert_eq!(cluster.missing("v2"), [("n1".to_owned(), Missing::Stuck)]);
-    // The node returns, and its kubelet ends the pod of the old Job. Another version may be current by now.
+    // The node returns, and its kubelet ends the pod of the old Job. Another version may be current
+    // by now.
     cluster.jobs.remove(0);
     assert_eq!(cluster.step("v3"), ["create n1", "delete n2"]);
 }

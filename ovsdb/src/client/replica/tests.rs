@@ -1,4 +1,5 @@
-//! Checks that the updates of a monitor give the database's content, in all notations and in process.
+//! Checks that the updates of a monitor give the database's content, in all notations and in
+//! process.
 
 use std::collections::BTreeMap;
 
@@ -217,7 +218,8 @@ fn a_limited_copy_counts_its_current_rows_and_refuses_more_than_the_limit() {
         |number: u128, change: Value| json!({"Zoo": {Uuid::from_u128(number).to_string(): change}});
     let insert = |number| update(number, json!({"insert": {"name": "x".repeat(50)}}));
     let mut replica = Replica::bounded(Some(250));
-    // Two rows of about a hundred bytes fit, however many were deleted before. A third one does not.
+    // Two rows of about a hundred bytes fit, however many were deleted before. A third one does
+    // not.
     for _ in 0..5 {
         for number in [1, 2] {
             replica.apply(&insert(number), &schema).expect("it fits");

@@ -76,7 +76,8 @@ impl Session {
         let json = match answer {
             Ok(json) => json,
             Err(error) => {
-                // The server may get the database later, so the client keeps trying. Its callers get an error at once.
+                // The server may get the database later, so the client keeps trying. Its callers
+                // get an error at once.
                 if error.to_string().contains("unknown database") {
                     self.send("list_dbs", &json!([]), Pending::Databases);
                     return Ok(());
@@ -108,8 +109,8 @@ impl Session {
         Ok(())
     }
 
-    /// Fails waiting commands, because the server has only the databases in this answer. Then ends the connection; the client
-    /// connects again later.
+    /// Fails waiting commands, because the server has only the databases in this answer. Then ends
+    /// the connection; the client connects again later.
     fn got_databases(&mut self, answer: Answer) -> Result<(), String> {
         let names = answer.unwrap_or_default();
         let names = names.as_array().into_iter().flatten();
@@ -285,7 +286,8 @@ impl Session {
     }
 }
 
-/// Shares equal schemas between connections. The nodes of a cluster mostly have the same, and Open vSwitch's takes 130 kB.
+/// Shares equal schemas between connections. The nodes of a cluster mostly have the same, and Open
+/// vSwitch's takes 130 kB.
 fn shared(schema: DatabaseSchema) -> Arc<DatabaseSchema> {
     static KNOWN: Mutex<Vec<Weak<DatabaseSchema>>> = Mutex::new(Vec::new());
     // The list is consistent at every step, so a panic elsewhere does not matter.

@@ -1,4 +1,5 @@
-//! Sends messages to a client session: it falls back to older requests, resumes monitors, and refuses invalid answers.
+//! Sends messages to a client session: it falls back to older requests, resumes monitors, and
+//! refuses invalid answers.
 
 use super::*;
 use crate::fixture::schema;

@@ -83,7 +83,8 @@ fn records_are_the_same_as_open_vswitchs() {
             update(json!({"any": ["set", []]})),
             changed(json!({"any": ["set", ["y", "z"]]})),
         ),
-        // Open vSwitch reads a difference to a default as the value. The two differ only if the default is not empty.
+        // Open vSwitch reads a difference to a default as the value. The two differ only if the
+        // default is not empty.
         (update(json!({"some": "x"})), changed(json!({"some": "x"}))),
         (
             update(json!({"some": ["set", ["x", "y"]]})),

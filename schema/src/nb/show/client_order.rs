@@ -1,12 +1,15 @@
 //! The order in which OVS' C client library iterates over the rows of a table.
 //!
-//! The library stores rows in a hash table with chained buckets (OVS lib/hmap.h, lib/hmap.c). The first 32 bits of the UUID, under
-//! a mask, select the bucket. A new row becomes the head of its chain, and the table grows with the number of rows.
+//! The library stores rows in a hash table with chained buckets (OVS lib/hmap.h, lib/hmap.c). The
+//! first 32 bits of the UUID, under a mask, select the bucket. A new row becomes the head of its
+//! chain, and the table grows with the number of rows.
 //!
-//! Rows are inserted in the order of the JSON object that contained them. That object is a hash table as well, by the hash of the
-//! UUID's text (lib/shash.c, lib/hash.h). It is filled in the order of the message, which weft's server sorts by UUID.
+//! Rows are inserted in the order of the JSON object that contained them. That object is a hash
+//! table as well, by the hash of the UUID's text (lib/shash.c, lib/hash.h). It is filled in the
+//! order of the message, which weft's server sorts by UUID.
 //!
-//! Invariant: the order depends only on the set of UUIDs. Must not: be used for anything but printing.
+//! Invariant: the order depends only on the set of UUIDs. Must not: be used for anything but
+//! printing.
 
 #![allow(
     clippy::arithmetic_side_effects,
@@ -31,7 +34,8 @@ pub fn sort<T>(rows: BTreeMap<Uuid, T>) -> Vec<T> {
     table.into_values().collect()
 }
 
-/// Returns pairs in the order of a map of the client library (lib/smap.c) into which they were inserted in this order.
+/// Returns pairs in the order of a map of the client library (lib/smap.c) into which they were
+/// inserted in this order.
 pub fn pairs<T>(pairs: impl IntoIterator<Item = (String, T)>) -> Vec<(String, T)> {
     let mut map = ChainedTable::default();
     for pair in pairs {
@@ -65,7 +69,8 @@ impl<T> ChainedTable<T> {
         }
     }
 
-    /// Doubles the number of buckets, to at least four. Rows are moved starting at the head, which reverses each chain.
+    /// Doubles the number of buckets, to at least four. Rows are moved starting at the head, which
+    /// reverses each chain.
     fn grow(&mut self) {
         let size = (self.count / 2 + 1).next_power_of_two().max(4);
         let old = std::mem::take(&mut self.buckets);

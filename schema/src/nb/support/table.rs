@@ -9,7 +9,8 @@
 //!   "TABLE": "reason";                                 no row of the table has an effect
 //! ```
 //!
-//! [`Support`] explains the words. A text follows "has no effect:" in a message, and says what to do instead if there is something.
+//! [`Support`] explains the words. A text follows "has no effect:" in a message, and says what to
+//! do instead if there is something.
 
 use super::{Setting, Support, TableSupport};
 

@@ -23,7 +23,8 @@ fn phrase(line: usize, kind: Kind, phrase: &str) -> (usize, Kind, String) {
     (line, kind, phrase.to_owned())
 }
 
-// The examples are raw strings of several lines, so that they do not count as this file's own prose.
+// The examples are raw strings of several lines, so that they do not count as this file's own
+// prose.
 
 #[test]
 fn phrases_are_found_in_comments_and_messages_and_not_in_code() {

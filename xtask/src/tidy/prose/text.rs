@@ -1,7 +1,9 @@
-//! Finds the prose of a file: comments and messages of Rust, paragraphs of Markdown, comments of scripts and settings.
+//! Finds the prose of a file: comments and messages of Rust, paragraphs of Markdown, comments of
+//! scripts and settings.
 //!
-//! A string literal is prose if it has three words in a row. Identifiers, flows, JSON and regular expressions do not have them.
-//! Byte strings and raw strings of several lines always count as data.
+//! A string literal is prose if it has three words in a row. Identifiers, flows, JSON and regular
+//! expressions do not have them. Byte strings and raw strings of several lines always count as
+//! data.
 
 /// A line of prose.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,7 +34,8 @@ impl Line {
     }
 }
 
-/// The words of a text in lower case, with an empty one where something other than a space is between two.
+/// The words of a text in lower case, with an empty one where something other than a space is
+/// between two.
 pub(super) fn words(text: &str) -> Vec<String> {
     let mut words = vec![String::new()];
     let mut gap = String::new();
@@ -55,7 +58,8 @@ pub(super) fn words(text: &str) -> Vec<String> {
     words
 }
 
-/// Returns the function that finds the prose of a file, or `None` if the rule does not cover the file.
+/// Returns the function that finds the prose of a file, or `None` if the rule does not cover the
+/// file.
 pub(super) fn reader(file: &str) -> Option<fn(&str) -> Vec<Line>> {
     let name = file.rsplit('/').next().unwrap_or(file);
     match name

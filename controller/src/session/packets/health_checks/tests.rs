@@ -48,7 +48,8 @@ impl Bench {
         bench
     }
 
-    /// Returns a flow that sends the answers to the controller. Flows with different ports are distinct.
+    /// Returns a flow that sends the answers to the controller. Flows with different ports are
+    /// distinct.
     fn flow(&self, port: u16) -> CompiledFlow {
         let userdata = self.check.encode();
         let digits: Vec<String> = userdata.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -60,7 +61,8 @@ impl Bench {
         CompiledFlow::new(text.parse().expect("a flow")).expect("encodes")
     }
 
-    /// Advances the clock to the next deadline. Returns the time in seconds since the start, and the effects.
+    /// Advances the clock to the next deadline. Returns the time in seconds since the start, and
+    /// the effects.
     fn step(&mut self) -> (u64, Vec<Effect>) {
         self.now = self.checks.deadline().expect("something to do");
         let mut effects = Vec::new();

@@ -67,7 +67,8 @@ impl Bench {
         bench
     }
 
-    /// Advances the clock to the next deadline, and lets switch and host answer. Returns the results.
+    /// Advances the clock to the next deadline, and lets switch and host answer. Returns the
+    /// results.
     fn step(&mut self) -> Vec<HostStatus> {
         self.now = self.probes.deadline().expect("something to do");
         let mut effects = Vec::new();

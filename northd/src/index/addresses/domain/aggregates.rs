@@ -1,7 +1,8 @@
-//! Aggregates: the parts of a router's address space that nodes hold, and the subnets that no node may hold.
+//! Aggregates: the parts of a router's address space that nodes hold, and the subnets that no node
+//! may hold.
 //!
-//! An unused aggregate stays with its node until another node or a subnet needs it, unless the node's
-//! `spec.podCIDRs` names it.
+//! An unused aggregate stays with its node until another node or a subnet needs it, unless the
+//! node's `spec.podCIDRs` names it.
 //!
 //! Invariants: aggregates overlap neither each other nor reserved subnets.
 
@@ -174,7 +175,8 @@ impl Aggregates {
         overlapping.find(|aggregate| !aggregate.is_idle())
     }
 
-    /// Reserves a subnet for a network, and takes idle aggregates in it from their nodes. No aggregate in it may be in use.
+    /// Reserves a subnet for a network, and takes idle aggregates in it from their nodes. No
+    /// aggregate in it may be in use.
     pub(super) fn reserve(&mut self, network: &NetworkId, subnet: Span) {
         self.release_idle(subnet);
         self.reserved.insert(network.clone(), subnet);
@@ -185,7 +187,8 @@ impl Aggregates {
         self.reserved.remove(network);
     }
 
-    /// Gives a node the aggregates that its `spec.podCIDRs` names. Its other aggregates stay until they are empty.
+    /// Gives a node the aggregates that its `spec.podCIDRs` names. Its other aggregates stay until
+    /// they are empty.
     pub(super) fn fix(
         &mut self,
         node: &Arc<str>,
@@ -274,7 +277,8 @@ impl Aggregates {
         self.aggregates.insert(span.first(), aggregate);
     }
 
-    /// Length of an aggregate: a /24, or a sixteenth of a space that is smaller than a /20, but at least a block.
+    /// Length of an aggregate: a /24, or a sixteenth of a space that is smaller than a /20, but at
+    /// least a block.
     fn length(&self) -> u8 {
         let sixteenth = self.space.length().saturating_add(4);
         sixteenth.clamp(24, BLOCK_LENGTH).max(self.space.length())

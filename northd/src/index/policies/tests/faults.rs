@@ -115,7 +115,8 @@ fn a_typing_error_of_an_administrator_opens_nothing_and_closes_only_the_subject(
     let all = json!([{"namespaces": {}}]);
     let denying = |protocol| json!([{"action": "Deny", "from": all, "protocols": [protocol]}]);
     let misspelt = json!([{"action": "Accept", "from": [{"namespaces": {"matchLabel": {}}}]}]);
-    // The key of `spec`, its value, the rest of the field in the message, and whether everything is denied.
+    // The key of `spec`, its value, the rest of the field in the message, and whether everything is
+    // denied.
     for (key, value, field, denies) in [
         ("tier", json!("baseline"), "", false),
         ("priority", json!(5_000), "", false),

@@ -75,8 +75,8 @@ impl Draft<'_> {
         }
     }
 
-    /// Reports to load balancers outside the cluster how many ready endpoints each node has. An endpoint that is terminating does not count, because they should send it no
-    /// new clients.
+    /// Reports to load balancers outside the cluster how many ready endpoints each node has. An
+    /// endpoint that is terminating does not count, because they should send it no new clients.
     fn health(&self, endpoints: &[Endpoints]) -> Option<GroupedRow> {
         let number = self.spec.health_port.filter(|_| self.has_hosts())?;
         if self.rival(&health_claim(number)).is_some() {
@@ -124,8 +124,8 @@ impl Draft<'_> {
         Some(self.row(Protocol::Tcp, view, vips, &placement))
     }
 
-    /// Returns whether the answer of every endpoint passes the node that the endpoint is on. This holds for pods and for the node itself, but not for an
-    /// endpoint outside the cluster.
+    /// Returns whether the answer of every endpoint passes the node that the endpoint is on. This
+    /// holds for pods and for the node itself, but not for an endpoint outside the cluster.
     fn is_answered_by_nodes(&self, endpoints: &[Endpoints]) -> bool {
         endpoints.iter().flatten().all(|((address, _), endpoint)| {
             let node = endpoint.node.as_ref();

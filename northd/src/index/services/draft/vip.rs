@@ -140,7 +140,8 @@ impl Draft<'_> {
         with_assigned(&external, assigned, "spec.type")
     }
 
-    /// Reports an external address that only pods reach. An address of a node is one, because the node's own network stack answers there.
+    /// Reports an external address that only pods reach. An address of a node is one, because the
+    /// node's own network stack answers there.
     fn check_routing(&mut self, external: &Address) {
         let address = external.address;
         if !self.has_hosts() {

@@ -1,8 +1,10 @@
-//! Reading the addresses from outside the cluster that a Service has: `externalIPs` and load balancer addresses.
+//! Reading the addresses from outside the cluster that a Service has: `externalIPs` and load
+//! balancer addresses.
 //!
-//! Every author of a Service can name addresses, and all pods use them. So an address that the Service names counts only if the cluster's configuration sets
-//! it aside for Services. Otherwise an author could take over the traffic to any address (CVE-2020-8554). Authors may not write the status, so the
-//! addresses in there need no such check.
+//! Every author of a Service can name addresses, and all pods use them. So an address that the
+//! Service names counts only if the cluster's configuration sets it aside for Services. Otherwise
+//! an author could take over the traffic to any address (CVE-2020-8554). Authors may not write the
+//! status, so the addresses in there need no such check.
 
 use k8s_openapi::api::core::v1 as core;
 
@@ -92,7 +94,8 @@ impl Reading<'_> {
         };
         // The configuration may have changed since weft wrote these into the status.
         own.retain(|address| self.settings.refusal(*address).is_none());
-        // Once weft has recorded an address, no other Service takes it by naming it too. That holds even if another controller replaces the list.
+        // Once weft has recorded an address, no other Service takes it by naming it too. That holds
+        // even if another controller replaces the list.
         let (recorded, named): (Vec<_>, Vec<_>) = named.into_iter().partition(|named| {
             ingress.recorded.contains(&named.address)
                 && self.settings.refusal(named.address).is_none()
@@ -151,5 +154,6 @@ fn from(source: Source, addresses: Vec<Address>) -> Vec<External> {
     addresses.map(|at| External { at, source }).collect()
 }
 
-/// The older form of `spec.loadBalancerSourceRanges`. Load balancers of clouds enforce it, so the Service keeps its addresses.
+/// The older form of `spec.loadBalancerSourceRanges`. Load balancers of clouds enforce it, so the
+/// Service keeps its addresses.
 const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";

@@ -16,8 +16,8 @@ use crate::index::protocol::{Protocol, port_number};
 use crate::index::services::ingress::Ingress;
 use crate::index::settings::Settings;
 
-/// Reads a Service of a cluster that has these families, the first one first; `None` if weft serves no virtual address: it is headless, a name, or left to
-/// another program.
+/// Reads a Service of a cluster that has these families, the first one first; `None` if weft serves
+/// no virtual address: it is headless, a name, or left to another program.
 pub(crate) fn read(
     reference: &ObjectRef,
     service: &core::Service,
@@ -179,7 +179,8 @@ impl Reading<'_> {
         addresses
     }
 
-    /// The families of the Service, by the rules of Kubernetes: `ipFamilies`, or else those of its addresses, or else by policy from those of the cluster.
+    /// The families of the Service, by the rules of Kubernetes: `ipFamilies`, or else those of its
+    /// addresses, or else by policy from those of the cluster.
     fn families(
         &mut self,
         spec: &core::ServiceSpec,

@@ -540,7 +540,8 @@ fn walk(objects: &mut BTreeMap<ObjectRef, Object>, step: &Step) -> Option<Object
 }
 
 proptest! {
-    /// The rows of Services follow from the objects, except that addresses of pods depend on history.
+    /// The rows of Services follow from the objects, except that addresses of pods depend on
+    /// history.
     #[test]
     fn rows_do_not_depend_on_the_order_of_changes(steps in proptest::collection::vec(step(), 1..40)) {
         let mut index = with_hosts();

@@ -1,4 +1,5 @@
-//! Addresses from outside the cluster: which ones a Service can have, and how they appear in its status.
+//! Addresses from outside the cluster: which ones a Service can have, and how they appear in its
+//! status.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
@@ -405,7 +406,8 @@ fn weft_serves_its_own_class_always_and_services_without_a_class_if_it_has_a_poo
         (pool, None, json!({}), true, true),
         (none, None, json!({}), false, false),
         (none, Some(LOAD_BALANCER_CLASS), named.clone(), true, true),
-        // The address is for Services, so weft serves it. The cluster's load balancer writes the status.
+        // The address is for Services, so weft serves it. The cluster's load balancer writes the
+        // status.
         (none, None, named.clone(), true, false),
         (pool, Some("example.org/other"), json!({}), false, false),
         (pool, Some("example.org/other"), named, false, false),

@@ -1,4 +1,5 @@
-//! Tenants where hosts take part: pods have an interface on both networks, and Services are on the tenant's.
+//! Tenants where hosts take part: pods have an interface on both networks, and Services are on the
+//! tenant's.
 
 use super::*;
 
