@@ -48,7 +48,10 @@ spec:
     configure(cluster, "datapath", "fast")?;
     eventually(|| {
         let events = cluster.kubectl("describe configmap -n weft-system weft")?;
-        ensure!(events.contains("datapath: \"fast\" is unknown"), "{events}");
+        ensure!(
+            events.contains("datapath: \"fast\" is not valid"),
+            "{events}"
+        );
         Ok(())
     })?;
     cluster.kubectl(&format!(
