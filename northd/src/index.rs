@@ -71,6 +71,7 @@ mod services;
 mod settings;
 mod span;
 mod translate;
+mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

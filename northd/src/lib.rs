@@ -53,6 +53,12 @@ pub mod internal {
         crate::index::Index::with(config, features, Vec::new())
     }
 
+    /// Returns the workload of a pod, such as `Deployment/web`. `None` without an owner.
+    #[must_use]
+    pub fn workload_of(pod: &crate::index::Pod) -> Option<&str> {
+        pod.workload()
+    }
+
     /// Returns how far a migration from another network is, and its next step. `None` without one.
     #[must_use]
     pub fn migration_progress(index: &crate::index::Index) -> Option<String> {

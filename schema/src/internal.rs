@@ -27,6 +27,10 @@ pub const PROBLEM_PREFIX: &str = "weft-problem-";
 /// their limit: `1310/131072`.
 pub const CONNECTIONS: &str = "weft-connections";
 
+/// Key of `Logical_Switch_Port.external_ids`: the workload of the port's pod, such as
+/// `Deployment/web`. A pod without this key is a workload of its own.
+pub const WORKLOAD: &str = "weft-workload";
+
 /// Key of `Logical_Switch.external_ids`. With `false`, floods stay on the sender's node.
 pub const MULTICAST: &str = "weft-multicast";
 

@@ -64,7 +64,7 @@ fn offered() -> MutexGuard<'static, Offered> {
 }
 
 /// Words in the rows of pods and policies.
-const COMMON: [&str; 14] = [
+const COMMON: [&str; 15] = [
     keys::ADDRESSES,
     keys::GATEWAYS,
     keys::IDENTITY,
@@ -79,6 +79,7 @@ const COMMON: [&str; 14] = [
     keys::ROUTER_PORT,
     keys::SELECTOR,
     keys::UID,
+    crate::internal::WORKLOAD,
 ];
 
 #[cfg(test)]

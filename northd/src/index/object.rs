@@ -12,6 +12,7 @@ use k8s_openapi::api::discovery::v1 as discovery;
 use k8s_openapi::api::networking::v1 as networking;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
+use weft_schema::internal::WORKLOAD;
 
 use super::annotations::{NETWORK_STATUS, NETWORKS, PREFIX};
 use super::foreign::ForeignPolicy;
@@ -135,7 +136,7 @@ pub struct Pod {
     pub node: Option<Arc<str>>,
     /// Its labels.
     pub labels: BTreeMap<String, String>,
-    /// Those of its annotations that weft reads.
+    /// Those of its annotations that weft reads. `weft-workload` is derived from its owner.
     pub annotations: BTreeMap<String, String>,
     /// Ports that its containers declare, those of sidecars last.
     pub ports: Vec<ContainerPort>,
@@ -204,6 +205,7 @@ impl From<core::Pod> for Pod {
     fn from(pod: core::Pod) -> Self {
         let metadata = pod.metadata;
         let namespace = namespace_of(&metadata).into();
+        let workload = super::workload::of(&metadata);
         let spec = pod.spec.unwrap_or_default();
         let status = pod.status.unwrap_or_default();
         // An init container that is always restarted is a sidecar, and may serve clients.
@@ -217,6 +219,7 @@ impl From<core::Pod> for Pod {
         let mirrored = annotations.remove(MIRRORED).map(Arc::from);
         annotations
             .retain(|key, _| key.starts_with(PREFIX) || key == NETWORKS || key == NETWORK_STATUS);
+        annotations.extend(workload.map(|it| (WORKLOAD.to_owned(), it)));
         let addresses = status.pod_ips.into_iter().flatten();
         Self {
             namespace,
@@ -240,6 +243,11 @@ impl From<core::Pod> for Pod {
 }
 
 impl Pod {
+    /// Its workload, such as `Deployment/web`. `None` without an owner.
+    pub(crate) fn workload(&self) -> Option<&str> {
+        self.annotations.get(WORKLOAD).map(String::as_str)
+    }
+
     pub(crate) fn id(&self) -> PodId {
         PodId {
             namespace: Arc::clone(&self.namespace),

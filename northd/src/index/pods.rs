@@ -59,6 +59,8 @@ pub(crate) struct PodChanges {
     pub(crate) networks: BTreeSet<NetworkId>,
     /// Pods with changed secondary interfaces. The row of the first port names them.
     pub(crate) secondary: BTreeSet<PodId>,
+    /// Ports of pods that have another owner.
+    pub(crate) adopted: BTreeSet<PortId>,
 }
 
 impl Pods {
@@ -366,6 +368,9 @@ impl Pods {
                         // The other replica may have the pods on another network.
                         self.changes.networks.insert(port.network.clone());
                     }
+                }
+                if interface.spec.workload != spec.workload {
+                    self.changes.adopted.insert(port.clone());
                 }
                 interface.spec = spec;
                 if interface.request == request {

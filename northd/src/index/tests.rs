@@ -117,6 +117,28 @@ fn leader_of_one_node() -> Index {
 }
 
 #[test]
+fn the_ports_of_a_pod_name_its_present_owner() {
+    let mut index = dual();
+    index.apply(namespace("shop", &[]));
+    for owner in [Some("db"), None, Some("other")] {
+        let mut pod = bare_pod("shop", "db-0", "n1", &[]);
+        let owners = owner.map(|name| {
+            let owner =
+                serde_json::json!([{"kind": "StatefulSet", "name": name, "controller": true}]);
+            serde_json::from_value(owner).unwrap()
+        });
+        pod.metadata.owner_references = owners;
+        index.apply(pod.into());
+        index.translate();
+        let workload = index.rows().values().find_map(|row| match row {
+            NbRow::LogicalSwitchPort(port) => port.external_ids.get("weft-workload").cloned(),
+            _ => None,
+        });
+        assert_eq!(workload, owner.map(|name| format!("StatefulSet/{name}")));
+    }
+}
+
+#[test]
 fn a_pod_becomes_a_port_of_its_namespaces_switch_on_the_cluster_router() {
     let mut index = dual();
     index.apply(namespace("shop", &[]));

@@ -94,6 +94,7 @@ impl Index {
         touched
             .ports
             .extend(pods.secondary.iter().map(PortId::first));
+        touched.ports.extend(pods.adopted);
         touched
             .router_ports
             .extend(self.addresses.take_touched_networks());

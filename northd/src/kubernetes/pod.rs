@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1 as core;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference, Time};
 use serde::Deserialize;
 
 /// A pod in which all other fields are empty.
@@ -31,6 +31,7 @@ struct Metadata {
     deletion_timestamp: Option<Time>,
     labels: Option<BTreeMap<String, String>>,
     annotations: Option<BTreeMap<String, String>>,
+    owner_references: Option<Vec<OwnerReference>>,
 }
 
 #[derive(Deserialize)]
@@ -76,6 +77,7 @@ impl From<Fields> for SparsePod {
                 deletion_timestamp: metadata.deletion_timestamp,
                 labels: metadata.labels,
                 annotations: metadata.annotations,
+                owner_references: metadata.owner_references,
                 ..ObjectMeta::default()
             },
             spec: fields.spec.map(|spec| core::PodSpec {
@@ -153,6 +155,7 @@ mod tests {
                 "deletionTimestamp": "2025-01-01T00:00:00Z",
                 "labels": {"app": "web"},
                 "annotations": {"weft.dev/mac": "02:00:00:00:00:01", "kubernetes.io/config.mirror": "2"},
+                "ownerReferences": [{"apiVersion": "batch/v1", "kind": "Job", "name": "once", "uid": "3", "controller": true}],
                 "managedFields": [{"manager": "kubelet", "fieldsV1": {"f:status": {}}}],
             },
             "spec": {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1 as core;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use weft_files::Writers;
 use weft_schema::internal::kinds::{Kind, Scope};
 
@@ -280,9 +280,16 @@ impl Collected {
             let message = format!("{replicas} is out of range; write 0 to {MAX_REPLICAS}");
             return self.problem(file, &reference, "spec.replicas", message);
         }
+        let owner = OwnerReference {
+            kind: reference.kind.clone(),
+            name: name.clone(),
+            controller: Some(true),
+            ..OwnerReference::default()
+        };
         let template = Pod::from(core::Pod {
             metadata: ObjectMeta {
                 namespace: Some(namespace.clone()),
+                owner_references: Some(vec![owner]),
                 ..spec.template.metadata.clone().unwrap_or_default()
             },
             spec: spec.template.spec.clone(),

@@ -34,6 +34,8 @@ pub(crate) struct InterfaceSpec {
     pub(super) stored_for_tenant: Option<Arc<str>>,
     /// The first address in the pod's status. `None` for secondary interfaces.
     pub(crate) shown: Option<IpAddr>,
+    /// `KIND/NAME`. `None` without an owner.
+    pub(crate) workload: Option<Arc<str>>,
 }
 
 /// The request of an interface.
@@ -65,6 +67,7 @@ impl InterfaceSpec {
             addresses: annotation(ADDRESSES),
             mac: annotation(MAC),
             shown: pod.addresses.first().copied(),
+            workload: pod.workload().map(Arc::from),
             stored_for_tenant: annotation(&annotations::allocation_of(TENANT_INTERFACE)),
         })
     }

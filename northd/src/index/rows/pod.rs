@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use weft_schema::internal::WORKLOAD;
 use weft_schema::keys;
 use weft_schema::nb::LogicalSwitchPort;
 
@@ -47,6 +48,9 @@ pub(super) fn port(port: &PortId, cluster: &Cluster<'_>, dns: &[IpAddr]) -> Opti
         }
         external_ids.insert(keys::IDENTITY.to_owned(), identity.clone());
     }
+    let interface = cluster.pods.interface(port);
+    let workload = interface.and_then(|it| it.spec.workload.as_deref());
+    external_ids.extend(workload.map(|it| (WORKLOAD.to_owned(), it.to_owned())));
     if port.interface.name.is_none() {
         let secondary = secondary_ports(&port.interface.pod, cluster);
         external_ids.extend(secondary.map(|ports| (keys::SECONDARY.to_owned(), ports)));
