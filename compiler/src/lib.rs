@@ -47,6 +47,7 @@ mod packet;
 pub mod pipeline;
 mod program;
 pub mod punt;
+mod record;
 mod reuse;
 mod route;
 mod router_policy;
@@ -90,6 +91,7 @@ pub mod internal {
     pub use crate::input::extra::ExtraInput;
     pub use crate::packet::kind::{Kind, Limit};
     pub use crate::packet::{Ethernet, Ip};
+    pub use crate::record::model::{Pattern, Point, Transport};
     pub use crate::tap::tunnel_probe::encrypted_probe;
     pub use crate::trace::excerpt::trace_with_holders;
 }
