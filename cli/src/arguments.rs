@@ -3,6 +3,7 @@
 //! All values are parsed here, so commands receive valid types.
 
 mod certificates;
+pub(crate) mod connections;
 pub(crate) mod exam;
 pub(crate) mod inspect;
 mod network;

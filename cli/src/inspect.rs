@@ -4,8 +4,10 @@
 //!  arguments ─▶ Query ─▶ the controller here | every replica, by kubectl | a database alone ─▶ Snapshot ─▶ Answer ─▶ stdout
 //! ```
 
+pub(crate) mod connections;
 mod exam;
 mod replicas;
+mod source;
 pub(crate) mod ui;
 
 use std::ffi::OsString;
@@ -64,6 +66,7 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
             return ui::run(it.port, controllers).await.map(fine);
         }
         Inspect::Examine(it) => return exam::run(it, plugin).await,
+        Inspect::Connections(it) => return connections::run(it, plugin).await,
         Inspect::Relay(it) => return relay(it).await.map(fine),
         Inspect::Status(it) => (Query::Status, &it.common),
         Inspect::Nodes(common) => (Query::Nodes, common),

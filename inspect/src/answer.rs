@@ -3,6 +3,7 @@
 //! Must not: report good news that the facts do not prove.
 
 mod changes;
+pub(crate) mod connections;
 mod doctor;
 mod exam;
 mod nodes;
@@ -56,6 +57,7 @@ impl Answer {
             (_, Some(failure), ..) => failed(failure, snapshot),
             (Query::Exam(exam), ..) => exam::answer(exam, snapshot, now_ms),
             (Query::Nodes, ..) => nodes::answer(snapshot),
+            (Query::Connections(_), ..) => connections::answer(snapshot),
             (Query::Changes(limit, _), ..) => changes::answer(snapshot, *limit, now_ms),
             (Query::Pod(_), _, Some(pod), _) => pod::answer(pod, snapshot, now_ms),
             (Query::Trace(_), .., Some(traced)) => trace::answer(traced, snapshot),
@@ -114,15 +116,7 @@ impl Answer {
         object
             .entry("findings")
             .or_insert_with(|| json!(self.findings()));
-        let mut line = String::new();
-        // JSON itself escapes only the control characters of ASCII.
-        for character in Value::Object(object).to_string().chars() {
-            match character < '\u{7f}' || printable(character, 2).starts_with(character) {
-                true => line.push(character),
-                false => line += &format!("\\u{:04x}", u32::from(character)),
-            }
-        }
-        line + "\n"
+        json_line(&Value::Object(object))
     }
 
     pub(crate) fn findings(&self) -> Vec<&Finding> {
@@ -142,6 +136,18 @@ impl From<Level> for Exit {
             Level::Warning | Level::Fine => Exit::Fine,
         }
     }
+}
+
+/// Returns one line without control characters. JSON itself escapes only those of ASCII.
+fn json_line(value: &Value) -> String {
+    let mut line = String::new();
+    for character in value.to_string().chars() {
+        match character < '\u{7f}' || printable(character, 2).starts_with(character) {
+            true => line.push(character),
+            false => line += &format!("\\u{:04x}", u32::from(character)),
+        }
+    }
+    line + "\n"
 }
 
 fn failed(failure: &Failure, snapshot: &Snapshot) -> Answer {

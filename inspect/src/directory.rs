@@ -32,8 +32,8 @@ type Rows<T> = FxHashMap<Uuid, Arc<T>>;
 pub(crate) struct Directory {
     pub(crate) ports: Rows<LogicalSwitchPort>,
     pub(crate) switches: Rows<nb::LogicalSwitch>,
-    routers: Rows<nb::LogicalRouter>,
-    router_ports: Rows<nb::LogicalRouterPort>,
+    pub(crate) routers: Rows<nb::LogicalRouter>,
+    pub(crate) router_ports: Rows<nb::LogicalRouterPort>,
     pub(crate) balancers: Rows<LoadBalancer>,
     pub(crate) acls: Rows<nb::Acl>,
     groups: Rows<nb::PortGroup>,
@@ -281,7 +281,10 @@ fn replace<T: PartialEq>(
 
 /// Returns both lists without the items that they share at their start and at their end. If one pod
 /// joins a large group, only that pod is left.
-fn without_common_ends<'a>(mut one: &'a [Uuid], mut other: &'a [Uuid]) -> (&'a [Uuid], &'a [Uuid]) {
+pub(crate) fn without_common_ends<'a>(
+    mut one: &'a [Uuid],
+    mut other: &'a [Uuid],
+) -> (&'a [Uuid], &'a [Uuid]) {
     loop {
         (one, other) = match (one, other) {
             ([a, one @ ..], [b, other @ ..]) if a == b => (one, other),
@@ -292,7 +295,7 @@ fn without_common_ends<'a>(mut one: &'a [Uuid], mut other: &'a [Uuid]) -> (&'a [
 }
 
 /// Namespace and name of the pod that has a port.
-fn pod_of(port: &LogicalSwitchPort) -> Option<(&str, &str)> {
+pub(crate) fn pod_of(port: &LogicalSwitchPort) -> Option<(&str, &str)> {
     port.external_ids.get(keys::POD)?;
     let mut parts = port.name.split('_');
     parts.next().zip(parts.next())

@@ -1,5 +1,5 @@
 //! The *fabric*: a grid in which a row is a namespace, a column a node, and a cell the pods there.
-//! Beside the grid are the addresses that nodes hold.
+//! Next to the grid are the addresses that nodes hold, and the connections between pods.
 //!
 //! Must not: change a field, because it is part of a [`Snapshot`](crate::Snapshot).
 
@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::bgp::BgpSession;
+use crate::connections::Connections;
 use crate::encryption::EncryptionFacts;
 use crate::holders::Held;
 
@@ -28,6 +29,8 @@ pub struct Fabric {
     pub(crate) addresses: Vec<Held>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) sessions: Vec<BgpSession>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) connections: Option<Connections>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

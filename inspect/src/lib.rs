@@ -17,6 +17,7 @@
 
 mod answer;
 mod bgp;
+mod connections;
 mod directory;
 pub mod document;
 mod encryption;
@@ -27,6 +28,7 @@ pub mod metrics;
 mod observer;
 pub mod page;
 pub mod query;
+mod record;
 pub mod snapshot;
 mod trace;
 mod words;
@@ -47,6 +49,17 @@ pub mod internal {
     pub use crate::holders::NextHops;
     pub use crate::words::{count, list};
     use crate::{Observer, Snapshot};
+
+    /// The record of connections: its lines, and the calls that feed and read it.
+    pub mod connections {
+        pub use crate::answer::connections::{add_unread_nodes, connections_of};
+        pub use crate::connections::{
+            Connection, Connections, Coverage, Detail, End, EndKind, Follower, News, Rule,
+            Selection, TraceArguments, Transport, Verdict,
+        };
+        pub use crate::observer::connections::{find_rules, nodes_to_read, resolved, tallied};
+        pub use crate::record::{Count, Tally};
+    }
 
     /// Start of those [faults](crate::snapshot::Node::faults) that are about the node's host.
     pub const HOST_FAULT: &str = "host: ";

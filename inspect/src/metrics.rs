@@ -4,7 +4,8 @@
 //! reports the nodes that it keeps. The leader also reports problems and addresses, which all
 //! replicas know.
 //!
-//! Must not: have a pod, a namespace or an address as a label.
+//! Must not: have a pod or an address as a label, or a number of series that grows with the
+//! namespaces.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -32,6 +33,8 @@ pub struct Totals {
     pub(crate) packets: BTreeMap<PacketKind, [u64; 2]>,
     /// Times that a node of this replica has taken addresses over from a silent one.
     pub(crate) failovers: u64,
+    /// Denied connections by namespace and policy.
+    pub(crate) denials: Vec<([String; 2], u64)>,
     /// For each family: the number of pod addresses, and of those that nodes have.
     pub addresses: Vec<(&'static str, u64, u64)>,
     /// For each authority: the earliest expiry, in seconds since the Unix epoch.
@@ -53,6 +56,7 @@ impl Default for Totals {
             compilations: histogram(),
             packets: BTreeMap::new(),
             failovers: 0,
+            denials: Vec::new(),
             addresses: Vec::new(),
             expiries: Vec::new(),
             connections: BTreeMap::new(),
@@ -81,6 +85,7 @@ impl Collector for Scrape {
         let mut out = Output(encoder);
         of_nodes(&mut out, &self.0)?;
         of_connections(&mut out, &self.0.totals)?;
+        of_denials(&mut out, &self.0.totals)?;
         of_encryption(&mut out, &self.0)?;
         of_replica(&mut out, &self.0)?;
         of_sessions(&mut out, &self.0.fabric.sessions)?;
@@ -180,6 +185,18 @@ fn of_connections(out: &mut Output<'_>, totals: &Totals) -> fmt::Result {
     out.add("weft_node_conntrack_entries", help, each(|[used, _]| used))?;
     let help = "Number of entries at which that table is full.";
     out.add("weft_node_conntrack_limit", help, each(|[_, limit]| limit))
+}
+
+fn of_denials(out: &mut Output<'_>, totals: &Totals) -> fmt::Result {
+    let series = totals.denials.iter();
+    let escaped = |names: &[String; 2]| names.each_ref().map(|it| printable(it, usize::MAX));
+    let series = Vec::from_iter(series.map(|(names, count)| (escaped(names), *count)));
+    let series = series.iter().map(|([namespace, policy], count)| {
+        let labels = [("namespace", &**namespace), ("policy", &**policy)];
+        (labels, ConstCounter::new(*count))
+    });
+    let help = "First packets of connections that a policy has denied.";
+    out.add("weft_denied_connections", help, series)
 }
 
 fn of_sessions(out: &mut Output<'_>, sessions: &[BgpSession]) -> fmt::Result {

@@ -3,6 +3,7 @@
 //! Invariant: the work for an event is proportional to the event.
 //! Must not: influence the controller.
 
+pub(crate) mod connections;
 mod exam;
 mod journal;
 
@@ -19,6 +20,7 @@ use crate::exam::{Exam, Step};
 use crate::holders::{self, Held, Holders, NextHops};
 use crate::metrics::Totals;
 use crate::query::Query;
+use crate::record::Record;
 use crate::snapshot::{
     Counters, DropReason, LISTED, Node, Problem, ProblemKind, SILENT_SWITCH, Snapshot,
 };
@@ -34,6 +36,7 @@ pub struct Observer {
     /// False if the live nodes of an address may have changed since they were last taken.
     has_current_hops: bool,
     journal: Journal,
+    record: Record,
     nodes: BTreeMap<NodeName, Observed>,
     diagnostics: BTreeSet<Diagnostic>,
     source_trouble: Option<String>,
@@ -65,6 +68,7 @@ impl Observer {
     /// Replaces the nodes. The value is true for those that this replica keeps.
     pub fn set_nodes(&mut self, nodes: BTreeMap<NodeName, bool>, now_ms: u64) {
         self.has_current_hops = false;
+        self.record.set_nodes(&nodes, now_ms);
         self.nodes.retain(|name, node| {
             let stays = nodes.get(name) == Some(&node.is_kept);
             if !stays {
@@ -142,6 +146,7 @@ impl Observer {
     }
 
     pub(crate) fn compiling_with(&mut self, inputs: &[Input], extra: &[ExtraInput], now_ms: u64) {
+        self.record.apply(inputs, &self.directory, now_ms);
         let of_extra = extra.iter().filter_map(|it| self.directory.apply_extra(it));
         let of_extra = Vec::from_iter(of_extra);
         // A binding is repeated when its details change, which attaches nothing.
@@ -320,6 +325,10 @@ impl Observer {
                 let known =
                     nodes.filter_map(|(name, it)| Some((name.to_string(), it.connections?)));
                 snapshot.totals.connections = known.collect();
+                snapshot.totals.denials = self.record.denials(now_ms);
+            }
+            (Query::Connections(selection), _) => {
+                self.add_connections(selection, &mut snapshot, now_ms);
             }
             (Query::Nodes, _) => self.count_pods(&mut snapshot),
             (Query::Changes(limit, text), _) => {

@@ -1,12 +1,14 @@
 //! The pages of `weft ui`: the answers of the commands as HTML, with links.
 //!
-//! A page is complete without its script, which only reloads the content, and handles the key `/`
-//! and the theme. Templates escape all markup, and `text` all control characters.
+//! A page is complete without its script, which only reloads the content, highlights parts of the
+//! map, and handles the key `/` and the theme. Templates escape all markup, and `text` all control
+//! characters.
 //!
 //! Must not: grow with the cluster, or change anything.
 
 mod arcs;
 mod details;
+mod map;
 mod overview;
 mod parts;
 mod path;
@@ -64,6 +66,7 @@ pub async fn render(
             5,
             path::page(&request, request.get("from"), request.get("to")).await,
         ),
+        "/map" => ("Map", 3, map::page(&request).await),
         "/reach" => ("Reachability", 60, reach::page(&request).await),
         "/nodes" => ("Nodes", 2, details::nodes(&request).await),
         "/node" => (
@@ -146,8 +149,9 @@ fn frame(title: &str, seconds: u8, content: &Result<Markup, Markup>) -> Markup {
     }
 }
 
-const NAVIGATION: [(&str, &str); 4] = [
+const NAVIGATION: [(&str, &str); 5] = [
     ("/", "Overview"),
+    ("/map", "Map"),
     ("/path", "Path"),
     ("/reach", "Reachability"),
     ("/nodes", "Nodes"),

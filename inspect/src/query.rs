@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::connections::{Detail, Selection};
 use crate::exam::{Exam, Step};
 
 /// A question.
@@ -30,6 +31,9 @@ pub enum Query {
     Pods(String, String),
     /// A question to switches.
     Exam(Exam),
+    /// Recorded connections.
+    #[doc(hidden)]
+    Connections(Selection),
 }
 
 impl Query {
@@ -39,6 +43,7 @@ impl Query {
         match self {
             Query::Trace(_) | Query::Exam(Exam::Flows(_) | Exam::Doctor(_, Step::Poll)) => true,
             Query::Exam(Exam::Drops { sample, .. }) => sample.is_some(),
+            Query::Connections(selection) => selection.detail != Detail::Namespaces,
             _ => false,
         }
     }

@@ -365,6 +365,11 @@ impl Snapshot {
                 all.source_trouble = all.source_trouble.or(other.source_trouble);
             }
             all.fabric.sessions.extend(other.fabric.sessions);
+            if let Some(theirs) = other.fabric.connections {
+                // A workload that has ended is only known to the replicas that have its lines.
+                all.failure = all.failure.filter(|_| theirs.connections.is_empty());
+                all.fabric.connections.get_or_insert_default().merge(theirs);
+            }
             all.exam.merge(other.exam);
             all.merge_changes(other.changes);
         }

@@ -9,6 +9,7 @@ mod ends;
 mod listing;
 mod packet;
 mod paths;
+pub(crate) mod verdict;
 
 use weft_compiler::internal::trace_with_holders;
 use weft_compiler::interpret::{CtState, Outlet};

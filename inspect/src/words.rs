@@ -5,6 +5,14 @@ pub fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
+/// `18,204`.
+pub(crate) fn grouped(number: u64) -> String {
+    match number / 1000 {
+        0 => number.to_string(),
+        thousands => format!("{},{:03}", grouped(thousands), number % 1000),
+    }
+}
+
 /// `80 ms`, `30 s`, `5 min`, `7 h`, `3 days`.
 pub(crate) fn duration(milliseconds: u64) -> String {
     match milliseconds / 1000 {

@@ -49,6 +49,17 @@ Exit status: 0 connected, 1 not connected, 2 wrong usage, 3 not known.")]
 
 Exit status: 0 all nodes work, 1 a node has a problem, 3 not known.")]
     Nodes(Common),
+    /// List which workloads have connected to which, allowed or denied and by which policy
+    #[command(after_help = "Examples:
+  weft connections -n shop
+  weft connections --denied --since 10m
+  weft connections --from shop/web --to outside
+  weft connections --to shop/db --pods
+  weft connections --follow --json | your-log-shipper
+
+The first line states since when weft has recorded, and whether it has missed connections.
+Exit status: 0 listed, 2 wrong usage, 3 a node's connections are not known.")]
+    Connections(super::connections::Connections),
     #[command(flatten)]
     Examine(super::exam::Examine),
     /// Show the network in a browser on this machine, until Ctrl-C

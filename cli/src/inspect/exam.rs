@@ -7,7 +7,6 @@ mod bundle;
 mod capture;
 mod pcapng;
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -17,7 +16,7 @@ use weft_inspect::exam::{Exam, Flows, Step};
 use weft_inspect::query::Name;
 use weft_inspect::{Answer, Exit, Query, Snapshot};
 
-use super::replicas::Replicas;
+use super::source::Source;
 use super::{Plugin, now_ms, print};
 use crate::arguments::exam::Examine;
 use crate::arguments::target::Target;
@@ -46,10 +45,7 @@ pub(super) async fn run(command: &Examine, plugin: Option<Plugin<'_>>) -> Result
 }
 
 async fn answer(command: &Examine, plugin: Option<Plugin<'_>>, target: &Target) -> Result<Answer> {
-    let source = match plugin {
-        Some(plugin) => Source::Cluster(Replicas::new(plugin.options, target)?),
-        None => Source::Here(target.checked_socket()?),
-    };
+    let source = Source::new(plugin, target)?;
     match command {
         Examine::Drops(it) => {
             let (node, sample) = (it.node.clone(), it.sample.then_some(it.seconds));
@@ -70,32 +66,6 @@ async fn answer(command: &Examine, plugin: Option<Plugin<'_>>, target: &Target) 
         Examine::Capture(it) => capture::run(&source, it).await,
         Examine::Doctor(_) => doctor(&source, &shutdown::on_signal()?).await,
         Examine::Bundle(it) => bundle::run(&source, it).await,
-    }
-}
-
-/// The controllers that are asked.
-enum Source {
-    Here(PathBuf),
-    Cluster(Replicas),
-}
-
-impl Source {
-    async fn ask(&self, query: &Query) -> Result<Snapshot> {
-        match self {
-            Source::Here(socket) => super::ask(socket, query).await,
-            // Only polls keep their `kubectl exec`. Ctrl-C ends those processes, and the last step
-            // must still arrive.
-            Source::Cluster(replicas) => match query {
-                Query::Exam(Exam::Capture(_, Step::Poll, _) | Exam::Doctor(_, Step::Poll)) => {
-                    replicas.ask(query).await
-                }
-                _ => replicas.ask_once(query).await,
-            },
-        }
-    }
-
-    async fn answer(&self, query: &Query) -> Result<Answer> {
-        Ok(Answer::new(query, &self.ask(query).await?, now_ms()))
     }
 }
 

@@ -85,6 +85,7 @@ impl Directory {
             encryption: None,
             addresses: Vec::new(),
             sessions: Vec::new(),
+            connections: None,
             columns,
             rows,
             folded: folded.len(),

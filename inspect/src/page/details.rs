@@ -74,7 +74,7 @@ fn pod_page(answer: &Answer, snapshot: &Snapshot) -> Markup {
                 }
                 section {
                     h2 { "Does its packet arrive?" }
-                    (path_form(&pod.name, ""))
+                    (path_form(&pod.name, "", ""))
                     (chips("Paths to its Services", pod.serves.keys(), "/path", &pod.name))
                     @if let Some((namespace, _)) = pod.name.split_once('/') {
                         (chips("Reachability from its namespace", pod.routed_to.iter(), "/reach", namespace))

@@ -1,6 +1,6 @@
 //! The overview: one sentence, what needs attention, what changed, and the fabric.
 //!
-//! Must not: draw which pods talk to each other. The switches do not know that.
+//! Must not: draw which pods talk to each other. The [map](super::map) does.
 
 use maud::{Markup, html};
 

@@ -106,11 +106,12 @@ pub(super) fn table(answer: &Answer, path: Option<&str>) -> Markup {
     }
 }
 
-pub(super) fn path_form(from: &str, to: &str) -> Markup {
+pub(super) fn path_form(from: &str, to: &str, probe: &str) -> Markup {
     html! {
         form.question action="/path" {
             label { "From" input name="from" value=(text(from)) placeholder="shop/web-0" required; }
             label { "To" input name="to" value=(text(to)) placeholder="shop/db:5432" required; }
+            @if !probe.is_empty() { label { "Packet" input name="probe" value=(text(probe)); } }
             button { "Trace" }
         }
     }

@@ -35,15 +35,20 @@ pub(super) fn query(from: &str, to: &str, forms: &[Form]) -> Query {
 pub(super) async fn page(request: &Request<'_, impl Source>, from: &str, to: &str) -> Content {
     if from.is_empty() || to.is_empty() {
         return Ok(html! {
-            (path_form(from, to))
+            (path_form(from, to, ""))
             h1 { "Does a packet arrive?" }
             p.sub { "Name a pod, and a Service, a pod or an address. Without a port, the packet is a ping." }
         });
     }
-    let snapshot = request
-        .source
-        .ask(&query(from, to, &[Form::Detailed]))
-        .await?;
+    let mut detailed = query(from, to, &[Form::Detailed]);
+    if let Query::Trace(trace) = &mut detailed
+        && let Packet::Between { probe, is_ipv4, .. } = &mut trace.packet
+    {
+        let given = |name| Some(request.get(name)).filter(|it| !it.is_empty());
+        *probe = given("probe").map(str::to_owned);
+        *is_ipv4 = given("family").map(|it| it == "ipv4");
+    }
+    let snapshot = request.source.ask(&detailed).await?;
     let answer = Answer::new(&query(from, to, &[]), &snapshot, request.now_ms);
     let mut paths = Vec::from_iter(
         snapshot
@@ -54,7 +59,7 @@ pub(super) async fn page(request: &Request<'_, impl Source>, from: &str, to: &st
     );
     paths.sort_by_cached_key(|path| path_finding(path, &snapshot).level);
     Ok(html! {
-        (path_form(from, to))
+        (path_form(from, to, request.get("probe")))
         (headline(&answer))
         @for path in paths.iter().take(PATHS) { (line(path, &snapshot)) }
         @if paths.len() > PATHS { p.sub { (paths.len() - PATHS) " more are not drawn." } }

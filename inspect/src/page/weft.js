@@ -1,4 +1,5 @@
-// Reloads the content of a visible page, and handles the key "/" and the theme. Every page also works without this script.
+// Reloads the content of a visible page, highlights parts of the map, and handles the key "/" and the theme.
+// Every page also works without this script.
 "use strict";
 
 const root = document.documentElement;
@@ -12,9 +13,10 @@ addEventListener("DOMContentLoaded", () => {
   // Replaces the content, and keeps the focus, typed text and open details.
   function replace(next) {
     const controls = () => [...content.querySelectorAll("a, input, button, summary, details")];
-    const identity = (control) => control.href ?? control.tagName + control.name;
+    const identity = (control) => control.tagName + (control.getAttribute("href") ?? control.name);
     const before = new Map(controls().map((control) => [identity(control), control]));
     const focused = content.contains(document.activeElement) && identity(document.activeElement);
+    const scrolled = content.querySelector(".canvas")?.scrollLeft;
     shown = next.innerHTML;
     content.replaceChildren(...next.childNodes);
     for (const control of controls()) {
@@ -23,6 +25,17 @@ addEventListener("DOMContentLoaded", () => {
       if (old?.open) control.open = true;
     }
     controls().find((control) => identity(control) === focused)?.focus({ preventScroll: true });
+    content.querySelector(".canvas")?.scrollTo(scrolled, 0);
+  }
+
+  // Fades all of the map but an arrow with its cards, or a card with its arrows and their cards.
+  function highlight(target) {
+    const parts = [...content.querySelectorAll("[data-cards]")];
+    const cards = (part) => part.dataset.cards.split(" ");
+    const chosen = target?.closest("[data-cards]");
+    const arrows = parts.filter((part) => part === chosen || (chosen && cards(part).includes(chosen.dataset.cards)));
+    const lit = new Set(arrows.flatMap(cards));
+    for (const part of parts) part.classList.toggle("faded", !!chosen && !arrows.includes(part) && !lit.has(part.dataset.cards));
   }
 
   async function reload() {
@@ -52,6 +65,8 @@ addEventListener("DOMContentLoaded", () => {
   schedule();
   showAge();
   setInterval(showAge, 1000);
+  for (const kind of ["pointerover", "focusin"]) content.addEventListener(kind, (event) => highlight(event.target));
+  for (const kind of ["pointerleave", "focusout"]) content.addEventListener(kind, () => highlight(null));
   theme.hidden = false;
   theme.onclick = () => {
     const isDark = root.dataset.theme ? root.dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;

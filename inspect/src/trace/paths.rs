@@ -467,7 +467,7 @@ fn denial(acl: &Acl) -> (String, Option<String>) {
     (format!("{policy} denies it"), Some(remedy))
 }
 
-fn direction(acl: &Acl) -> &'static str {
+pub(super) fn direction(acl: &Acl) -> &'static str {
     if acl.direction == "from-lport" {
         "egress"
     } else {

@@ -2,7 +2,10 @@
 
 mod answers;
 mod changes;
+mod connections;
+mod map;
 mod monitoring;
+mod network;
 mod pages;
 
 /// A name with markup, an escape sequence, a quote and a line feed.

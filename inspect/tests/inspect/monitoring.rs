@@ -8,7 +8,7 @@ use weft_inspect::internal::{
     BgpSession, EncryptionFacts, NodeEncryption, set_encryption, set_sessions,
 };
 use weft_inspect::snapshot::{Counters, Node};
-use weft_inspect::{Snapshot, metrics};
+use weft_inspect::{Observer, Query, Snapshot, metrics};
 
 use crate::HOSTILE;
 
@@ -53,6 +53,7 @@ fn scrape() -> String {
         nodes: [(HOSTILE.to_owned(), node)].into(),
         ..Snapshot::default()
     };
+    snapshot.totals = Observer::default().answer(&Query::Metrics, None, 0).totals;
     snapshot.totals.addresses.push(("ipv4", 1024, 256));
     snapshot.totals.expiries.push(("nodes", 1));
     snapshot.totals.connections = [(HOSTILE.to_owned(), [1, 2])].into();

@@ -1,0 +1,111 @@
+//! `weft connections`: one answer, or with `--follow` the news of an answer every few seconds.
+
+use std::io::{ErrorKind, Write as _};
+use std::time::Duration;
+
+use anyhow::Result;
+use weft_inspect::internal::connections::{
+    Connections, Detail, Follower, Selection, connections_of,
+};
+use weft_inspect::{Answer, Exit, Query};
+use weft_untrusted::printable;
+
+use super::source::Source;
+use super::{Plugin, now_ms, print};
+use crate::arguments::connections as arguments;
+use crate::arguments::target::{Common, Target};
+use crate::terminal::in_one_line;
+use crate::{shutdown, terminal};
+
+pub(super) async fn run(
+    given: &arguments::Connections,
+    plugin: Option<Plugin<'_>>,
+) -> Result<Exit> {
+    let selection = Selection {
+        namespace: given.namespace.clone(),
+        from: given.from.clone(),
+        to: given.to.clone(),
+        is_denied_only: given.denied,
+        within_ms: (given.since).map(|it| it.as_millis().try_into().unwrap_or(u64::MAX)),
+        detail: match given.pods {
+            true => Detail::Pods,
+            false => Detail::Workloads,
+        },
+        ..Selection::default()
+    };
+    let answer = async {
+        let source = Source::new(plugin, &given.common.target)?;
+        match given.follow {
+            true => follow(&source, selection, &given.common).await,
+            false => Ok(Some(source.answer(&Query::Connections(selection)).await?)),
+        }
+    };
+    let answer = answer.await;
+    match answer.unwrap_or_else(|error| Some(Answer::unknown(&in_one_line(&error)))) {
+        Some(answer) => Ok(print(&answer, &given.common).map(|()| answer.exit)?),
+        None => Ok(Exit::Fine),
+    }
+}
+
+/// Returns the connections that all replicas have recorded.
+#[allow(dead_code)]
+pub(crate) async fn fetch(
+    target: &Target,
+    plugin: Option<Plugin<'_>>,
+    selection: Selection,
+) -> Result<Connections> {
+    let source = Source::new(plugin, target)?;
+    let snapshot = source.ask(&Query::Connections(selection)).await?;
+    connections_of(&snapshot).map_err(anyhow::Error::msg)
+}
+
+/// Prints news until a signal, or until the reader of stdout has ended. If the first query fails,
+/// returns its answer. Later failures go to stderr, because a controller may just be restarting.
+async fn follow(source: &Source, selection: Selection, common: &Common) -> Result<Option<Answer>> {
+    let (mut follower, cancel) = (Follower::new(selection), shutdown::on_signal()?);
+    let query = Query::Connections(follower.selection(now_ms()));
+    let snapshot = source.ask(&query).await?;
+    let mut answer = connections_of(&snapshot);
+    if answer.is_err() {
+        return Ok(Some(Answer::new(&query, &snapshot, now_ms())));
+    }
+    let mut last_failure = None;
+    loop {
+        match answer {
+            Ok(connections) => {
+                last_failure = None;
+                let news = follower.take(connections, now_ms());
+                let text = if common.json {
+                    news.json()
+                } else {
+                    news.text()
+                };
+                match std::io::stdout().write_all(text.as_bytes()) {
+                    Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(None),
+                    written => written?,
+                }
+            }
+            Err(reason) if last_failure.as_ref() == Some(&reason) => {}
+            Err(reason) => {
+                let line = printable(&reason, REASON_MAX);
+                terminal::write_stderr(&format!("weft: {line}; trying again\n"));
+                last_failure = Some(reason);
+            }
+        }
+        let next = async {
+            tokio::time::sleep(POLL).await;
+            let query = Query::Connections(follower.selection(now_ms()));
+            let snapshot = source.poll(&query).await;
+            connections_of(&snapshot.map_err(|error| in_one_line(&error))?)
+        };
+        match cancel.run_until_cancelled(next).await {
+            Some(next) => answer = next,
+            None => return Ok(None),
+        }
+    }
+}
+
+/// Time between two answers. Each one makes switches read their counters.
+const POLL: Duration = Duration::from_secs(3);
+/// Length of a reason, in characters.
+const REASON_MAX: usize = 500;

@@ -1,0 +1,203 @@
+//! `weft connections`: since when the record knows and what it lacks, then its lines.
+//!
+//! Must not: print lines without their coverage.
+
+use serde_json::json;
+use weft_untrusted::printable;
+
+use super::{Answer, json_line};
+use crate::connections::{Connection, Connections, Coverage, End, EndKind, News, Verdict};
+use crate::document::{Block, Finding, Level};
+use crate::snapshot::Snapshot;
+use crate::words::{count, duration, grouped, list, time_of_day};
+
+/// Returns the connections in the merged snapshots of all replicas.
+///
+/// # Errors
+/// A sentence about why there are none, such as an unknown name.
+pub fn connections_of(snapshot: &Snapshot) -> Result<Connections, String> {
+    if let Some(failure) = &snapshot.failure {
+        return Err(failure.message.clone());
+    }
+    let listed = snapshot.fabric.connections.clone();
+    let mut all = listed
+        .filter(|_| snapshot.is_ready)
+        .ok_or(super::NOT_READY)?;
+    all.finish();
+    let nodes = snapshot.nodes.iter();
+    let absent = nodes.filter(|(_, it)| !it.is_kept || it.trouble.is_some());
+    all.coverage.absent_nodes = absent.map(|(name, _)| name.clone()).collect();
+    Ok(all)
+}
+
+/// Notes that some nodes were not read for the connections in a snapshot.
+pub fn add_unread_nodes(snapshot: &mut Snapshot, nodes: usize) {
+    if let Some(all) = &mut snapshot.fabric.connections {
+        all.coverage.unread_nodes = all.coverage.unread_nodes.saturating_add(nodes);
+    }
+}
+
+pub(super) fn answer(snapshot: &Snapshot) -> Answer {
+    let all = match connections_of(snapshot) {
+        Ok(all) => all,
+        Err(reason) => return Answer::unknown(&reason),
+    };
+    let (lines, now_ms) = (&all.connections, all.coverage.now_ms);
+    let mut answer = Answer::of(vec![finding(lines, &all.coverage)], json!(all));
+    let has_services = lines.iter().any(|it| !it.services.is_empty());
+    let rows = lines.iter().map(|line| {
+        let mut row = vec![end_text(&line.from), end_text(&line.to), line.port_text()];
+        row.extend(has_services.then(|| list(&line.services)));
+        row.extend([verdict_text(line), grouped(line.count), age(line, now_ms)]);
+        row
+    });
+    let headings: &[&str] = match has_services {
+        true => &["from", "to", "port", "service", "verdict", "count", "last"],
+        false => &["from", "to", "port", "verdict", "count", "last"],
+    };
+    if !lines.is_empty() {
+        answer.blocks.push(Block::Table(headings, rows.collect()));
+    }
+    answer
+}
+
+/// The number of lines, with their coverage.
+pub(crate) fn finding(lines: &[Connection], coverage: &Coverage) -> Finding {
+    let denied = lines.iter().filter(|it| it.verdict == Verdict::Denied);
+    let mut summary = match lines.len() {
+        0 => "No connections".to_owned(),
+        1 => "1 kind of connection".to_owned(),
+        kinds => format!("{kinds} kinds of connections"),
+    };
+    if let denied @ 1.. = denied.count() {
+        summary += &format!(" ({denied} denied)");
+    }
+    coverage.finding(&summary)
+}
+
+impl Coverage {
+    /// Returns a sentence with the start of the record, and one for each thing that it may lack.
+    #[must_use]
+    pub fn sentences(&self) -> Vec<String> {
+        let finding = self.finding("Recorded");
+        [vec![format!("{}.", finding.summary)], finding.details].concat()
+    }
+
+    pub(crate) fn finding(&self, subject: &str) -> Finding {
+        let Some(since_ms) = self.since_ms else {
+            let reason = "The setting `connections` is off, or no switch is connected.";
+            return Finding::new(Level::Unknown, "No node records connections").with([reason]);
+        };
+        let since = match self.now_ms.saturating_sub(since_ms) {
+            0..86_400_000 => format!("since {} UTC", time_of_day(since_ms)),
+            age => format!("in {}", duration(age)),
+        };
+        let (level, missed) = match (self.absent_nodes.len(), self.missed, self.displaced) {
+            (0, 0, 0) => (Level::Fine, "none missed"),
+            (0, ..) => (Level::Warning, "some missed"),
+            _ => (Level::Unknown, "incomplete"),
+        };
+        let absent = format!(
+            "Counts of {} are missing, because the node or its replica does not answer.",
+            list(&self.absent_nodes)
+        );
+        let figures = [
+            (
+                self.missed,
+                "First packets in the cluster that no line counts",
+            ),
+            (
+                self.displaced,
+                "Old lines in the cluster that had to make room",
+            ),
+            (
+                self.omitted,
+                "Further lines that only a narrower selection shows",
+            ),
+            (
+                self.unread_nodes as u64,
+                "Nodes with counts that are up to a minute old",
+            ),
+        ];
+        let figures = figures.into_iter().filter(|it| it.0 > 0);
+        Finding::new(level, format!("{subject} {since}, {missed}"))
+            .with((level == Level::Unknown).then_some(absent))
+            .with(figures.map(|(number, text)| format!("{text}: {}.", grouped(number))))
+    }
+}
+
+impl News {
+    /// Returns a line of text for each rise, after the coverage.
+    #[must_use]
+    pub fn text(&self) -> String {
+        let coverage = self.coverage.iter().map(|it| it.sentences().join(" "));
+        let rises = self.rises.iter().map(|(line, rise)| {
+            let services = line.services.iter().map(|it| format!(" via {it}"));
+            format!(
+                "{}  {} → {}  {}{}  {}  {}",
+                time_of_day(line.last_ms),
+                end_text(&line.from),
+                end_text(&line.to),
+                line.port_text(),
+                String::from_iter(services),
+                verdict_text(line),
+                count(usize::try_from(*rise).unwrap_or(usize::MAX), "time"),
+            )
+        });
+        let lines = coverage.chain(rises);
+        lines.map(|it| printable(it, LINE_MAX) + "\n").collect()
+    }
+
+    /// Returns a line of JSON for each rise, after one with the key `coverage`.
+    #[must_use]
+    pub fn json(&self) -> String {
+        let coverage = self.coverage.iter().map(|it| json!({ "coverage": it }));
+        let rises = self.rises.iter().map(|(line, rise)| {
+            let mut line = json!(line);
+            if let Some(fields) = line.as_object_mut() {
+                fields.insert("new".to_owned(), json!(rise));
+            }
+            line
+        });
+        coverage.chain(rises).map(|it| json_line(&it)).collect()
+    }
+}
+
+/// An end, with the address that distinguishes two lines of one pod.
+pub(crate) fn end_text(end: &End) -> String {
+    match end.address.filter(|_| end.kind != EndKind::Outside) {
+        Some(address) => format!("{end} ({address})"),
+        None => end.to_string(),
+    }
+}
+
+/// `allowed`, `denied by shop/db`, or `denied by shop/db; allowed now`.
+pub(crate) fn verdict_text(line: &Connection) -> String {
+    let word = |verdict| match verdict {
+        Verdict::Allowed => "allowed",
+        Verdict::Denied => "denied",
+    };
+    let policies = line.rules.iter();
+    let mut policies =
+        Vec::from_iter(policies.map(|it| it.policy.trim_start_matches("NetworkPolicy ")));
+    policies.dedup();
+    let mut text = word(line.verdict).to_owned();
+    if !policies.is_empty() {
+        text += &format!(" by {}", policies.join(" and "));
+    }
+    if let Some(now) = line.verdict_now.filter(|it| *it != line.verdict) {
+        text += &format!("; {} now", word(now));
+    }
+    text
+}
+
+/// The time since the last connection. Switches do not know it to the millisecond.
+pub(crate) fn age(line: &Connection, now_ms: u64) -> String {
+    match now_ms.saturating_sub(line.last_ms) {
+        age @ 0..2_000 => format!("{} s", age / 1000),
+        age => duration(age),
+    }
+}
+
+/// Length of a line of text, in characters.
+const LINE_MAX: usize = 2_000;

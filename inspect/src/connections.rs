@@ -1,0 +1,397 @@
+//! The record of connections as users get it: the lines of `weft connections --json`.
+//!
+//! ```text
+//!  Selection ─▶ each replica's record ─▶ Connections ─merge─▶ text, JSON, the map, preview, suggest
+//! ```
+//!
+//! A *line* counts the connections between two [ends](End), to one port, with one verdict. A switch
+//! *folds* many entries into one, and the line then lacks the port or an end.
+//!
+//! Must not: change a field, because users store this JSON. Fields may be added.
+
+mod follow;
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+pub use follow::{Follower, News};
+
+/// The lines that a query asks for. The default is all of them, by workload.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Selection {
+    /// At least one end is in this namespace. It is also the namespace of `from` and `to` if they
+    /// have none.
+    pub namespace: Option<String>,
+    /// The sender: `shop/web`, `shop/web-0`, `shop/`, `node/n1`, `nodes`, `outside`, an address or
+    /// a network.
+    pub from: Option<String>,
+    /// The receiver, in the same forms. It may also be a domain name.
+    pub to: Option<String>,
+    /// At least one end is this one, in the same forms.
+    pub around: Option<String>,
+    /// True to leave allowed connections out.
+    pub is_denied_only: bool,
+    /// The last connection is at most this old, in milliseconds.
+    pub within_ms: Option<u64>,
+    /// How finely the ends are distinguished.
+    pub detail: Detail,
+    /// Number of lines from each replica: denied ones first, then the latest. `None`: 100,000.
+    pub limit: Option<usize>,
+}
+
+/// How finely the ends of lines are distinguished.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Detail {
+    /// A line for each pair of namespaces and verdict, without ports and rules.
+    Namespaces,
+    /// A line for each pair of workloads.
+    #[default]
+    Workloads,
+    /// A line for each of the latest pairs of addresses between two workloads. One more line, by
+    /// workload, counts the other pairs.
+    Pods,
+}
+
+/// Recorded connections. `serde_json` reads it from the output of `weft connections --json`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Connections {
+    /// The lines, ordered by sender, receiver and port.
+    pub connections: Vec<Connection>,
+    /// The period that the lines cover, and what they may lack.
+    pub coverage: Coverage,
+    /// Lines with only ends, a port and Services. The client's node knows the Service, and the
+    /// endpoint's node the verdict, so they are joined after all replicas have answered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub balanced: Vec<Connection>,
+}
+
+/// A line.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Connection {
+    /// The end that opens the connections.
+    pub from: End,
+    /// The other end. For a connection to a Service, it is the endpoint.
+    pub to: End,
+    /// `None` if the line is folded, and stands for any protocol.
+    pub protocol: Option<Transport>,
+    /// The port at `to`. `None` for ICMP, and if the line is folded and stands for any port.
+    pub port: Option<u16>,
+    /// The switch's decision at the time of the connections.
+    pub verdict: Verdict,
+    /// Number of first packets. A client that repeats a denied SYN counts each time.
+    pub count: u64,
+    /// Time of the first report, in milliseconds since the Unix epoch.
+    pub first_ms: u64,
+    /// Time of the last connection, in milliseconds since the Unix epoch.
+    pub last_ms: u64,
+    /// The Services through which at least some of the connections went: `shop/db:5432`.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub services: BTreeSet<String>,
+    /// The rules that have given the verdict: the one that denies, or those that allow at the
+    /// sender and at the receiver. Empty if no policy applies, or if no trace has found them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rules: Vec<Rule>,
+    /// The verdict of the latest trace, under the policies of that time. `None` without a trace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verdict_now: Option<Verdict>,
+    /// One of these connections, between ends that still exist.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace: Option<TraceArguments>,
+}
+
+/// The arguments of `weft trace` for a connection.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TraceArguments {
+    /// The sender.
+    pub from: String,
+    /// The receiver.
+    pub to: String,
+    /// The value of `--probe`.
+    pub probe: String,
+    /// The value of `--family`.
+    pub family: String,
+}
+
+/// An end of a line.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct End {
+    /// Its kind.
+    pub kind: EndKind,
+    /// The namespace of a workload. Otherwise empty.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub namespace: String,
+    /// The name of a workload or a port. Empty if the line stands for several of the namespace.
+    /// `own` for the host on the node of the other end.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub name: String,
+    /// The kind of a workload, such as `Deployment`. It is `Pod` for a pod without an owner.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub owner: String,
+    /// With [`Detail::Pods`]: the name of the pod, or of the node.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub member: String,
+    /// The address of an outside receiver, unless the line is folded. With [`Detail::Pods`], also
+    /// that of any other end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<IpAddr>,
+    /// The names that the sender has resolved to the address of an outside receiver.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub domains: BTreeSet<String>,
+}
+
+/// The kind of an end.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum EndKind {
+    /// Pods with one owner.
+    Workload,
+    /// A logical switch port that belongs to no pod.
+    Port,
+    /// The hosts of nodes, with the pods on their network and the clients that they masquerade.
+    Node,
+    /// Addresses that no port has.
+    Outside,
+    /// Any end, in a folded line.
+    #[default]
+    Any,
+}
+
+/// The protocol of a line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Transport {
+    /// TCP.
+    Tcp,
+    /// UDP.
+    Udp,
+    /// SCTP.
+    Sctp,
+    /// Echo requests of ICMP or ICMPv6.
+    Icmp,
+}
+
+/// A switch's decision about a connection.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// It delivers the first packet. That does not show that a program listens.
+    #[default]
+    Allowed,
+    /// A policy or an ACL drops or rejects the first packet.
+    Denied,
+}
+
+/// A rule that decides about a connection.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Rule {
+    /// `NetworkPolicy shop/db`, `ClusterNetworkPolicy office`, or `ACL NAME`.
+    pub policy: String,
+    /// `ingress` or `egress`.
+    pub direction: String,
+    /// Name of the ACL. For a policy, it ends in the direction and the number of the rule.
+    pub acl: String,
+}
+
+/// The period that a record covers, and what it may lack. The figures are about the whole cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Coverage {
+    /// Start of the period, in milliseconds since the Unix epoch. Lines may also count earlier
+    /// connections. `None` if no node records.
+    pub since_ms: Option<u64>,
+    /// Time of the answer, by the same clocks.
+    pub now_ms: u64,
+    /// First packets that no line counts, because a switch has limited its reports or had no
+    /// controller.
+    pub missed: u64,
+    /// Lines that were removed to make room for others.
+    pub displaced: u64,
+    /// Selected lines that the answer leaves out, because it would be too long.
+    pub omitted: u64,
+    /// Nodes with connections that are missing: they are unreachable, or their replica is.
+    pub absent_nodes: BTreeSet<String>,
+    /// Number of nodes with counts that may be a minute old, because they were not read for this
+    /// answer.
+    pub unread_nodes: usize,
+}
+
+impl Connections {
+    /// Adds the lines of another replica.
+    pub(crate) fn merge(&mut self, other: Connections) {
+        self.connections.extend(other.connections);
+        self.balanced.extend(other.balanced);
+        let (own, other) = (&mut self.coverage, other.coverage);
+        own.since_ms = own.since_ms.max(other.since_ms);
+        own.now_ms = own.now_ms.max(other.now_ms);
+        own.missed = own.missed.saturating_add(other.missed);
+        own.displaced = own.displaced.saturating_add(other.displaced);
+        own.omitted = own.omitted.saturating_add(other.omitted);
+        own.absent_nodes.extend(other.absent_nodes);
+        own.unread_nodes = own.unread_nodes.saturating_add(other.unread_nodes);
+    }
+
+    /// Adds up the lines of all replicas, and gives them their Services.
+    pub(crate) fn finish(&mut self) {
+        let by_workload = |line: &Connection| {
+            let (from, to, protocol, port, _) = line.key();
+            let to = match to.kind {
+                EndKind::Outside => to,
+                _ => to.without_member(),
+            };
+            (from.without_member(), to, protocol, port)
+        };
+        let mut services = BTreeMap::<_, BTreeSet<String>>::new();
+        for line in std::mem::take(&mut self.balanced) {
+            let known = services.entry(by_workload(&line)).or_default();
+            known.extend(line.services);
+        }
+        self.connections = summed(std::mem::take(&mut self.connections));
+        for line in &mut self.connections {
+            let known = services.get(&by_workload(line));
+            line.services.extend(known.into_iter().flatten().cloned());
+            // A replica gives up the counts of a node that it hands over.
+            line.count = line.count.max(1);
+        }
+    }
+}
+
+/// The fields that distinguish a line from all others.
+type LineKey = (End, End, Option<Transport>, Option<u16>, Verdict);
+
+/// Sorts lines, and adds up those with the same key.
+fn summed(lines: Vec<Connection>) -> Vec<Connection> {
+    let mut sums = BTreeMap::<LineKey, Connection>::new();
+    for line in lines {
+        match sums.entry(line.key()) {
+            Entry::Vacant(free) => drop(free.insert(line)),
+            Entry::Occupied(sum) => sum.into_mut().add(line),
+        }
+    }
+    sums.into_values().collect()
+}
+
+impl Connection {
+    /// Returns whether the line hides its port, or which workload or outside receiver an end is.
+    /// Outside clients do not count: only [`Detail::Pods`] has their addresses.
+    #[must_use]
+    pub fn is_folded(&self) -> bool {
+        let is_vague = |end: &End| {
+            end.kind == EndKind::Any || end.kind == EndKind::Workload && end.name.is_empty()
+        };
+        (self.port.is_none() && self.protocol != Some(Transport::Icmp))
+            || (self.to.kind == EndKind::Outside && self.to.address.is_none())
+            || is_vague(&self.from)
+            || is_vague(&self.to)
+    }
+
+    /// Returns `tcp:5432`, `icmp`, `tcp:*` or `*`.
+    #[must_use]
+    pub fn port_text(&self) -> String {
+        match (self.protocol, self.port) {
+            (None, _) => "*".to_owned(),
+            (Some(Transport::Icmp), _) => "icmp".to_owned(),
+            (Some(protocol), None) => format!("{}:*", protocol.name()),
+            (Some(protocol), Some(port)) => format!("{}:{port}", protocol.name()),
+        }
+    }
+
+    fn key(&self) -> LineKey {
+        let mut to = self.to.clone();
+        to.domains.clear();
+        (
+            self.from.clone(),
+            to,
+            self.protocol,
+            self.port,
+            self.verdict,
+        )
+    }
+
+    fn add(&mut self, mut other: Connection) {
+        if other.last_ms > self.last_ms {
+            std::mem::swap(self, &mut other);
+        }
+        self.count = self.count.saturating_add(other.count);
+        self.first_ms = self.first_ms.min(other.first_ms);
+        self.services.extend(other.services);
+        self.to.domains.extend(other.to.domains);
+        self.verdict_now = self.verdict_now.or(other.verdict_now);
+        self.trace = self.trace.take().or(other.trace);
+        if self.rules.is_empty() {
+            self.rules = other.rules;
+        }
+    }
+}
+
+impl End {
+    /// Returns the end that stands for all of a kind, or for all of it in a namespace.
+    pub(crate) fn all(kind: EndKind, namespace: &str) -> End {
+        End {
+            kind,
+            namespace: namespace.to_owned(),
+            ..End::default()
+        }
+    }
+
+    /// Returns the end for the host on the node of the other end, from which the kubelet probes.
+    pub(crate) fn own_node() -> End {
+        End {
+            name: "own".to_owned(),
+            ..End::all(EndKind::Node, "")
+        }
+    }
+
+    fn without_member(self) -> End {
+        End {
+            member: String::new(),
+            address: None,
+            ..self
+        }
+    }
+}
+
+/// Writes `shop/web`, `shop/web-0`, `nodes`, `own node`, `node/n1`, `outside`, `192.0.2.7`,
+/// `example.org (192.0.2.7)`, or `*`.
+impl fmt::Display for End {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = [self.member.as_str(), &self.name, "*"];
+        let name = names.iter().find(|it| !it.is_empty()).unwrap_or(&"");
+        match (self.kind, self.address, self.domains.first()) {
+            (EndKind::Workload, ..) => write!(f, "{}/{name}", self.namespace),
+            (EndKind::Node, ..) if !self.member.is_empty() => write!(f, "node/{name}"),
+            (EndKind::Node, ..) if self.name.is_empty() => f.write_str("nodes"),
+            (EndKind::Node, ..) => f.write_str("own node"),
+            (EndKind::Outside, None, _) => f.write_str("outside"),
+            (EndKind::Outside, Some(address), None) => write!(f, "{address}"),
+            (EndKind::Outside, Some(address), Some(domain)) => write!(f, "{domain} ({address})"),
+            (EndKind::Port | EndKind::Any, ..) => f.write_str(name),
+        }
+    }
+}
+
+impl Transport {
+    /// Returns its name in lower case.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Transport::Tcp => "tcp",
+            Transport::Udp => "udp",
+            Transport::Sctp => "sctp",
+            Transport::Icmp => "icmp",
+        }
+    }
+}

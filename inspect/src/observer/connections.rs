@@ -1,0 +1,61 @@
+//! The observer's part in the [record of connections](crate::record): the calls of the controller.
+
+use std::net::IpAddr;
+
+use weft_compiler::{Compiler, NodeName, Ofport};
+
+use super::Observer;
+use crate::connections::{Detail, Selection};
+use crate::query::Query;
+use crate::record::Tally;
+use crate::snapshot::Snapshot;
+
+/// Takes the news of a node's switch.
+pub fn tallied(observer: &mut Observer, node: &NodeName, tally: &Tally, now_ms: u64) {
+    if observer.nodes.get(node).is_some_and(|it| it.is_kept) {
+        observer
+            .record
+            .take(node, tally, &observer.directory, now_ms);
+    }
+}
+
+/// Notes that the pod at a port of a node has resolved a name to addresses.
+pub fn resolved(observer: &mut Observer, port: (&NodeName, Ofport), name: &str, to: &[IpAddr]) {
+    observer.record.resolved(port, name, to);
+}
+
+/// Finds the rules of new denials, and those that the answer to a query needs. The compiler must
+/// have compiled all inputs.
+pub fn find_rules(
+    observer: &mut Observer,
+    query: Option<&Query>,
+    compiler: &mut Compiler,
+    now_ms: u64,
+) {
+    let Observer {
+        record, directory, ..
+    } = observer;
+    record.trace_denials(directory, compiler, now_ms);
+    if let Some(Query::Connections(selection)) = query
+        && selection.detail != Detail::Namespaces
+    {
+        record.trace_selected(selection, directory, compiler, now_ms);
+    }
+}
+
+/// Returns the nodes to read before a selection is answered, and the number of further nodes with
+/// counts that will be older.
+#[must_use]
+pub fn nodes_to_read(observer: &Observer, selection: &Selection) -> (Vec<NodeName>, usize) {
+    observer.record.nodes_to_read(selection)
+}
+
+impl Observer {
+    pub(super) fn add_connections(&self, selection: &Selection, to: &mut Snapshot, now_ms: u64) {
+        let listed = self.record.list(selection, &self.directory, now_ms);
+        if listed.connections.is_empty() {
+            to.failure = self.record.unknown(selection, &self.directory);
+        }
+        to.fabric.connections = Some(listed);
+    }
+}

@@ -1,0 +1,259 @@
+//! A replica's record of connections: the counts of its switches, under the names that users know.
+//!
+//! ```text
+//!  Tally ─naming.rs─▶ ends ─▶ lines.rs ─selection.rs, listing.rs─▶ Connections
+//!            │                   └─▶ rules.rs: traces ─▶ denials.rs: metrics
+//!   peers.rs, realms.rs, services.rs: indexes of the compiler's inputs
+//! ```
+//!
+//! Both ends are named when a count arrives, because pods end and their addresses are used again.
+//!
+//! Invariant: no sender of packets can make the record grow beyond the bounds of `lines.rs`.
+
+mod denials;
+mod lines;
+mod listing;
+mod naming;
+mod peers;
+mod realms;
+mod rules;
+mod selection;
+mod services;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use weft_compiler::internal::{Pattern, Point};
+use weft_compiler::{Input, NodeName, Ofport};
+
+use crate::connections::{Coverage, EndKind, Verdict};
+use crate::directory::Directory;
+use denials::Denials;
+use lines::{Key, Lines, Pair};
+use peers::Peers;
+use realms::Realms;
+use rules::Rules;
+use services::Services;
+
+/// The news of one node. A session sends at most one a second by itself, and one for each reading.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Tally {
+    /// Time since this session began to record. `None` if the record is off.
+    pub recorded_for: Option<Duration>,
+    /// First packets since then that neither an entry nor a report has counted. This is a total,
+    /// which replaces the previous one. It may fall slightly, when late reports arrive.
+    pub missed: u64,
+    /// The patterns with counts that have risen.
+    pub counts: Vec<Count>,
+}
+
+/// New connections of one pattern.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Count {
+    /// The connections.
+    pub pattern: Pattern,
+    /// Connections since the pattern was last reported. At least 1.
+    pub rise: u64,
+    /// Time since the last of them.
+    pub idle: Duration,
+    /// True if the session has found the entry on the switch. The rise is then all that the entry
+    /// has ever counted, and an earlier session may have reported a part of it.
+    pub is_inherited: bool,
+}
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct Record {
+    peers: Peers,
+    realms: Realms,
+    services: Services,
+    lines: Lines,
+    rules: Rules,
+    denials: Denials,
+    /// The nodes of this replica that record.
+    sessions: BTreeMap<NodeName, Session>,
+    /// Packets that ended sessions have missed.
+    missed: u64,
+    since_ms: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+struct Session {
+    recorded_for: Duration,
+    missed: u64,
+    /// True once this replica has counts of the node, also from an earlier session.
+    has_counted: bool,
+}
+
+impl Record {
+    /// Takes the inputs of a compilation, before the directory does.
+    pub(crate) fn apply(&mut self, inputs: &[Input], directory: &Directory, now_ms: u64) {
+        for row in self.peers.expire(directory, now_ms) {
+            self.realms.forget(row);
+        }
+        for input in inputs {
+            if let Input::Nb(change) = input {
+                self.peers.apply_row(change, now_ms);
+                self.realms.apply(change);
+                self.services.apply(change);
+                self.rules.apply(change);
+            }
+        }
+        for input in inputs {
+            self.peers.apply_place(input, directory, now_ms);
+        }
+    }
+
+    /// Takes the nodes, each with true if this replica keeps it.
+    pub(crate) fn set_nodes(&mut self, nodes: &BTreeMap<NodeName, bool>, now_ms: u64) {
+        let mut handed_over = BTreeSet::new();
+        self.sessions.retain(|name, session| {
+            let is_kept = nodes.get(name).copied();
+            if is_kept != Some(true) {
+                self.missed = self.missed.saturating_add(session.missed);
+                handed_over.extend(is_kept.map(|_| name.clone()));
+            }
+            is_kept == Some(true)
+        });
+        if !handed_over.is_empty() {
+            // The next replica reads the entries of these nodes, with all that they have counted.
+            self.lines.retract(|pair| {
+                let peers = [&pair.from.peer, &pair.to.peer].into_iter().flatten();
+                handed_over.contains(&pair.node)
+                    && now_ms.saturating_sub(pair.last_ms) < ENTRY_IDLE_MS
+                    && peers.into_iter().all(|it| self.peers.is_present(it))
+            });
+        }
+    }
+
+    /// Takes the news of a node.
+    pub(crate) fn take(
+        &mut self,
+        node: &NodeName,
+        tally: &Tally,
+        directory: &Directory,
+        now_ms: u64,
+    ) {
+        let Some(recorded_for) = tally.recorded_for else {
+            let ended = self.sessions.remove(node).map_or(0, |it| it.missed);
+            self.missed = self.missed.saturating_add(ended);
+            self.since_ms = self.since_ms.filter(|_| !self.sessions.is_empty());
+            return;
+        };
+        let session = self.sessions.entry(node.clone()).or_default();
+        if recorded_for < std::mem::replace(&mut session.recorded_for, recorded_for) {
+            self.missed = self.missed.saturating_add(session.missed);
+        }
+        session.missed = tally.missed;
+        let is_taken_over = !session.has_counted && tally.counts.iter().any(|it| it.is_inherited);
+        session.has_counted |= !tally.counts.is_empty();
+        // The history of the node's previous replica may have ended with it.
+        if is_taken_over || self.since_ms.is_none() {
+            let start = now_ms.saturating_sub(milliseconds(recorded_for));
+            self.since_ms = self.since_ms.max(Some(start));
+        }
+        for count in &tally.counts {
+            let is_repeated = count.is_inherited && !is_taken_over;
+            self.add(node, count, is_repeated, directory, now_ms);
+        }
+    }
+
+    /// `is_repeated`: the count includes what this replica has already got from the same entry.
+    fn add(
+        &mut self,
+        node: &NodeName,
+        count: &Count,
+        is_repeated: bool,
+        directory: &Directory,
+        now_ms: u64,
+    ) {
+        let (pattern, last_ms) = (
+            &count.pattern,
+            now_ms.saturating_sub(milliseconds(count.idle)),
+        );
+        let mut naming = naming::Naming {
+            peers: &self.peers,
+            realms: &mut self.realms,
+            directory,
+            local: self.peers.at(node, pattern.ofport),
+            pattern,
+            last_ms,
+        };
+        let Some((key, [from, to])) = naming.key() else {
+            return;
+        };
+        let pair = Pair {
+            from,
+            to,
+            node: node.clone(),
+            count: count.rise,
+            last_ms,
+        };
+        if pattern.point == Point::Balanced {
+            return self.add_service(key, &pair, pattern);
+        }
+        let line = self.lines.entry(&key, &pair);
+        line.add(pair, is_repeated);
+        if let (EndKind::Outside, Some(address)) = (key.to.kind, key.to.address) {
+            line.add_domains(self.peers.domains(&key.from, address));
+        }
+        if key.verdict == Verdict::Denied && !count.is_inherited {
+            let subject = match pattern.point {
+                Point::DeniedAtSender => &key.from,
+                _ => &key.to,
+            };
+            match self.rules.policy_of(line) {
+                Some(policy) => self.denials.add(subject, policy, count.rise, now_ms),
+                None => self.denials.postpone(&key, subject, count.rise, now_ms),
+            }
+        }
+    }
+
+    fn add_service(&mut self, key: Key, pair: &Pair, pattern: &Pattern) {
+        let service = pattern.service.filter(|_| key.to.kind != EndKind::Any);
+        let Some((name, is_local)) = service.and_then(|it| self.services.find(it, key.protocol))
+        else {
+            return;
+        };
+        // With the traffic policy `Cluster`, the endpoint's node sees a host as the sender.
+        let host = self.peers.at(&pair.node, pattern.ofport);
+        let host = host.filter(|_| key.from.kind == EndKind::Outside && !is_local);
+        let masqueraded = host.map(|host| Key {
+            from: naming::group_of(host, &pair.to),
+            ..key.clone()
+        });
+        for key in masqueraded.iter().chain([&key]) {
+            let line = self.lines.entry(key, pair);
+            line.add_service(&name, pair.last_ms);
+        }
+    }
+
+    /// Notes that the pod at a port has resolved a name to addresses.
+    pub(crate) fn resolved(&mut self, port: (&NodeName, Ofport), name: &str, addresses: &[IpAddr]) {
+        self.peers.resolved(port, name, addresses);
+    }
+
+    /// Returns the denials by namespace and policy.
+    pub(crate) fn denials(&self, now_ms: u64) -> Vec<([String; 2], u64)> {
+        self.denials.series(now_ms)
+    }
+
+    pub(crate) fn coverage(&self, now_ms: u64) -> Coverage {
+        let missed = self.sessions.values().map(|it| it.missed);
+        Coverage {
+            since_ms: self.since_ms,
+            now_ms,
+            missed: missed.fold(self.missed, u64::saturating_add),
+            displaced: self.lines.displaced(),
+            ..Coverage::default()
+        }
+    }
+}
+
+fn milliseconds(duration: Duration) -> u64 {
+    duration.as_millis().try_into().unwrap_or(u64::MAX)
+}
+
+/// Time without a connection after which a session removes an entry from its switch.
+const ENTRY_IDLE_MS: u64 = 3_600_000;

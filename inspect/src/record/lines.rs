@@ -1,0 +1,263 @@
+//! The lines of the record, within their bounds.
+//!
+//! Each line has an *owner*: the workload that sends, or else the one that receives.
+//!
+//! | a new line, if | displaces |
+//! | --- | --- |
+//! | its owner has [`OF_OWNER`] lines | the owner's oldest: first those that only the same pod has sent |
+//! | there are [`LINES`], and its owner has [`SHARE`] | the same |
+//! | there are [`LINES`] | the oldest lines of the namespace that has the most |
+//!
+//! Lines are displaced in batches, so that the search for them costs little for each new line.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use rustc_hash::FxHashMap;
+use weft_compiler::NodeName;
+
+use super::peers::Peer;
+use crate::connections::{End, EndKind, Rule, Transport, Verdict};
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Key {
+    pub(super) from: Arc<End>,
+    pub(super) to: Arc<End>,
+    pub(super) protocol: Option<Transport>,
+    pub(super) port: Option<u16>,
+    pub(super) verdict: Verdict,
+}
+
+/// Times are in milliseconds since the Unix epoch.
+#[derive(Debug, Default)]
+pub(super) struct Line {
+    pub(super) count: u64,
+    /// `None` if only Services are known, because another node counts the connections.
+    pub(super) first_ms: Option<u64>,
+    pub(super) last_ms: u64,
+    /// Time of the last connection through a Service, with any verdict.
+    pub(super) balanced_ms: u64,
+    /// At most [`PAIRS`]. The line's count includes that of all other pairs.
+    pub(super) pairs: Vec<Pair>,
+    pub(super) services: Vec<Arc<str>>,
+    pub(super) domains: Vec<Arc<str>>,
+    pub(super) rules: Vec<Rule>,
+    pub(super) verdict_now: Option<Verdict>,
+    /// The revision of the policies at the last trace.
+    pub(super) traced: Option<u64>,
+}
+
+/// The connections of a line between two addresses.
+#[derive(Debug)]
+pub(super) struct Pair {
+    pub(super) from: Side,
+    pub(super) to: Side,
+    /// The node that counts them.
+    pub(super) node: NodeName,
+    pub(super) count: u64,
+    pub(super) last_ms: u64,
+}
+
+/// An end of a pair. A folded entry may have neither field.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Side {
+    pub(super) peer: Option<Arc<Peer>>,
+    pub(super) address: Option<IpAddr>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Lines {
+    namespaces: FxHashMap<String, Namespace>,
+    count: usize,
+    displaced: u64,
+}
+
+#[derive(Debug, Default)]
+struct Namespace {
+    owners: FxHashMap<Arc<End>, FxHashMap<Key, Line>>,
+    count: usize,
+}
+
+impl Lines {
+    /// Returns the line for a pair. Makes room if it is new.
+    pub(super) fn entry(&mut self, key: &Key, pair: &Pair) -> &mut Line {
+        let owner = key.owner();
+        let own = self.of(owner);
+        let is_new = own.is_none_or(|it| !it.contains_key(key));
+        let (own, is_full) = (own.map_or(0, FxHashMap::len), self.count >= LINES);
+        if is_new && (own >= OF_OWNER || is_full && own >= SHARE) {
+            self.displace_of_owner(owner, &pair.from);
+        } else if is_new && is_full {
+            self.displace_of_largest();
+        }
+        let namespace = self.namespaces.entry(owner.namespace.clone()).or_default();
+        self.count += usize::from(is_new);
+        namespace.count += usize::from(is_new);
+        let lines = namespace.owners.entry(Arc::clone(owner)).or_default();
+        lines.entry(key.clone()).or_default()
+    }
+
+    fn of(&self, owner: &End) -> Option<&FxHashMap<Key, Line>> {
+        self.namespaces.get(&owner.namespace)?.owners.get(owner)
+    }
+
+    pub(super) fn get_mut(&mut self, key: &Key) -> Option<&mut Line> {
+        let owners = &mut self.namespaces.get_mut(&key.owner().namespace)?.owners;
+        owners.get_mut(key.owner())?.get_mut(key)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Key, &Line)> {
+        self.namespaces.values().flat_map(Namespace::iter)
+    }
+
+    pub(super) fn displaced(&self) -> u64 {
+        self.displaced
+    }
+
+    /// Takes back the counts of some pairs. Their lines stay.
+    pub(super) fn retract(&mut self, is_wanted: impl Fn(&Pair) -> bool) {
+        let owners = self.namespaces.values_mut();
+        let owners = owners.flat_map(|it| it.owners.values_mut());
+        for line in owners.flat_map(FxHashMap::values_mut) {
+            for pair in line.pairs.iter_mut().filter(|it| is_wanted(it)) {
+                line.count = line.count.saturating_sub(std::mem::take(&mut pair.count));
+            }
+        }
+    }
+
+    fn displace_of_owner(&mut self, owner: &End, sender: &Side) {
+        let all = || self.of(owner).into_iter().flatten();
+        let is_own = |line: &Line| {
+            !line.pairs.is_empty() && line.pairs.iter().all(|it| it.from.peer == sender.peer)
+        };
+        let mut keys = oldest(all().filter(|it| is_own(it.1)));
+        if keys.is_empty() {
+            keys = oldest(all());
+        }
+        self.remove(&keys);
+    }
+
+    fn displace_of_largest(&mut self) {
+        let largest = self.namespaces.values().max_by_key(|it| it.count);
+        let keys = oldest(largest.into_iter().flat_map(Namespace::iter));
+        self.remove(&keys);
+    }
+
+    fn remove(&mut self, keys: &[Key]) {
+        for key in keys {
+            let owner = key.owner();
+            let Some(namespace) = self.namespaces.get_mut(&owner.namespace) else {
+                continue;
+            };
+            if let Some(lines) = namespace.owners.get_mut(owner) {
+                lines.remove(key);
+                // Otherwise each owner would keep the memory of its largest number of lines.
+                lines.shrink_to(lines.len() * 2);
+                if lines.is_empty() {
+                    namespace.owners.remove(owner);
+                }
+            }
+            namespace.count -= 1;
+            if namespace.count == 0 {
+                self.namespaces.remove(&owner.namespace);
+            }
+            self.count -= 1;
+            self.displaced = self.displaced.saturating_add(1);
+        }
+    }
+}
+
+/// Returns the oldest sixteenth of some lines. Those with one connection go first, because a sweep
+/// leaves such lines.
+fn oldest<'a>(lines: impl Iterator<Item = (&'a Key, &'a Line)>) -> Vec<Key> {
+    let age = |line: &Line| (line.count > 1, line.last_ms.max(line.balanced_ms));
+    let mut lines = Vec::from_iter(lines.map(|(key, line)| (age(line), key)));
+    let batch = lines.len().div_ceil(16);
+    if batch < lines.len() {
+        lines.select_nth_unstable_by_key(batch, |it| it.0);
+    }
+    lines.iter().take(batch).map(|it| it.1.clone()).collect()
+}
+
+impl Namespace {
+    fn iter(&self) -> impl Iterator<Item = (&Key, &Line)> {
+        self.owners.values().flatten()
+    }
+}
+
+impl Key {
+    fn owner(&self) -> &Arc<End> {
+        match self.from.kind {
+            EndKind::Workload | EndKind::Port => &self.from,
+            _ if self.to.kind == EndKind::Outside => &self.from,
+            _ => &self.to,
+        }
+    }
+}
+
+impl Line {
+    /// Adds the connections of a pair. `is_repeated`: they include those that were added before.
+    pub(super) fn add(&mut self, mut new: Pair, is_repeated: bool) {
+        self.first_ms = Some(self.first_ms.map_or(new.last_ms, |it| it.min(new.last_ms)));
+        self.last_ms = self.last_ms.max(new.last_ms);
+        let is_same =
+            |it: &&mut Pair| (&it.from, &it.to, &it.node) == (&new.from, &new.to, &new.node);
+        let unlisted = self.unlisted();
+        if let Some(known) = self.pairs.iter_mut().find(is_same) {
+            let before = if is_repeated { known.count } else { 0 };
+            let rise = new.count.saturating_sub(before);
+            known.count = known.count.saturating_add(rise);
+            known.last_ms = known.last_ms.max(new.last_ms);
+            self.count = self.count.saturating_add(rise);
+            return;
+        }
+        if is_repeated {
+            new.count = new.count.saturating_sub(unlisted);
+        }
+        self.count = self.count.saturating_add(new.count);
+        if self.pairs.len() < PAIRS {
+            self.pairs.reserve_exact(1);
+            self.pairs.push(new);
+        } else if let Some(oldest) = self.pairs.iter_mut().min_by_key(|it| it.last_ms)
+            // Pairs that are in use stay, so that their counts are complete.
+            && new.last_ms.saturating_sub(oldest.last_ms) > PAIR_IDLE_MS
+        {
+            *oldest = new;
+        }
+    }
+
+    /// Returns the number of connections that no pair counts.
+    pub(super) fn unlisted(&self) -> u64 {
+        let listed = self.pairs.iter().map(|it| it.count);
+        listed.fold(self.count, u64::saturating_sub)
+    }
+
+    pub(super) fn add_service(&mut self, name: &str, at_ms: u64) {
+        self.balanced_ms = self.balanced_ms.max(at_ms);
+        add_name(&mut self.services, &name.into());
+    }
+
+    pub(super) fn add_domains<'a>(&mut self, names: impl Iterator<Item = &'a Arc<str>>) {
+        names.for_each(|name| add_name(&mut self.domains, name));
+    }
+}
+
+/// Keeps the latest [`NAMES`].
+fn add_name(names: &mut Vec<Arc<str>>, name: &Arc<str>) {
+    names.retain(|it| it != name);
+    if names.len() >= NAMES {
+        names.remove(0);
+    }
+    names.push(Arc::clone(name));
+}
+
+pub(super) const LINES: usize = 100_000;
+/// Lines of one owner.
+const OF_OWNER: usize = 5_000;
+/// Lines that an owner may take from others.
+const SHARE: usize = 64;
+/// Pairs of one line.
+const PAIRS: usize = 16;
+const PAIR_IDLE_MS: u64 = 300_000;
+/// Services, and domain names, of one line.
+const NAMES: usize = 4;

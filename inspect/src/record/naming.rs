@@ -1,0 +1,129 @@
+//! Names the two ends of a switch's entry.
+//!
+//! An entry has addresses, and the *local* port at which the switch counts. That port is one of the
+//! ends, unless it is a host's: a host also sends and receives for clients outside the cluster.
+//!
+//! Must not: name a port in another realm than the local port's.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+
+use weft_compiler::internal::{self as compiler, Pattern, Point};
+use weft_schema::internal::MESH_PROBES;
+use weft_schema::service::{HAIRPIN, MASQUERADE};
+
+use super::lines::{Key, Side};
+use super::peers::{Peer, Peers};
+use super::realms::Realms;
+use crate::connections::{End, EndKind, Transport, Verdict};
+use crate::directory::Directory;
+
+pub(super) struct Naming<'a> {
+    pub(super) peers: &'a Peers,
+    pub(super) realms: &'a mut Realms,
+    pub(super) directory: &'a Directory,
+    /// `None` for the port of a physical network.
+    pub(super) local: Option<&'a Arc<Peer>>,
+    pub(super) pattern: &'a Pattern,
+    /// Time of the last connection, in milliseconds since the Unix epoch.
+    pub(super) last_ms: u64,
+}
+
+impl<'a> Naming<'a> {
+    /// Returns the line, and its sender and receiver. `None` if the receiver's own port counts the
+    /// same connections.
+    pub(super) fn key(&mut self) -> Option<(Key, [Side; 2])> {
+        let pattern = self.pattern;
+        let is_at_sender = matches!(pattern.point, Point::Balanced | Point::DeniedAtSender);
+        let own = self.local.filter(|it| it.group.kind != EndKind::Node);
+        let is_hairpin = pattern.source.is_some_and(|it| is(it, HAIRPIN));
+        let mut from = self.side(pattern.source, own.filter(|_| is_at_sender || is_hairpin));
+        // An entry may outlive its sender, and another pod may have the address by now.
+        let identity = pattern.identity.filter(|it| *it != 0);
+        let is_replaced = (from.peer.as_ref().and_then(|it| it.identity).zip(identity))
+            .is_some_and(|(holder, sender)| holder != sender);
+        if is_replaced || identity.is_some() && from.peer.is_none() {
+            from = Side::default();
+        }
+        let to = self.side(pattern.destination, own.filter(|_| !is_at_sender));
+        if self.local.is_none() && pattern.point == Point::Delivered && to.peer.is_some() {
+            return None;
+        }
+        let all = |kind| Arc::new(End::all(kind, ""));
+        let sender = match (&from.peer, from.address, pattern.identity) {
+            (Some(peer), ..) => group_of(peer, &to),
+            (_, Some(it), _) if MESH_PROBES.contains(&it) => Arc::new(End::own_node()),
+            (_, Some(it), _) if is(it, MASQUERADE) => all(EndKind::Node),
+            (_, Some(_), _) => all(EndKind::Outside),
+            (.., Some(0)) if !self.realms.has_direct_path(self.directory) => all(EndKind::Outside),
+            (.., identity) => identity
+                .and_then(|it| self.peers.identified(it))
+                .unwrap_or_else(|| all(EndKind::Any)),
+        };
+        let receiver = match (&to.peer, to.address) {
+            (Some(peer), _) => group_of(peer, &from),
+            (_, None) if is_at_sender => all(EndKind::Any),
+            (_, address) => Arc::new(End {
+                address,
+                ..End::all(EndKind::Outside, "")
+            }),
+        };
+        let key = Key {
+            from: sender,
+            to: receiver,
+            protocol: pattern.protocol.map(transport),
+            port: pattern.port,
+            verdict: match pattern.point {
+                Point::Delivered | Point::Balanced => Verdict::Allowed,
+                Point::DeniedAtSender | Point::DeniedAtReceiver => Verdict::Denied,
+            },
+        };
+        Some((key, [from, to]))
+    }
+
+    /// `own` is the local port, if it is known to be this end.
+    fn side(&mut self, address: Option<IpAddr>, own: Option<&'a Arc<Peer>>) -> Side {
+        let peer = address.and_then(|it| self.holder(it)).or(own);
+        Side {
+            peer: peer.cloned(),
+            address,
+        }
+    }
+
+    fn holder(&mut self, address: IpAddr) -> Option<&'a Arc<Peer>> {
+        let mut holders = self.peers.holders(address, self.last_ms);
+        let holder = match self.local {
+            Some(local) => {
+                holders.find(|it| self.realms.are_joined([local.row, it.row], self.directory))
+            }
+            None => holders.next().filter(|_| holders.next().is_none()),
+        };
+        holder.or_else(|| self.peers.node_with(address))
+    }
+}
+
+/// Returns the end for a peer. Policies treat the host of a pod's own node unlike all others.
+pub(super) fn group_of(peer: &Peer, other: &Side) -> Arc<End> {
+    let pod = other
+        .peer
+        .as_ref()
+        .filter(|it| it.group.kind != EndKind::Node);
+    let is_on_same_node = peer.node.is_some() && pod.is_some_and(|it| it.node == peer.node);
+    match peer.group.kind == EndKind::Node && is_on_same_node {
+        true => Arc::new(End::own_node()),
+        false => Arc::clone(&peer.group),
+    }
+}
+
+fn is(address: IpAddr, (ipv4, ipv6): (Ipv4Addr, Ipv6Addr)) -> bool {
+    address == ipv4 || address == ipv6
+}
+
+fn transport(protocol: compiler::Transport) -> Transport {
+    match protocol {
+        compiler::Transport::Tcp => Transport::Tcp,
+        compiler::Transport::Udp => Transport::Udp,
+        compiler::Transport::Sctp => Transport::Sctp,
+        compiler::Transport::Icmp => Transport::Icmp,
+    }
+}

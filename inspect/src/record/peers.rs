@@ -1,0 +1,303 @@
+//! The ports that can be an end of a connection: by address, OpenFlow port, identity and workload.
+//!
+//! Counts arrive up to a minute late. So a port that has left is still found for [`LINGER_MS`].
+//!
+//! Must not: keep a row alive. Lines refer to their peers for much longer.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+use uuid::Uuid;
+use weft_compiler::{Input, NodeName, Ofport};
+use weft_schema::internal::WORKLOAD;
+use weft_schema::nb::{Change, LogicalSwitchPort};
+use weft_schema::{keys, service};
+
+use crate::connections::{End, EndKind};
+use crate::directory::{Directory, host_of, ips_of, pod_of};
+
+/// A port, or the address of a node.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Peer {
+    /// Its workload, or all nodes.
+    pub(super) group: Arc<End>,
+    /// Name of its pod or node. Empty for other ports.
+    pub(super) member: Box<str>,
+    /// Name of its port.
+    pub(super) port: Arc<str>,
+    /// UUID of its port. Nil for the address of a node.
+    pub(super) row: Uuid,
+    /// The node that its port requests.
+    pub(super) node: Option<Box<str>>,
+    addresses: Box<[IpAddr]>,
+    pub(super) identity: Option<u64>,
+    is_nested: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Peers {
+    present: FxHashMap<Uuid, Arc<Peer>>,
+    /// With those that linger.
+    by_name: FxHashMap<Arc<str>, Arc<Peer>>,
+    /// By address, by the time at which the peer has left or [`PRESENT`], and by row.
+    by_address: BTreeMap<(IpAddr, u64, Uuid), Arc<Peer>>,
+    /// Names of ports, with those that linger.
+    by_ofport: FxHashMap<(NodeName, Ofport), Arc<str>>,
+    /// The workloads that have ports with an identity, and the number of these ports.
+    by_identity: FxHashMap<u64, FxHashMap<Arc<End>, usize>>,
+    groups: FxHashMap<Arc<End>, Group>,
+    /// By tunnel address.
+    nodes: FxHashMap<IpAddr, Arc<Peer>>,
+    /// The oldest first, each with its time.
+    lingering: VecDeque<(u64, Left)>,
+}
+
+#[derive(Debug, Default)]
+struct Group {
+    rows: FxHashSet<Uuid>,
+    /// The latest [`RESOLVED`] answers that its pods have got, the oldest first.
+    resolved: VecDeque<(IpAddr, Arc<str>)>,
+}
+
+#[derive(Debug)]
+enum Left {
+    Peer(Arc<Peer>),
+    Interface(NodeName, Ofport),
+}
+
+impl Peers {
+    pub(super) fn apply_row(&mut self, change: &Change, now_ms: u64) {
+        let Change::LogicalSwitchPort(uuid, row) = change else {
+            return;
+        };
+        let row = row.as_deref().filter(|it| it.kind.is_empty());
+        let new = row.map(|it| self.peer(*uuid, it));
+        if self.present.get(uuid).map(AsRef::as_ref) == new.as_ref() {
+            return;
+        }
+        if let Some(old) = self.present.remove(uuid) {
+            self.remove(old, now_ms);
+        }
+        if let Some(new) = new {
+            self.insert(Arc::new(new));
+        }
+    }
+
+    /// Takes a binding or a node. The rows of the same compilation must have been applied.
+    pub(super) fn apply_place(&mut self, input: &Input, before: &Directory, now_ms: u64) {
+        match input {
+            Input::Binding(port, _) if self.by_name.get(port).is_some_and(|it| it.is_nested) => {}
+            Input::Binding(port, new) => {
+                let old = before.bindings.get(port);
+                let left = old.map(|it| (now_ms, Left::Interface(it.node.clone(), it.ofport)));
+                self.lingering.extend(left);
+                let place = new.as_ref().map(|it| (it.node.clone(), it.ofport));
+                self.by_ofport
+                    .extend(place.map(|it| (it, Arc::clone(port))));
+            }
+            Input::Node(name, new) => {
+                if let Some(old) = before.node_addresses.get(name.as_str()) {
+                    self.nodes.remove(old);
+                }
+                let peer = Peer {
+                    group: Arc::new(End::all(EndKind::Node, "")),
+                    member: name.as_str().into(),
+                    port: service::host_port(name.as_str()).into(),
+                    row: Uuid::nil(),
+                    node: None,
+                    addresses: Box::default(),
+                    identity: None,
+                    is_nested: false,
+                };
+                let address = new.as_ref().map(|it| it.encap_ip);
+                self.nodes.extend(address.map(|it| (it, Arc::new(peer))));
+            }
+            _ => {}
+        }
+    }
+
+    /// Forgets what has lingered long enough. Returns the rows that are gone for good.
+    pub(super) fn expire(&mut self, directory: &Directory, now_ms: u64) -> Vec<Uuid> {
+        let is_due = |it: &mut (u64, Left)| now_ms.saturating_sub(it.0) > LINGER_MS;
+        let mut gone = Vec::new();
+        while let Some((left_ms, left)) = self.lingering.pop_front_if(is_due) {
+            match left {
+                Left::Peer(peer) => {
+                    for address in &peer.addresses {
+                        self.by_address.remove(&(*address, left_ms, peer.row));
+                    }
+                    let named = self.by_name.get(&peer.port);
+                    if named.is_some_and(|it| Arc::ptr_eq(it, &peer)) {
+                        self.by_name.remove(&peer.port);
+                        gone.extend((!self.present.contains_key(&peer.row)).then_some(peer.row));
+                    }
+                }
+                Left::Interface(node, ofport) => {
+                    let place = (node, ofport);
+                    let port = self.by_ofport.get(&place);
+                    let binding = port.and_then(|it| directory.bindings.get(it));
+                    if binding.is_none_or(|it| (&it.node, it.ofport) != (&place.0, ofport)) {
+                        self.by_ofport.remove(&place);
+                    }
+                }
+            }
+        }
+        gone
+    }
+
+    fn peer(&self, uuid: Uuid, row: &LogicalSwitchPort) -> Peer {
+        let id = |key| row.external_ids.get(key).map(String::as_str);
+        let (group, member) = match (pod_of(row), host_of(row)) {
+            (Some((namespace, pod)), _) => {
+                let workload = id(WORKLOAD).and_then(|it| it.split_once('/'));
+                let (owner, name) = workload.unwrap_or(("Pod", pod));
+                let group = End {
+                    name: name.to_owned(),
+                    owner: owner.to_owned(),
+                    ..End::all(EndKind::Workload, namespace)
+                };
+                (group, pod)
+            }
+            (_, Some(node)) => (End::all(EndKind::Node, ""), node.as_str()),
+            _ => {
+                let name = row.name.clone();
+                let ports = End::all(EndKind::Port, "");
+                (End { name, ..ports }, "")
+            }
+        };
+        let shared = self.groups.get_key_value(&group).map(|it| Arc::clone(it.0));
+        let identity = id(keys::IDENTITY).and_then(|it| u64::from_str_radix(it, 16).ok());
+        Peer {
+            group: shared.unwrap_or_else(|| Arc::new(group)),
+            member: member.into(),
+            port: row.name.as_str().into(),
+            row: uuid,
+            node: (row.options.get(keys::REQUESTED_CHASSIS)).map(|it| it.as_str().into()),
+            addresses: ips_of(row).into(),
+            identity: identity.map(|it| it | IDENTITY_MARK),
+            is_nested: row.parent_name.as_ref().is_some_and(|it| !it.is_empty()),
+        }
+    }
+
+    fn insert(&mut self, peer: Arc<Peer>) {
+        for address in &peer.addresses {
+            let key = (*address, PRESENT, peer.row);
+            self.by_address.insert(key, Arc::clone(&peer));
+        }
+        if let Some(identity) = peer.identity {
+            let groups = self.by_identity.entry(identity).or_default();
+            *groups.entry(Arc::clone(&peer.group)).or_default() += 1;
+        }
+        let group = self.groups.entry(Arc::clone(&peer.group)).or_default();
+        group.rows.insert(peer.row);
+        self.by_name
+            .insert(Arc::clone(&peer.port), Arc::clone(&peer));
+        self.present.insert(peer.row, peer);
+    }
+
+    fn remove(&mut self, peer: Arc<Peer>, now_ms: u64) {
+        for address in &peer.addresses {
+            self.by_address.remove(&(*address, PRESENT, peer.row));
+            let key = (*address, now_ms, peer.row);
+            self.by_address.insert(key, Arc::clone(&peer));
+        }
+        if let Some(identity) = peer.identity
+            && let Some(groups) = self.by_identity.get_mut(&identity)
+        {
+            match groups.get_mut(&peer.group) {
+                Some(ports @ 2..) => *ports -= 1,
+                _ => drop(groups.remove(&peer.group)),
+            }
+            if groups.is_empty() {
+                self.by_identity.remove(&identity);
+            }
+        }
+        if let Some(group) = self.groups.get_mut(&peer.group) {
+            group.rows.remove(&peer.row);
+            if group.rows.is_empty() {
+                self.groups.remove(&peer.group);
+            }
+        }
+        self.lingering.push_back((now_ms, Left::Peer(peer)));
+    }
+
+    pub(super) fn is_present(&self, peer: &Arc<Peer>) -> bool {
+        let present = self.present.get(&peer.row);
+        peer.row.is_nil() || present.is_some_and(|it| Arc::ptr_eq(it, peer))
+    }
+
+    /// The port that has, or lately had, an interface.
+    pub(super) fn at(&self, node: &NodeName, ofport: Ofport) -> Option<&Arc<Peer>> {
+        self.by_name
+            .get(self.by_ofport.get(&(node.clone(), ofport))?)
+    }
+
+    /// The ports with an address in any network. The one that had it at `at_ms` comes first, and
+    /// those that had left by then come last.
+    pub(super) fn holders(&self, address: IpAddr, at_ms: u64) -> impl Iterator<Item = &Arc<Peer>> {
+        let [first, middle] = [0, at_ms].map(|time| (address, time, Uuid::nil()));
+        let later = self
+            .by_address
+            .range(middle..=(address, PRESENT, Uuid::max()));
+        let earlier = self.by_address.range(first..middle).rev();
+        later.chain(earlier).map(|(_, peer)| peer)
+    }
+
+    pub(super) fn node_with(&self, address: IpAddr) -> Option<&Arc<Peer>> {
+        self.nodes.get(&address)
+    }
+
+    /// The workload with an identity, or the namespace if several of its workloads share it.
+    pub(super) fn identified(&self, identity: u64) -> Option<Arc<End>> {
+        let groups = self.by_identity.get(&identity)?;
+        let first = groups.keys().next()?;
+        Some(match groups.len() {
+            1 => Arc::clone(first),
+            _ => Arc::new(End::all(first.kind, &first.namespace)),
+        })
+    }
+
+    /// Any present port of a workload.
+    pub(super) fn any_of(&self, group: &End) -> Option<&Arc<Peer>> {
+        self.present
+            .get(self.groups.get(group)?.rows.iter().next()?)
+    }
+
+    /// The workloads and ports that are present.
+    pub(super) fn groups(&self) -> impl Iterator<Item = &End> {
+        self.groups.keys().map(AsRef::as_ref)
+    }
+
+    pub(super) fn resolved(&mut self, port: (&NodeName, Ofport), name: &str, addresses: &[IpAddr]) {
+        let group = self.at(port.0, port.1).map(|it| Arc::clone(&it.group));
+        let Some(group) = group.and_then(|it| self.groups.get_mut(&it)) else {
+            return;
+        };
+        let name = Arc::<str>::from(name);
+        let is_repeated = |it: &(IpAddr, Arc<str>)| it.1 == name && addresses.contains(&it.0);
+        group.resolved.retain(|it| !is_repeated(it));
+        for address in addresses {
+            if group.resolved.len() >= RESOLVED {
+                group.resolved.pop_front();
+            }
+            group.resolved.push_back((*address, Arc::clone(&name)));
+        }
+    }
+
+    /// The names that the pods of a workload have resolved to an address, the oldest first.
+    pub(super) fn domains(&self, group: &End, address: IpAddr) -> impl Iterator<Item = &Arc<str>> {
+        let all = self.groups.get(group).into_iter();
+        all.flat_map(|it| &it.resolved)
+            .filter(move |it| it.0 == address)
+            .map(|it| &it.1)
+    }
+}
+
+const PRESENT: u64 = u64::MAX;
+const LINGER_MS: u64 = 180_000;
+/// Pairs of an address and a name that are kept for a workload.
+const RESOLVED: usize = 512;
+/// The bit that every identity has in packets.
+const IDENTITY_MARK: u64 = 1 << 40;

@@ -1,0 +1,196 @@
+//! Decides which lines, and which of their pairs, a [`Selection`] asks for.
+//!
+//! A name such as `shop/web` covers a whole end of a line. A name such as `shop/web-0`, or an
+//! address, only covers some of its pairs.
+
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+
+use super::lines::{Key, Line, Pair, Side};
+use crate::connections::{End, EndKind, Selection, Verdict};
+
+pub(super) struct Filter<'a> {
+    /// A line or a pair must meet all of them.
+    conditions: Vec<Condition<'a>>,
+    is_denied_only: bool,
+    /// In milliseconds since the Unix epoch.
+    since_ms: u64,
+}
+
+struct Condition<'a> {
+    name: Wanted<'a>,
+    /// True for the sender and for the receiver, if that end may have the name.
+    ends: [bool; 2],
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Wanted<'a> {
+    /// An empty name stands for the ports that belong to no pod.
+    Namespace(&'a str),
+    /// A workload or a pod in a namespace. The whole text may also be a port or a domain name.
+    Named {
+        namespace: &'a str,
+        name: &'a str,
+        text: &'a str,
+    },
+    Nodes,
+    Node(&'a str),
+    Outside,
+    Network(IpNet),
+}
+
+/// How much of a line is selected.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Extent {
+    Nothing,
+    /// The pairs decide.
+    Pairs,
+    Whole,
+}
+
+impl<'a> Filter<'a> {
+    pub(super) fn new(selection: &'a Selection, now_ms: u64) -> Filter<'a> {
+        let namespace = selection.namespace.as_deref();
+        let read = |text: &'a Option<String>| Some(Wanted::read(text.as_deref()?, namespace));
+        let conditions = [
+            (namespace.map(Wanted::Namespace), [true, true]),
+            (read(&selection.around), [true, true]),
+            (read(&selection.from), [true, false]),
+            (read(&selection.to), [false, true]),
+        ];
+        let conditions = conditions.into_iter();
+        Filter {
+            conditions: conditions
+                .filter_map(|(name, ends)| Some(Condition { name: name?, ends }))
+                .collect(),
+            is_denied_only: selection.is_denied_only,
+            since_ms: now_ms.saturating_sub(selection.within_ms.unwrap_or(u64::MAX)),
+        }
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = Wanted<'a>> {
+        self.conditions.iter().map(|it| it.name)
+    }
+
+    /// Returns whether any connection of a line is selected.
+    pub(super) fn takes(&self, key: &Key, line: &Line) -> bool {
+        line.first_ms.is_some()
+            && line.last_ms >= self.since_ms
+            && (!self.is_denied_only || key.verdict == Verdict::Denied)
+            && match self.extent(key, line) {
+                Extent::Nothing => false,
+                Extent::Pairs => self.pairs(key, line).next().is_some(),
+                Extent::Whole => true,
+            }
+    }
+
+    /// Returns whether the Services of a line may belong to a selected one, with any verdict and in
+    /// any replica.
+    pub(super) fn takes_services(&self, key: &Key, line: &Line) -> bool {
+        !line.services.is_empty()
+            && line.balanced_ms >= self.since_ms
+            && self.extent(key, line) != Extent::Nothing
+    }
+
+    /// Considers only the ends of a line.
+    pub(super) fn extent(&self, key: &Key, line: &Line) -> Extent {
+        let extents = self.conditions.iter().map(|condition| {
+            let ends = [&key.from, &key.to].into_iter().zip(condition.ends);
+            let extents = ends
+                .filter(|it| it.1)
+                .map(|it| condition.name.extent(it.0, line));
+            extents.max().unwrap_or(Extent::Nothing)
+        });
+        extents.min().unwrap_or(Extent::Whole)
+    }
+
+    /// Returns the selected pairs of a line.
+    pub(super) fn pairs<'l>(&self, key: &Key, line: &'l Line) -> impl Iterator<Item = &'l Pair> {
+        line.pairs.iter().filter(move |pair| {
+            let meets = |condition: &Condition<'_>| {
+                let ends = [(&key.from, &pair.from), (&key.to, &pair.to)].into_iter();
+                let mut ends = ends.zip(condition.ends).filter(|it| it.1);
+                ends.any(|((end, side), _)| condition.name.covers(end, side, line))
+            };
+            pair.last_ms >= self.since_ms && self.conditions.iter().all(meets)
+        })
+    }
+}
+
+impl<'a> Wanted<'a> {
+    fn read(text: &'a str, namespace: Option<&'a str>) -> Wanted<'a> {
+        if let Ok(network) = text
+            .parse()
+            .or_else(|_| text.parse::<IpAddr>().map(IpNet::from))
+        {
+            return Wanted::Network(network);
+        }
+        let (namespace, name) = match (text, text.split_once('/')) {
+            ("nodes", _) => return Wanted::Nodes,
+            ("outside", _) => return Wanted::Outside,
+            (_, Some(("node", node))) => return Wanted::Node(node),
+            (_, Some(("", port))) if !port.is_empty() => {
+                return Wanted::Named {
+                    namespace: "",
+                    name: port,
+                    text: port,
+                };
+            }
+            (_, Some((namespace, "" | "*"))) => return Wanted::Namespace(namespace),
+            (_, Some(parts)) => parts,
+            (_, None) => (namespace.unwrap_or("default"), text),
+        };
+        Wanted::Named {
+            namespace,
+            name,
+            text,
+        }
+    }
+
+    fn extent(self, end: &End, line: &Line) -> Extent {
+        let (is_whole, has_members) = match (self, end.kind) {
+            (Wanted::Namespace(name), EndKind::Workload | EndKind::Port) => {
+                (end.namespace == name, false)
+            }
+            (
+                Wanted::Named {
+                    namespace, name, ..
+                },
+                EndKind::Workload,
+            ) => {
+                let is_inside = end.namespace == namespace;
+                (is_inside && end.name == name, is_inside)
+            }
+            (Wanted::Named { text, .. }, EndKind::Port) => (end.name == text, false),
+            (Wanted::Named { text, .. }, EndKind::Outside) => {
+                let is_resolved = line.domains.iter().any(|it| **it == *text);
+                (end.address.is_some() && is_resolved, false)
+            }
+            (Wanted::Nodes, EndKind::Node) | (Wanted::Outside, EndKind::Outside) => (true, false),
+            (Wanted::Node(_), EndKind::Node) => (false, true),
+            (Wanted::Network(network), _) => match end.address {
+                Some(address) => (network.contains(&address), false),
+                None => (false, true),
+            },
+            _ => (false, false),
+        };
+        match (is_whole, has_members) {
+            (true, _) => Extent::Whole,
+            (_, true) => Extent::Pairs,
+            _ => Extent::Nothing,
+        }
+    }
+
+    fn covers(self, end: &End, side: &Side, line: &Line) -> bool {
+        match (self.extent(end, line), self) {
+            (Extent::Pairs, Wanted::Named { name, .. } | Wanted::Node(name)) => {
+                side.peer.as_ref().is_some_and(|it| *it.member == *name)
+            }
+            (Extent::Pairs, Wanted::Network(network)) => {
+                side.address.is_some_and(|it| network.contains(&it))
+            }
+            (extent, _) => extent == Extent::Whole,
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! The verdict of policies about one connection, for the record: a trace without words.
+//!
+//! Must not: search among all ports, because it runs for many lines.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use weft_compiler::Compiler;
+use weft_compiler::internal::trace_with_holders;
+use weft_compiler::interpret::Event;
+use weft_expr::Symbol;
+use weft_schema::keys;
+use weft_schema::nb::LogicalSwitchPort;
+
+use super::{locate, packet, paths};
+use crate::connections::{Rule, TraceArguments, Transport, Verdict};
+use crate::directory::{Directory, ips_of, name_of, policy_of};
+use crate::query::Name;
+
+/// The first packet of a connection.
+pub(crate) struct Attempt<'a> {
+    pub(crate) from: &'a LogicalSwitchPort,
+    /// A client outside the cluster. The host `from` forwards its packet.
+    pub(crate) client: Option<IpAddr>,
+    /// `None` for a receiver outside the cluster.
+    pub(crate) to: Option<&'a LogicalSwitchPort>,
+    pub(crate) target: IpAddr,
+    pub(crate) protocol: Transport,
+    /// Ignored for ICMP.
+    pub(crate) port: u16,
+}
+
+impl Attempt<'_> {
+    /// Returns the verdict, with the rule that denies or those that allow. `None` if the packet
+    /// ends for another reason.
+    pub(crate) fn judge(
+        &self,
+        directory: &Directory,
+        compiler: &mut Compiler,
+    ) -> Option<(Verdict, Vec<Rule>)> {
+        let first_port = directory.port_towards(self.from, &[self.target]);
+        let from = first_port.unwrap_or(self.from);
+        let (switch, node) = locate(compiler, from).ok()?;
+        let target = (self.target, self.protocol.name(), self.port);
+        let mut packet = packet::first_packet(directory, (from, switch), None, target).ok()?;
+        match self.client {
+            Some(client @ IpAddr::V4(_)) => packet.set(Symbol::Ip4Src, client),
+            Some(client @ IpAddr::V6(_)) => packet.set(Symbol::Ip6Src, client),
+            None => {}
+        }
+        let entrance = (&node, switch, from.name.as_str());
+        let outcome = trace_with_holders(compiler, BTreeMap::new(), entrance, &packet, &[]);
+        let mut rules = Vec::new();
+        for event in outcome.trace.iter() {
+            let Event::Matched { flow, .. } = event else {
+                continue;
+            };
+            let Some(acl) = flow.owner.and_then(|it| directory.acls.get(&it.uuid)) else {
+                continue;
+            };
+            let rule = Rule {
+                policy: policy_of(acl),
+                direction: paths::direction(acl).to_owned(),
+                acl: acl.name.clone().unwrap_or_else(|| acl.uuid.to_string()),
+            };
+            match acl.action.as_str() {
+                "drop" | "reject" => return Some((Verdict::Denied, vec![rule])),
+                "pass" => {}
+                _ => rules.push(rule),
+            }
+        }
+        rules.dedup();
+        (!outcome.deliveries.is_empty()).then_some((Verdict::Allowed, rules))
+    }
+
+    /// Returns the same connection for `weft trace`. `None` for SCTP, for which it has no probe.
+    pub(crate) fn arguments(&self, directory: &Directory) -> Option<TraceArguments> {
+        // The name of a pod stands for the ports that its routes use, and not for secondary ones.
+        let name = |port: &LogicalSwitchPort| {
+            let name = name_of(port);
+            let named = directory.port_named(&Name::new(&name, ""));
+            let is_meant = named.is_some_and(|it| it.uuid == port.uuid);
+            match is_meant || port.options.contains_key(keys::PEERS) {
+                true => name,
+                false => port.name.clone(),
+            }
+        };
+        let to = self.to.filter(|it| ips_of(it).contains(&self.target));
+        Some(TraceArguments {
+            from: (self.client).map_or_else(|| name(self.from), |it| it.to_string()),
+            to: to.map_or_else(|| self.target.to_string(), name),
+            probe: match self.protocol {
+                Transport::Sctp => return None,
+                Transport::Icmp => "icmp".to_owned(),
+                protocol => format!("{}:{}", protocol.name(), self.port),
+            },
+            family: if self.target.is_ipv4() {
+                "ipv4"
+            } else {
+                "ipv6"
+            }
+            .to_owned(),
+        })
+    }
+}

@@ -1,0 +1,475 @@
+//! The record of connections: names, rules, bounds, replicas, and the text of its answers.
+
+use std::time::Duration;
+
+use weft_compiler::internal::Point::{Balanced, Delivered, DeniedAtReceiver, DeniedAtSender};
+use weft_inspect::internal::connections::{
+    Connections, Count, Detail, Follower, Selection, Tally, connections_of, resolved, tallied,
+};
+use weft_inspect::{Answer, Query, Snapshot, metrics};
+
+use crate::HOSTILE;
+use crate::network::{Network, identity, printed};
+
+const BOTH: &[&str] = &["n1", "n2"];
+
+/// The rows of the table.
+fn rows(network: &mut Network, selection: Selection) -> Vec<String> {
+    let lines = printed(&mut [network], selection).into_iter();
+    lines
+        .skip_while(|it| !it.starts_with("FROM"))
+        .skip(1)
+        .collect()
+}
+
+fn all(network: &mut Network) -> Connections {
+    connections_of(&network.ask(&Query::Connections(Selection::default()))).unwrap()
+}
+
+fn denials(network: &Network) -> Vec<String> {
+    let snapshot = network
+        .observer
+        .answer(&Query::Metrics, None, network.now_ms);
+    let text = metrics::encode(snapshot);
+    let series = text
+        .lines()
+        .filter_map(|it| it.strip_prefix("weft_denied_connections_total"));
+    series.map(str::to_owned).collect()
+}
+
+#[test]
+fn ends_are_named_within_the_network_of_the_port_that_counts() {
+    let mut network = Network::new(BOTH);
+    for (port, entry) in [
+        ("shop_db-0", "10.0.1.10 10.0.1.20 5432"),
+        ("shop_db-0", "10.0.1.11 10.0.1.20 5432"),
+        ("shop_db-0", "10.0.2.10 10.0.1.20 5432"),
+        ("shop_db-0", "10.0.3.1 10.0.1.20 80"),
+        ("shop_db-0", "10.0.3.2 10.0.1.20 80"),
+        ("shop_db-0", "169.254.77.4 10.0.1.20 81"),
+        ("red_cache-0", "10.0.1.10 10.0.1.99 11211"),
+        // Only the tenant has this address.
+        ("shop_web-0", "10.0.1.99 10.0.1.10 80"),
+        ("_join_n1", "10.0.1.10 192.168.0.2 6443"),
+        ("_join_n1", "10.0.1.10 2001:db8::7 443"),
+    ] {
+        network.count(port, Delivered, entry);
+    }
+    let expected = [
+        "office/desk shop/db tcp:5432 allowed 1 0 s",
+        "red/app red/cache tcp:11211 allowed 1 0 s",
+        "shop/db shop/db tcp:81 allowed 1 0 s",
+        "shop/web shop/db tcp:5432 allowed 2 0 s",
+        "shop/web nodes tcp:6443 allowed 1 0 s",
+        "shop/web 2001:db8::7 tcp:443 allowed 1 0 s",
+        "nodes shop/db tcp:80 allowed 1 0 s",
+        "own node shop/db tcp:80 allowed 1 0 s",
+        "outside shop/web tcp:80 allowed 1 0 s",
+    ];
+    assert_eq!(rows(&mut network, Selection::default()), expected);
+}
+
+#[test]
+fn a_folded_entry_names_only_what_it_knows() {
+    let mut network = Network::new(BOTH);
+    for (identity, port) in [(identity("shop/web"), 1), (0, 2), (1 << 40, 3)] {
+        let entry = format!("* 10.0.1.20 {port}");
+        network.count_with("shop_db-0", Delivered, &entry, |it| {
+            it.pattern.identity = Some(identity);
+        });
+    }
+    network.count("shop_db-0", Delivered, "10.0.2.10 10.0.1.20 *");
+    network.count("_join_n1", Delivered, "10.0.1.10 * 443");
+    network.count("office_desk-0", DeniedAtSender, "* * *");
+    let lines = all(&mut network).connections;
+    let lines = lines.iter().map(|it| {
+        format!(
+            "{} {} {} {}",
+            it.from,
+            it.to,
+            it.port_text(),
+            it.is_folded()
+        )
+    });
+    let expected = [
+        "office/desk shop/db tcp:* true",
+        "office/desk * tcp:* true",
+        "shop/web shop/db tcp:1 false",
+        "shop/web outside tcp:443 true",
+        "outside shop/db tcp:2 false",
+        "* shop/db tcp:3 true",
+    ];
+    assert_eq!(Vec::from_iter(lines), expected);
+}
+
+#[test]
+fn a_late_count_belongs_to_the_pod_that_had_the_address_at_its_time() {
+    let mut network = Network::new(BOTH);
+    network.now_ms += 10_000;
+    network.remove("shop_web-0");
+    network.remove("office_desk-0");
+    network.pod("shop/job-0", "10.0.1.10", "n1");
+    network.compile();
+    network.now_ms += 10_000;
+    let before = |it: &mut Count| (it.rise, it.idle) = (7, Duration::from_secs(15));
+    network.count_with("shop_db-0", Delivered, "10.0.1.10 10.0.1.20 1", before);
+    network.count_with("office_desk-0", Delivered, "10.0.1.20 10.0.2.10 2", before);
+    network.count("shop_db-0", Delivered, "10.0.1.10 10.0.1.20 1");
+    network.now_ms += 200_000;
+    network.compile();
+    network.count("shop_db-0", Delivered, "10.0.2.10 10.0.1.20 3");
+    let expected = [
+        "shop/db office/desk tcp:2 allowed 7 3 min",
+        "shop/job shop/db tcp:1 allowed 1 3 min",
+        "shop/web shop/db tcp:1 allowed 7 3 min",
+        "outside shop/db tcp:3 allowed 1 0 s",
+    ];
+    assert_eq!(rows(&mut network, Selection::default()), expected);
+}
+
+#[test]
+fn a_line_keeps_its_rule_when_the_pod_ends_or_the_policy_changes() {
+    let mut network = Network::new(BOTH);
+    network.policy("no-office", "drop", "ip4.src == 10.0.2.0/24");
+    network.policy("no-ssh", "drop", "ip4.src == 10.0.1.0/24 && tcp.dst == 22");
+    network.policy(
+        "sql",
+        "allow-related",
+        "ip4.src == 10.0.1.0/24 && tcp.dst == 5432",
+    );
+    network.compile();
+    network.count("shop_db-0", DeniedAtReceiver, "10.0.2.10 10.0.1.20 5432");
+    network.count("shop_db-0", DeniedAtReceiver, "10.0.2.10 10.0.1.20 5432");
+    network.count("shop_db-0", DeniedAtReceiver, "10.0.1.10 10.0.1.20 22");
+    network.count("shop_db-0", Delivered, "10.0.1.10 10.0.1.20 5432");
+    network.remove("office_desk-0");
+    network.remove("shop_web-0");
+    network.policy("no-ssh", "drop", "tcp.dst == 2222");
+    network.compile();
+    let expected = [
+        "office/desk shop/db tcp:5432 denied by shop/no-office 2 0 s",
+        "shop/web shop/db tcp:22 denied by shop/no-ssh; allowed now 1 0 s",
+        "shop/web shop/db tcp:5432 allowed by shop/sql 1 0 s",
+    ];
+    assert_eq!(rows(&mut network, Selection::default()), expected);
+    let expected = [
+        r#"{namespace="shop",policy="NetworkPolicy shop/no-office"} 2"#,
+        r#"{namespace="shop",policy="NetworkPolicy shop/no-ssh"} 1"#,
+        r#"{namespace="",policy="other"} 0"#,
+    ];
+    assert_eq!(denials(&network), expected);
+    network.now_ms += 3_700_000;
+    assert_eq!(denials(&network), expected[2..]);
+}
+
+#[test]
+fn one_namespace_gets_only_its_share_of_the_series_of_denials() {
+    let mut network = Network::new(BOTH);
+    for port in 1..=25 {
+        network.policy(&format!("p{port}"), "drop", &format!("tcp.dst == {port}"));
+    }
+    network.compile();
+    for port in 1..=25 {
+        network.now_ms += 100;
+        let entry = format!("10.0.1.10 10.0.1.20 {port}");
+        network.count("shop_db-0", DeniedAtReceiver, &entry);
+    }
+    let series = denials(&network);
+    assert_eq!(series.len(), 21, "{series:?}");
+    assert_eq!(series[20], r#"{namespace="",policy="other"} 5"#);
+}
+
+#[test]
+fn the_client_s_replica_adds_the_service_and_the_endpoint_s_the_count() {
+    let [mut one, mut two] = [["n1"], ["n2"]].map(|it| Network::new(&it));
+    one.count(
+        "shop_web-0",
+        Balanced,
+        "10.0.1.10 10.0.1.20 5432 10.96.0.5:5432",
+    );
+    one.count(
+        "_join_n1",
+        Balanced,
+        "192.0.2.9 10.0.1.20 5432 169.254.77.2:30432",
+    );
+    for source in ["10.0.1.10", "10.0.2.10", "10.0.3.1"] {
+        two.count("shop_db-0", Delivered, &format!("{source} 10.0.1.20 5432"));
+    }
+    one.count("shop_web-0", Delivered, "10.0.2.10 10.0.1.10 80");
+    two.count("shop_web-1", Delivered, "10.0.2.10 10.0.1.11 80");
+    let expected = [
+        "✓ 4 kinds of connections since 01:00:00 UTC, none missed",
+        "FROM TO PORT SERVICE VERDICT COUNT LAST",
+        "office/desk shop/db tcp:5432 allowed 1 0 s",
+        "office/desk shop/web tcp:80 allowed 2 0 s",
+        "shop/web shop/db tcp:5432 shop/sql:5432 allowed 1 0 s",
+        "nodes shop/db tcp:5432 shop/sql:30432 allowed 1 0 s",
+    ];
+    assert_eq!(
+        printed(&mut [&mut one, &mut two], Selection::default()),
+        expected
+    );
+    let alone = printed(&mut [&mut one], Selection::default());
+    assert_eq!(
+        alone[0],
+        "? 1 kind of connection since 01:00:00 UTC, incomplete"
+    );
+    assert!(
+        alone[1].starts_with("Counts of n2 are missing"),
+        "{alone:?}"
+    );
+}
+
+#[test]
+fn an_entry_counts_once_after_a_reconnect_and_after_a_handover() {
+    let [mut one, mut two] = [BOTH, &[]].map(Network::new);
+    let entry = "10.0.1.10 10.0.1.20 5432";
+    let inherit = |network: &mut Network, total| {
+        network.count_with("shop_db-0", Delivered, entry, |it| {
+            (it.rise, it.is_inherited) = (total, true);
+        });
+    };
+    one.count_with("shop_db-0", Delivered, entry, |it| it.rise = 1_000);
+    inherit(&mut one, 1_200);
+    assert_eq!(all(&mut one).connections[0].count, 1_200);
+    two.now_ms += 60_000;
+    one.keep(&["n1"]);
+    two.keep(&["n2"]);
+    inherit(&mut two, 1_205);
+    let lines = printed(&mut [&mut one, &mut two], Selection::default());
+    assert!(lines[0].contains("since 01:01:00"), "{lines:?}");
+    assert_eq!(lines[2], "shop/web shop/db tcp:5432 allowed 1,205 0 s");
+}
+
+#[test]
+fn an_answer_states_what_was_missed_and_that_the_record_is_off() {
+    let mut network = Network::new(BOTH);
+    let mut tally = |node: &str, seconds: Option<u64>, missed| {
+        let tally = Tally {
+            recorded_for: seconds.map(Duration::from_secs),
+            missed,
+            counts: Vec::new(),
+        };
+        tallied(&mut network.observer, &node.into(), &tally, network.now_ms);
+        printed(&mut [&mut network], Selection::default())
+    };
+    tally("n1", Some(5), 10);
+    tally("n1", Some(9), 30);
+    // A new session counts from zero.
+    let expected = [
+        "! No connections since 01:00:00 UTC, some missed",
+        "First packets in the cluster that no line counts: 32.",
+    ];
+    assert_eq!(tally("n1", Some(1), 2), expected);
+    tally("n1", None, 0);
+    assert_eq!(tally("n2", None, 0)[0], "? No node records connections");
+}
+
+#[test]
+fn options_select_workloads_pods_addresses_and_names() {
+    let mut network = Network::new(BOTH);
+    network.policy("ssh", "drop", "tcp.dst == 22");
+    network.compile();
+    let (node, ofport) = network.place("shop_web-0");
+    let address = ["192.0.2.7".parse().unwrap()];
+    resolved(
+        &mut network.observer,
+        (&node, ofport),
+        "example.org",
+        &address,
+    );
+    network.count("_join_n1", Delivered, "10.0.2.10 192.0.2.7 443");
+    network.count("_join_n1", Delivered, "10.0.1.10 192.0.2.7 443");
+    network.now_ms += 60_000;
+    network.count("shop_db-0", Delivered, "10.0.1.10 10.0.1.20 80");
+    network.count_with("shop_db-0", Delivered, "10.0.1.11 10.0.1.20 80", |it| {
+        it.rise = 2
+    });
+    network.count("shop_db-0", DeniedAtReceiver, "198.51.100.1 10.0.1.20 22");
+    let (desk, named) = (
+        "office/desk 192.0.2.7 tcp:443 allowed 1 60 s",
+        "shop/web example.org (192.0.2.7) tcp:443 allowed 1 60 s",
+    );
+    let (web, denied) = (
+        "shop/web shop/db tcp:80 allowed 3 0 s",
+        "outside shop/db tcp:22 denied by shop/ssh 1 0 s",
+    );
+    for (selection, expected) in [
+        (r#"{"namespace": "office"}"#, &[desk][..]),
+        (r#"{"namespace": "shop", "from": "web"}"#, &[web, named]),
+        (
+            r#"{"from": "shop/web-1"}"#,
+            &["shop/web shop/db tcp:80 allowed 2 0 s"],
+        ),
+        (r#"{"from": "198.51.100.0/24"}"#, &[denied]),
+        (r#"{"to": "example.org"}"#, &[named]),
+        (r#"{"to": "outside"}"#, &[desk, named]),
+        (r#"{"from": "shop/", "to": "192.0.2.7"}"#, &[named]),
+        (r#"{"is_denied_only": true}"#, &[denied]),
+        (r#"{"limit": 1}"#, &[denied]),
+        (r#"{"within_ms": 30000}"#, &[web, denied]),
+        (
+            r#"{"to": "shop/db", "detail": "pods"}"#,
+            &[
+                "shop/web-0 (10.0.1.10) shop/db-0 (10.0.1.20) tcp:80 allowed 1 0 s",
+                "shop/web-1 (10.0.1.11) shop/db-0 (10.0.1.20) tcp:80 allowed 2 0 s",
+                "198.51.100.1 shop/db-0 (10.0.1.20) tcp:22 denied by shop/ssh 1 0 s",
+            ],
+        ),
+    ] {
+        let found = rows(&mut network, serde_json::from_str(selection).unwrap());
+        assert_eq!(found, expected, "{selection}");
+    }
+    for (selection, nearest) in [
+        (r#"{"namespace": "shpo"}"#, "Nearest: shop."),
+        (r#"{"to": "shop/wbe"}"#, "Nearest: shop/web"),
+    ] {
+        let lines = printed(
+            &mut [&mut network],
+            serde_json::from_str(selection).unwrap(),
+        );
+        assert!(lines[1].starts_with(nearest), "{lines:?}");
+    }
+}
+
+#[test]
+fn many_outside_clients_are_one_line_with_all_their_connections() {
+    let mut network = Network::new(BOTH);
+    for client in 0..200 {
+        network.count(
+            "shop_db-0",
+            Delivered,
+            &format!("192.0.2.{client} 10.0.1.20 80"),
+        );
+    }
+    let pods = Selection {
+        detail: Detail::Pods,
+        ..Selection::default()
+    };
+    let rows = rows(&mut network, pods);
+    assert_eq!(
+        (rows.len(), &*rows[0]),
+        (17, "outside shop/db tcp:80 allowed 184 0 s")
+    );
+}
+
+#[test]
+fn a_pod_that_sweeps_displaces_only_its_own_lines_even_in_a_full_record() {
+    let mut network = Network::new(BOTH);
+    let sweep = |network: &mut Network, source: &str, ports: u32| {
+        for port in 1..=ports {
+            network.now_ms += 1;
+            network.count(
+                "shop_db-0",
+                Delivered,
+                &format!("{source} 10.0.1.20 {port}"),
+            );
+        }
+    };
+    let lines = |network: &Network, from: &str| {
+        let query = Query::Connections(Selection {
+            from: Some(from.to_owned()),
+            limit: Some(0),
+            ..Selection::default()
+        });
+        let snapshot = network.observer.answer(&query, None, network.now_ms);
+        connections_of(&snapshot).unwrap().coverage.omitted
+    };
+    network.count("shop_db-0", Delivered, "10.0.1.11 10.0.1.20 65000");
+    sweep(&mut network, "10.0.1.10", 6_000);
+    assert!((4_600..=5_000).contains(&lines(&network, "shop/web")));
+    assert_eq!(lines(&network, "shop/web-1"), 1);
+    for number in 0..20 {
+        network.pod(
+            &format!("office/w{number}-0"),
+            &format!("10.0.2.1{number:02}"),
+            "n1",
+        );
+    }
+    network.pod("shop/late-0", "10.0.1.50", "n1");
+    network.observe();
+    for number in 0..20 {
+        sweep(&mut network, &format!("10.0.2.1{number:02}"), 4_900);
+    }
+    let (web, office) = (lines(&network, "shop/web"), lines(&network, "office/"));
+    assert!(
+        (99_000..=100_000).contains(&(web + office)),
+        "{web} {office}"
+    );
+    sweep(&mut network, "10.0.1.50", 6_000);
+    assert_eq!(lines(&network, "shop/web"), web);
+    assert_eq!(lines(&network, "office/"), office);
+    assert!(lines(&network, "shop/") + office <= 100_000);
+    // A workload without lines takes its first ones from the largest namespace.
+    sweep(&mut network, "10.0.1.20", 60);
+    assert_eq!(lines(&network, "shop/db"), 60);
+    assert_eq!(lines(&network, "shop/web"), web);
+    assert!(lines(&network, "office/") < office);
+}
+
+#[test]
+fn a_follower_reports_each_connection_once_although_a_replica_is_absent_for_a_time() {
+    let [mut one, mut two] = [["n1"], ["n2"]].map(|it| Network::new(&it));
+    let mut follower = Follower::new(Selection::default());
+    let mut news = |replicas: &mut [&mut Network]| {
+        let query = Query::Connections(follower.selection(0));
+        let merged = Snapshot::merge(replicas.iter_mut().map(|it| it.ask(&query)).collect());
+        follower.take(connections_of(&merged.unwrap()).unwrap(), 0)
+    };
+    one.count("shop_web-0", Delivered, "10.0.2.10 10.0.1.10 80");
+    two.count("shop_web-1", Delivered, "10.0.2.10 10.0.1.11 80");
+    let first = news(&mut [&mut one, &mut two]).text();
+    assert_eq!(first, "Recorded since 01:00:00 UTC, none missed.\n");
+    assert_eq!(news(&mut [&mut one, &mut two]).text(), "");
+    assert!(
+        news(&mut [&mut one])
+            .json()
+            .contains(r#""absent_nodes":["n2"]"#)
+    );
+    two.count("shop_web-1", Delivered, "10.0.2.10 10.0.1.11 80");
+    let last = news(&mut [&mut one, &mut two]);
+    let line = "01:00:00  office/desk → shop/web  tcp:80  allowed  1 time\n";
+    assert_eq!(last.text(), first + line);
+    let json = last.json();
+    let json: serde_json::Value = serde_json::from_str(json.lines().nth(1).unwrap()).unwrap();
+    assert_eq!((&json["new"], &json["count"]), (&1.into(), &3.into()));
+}
+
+#[test]
+fn hostile_names_stay_text_and_the_json_can_be_read_back() {
+    let mut network = Network::new(BOTH);
+    network.policy(HOSTILE, "drop", "ip4");
+    network.pod(&format!("shop/{HOSTILE}-0"), "10.0.1.77", "n1");
+    network.compile();
+    let (node, ofport) = network.place("shop_web-0");
+    let address = ["192.0.2.7".parse().unwrap()];
+    resolved(&mut network.observer, (&node, ofport), HOSTILE, &address);
+    network.count("_join_n1", Delivered, "10.0.1.10 192.0.2.7 443");
+    network.count("shop_db-0", DeniedAtReceiver, "10.0.1.77 10.0.1.20 80");
+    let (query, lines) = (Query::Connections(Selection::default()), all(&mut network));
+    let json = Answer::new(&query, &network.ask(&query), 0).json();
+    assert_eq!(serde_json::from_str::<Connections>(&json).unwrap(), lines);
+    let mut follower = Follower::new(serde_json::from_str(r#"{"within_ms": 9}"#).unwrap());
+    let news = follower.take(lines, 0);
+    for (text, lines, names) in [
+        (
+            printed(&mut [&mut network], Selection::default()).join("\n"),
+            4,
+            3,
+        ),
+        (news.text(), 3, 3),
+        (news.json(), 3, 4),
+        (json, 1, 4),
+        (denials(&network).join("\n"), 2, 1),
+    ] {
+        assert_eq!(
+            (text.lines().count(), text.matches("<script>").count()),
+            (lines, names),
+            "{text}"
+        );
+        assert!(
+            !text.contains(|it: char| it.is_control() && it != '\n'),
+            "{text}"
+        );
+    }
+}
