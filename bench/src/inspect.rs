@@ -5,12 +5,13 @@
 //!
 //! | file | cluster | for |
 //! | --- | --- | --- |
-//! | `attached.rs` | compiler and observer with every pod attached, without switches and northd | answers from the controller's memory |
+//! | `attached.rs` | compiler and observer with every pod attached and a full record (`record.rs`), without switches and northd | answers from the controller's memory |
 //! | `running.rs` | `weft run` with one real switch; the other nodes are unreachable | commands that read a switch, northd or the database |
 //!
 //! Must not: time a command that has not printed its answer.
 
 mod attached;
+mod record;
 mod running;
 
 use std::path::{Path, PathBuf};
@@ -100,7 +101,8 @@ fn objects(number: usize, nodes: usize) -> impl Iterator<Item = Value> {
     first.into_iter().chain((0..ON_NODE).map(move |pod| {
         json!({
             "apiVersion": "v1", "kind": "Pod",
-            "metadata": {"namespace": namespace, "name": format!("pod{pod}"), "uid": format!("{number}-{pod}"), "labels": {"app": (pod / 10).to_string()}},
+            "metadata": {"namespace": namespace, "name": format!("pod{pod}"), "uid": format!("{number}-{pod}"), "labels": {"app": (pod / 10).to_string()},
+                "ownerReferences": [{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": format!("app{}", pod / 10), "uid": "1", "controller": true}]},
             "spec": {"nodeName": format!("n{}", node_of(number, pod, nodes)), "containers": []},
         })
     }))

@@ -1,5 +1,6 @@
 //! Commands, the page and a scrape, answered by a compiler and an observer in this process.
 
+use std::cell::RefCell;
 use std::process::Stdio;
 use std::{path::Path, time::Duration};
 
@@ -9,17 +10,19 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixListener;
 use weft_compiler::{Compiler, Input, NodeName};
 use weft_e2e::browser::Browser;
+use weft_inspect::internal::connections::find_rules;
 use weft_inspect::snapshot::Counters;
 use weft_inspect::{Observer, Query, metrics};
 use weft_northd::index::{Config, Object};
 
-use super::{Prompt, ROUNDS, objects, time};
+use super::{Prompt, ROUNDS, objects, record, time};
 use crate::compile::OPTIONS;
 use crate::inputs::{self, Nodes};
 use crate::report::Report;
 
 pub(super) async fn measure(weft: &Path, nodes: usize, report: &mut Report) -> Result<()> {
-    let (observer, mut compiler) = cluster(nodes)?;
+    let (observer, mut compiler) = cluster(nodes, report)?;
+    let observer = RefCell::new(observer);
     let directory = tempfile::tempdir()?;
     let listener = UnixListener::bind(directory.path().join("status.sock.query"))?;
     let prompt = Prompt {
@@ -30,7 +33,13 @@ pub(super) async fn measure(weft: &Path, nodes: usize, report: &mut Report) -> R
         for (line, part) in COMMANDS {
             prompt.time(line, part, report).await?;
         }
-        let scrape = async || Ok(metrics::encode(observer.answer(&Query::Metrics, None, 0)));
+        let scrape = async || {
+            Ok(metrics::encode(observer.borrow().answer(
+                &Query::Metrics,
+                None,
+                0,
+            )))
+        };
         time("scrape", scrape, report).await?;
         paint(&prompt, report).await
     };
@@ -42,13 +51,15 @@ pub(super) async fn measure(weft: &Path, nodes: usize, report: &mut Report) -> R
 
 async fn serve(
     listener: &UnixListener,
-    observer: &Observer,
+    observer: &RefCell<Observer>,
     compiler: &mut Compiler,
 ) -> Result<()> {
     loop {
         let (mut stream, _) = listener.accept().await?;
         if let Some(line) = BufReader::new(&mut stream).lines().next_line().await? {
-            let snapshot = observer.answer(&serde_json::from_str(&line)?, Some(compiler), 0);
+            let query = serde_json::from_str(&line)?;
+            find_rules(&mut observer.borrow_mut(), Some(&query), compiler, 0);
+            let snapshot = observer.borrow().answer(&query, Some(compiler), 0);
             let reply = serde_json::to_string(&snapshot)? + "\n";
             let _page_was_left = stream.write_all(reply.as_bytes()).await;
         }
@@ -92,7 +103,7 @@ async fn paint(prompt: &Prompt<'_>, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-fn cluster(count: usize) -> Result<(Observer, Compiler)> {
+fn cluster(count: usize, report: &mut Report) -> Result<(Observer, Compiler)> {
     let names = Vec::from_iter((1..=count).map(|number| NodeName::from(format!("n{number}"))));
     let mut index = inputs::index(Config::default())?;
     index.set_nodes(names.iter().map(NodeName::as_str));
@@ -103,17 +114,22 @@ fn cluster(count: usize) -> Result<(Observer, Compiler)> {
             _ => from_value::<k8s_openapi::api::core::v1::Pod>(object)?.into(),
         });
     }
-    let (mut observer, mut nodes, mut inputs) = (Observer::default(), Nodes::default(), Vec::new());
-    observer.set_nodes(names.iter().map(|name| (name.clone(), true)).collect(), 0);
-    for name in names {
-        for now_ms in [0, 1] {
-            observer.counted(&name, Counters::default(), now_ms);
-        }
+    index.apply(Object::NetworkPolicy(from_value(record::policy())?));
+    let (mut nodes, mut inputs) = (Nodes::default(), Vec::new());
+    for name in &names {
         // No query here reads the OpenFlow of a node, and it would take most of the memory.
-        inputs.extend([nodes.add(name.as_str())?, Input::Kept(name, false)]);
+        inputs.extend([nodes.add(name.as_str())?, Input::Kept(name.clone(), false)]);
     }
     nodes.convert(index.translate().changes, |input| inputs.push(input))?;
-    observer.compiling(&inputs, 0);
+    let new = || {
+        let mut observer = Observer::default();
+        observer.set_nodes(names.iter().map(|name| (name.clone(), true)).collect(), 0);
+        for (name, now_ms) in names.iter().flat_map(|it| [(it, 0), (it, 1)]) {
+            observer.counted(name, Counters::default(), now_ms);
+        }
+        observer
+    };
+    let mut observer = record::observer(new, &inputs, count, report)?;
     let mut compiler = Compiler::new(OPTIONS);
     inputs.into_iter().for_each(|input| compiler.apply(input));
     observer.compiled(&compiler.compile(), Duration::ZERO);
@@ -121,11 +137,14 @@ fn cluster(count: usize) -> Result<(Observer, Compiler)> {
 }
 
 /// Command lines, each with a part of its answer.
-const COMMANDS: [(&str, &str); 10] = [
+const COMMANDS: [(&str, &str); 13] = [
     ("status", "No problems"),
     ("nodes", ""),
     ("changes", ""),
     ("drops", ""),
+    ("connections -n ns0", "denied by ns0/closed"),
+    ("connections -n ns0 --pods", "1000 kinds"),
+    ("connections --denied", "10 kinds"),
     ("pod ns0/pod0", ""),
     ("pod 192.0.2.1", "No pod"),
     ("pod ns0/pdo0", "Nearest"),
@@ -133,10 +152,12 @@ const COMMANDS: [(&str, &str); 10] = [
     ("trace ns0/pod0 ns1/web:80", "all 10 paths"),
     ("trace ns0/pod0 ns1/web:80 --all", ""),
 ];
-const PAGES: [(&str, &str); 5] = [
+const PAGES: [(&str, &str); 7] = [
     ("/", "Nothing needs attention"),
     ("/path?from=ns0/pod0&to=ns1/web", "all 10 paths"),
     ("/reach?from=ns0&to=ns1", "arrives"),
+    ("/map", "All namespaces"),
+    ("/map?of=ns0", "denied by ns0/closed"),
     ("/node?name=n1", "Node n1 works"),
     ("/pod?name=ns0/pod0", "is connected"),
 ];
