@@ -21,6 +21,7 @@ mod shop;
 mod speed;
 mod strangers;
 mod tenants;
+mod underlay;
 mod upgrade;
 
 use anyhow::{Result, bail};
@@ -199,6 +200,10 @@ const ON_KUBEADM: &[Case] = cases![
     life::static_pods_have_a_network,
     life::pods_get_an_interface_on_every_requested_network,
     tenants::pods_of_a_tenant_are_ready_resolve_names_and_are_isolated,
+    pools::an_address_of_a_metallb_pool_is_reached_from_outside_without_a_route,
+    underlay::with_encryption_no_byte_of_a_pod_is_on_the_wire,
+    underlay::pods_cross_nodes_without_a_tunnel_and_in_vxlan,
+    underlay::a_pod_leaves_with_the_address_of_its_egress_ip,
     distributions::a_restart_of_networkd_leaves_all_routes,
     distributions::without_weft0_no_packet_follows_the_default_route,
     maintenance::a_replaced_open_vswitch_serves_the_running_pods,
