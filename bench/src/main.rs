@@ -37,6 +37,7 @@ mod routes;
 mod running;
 mod services;
 mod size;
+mod watchers;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -137,6 +138,8 @@ enum Measurement {
     Failover,
     /// Time until a BGP router has or lacks a route; needs root
     Routes,
+    /// A gateway with 1,000 egress addresses that 199 real switches watch; needs root and 6 GB
+    Watchers,
     /// Packets through a Service on weft and on OVN, beside a plain switch; needs root
     Ovn,
 }
@@ -162,6 +165,9 @@ fn main() -> Result<ExitCode> {
                 None if arguments.only == [Measurement::Routes] => {
                     routes::measure(weft, &mut report).await
                 }
+                None if arguments.only == [Measurement::Watchers] => {
+                    watchers::measure(weft, &mut report).await
+                }
                 None => connections::measure(weft, &mut report).await,
             }
         };
@@ -172,6 +178,7 @@ fn main() -> Result<ExitCode> {
         (Measurement::Connections, "connections"),
         (Measurement::Failover, "failover"),
         (Measurement::Routes, "routes"),
+        (Measurement::Watchers, "watchers"),
     ];
     for (measurement, name) in with_packets {
         if arguments.only.is_empty() || arguments.only.contains(&measurement) {
