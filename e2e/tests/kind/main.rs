@@ -26,10 +26,15 @@ use crate::cluster::{Cluster, folder};
 use crate::program::tell;
 
 fn main() -> ExitCode {
-    let mut arguments = Arguments::from_args();
+    // The harness takes one filter, and `CASES` may have several words.
+    let all = Vec::from_iter(std::env::args());
+    let is_word = |it: &String| !it.starts_with('-');
+    let words = Vec::from_iter(all.iter().skip(1).take_while(|it| is_word(it)).cloned());
+    let options = all.iter().take(1).chain(all.iter().skip(1 + words.len()));
+    let mut arguments = Arguments::from_iter(options);
     // The cases share the cluster, and their order puts the most basic ones first.
     arguments.test_threads = Some(1);
-    match run_suite(&arguments) {
+    match run_suite(&arguments, &words) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tell(&format!("{error:#}"));
@@ -38,9 +43,9 @@ fn main() -> ExitCode {
     }
 }
 
-fn run_suite(arguments: &Arguments) -> Result<()> {
+fn run_suite(arguments: &Arguments, words: &[String]) -> Result<()> {
     let groups = cases::of_suite(std::env::var("WEFT_SUITE").ok().as_deref())?;
-    let all = || groups.iter().flat_map(|group| trials(group, None));
+    let all = || groups.iter().flat_map(|group| trials(group, words, None));
     if arguments.list {
         libtest_mimic::run(arguments, all().collect()).exit();
     }
@@ -54,8 +59,8 @@ fn run_suite(arguments: &Arguments) -> Result<()> {
     fs::create_dir_all(folder())?;
     let mut failures = Vec::new();
     for group in groups {
-        if trials(group, None).iter().any(is_selected)
-            && let Err(error) = run_group(arguments, group)
+        if trials(group, words, None).iter().any(is_selected)
+            && let Err(error) = run_group(arguments, group, words)
         {
             failures.push(format!("{}{error:#}", group.prefix));
         }
@@ -64,12 +69,12 @@ fn run_suite(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-fn run_group(arguments: &Arguments, group: &'static Group) -> Result<()> {
+fn run_group(arguments: &Arguments, group: &'static Group, words: &[String]) -> Result<()> {
     let begin = Instant::now();
     let cluster = (group.start)()?;
     let seconds = || begin.elapsed().as_secs();
     tell(&format!("cluster created in {} s", seconds()));
-    let conclusion = libtest_mimic::run(arguments, trials(group, Some(&cluster)));
+    let conclusion = libtest_mimic::run(arguments, trials(group, words, Some(&cluster)));
     cluster.stop();
     tell(&format!("total time: {} s", seconds()));
     ensure!(
@@ -80,7 +85,8 @@ fn run_group(arguments: &Arguments, group: &'static Group) -> Result<()> {
     Ok(())
 }
 
-fn trials(group: &'static Group, cluster: Option<&Cluster>) -> Vec<Trial> {
+/// Returns the cases with one of these words in their names. Without words, all cases.
+fn trials(group: &'static Group, words: &[String], cluster: Option<&Cluster>) -> Vec<Trial> {
     let first_failure = Arc::new(OnceLock::new());
     let trial = |case: &'static Case| {
         let (cluster, first_failure) = (cluster.cloned(), first_failure.clone());
@@ -102,5 +108,7 @@ fn trials(group: &'static Group, cluster: Option<&Cluster>) -> Vec<Trial> {
             Err(format!("{error:#}").into())
         })
     };
-    group.cases.iter().map(trial).collect()
+    let is_meant =
+        |it: &Trial| words.is_empty() || words.iter().any(|word| it.name().contains(word));
+    group.cases.iter().map(trial).filter(is_meant).collect()
 }
