@@ -11,6 +11,7 @@
 
 use std::{
     fs,
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     panic::resume_unwind,
     path::{Path, PathBuf},
     process::Command,
@@ -134,13 +135,15 @@ impl Drop for SetAside {
 /// Returns the name of the base image for Open vSwitch: Debian's, or a local one that already has
 /// the packages.
 fn base(folder: &Path) -> Result<String> {
-    const OWN: &str = "weft-debian:trixie";
+    // An image from before a change of the packages must not be reused.
+    let packages = BuildHasherDefault::<DefaultHasher>::new().hash_one(PACKAGES);
+    let own = format!("weft-debian:trixie-{packages:x}");
     let has = |image: &str| succeeds(Command::new("docker").args(["image", "inspect", image]));
     let pull = |image: &str| succeeds(Command::new("docker").args(["pull", "--quiet", image]));
-    if !has(OWN) && (has(DEBIAN) || pull(DEBIAN)) {
+    if !has(&own) && (has(DEBIAN) || pull(DEBIAN)) {
         return Ok(DEBIAN.to_owned());
     }
-    if !has(OWN) {
+    if !has(&own) {
         let archive = folder.join("debian.tar");
         let mut debian = Command::new("mmdebstrap");
         debian.args(["--quiet", "--variant=minbase"]);
@@ -152,9 +155,9 @@ fn base(folder: &Path) -> Result<String> {
             .arg("trixie")
             .arg(&archive)
             .arg(weft_lab::DEBIAN_MIRROR))?;
-        run(Command::new("docker").arg("import").arg(&archive).arg(OWN))?;
+        run(Command::new("docker").arg("import").arg(&archive).arg(&own))?;
     }
-    Ok(OWN.to_owned())
+    Ok(own)
 }
 
 /// Size limit of a program in an image, in bytes.
