@@ -98,6 +98,11 @@ pub mod internal {
         observer.take_next_hops()
     }
 
+    /// Returns the candidates of all addresses. A node may occur several times.
+    pub fn candidates(observer: &Observer) -> impl Iterator<Item = &NodeName> {
+        observer.candidates()
+    }
+
     /// Adds the BGP sessions of the replica that a snapshot is from.
     pub fn set_sessions(snapshot: &mut Snapshot, sessions: Vec<BgpSession>) {
         snapshot.fabric.sessions = sessions;

@@ -259,6 +259,10 @@ impl Observer {
         is_due.then(|| self.holders.next_hops(|name| self.is_reachable(name)))
     }
 
+    pub(crate) fn candidates(&self) -> impl Iterator<Item = &NodeName> {
+        self.holders.groups.values().flat_map(|it| &it.candidates)
+    }
+
     fn is_reachable(&self, name: &NodeName) -> bool {
         self.nodes.get(name).and_then(|node| node.is_reachable) == Some(true)
     }

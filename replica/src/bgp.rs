@@ -274,7 +274,8 @@ fn problem(status: &SessionStatus) -> Option<String> {
     (status.problem.clone()).or_else(|| lacks_bfd.then(|| NO_BFD.to_owned()))
 }
 
-/// Longest wait for the reports of all candidates. A dead one never reports.
+/// Longest wait for the watches of all candidates, after the controller has tried to reach each.
+/// A dead one never reports.
 const REPORTING: Duration = Duration::from_secs(5);
 /// Longest wait until the routers know that this replica leaves.
 const LEAVING: Duration = Duration::from_millis(500);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use weft_compiler::internal::take_holder_changes;
 use weft_compiler::{Compiler, NodeName};
-use weft_inspect::internal::{set_holder_group, take_next_hops};
+use weft_inspect::internal::{candidates, set_holder_group, take_next_hops};
 
 use super::Main;
 
@@ -30,9 +30,12 @@ impl Main {
         }
     }
 
-    /// Publishes the next hops of addresses, if they have changed.
+    /// Publishes the next hops of addresses, if they have changed. The first ones wait until no
+    /// candidate is pending, because it would be left out although it is alive.
     pub(super) fn publish_next_hops(&mut self) {
+        let is_pending = |node| self.cluster.is_pending(node);
         if let Some(sender) = &self.next_hops
+            && (sender.borrow().is_some() || !candidates(&self.observer).any(is_pending))
             && let now @ Some(_) = take_next_hops(&mut self.observer)
             && *sender.borrow() != now
         {
