@@ -55,12 +55,13 @@ pub(super) fn of_cluster(cluster: &Cluster, given: &BTreeMap<String, String>) ->
     let (pods, services) = (&configuration.cluster_cidrs, &configuration.service_cidrs);
     let (pods, services, hosts) = (join(pods), join(services), join(&configuration.join_cidrs));
     let (helm, make) = (values.helm(), values.make());
+    let (ports, firewall) = firewall(&values);
     let facts = json!({
         "profile": profile.name,
         "version": cluster.version,
         "nodes": cluster.nodes.len(),
         "networks": {"pods": pods, "services": services, "hosts": hosts},
-        "ports": ["6081/udp", "6640/tcp", "6653/tcp"],
+        "ports": ports,
         "values": values.explicit,
         "commands": {"helm": helm, "make": make},
     });
@@ -68,10 +69,34 @@ pub(super) fn of_cluster(cluster: &Cluster, given: &BTreeMap<String, String>) ->
         ("pods", pods),
         ("Services", services),
         ("hosts", hosts),
-        ("firewall", PORTS.to_owned()),
+        ("firewall", firewall),
     ];
     let listing = format!("\nInstall from the sources:\n  {make}\nOr with Helm:\n  {helm}\n");
     report.answer(&subject, fields, listing, facts)
+}
+
+/// Returns what the network between the nodes must carry, as a list and as a sentence.
+fn firewall(values: &Values) -> (Vec<&'static str>, String) {
+    let encapsulation = values.get("config.encapsulation");
+    let mut needed = match encapsulation.as_deref() {
+        Some("vxlan") => vec![("4789/udp", "UDP 4789")],
+        _ => vec![("6081/udp", "UDP 6081")],
+    };
+    if values.get("config.encryption").as_deref() == Some("ipsec") {
+        needed.extend([("500/udp", "UDP 500"), ("esp", "ESP")]);
+    }
+    needed.push(("6640/tcp", "TCP 6640"));
+    let (mut ports, names): (Vec<_>, Vec<_>) = needed.into_iter().unzip();
+    ports.push("6653/tcp");
+    let pods = match encapsulation.as_deref() {
+        Some("none") => ", and packets with the addresses of pods",
+        _ => "",
+    };
+    let names = names.join(", ");
+    let sentence = format!(
+        "security groups and other firewalls must allow {names} and TCP 6653 between the nodes{pods}"
+    );
+    (ports, sentence)
 }
 
 fn check_version(version: &str, report: &mut Report) {
@@ -89,4 +114,3 @@ fn check_version(version: &str, report: &mut Report) {
 
 /// The oldest version of Kubernetes, as `kubeVersion` of the chart.
 const MINOR_MIN: u32 = 30;
-const PORTS: &str = "security groups and other firewalls must allow UDP 6081, TCP 6640 and TCP 6653 between the nodes";

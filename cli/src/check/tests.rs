@@ -120,6 +120,18 @@ Or with Helm:
 }
 
 #[test]
+fn the_firewall_has_to_admit_what_the_settings_send() {
+    for (set, expected) in [
+        ("config.encapsulation=vxlan", "allow UDP 4789, TCP 6640"),
+        ("config.encapsulation=none", "addresses of pods"),
+        ("config.encryption=ipsec", "UDP 6081, UDP 500, ESP,"),
+    ] {
+        let text = answer(|_| (), set).text(Layout::default());
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
 fn every_kind_of_cluster_is_recognized() {
     let table: [(&str, Change); 12] = [
         ("kind", |it| {
