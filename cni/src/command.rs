@@ -108,6 +108,10 @@ struct SetupArguments {
     #[arg(long, value_name = "KIND", default_value = "geneve", value_parser = parse_encapsulation)]
     encapsulation: Encapsulation,
 
+    /// Whether tunnels are encrypted; with ipsec, the firewall also admits UDP port 500 and ESP
+    #[arg(long, value_name = "WAY", default_value = "none", value_parser = ["ipsec", "none"])]
+    encryption: String,
+
     /// Networks of the pods' addresses
     #[arg(long = "cluster-cidr", value_name = "CIDR,…", value_delimiter = ',', default_values = ["10.128.0.0/14", "fd77:6566:7400::/64"])]
     cluster_cidrs: Vec<IpNet>,

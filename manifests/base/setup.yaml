@@ -80,6 +80,7 @@ spec:
                   exec weft-cni setup --node=$NODE --encap-ip=$HOST_IP ${datapath:+--datapath-type=$datapath} ${MTU:+--mtu=$MTU} \
                     ${NODE_PORTS:+--node-ports=$NODE_PORTS} ${EXTERNAL_CIDRS:+--external-cidr=$EXTERNAL_CIDRS} \
                     --host-root=/host ${FIREWALL:+--firewall=$FIREWALL} ${ENCAPSULATION:+--encapsulation=$ENCAPSULATION} \
+                    ${ENCRYPTION:+--encryption=$ENCRYPTION} \
                     --plugin --stock-plugins=/usr/lib/cni --plugin-ovsdb="$OVS_RUN/db.sock" \
                     ${CNI_BIN_DIR:+--plugin-dir=$CNI_BIN_DIR} ${CNI_CONF_DIR:+--network-dir=$CNI_CONF_DIR} \
                     ${MIGRATE_FROM:+--migrate-from=$MIGRATE_FROM} ${KEEP_OLD_NETWORK:+--keep-old-network} \
@@ -103,6 +104,7 @@ spec:
                 - {name: CNI_CONF_DIR, value: ""}
                 - {name: FIREWALL, value: ""}
                 - {name: ENCAPSULATION, value: ""}
+                - {name: ENCRYPTION, value: ""}
                 - {name: MIGRATE_FROM, value: ""}
                 # Filled in during a migration, if the node lacks the label weft.dev/network=weft.
                 - {name: KEEP_OLD_NETWORK, value: ""}

@@ -311,7 +311,7 @@ impl Setup<'_> {
         variables.extend(map.iter().flat_map(configuration::node::variables));
         let old = configuration::text(&self.migrate_from);
         variables.extend((!old.is_empty()).then_some(("MIGRATE_FROM", old)));
-        // No Job reads this variable. It makes all nodes request certificates with their addresses.
+        // A change of this variable also makes all nodes request certificates with their addresses.
         variables.extend(
             self.addresses
                 .is_some()

@@ -4,7 +4,7 @@
 
 use std::{path::Path, time::Duration};
 
-use super::{Encapsulation, FirewallMode, NodeFiles, SetupArguments, UninstallArguments};
+use super::{FirewallMode, NodeFiles, SetupArguments, UninstallArguments};
 use crate::{
     Awaited, Error, HostSetup, HostUninstall, Setup,
     host::{HostOptions, OldNetwork, set_up_host_with},
@@ -37,7 +37,9 @@ pub(super) async fn set_up(arguments: SetupArguments) -> Result<(), Error> {
     };
     setup(&node).await?;
     if let Some(root) = root {
-        admit_controller(root, &node, arguments.firewall, arguments.encapsulation).await?;
+        let is_encrypted = arguments.encryption == "ipsec";
+        let tunnels = firewall::Tunnels::new(arguments.encapsulation, is_encrypted);
+        admit_controller(root, &node, arguments.firewall, tunnels).await?;
     }
     let host = HostSetup {
         ovsdb: ovsdb.clone(),
@@ -105,10 +107,10 @@ async fn admit_controller(
     root: &Path,
     node: &Setup,
     mode: FirewallMode,
-    encapsulation: Encapsulation,
+    tunnels: firewall::Tunnels,
 ) -> Result<(), Error> {
     let (uplink, own) = (uplink(node.encap_ip).await?.name, node.encap_ip);
-    let open = async move || firewall::open(&uplink, own, encapsulation).await;
+    let open = async move || firewall::open(&uplink, own, tunnels).await;
     let problem = match mode {
         FirewallMode::Auto => within(Some(root), open).await,
         FirewallMode::Manual => Ok(None),

@@ -28,18 +28,40 @@ use crate::{
     replace::{failed, remove, replace},
 };
 
+/// The packets that carry the traffic between nodes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Tunnels {
+    /// Their UDP port.
+    port: u16,
+    /// True if they are also sent in ESP, with keys from IKE.
+    is_encrypted: bool,
+}
+
+impl Tunnels {
+    pub(crate) fn new(encapsulation: Encapsulation, is_encrypted: bool) -> Tunnels {
+        let port = match encapsulation {
+            Encapsulation::Geneve | Encapsulation::None => GENEVE,
+            Encapsulation::Vxlan => vxlan::PORT,
+        };
+        Tunnels { port, is_encrypted }
+    }
+
+    /// Returns whether ESP is needed, and a listing of rules does not mention it.
+    fn lack_esp(self, rules: &str) -> bool {
+        self.is_encrypted && !words(rules).any(|it| it == "esp" || it == "ipsec")
+    }
+}
+
 /// Opens the firewall, if the node has one. `uplink` is the interface with the tunnel
 /// address `own`. Returns what the administrator still has to do.
 pub(crate) async fn open(
     uplink: &str,
     own: IpAddr,
-    encapsulation: Encapsulation,
+    tunnel: Tunnels,
 ) -> Result<Option<String>, Error> {
-    let tunnel = match encapsulation {
-        Encapsulation::Geneve | Encapsulation::None => GENEVE,
-        Encapsulation::Vxlan => vxlan::PORT,
-    };
-    let by_hand = format!("allow 6640/tcp, 6653/tcp, {tunnel}/udp, 10256/tcp");
+    let mut needed = missing_ports("", tunnel);
+    needed.extend(tunnel.lack_esp("").then(|| "ESP".to_owned()));
+    let by_hand = format!("allow {}", needed.join(", "));
     let mut problems = Vec::new();
     let plans = [
         firewalld::plan(uplink, own, tunnel).await,
@@ -146,15 +168,18 @@ struct Failure {
 }
 
 /// Returns weft's ports that a listing of rules does not mention, as `PORT/PROTOCOL`.
-fn missing_ports(rules: &str, tunnel: u16) -> Vec<String> {
+fn missing_ports(rules: &str, tunnel: Tunnels) -> Vec<String> {
     let range = |word: &str| {
         let (first, last) = word.split_once(['-', ':']).unwrap_or((word, word));
         Some(first.parse::<u16>().ok()?..=last.parse().ok()?)
     };
-    let ranges = Vec::from_iter(rules.split([' ', '\n', ',', '/', '"']).filter_map(range));
-    let missing =
-        (ports(tunnel).into_iter()).filter(|(port, _)| !ranges.iter().any(|it| it.contains(port)));
+    let ranges = Vec::from_iter(words(rules).filter_map(range));
+    let missing = ports(tunnel).filter(|(port, _)| !ranges.iter().any(|it| it.contains(port)));
     missing.map(|(port, of)| format!("{port}/{of}")).collect()
+}
+
+fn words(rules: &str) -> impl Iterator<Item = &str> {
+    rules.split([' ', '\n', ',', '/', '"'])
 }
 
 /// Returns whether a text names a network with this address in it.
@@ -186,16 +211,23 @@ fn write_record(reverts: &BTreeSet<Call>) -> Result<(), Error> {
     replace(path, &json, 0o600)
 }
 
-/// Returns the ports of OVSDB, OpenFlow, the tunnels, and the health checks of load balancers.
-const fn ports(tunnel: u16) -> [(u16, &'static str); 4] {
-    [
+/// Returns the ports of OVSDB, OpenFlow, the tunnels, the health checks of load balancers, and IKE.
+fn ports(tunnel: Tunnels) -> impl Iterator<Item = (u16, &'static str)> {
+    let always = [
         (6640, "tcp"),
         (6653, "tcp"),
-        (tunnel, "udp"),
+        (tunnel.port, "udp"),
         (10_256, "tcp"),
-    ]
+    ];
+    let ike = tunnel.is_encrypted.then_some((500, "udp"));
+    always.into_iter().chain(ike)
 }
 
+#[cfg(test)]
+const PLAIN: Tunnels = Tunnels {
+    port: GENEVE,
+    is_encrypted: false,
+};
 const GENEVE: u16 = 6081;
 const RECORD: &str = "/var/lib/weft/firewall.json";
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";

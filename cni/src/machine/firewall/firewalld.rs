@@ -10,11 +10,11 @@
 
 use std::{net::IpAddr, path::Path};
 
-use super::{Call, Change, Failure, Plan, missing_ports, names_network_of};
+use super::{Call, Change, Failure, Plan, Tunnels, missing_ports, names_network_of};
 use crate::host::INTERFACE;
 
 /// Returns what is missing. Nothing, if firewalld does not run.
-pub(super) async fn plan(uplink: &str, own: IpAddr, tunnel: u16) -> Result<Plan, Failure> {
+pub(super) async fn plan(uplink: &str, own: IpAddr, tunnel: Tunnels) -> Result<Plan, Failure> {
     let ask = async |arguments: &str| Call::Firewalld(arguments.to_owned()).run().await;
     // The daemon creates this directory. The command would take seconds to find none.
     if !Path::new("/run/firewalld").exists() {
@@ -93,14 +93,16 @@ fn zone_of<'a>(zones: &'a [Zone], interface: &str) -> Option<&'a Zone> {
 }
 
 /// Returns the changes of the configuration that `option` selects. `name` is the uplink's zone.
-fn changes(option: &str, zones: &[Zone], name: &str, own: IpAddr, tunnel: u16) -> Vec<Change> {
+fn changes(option: &str, zones: &[Zone], name: &str, own: IpAddr, tunnel: Tunnels) -> Vec<Change> {
     // A rule for the nodes' addresses may be in a zone of its own.
     let is_in_use = |zone: &&Zone| zone.name == name || !zone.settings.contains("sources: \n");
     let rules = zones.iter().filter(is_in_use).map(|zone| &*zone.settings);
-    let ports = missing_ports(&rules.collect::<String>(), tunnel);
+    let rules = String::from_iter(rules);
+    let ports = missing_ports(&rules, tunnel).into_iter();
+    let ports = ports.map(|port| format!("port={port}"));
+    let esp = tunnel.lack_esp(&rules).then(|| "protocol=esp".to_owned());
     let is_trusted = (zones.iter().filter(is_in_use)).any(|zone| zone.trusts_network_of(own));
-    let ports = ports.iter().filter(|_| !is_trusted);
-    let ports = ports.map(|port| format!("port={port}")).collect();
+    let ports = ports.chain(esp).filter(|_| !is_trusted).collect();
     let interface = zone_of(zones, INTERFACE).is_none();
     let interface = Vec::from_iter(interface.then(|| format!("interface={INTERFACE}")));
     let change = |items: Vec<String>| {
@@ -136,6 +138,7 @@ const NOT_RUNNING: i32 = 252;
 
 #[cfg(test)]
 mod tests {
+    use super::super::{Encapsulation, PLAIN};
     use super::*;
 
     /// Returns two zones as firewalld lists them, after some replacements.
@@ -146,8 +149,14 @@ mod tests {
     }
 
     fn commands(zones: &[Zone]) -> Vec<String> {
-        let changes =
-            changes("--permanent ", zones, "public", [192, 0, 2, 1].into(), 6081).into_iter();
+        let changes = changes(
+            "--permanent ",
+            zones,
+            "public",
+            [192, 0, 2, 1].into(),
+            PLAIN,
+        )
+        .into_iter();
         changes.map(|change| change.apply.to_string()).collect()
     }
 
@@ -166,6 +175,19 @@ mod tests {
             commands(&listing(&[ports, ("eth0", "eth0 weft0")])),
             [""; 0]
         );
+    }
+
+    #[test]
+    fn encryption_needs_ike_and_esp() {
+        let commands = |ports| {
+            let zones = listing(&[("10250/tcp", ports), ("eth0", "eth0 weft0")]);
+            let tunnels = Tunnels::new(Encapsulation::Geneve, true);
+            let changes = changes("", &zones, "public", [192, 0, 2, 1].into(), tunnels);
+            Vec::from_iter(changes.iter().map(|it| it.apply.to_string()))
+        };
+        let expected = ["firewall-cmd --zone=public --add-port=500/udp --add-protocol=esp"];
+        assert_eq!(commands("6000-11000/tcp"), expected);
+        assert_eq!(commands("500-11000/udp\n  protocols: esp"), [""; 0]);
     }
 
     #[test]

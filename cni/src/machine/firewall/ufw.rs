@@ -4,11 +4,11 @@
 
 use std::{fs, net::IpAddr};
 
-use super::{Call, Change, Failure, Plan, missing_ports, names_network_of};
+use super::{Call, Change, Failure, Plan, Tunnels, missing_ports, names_network_of};
 use crate::host::INTERFACE;
 
 /// Returns what is missing. Nothing, if ufw is not enabled.
-pub(super) async fn plan(own: IpAddr, tunnel: u16) -> Result<Plan, Failure> {
+pub(super) async fn plan(own: IpAddr, tunnel: Tunnels) -> Result<Plan, Failure> {
     let settings = fs::read_to_string("/etc/ufw/ufw.conf").unwrap_or_default();
     if !settings.lines().any(|line| line.trim() == "ENABLED=yes") {
         return Ok(Plan::default());
@@ -20,7 +20,7 @@ pub(super) async fn plan(own: IpAddr, tunnel: u16) -> Result<Plan, Failure> {
     })
 }
 
-fn changes(rules: &str, own: IpAddr, tunnel: u16) -> Vec<Change> {
+fn changes(rules: &str, own: IpAddr, tunnel: Tunnels) -> Vec<Change> {
     let change = |kind: &str, rule: String| Change {
         apply: Call::Ufw(format!("{kind}allow {rule} comment weft")),
         revert: Call::Ufw(format!("{kind}delete allow {rule}")),
@@ -28,9 +28,11 @@ fn changes(rules: &str, own: IpAddr, tunnel: u16) -> Vec<Change> {
     let is_trusted = rules.lines().any(|rule| {
         rule.starts_with("ufw allow from ") && !rule.contains(" to ") && names_network_of(rule, own)
     });
-    let ports = missing_ports(rules, tunnel)
-        .into_iter()
-        .filter(|_| !is_trusted);
+    let esp = tunnel
+        .lack_esp(rules)
+        .then(|| "proto esp to any".to_owned());
+    let ports = missing_ports(rules, tunnel).into_iter().chain(esp);
+    let ports = ports.filter(|_| !is_trusted);
     let routes = ["in", "out"].map(|way| format!("{way} on {INTERFACE}"));
     let is_missing = |rule: &String| {
         let mut routes = rules.lines().filter(|line| line.starts_with("ufw route "));
@@ -43,6 +45,7 @@ fn changes(rules: &str, own: IpAddr, tunnel: u16) -> Vec<Change> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::{Encapsulation, PLAIN};
     use super::*;
 
     #[test]
@@ -53,16 +56,23 @@ ufw allow 16081/udp
 ufw allow 10256/tcp comment 'weft'
 ufw route allow in on weft0 comment 'weft'";
         let own = IpAddr::from([192, 0, 2, 1]);
-        let commands = changes(rules, own, 6081).into_iter();
+        let commands = changes(rules, own, PLAIN).into_iter();
         let commands = Vec::from_iter(commands.map(|it| format!("{} / {}", it.apply, it.revert)));
         let expected = [
             "ufw allow 6081/udp comment weft / ufw delete allow 6081/udp",
             "ufw route allow out on weft0 comment weft / ufw route delete allow out on weft0",
         ];
         assert_eq!(commands, expected);
-        assert_eq!(changes("ufw allow from 192.0.2.0/24", own, 6081).len(), 2);
-        assert_eq!(changes("ufw allow from 192.0.3.0/24", own, 6081).len(), 6);
-        assert_eq!(changes("ufw allow 4789/udp", own, 4789).len(), 5);
-        assert_eq!(changes("ufw allow 6000:7000/tcp", own, 6081).len(), 3);
+        assert_eq!(changes("ufw allow from 192.0.2.0/24", own, PLAIN).len(), 2);
+        assert_eq!(changes("ufw allow from 192.0.3.0/24", own, PLAIN).len(), 6);
+        let vxlan = Tunnels::new(Encapsulation::Vxlan, false);
+        assert_eq!(changes("ufw allow 4789/udp", own, vxlan).len(), 5);
+        let encrypted = Tunnels::new(Encapsulation::Geneve, true);
+        assert_eq!(changes("", own, encrypted).len(), 8);
+        assert_eq!(
+            changes("ufw allow from any proto esp", own, encrypted).len(),
+            7
+        );
+        assert_eq!(changes("ufw allow 6000:7000/tcp", own, PLAIN).len(), 3);
     }
 }
