@@ -206,6 +206,7 @@ case $jobs in *" vm "*)
     ;;
 esac
 case $jobs in *" machines "*)
+    want bird bird2
     want dnsmasq dnsmasq-base
     want ip iproute2
     want mke2fs e2fsprogs

@@ -1,8 +1,13 @@
-//! A router in a container beside the nodes, which learns a load balancer address by BGP.
+//! A router beside the nodes, which learns a load balancer address by BGP.
+
+use std::process::{Child, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
+use tempfile::TempDir;
+use weft_lab::machines::ROUTER;
 use weft_lab::program::{program, run};
 
+use super::machines::profiles;
 use super::pools::{add_kinds, await_set_up, remove_kinds};
 use super::shop::{self, answers_of};
 use crate::cluster::{Cluster, eventually};
@@ -11,7 +16,7 @@ pub(crate) fn a_router_reaches_a_service_by_bgp_also_after_the_replicas_have_res
     cluster: &Cluster,
 ) -> Result<()> {
     let shop = shop::open(cluster)?;
-    let router = Router::start(shop.places.iter().map(|it| &*it.address))?;
+    let router = Router::start(cluster, shop.places.iter().map(|it| &*it.address))?;
     add_kinds(cluster)?;
     cluster.apply(&OBJECTS.replace("ROUTER", &router.address()?))?;
     let says = |text: &str| {
@@ -25,10 +30,11 @@ pub(crate) fn a_router_reaches_a_service_by_bgp_also_after_the_replicas_have_res
     cluster.apply(PERMISSION)?;
     await_set_up(cluster, |networks| networks.contains(ADDRESS))?;
     says("BGP announces 1 route to BGPPeer core")?;
-    // The label of the control plane node excludes it.
+    let excluded = "node.kubernetes.io/exclude-from-external-load-balancers";
+    let workers = cluster.kubectl(&format!("get nodes -o name -l !{excluded}"))?;
+    let workers = workers.lines().count();
     let is_reached = || {
         let routes = router.run(&format!("ip route show {ADDRESS}"))?;
-        let workers = shop.places.len() - 1;
         ensure!(routes.matches("via").count() == workers, "{routes}");
         let answers = answers_of(&router.run(&REQUEST.replace("ADDRESS", ADDRESS))?)?;
         ensure!(answers.len() == 1, "{answers:?}");
@@ -55,14 +61,28 @@ pub(crate) fn a_router_reaches_a_service_by_bgp_also_after_the_replicas_have_res
     await_set_up(cluster, |networks| !networks.contains(ADDRESS))
 }
 
-/// A container with this machine's BIRD. It is removed on drop.
-struct Router;
+/// This machine's BIRD on the nodes' network. It ends on drop.
+enum Router {
+    /// A container beside those of kind.
+    Container,
+    /// A process on the router of virtual machines, where this program runs too. The folder has its
+    /// configuration and its socket.
+    Process(Child, TempDir),
+}
 
 impl Router {
-    fn start<'a>(neighbours: impl Iterator<Item = &'a str>) -> Result<Router> {
+    fn start<'a>(cluster: &Cluster, neighbours: impl Iterator<Item = &'a str>) -> Result<Router> {
         let sessions = neighbours.map(|it| SESSION.replace("NEIGHBOUR", it));
         let configuration = format!("{COMMON}{}", String::from_iter(sessions));
-        let router = Router;
+        if profiles(cluster).is_ok() {
+            let folder = tempfile::tempdir()?;
+            std::fs::write(folder.path().join("config"), configuration)?;
+            let mut bird = program("/usr/sbin/bird");
+            bird.args(["-f", "-c", "config", "-s", "socket"]);
+            let bird = bird.current_dir(&folder).stderr(Stdio::null()).spawn()?;
+            return Ok(Router::Process(bird, folder));
+        }
+        let router = Router::Container;
         shell(START, &configuration)?;
         // The nodes' Open vSwitch computes no checksums.
         router.run("ethtool -K eth0 tx off")?;
@@ -70,6 +90,9 @@ impl Router {
     }
 
     fn address(&self) -> Result<String> {
+        let Router::Container = self else {
+            return Ok(ROUTER.to_owned());
+        };
         let template = "{{.NetworkSettings.Networks.kind.IPAddress}}";
         let address = shell("docker inspect -f \"$1\" weft-router", template)?;
         Ok(address.trim().to_owned())
@@ -77,15 +100,23 @@ impl Router {
 
     /// Runs a command in the router's network namespace.
     fn run(&self, command: &str) -> Result<String> {
-        let beside = "docker run --rm --network container:weft-router --cap-add NET_ADMIN \
-            weft-openvswitch:local bash -c \"$1\"";
-        shell(beside, command)
+        let beside = match self {
+            Router::Container => {
+                "docker run --rm --network container:weft-router --cap-add NET_ADMIN weft-openvswitch:local"
+            }
+            Router::Process(..) => "",
+        };
+        shell(&format!("{beside} bash -c \"$1\""), command)
     }
 
     /// Returns BIRD's count of the routes that it has removed from the kernel.
     fn withdrawals(&self) -> Result<String> {
-        let ask = "docker exec weft-router /usr/sbin/birdc -s /socket \"$1\"";
-        let text = shell(ask, "show protocols all kernel1")?;
+        let (beside, folder) = match self {
+            Router::Container => ("docker exec weft-router", String::new()),
+            Router::Process(_, folder) => ("", folder.path().display().to_string()),
+        };
+        let ask = format!("{beside} /usr/sbin/birdc -s {folder}/socket \"$1\"");
+        let text = shell(&ask, "show protocols all kernel1")?;
         let line = text.lines().find(|it| it.contains("Export withdraws"));
         Ok(line.with_context(|| text.clone())?.to_owned())
     }
@@ -93,8 +124,14 @@ impl Router {
 
 impl Drop for Router {
     fn drop(&mut self) {
-        // The container may not have started.
-        let _ = shell("docker rm -f weft-router; docker rmi weft-router", "");
+        // The container may not have started, and the process may have ended.
+        match self {
+            Router::Container => drop(shell(
+                "docker rm -f weft-router; docker rmi weft-router",
+                "",
+            )),
+            Router::Process(bird, _) => drop(bird.kill().and_then(|()| bird.wait())),
+        }
     }
 }
 

@@ -164,7 +164,7 @@ END
 systemctl enable --now --no-reload local-dns";
 /// Prints leftovers that only these nodes can have.
 const LEFT: &str = "find /usr/lib/cni /opt/cni/bin /var/lib/weft -mindepth 1 2>/dev/null
-grep -rE 'weft|6640|6653|6081|10256' /etc/firewalld --include=*.xml
+grep -rE 'weft|6640|6653|6081|10256|esp' /etc/firewalld --include=*.xml
 nft list ruleset | grep -E 'weft0|6640'
 for family in -4 -6; do
     ip $family route show table all | grep -E '10[.:](244|96)[.:]|table [0-9]' | grep -v nodelocaldns

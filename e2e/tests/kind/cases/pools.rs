@@ -2,14 +2,68 @@
 
 use std::net::Ipv4Addr;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
+use weft_lab::machines::ROUTER;
 
+use super::faults::configure;
 use super::shop::{self, answers_of};
 use crate::cluster::{Cluster, eventually};
 
 pub(crate) fn an_address_of_a_metallb_pool_is_reached_from_outside_without_a_route(
     cluster: &Cluster,
 ) -> Result<()> {
+    with_address(cluster, |address| {
+        await_holder(cluster, address, |_| true).map(drop)
+    })
+}
+
+/// With `n1`, the controllers are cut off too.
+pub(crate) fn an_address_moves_when_its_node_falls_silent(cluster: &Cluster) -> Result<()> {
+    // An emulated switch can pause for longer than three default intervals.
+    configure(cluster, "watchInterval", "1000")?;
+    with_address(cluster, |address| {
+        let mut holders = Vec::new();
+        for place in &shop::open(cluster)?.places {
+            let cut = CUT
+                .replace("ADDRESS", &place.address)
+                .replace("ROUTER", ROUTER);
+            let own = cluster.on_node(&place.node, &cut)?;
+            let moved = await_holder(cluster, address, |mac| mac != own.trim());
+            cluster.on_node(&place.node, "nft delete table netdev cut")?;
+            holders.push(moved?);
+            eventually(|| {
+                let status = cluster.kubectl_weft("status")?;
+                ensure!(status.contains("The preferred node announces"), "{status}");
+                Ok(())
+            })?;
+        }
+        ensure!(holders.first() != holders.last(), "{holders:?}");
+        Ok(())
+    })
+}
+
+/// Waits until the Service answers a new client through such a MAC address, and returns that.
+fn await_holder(
+    cluster: &Cluster,
+    address: &str,
+    is_right: impl Fn(&str) -> bool,
+) -> Result<String> {
+    let request = format!(
+        "timeout 10 bash -c \"exec 3<>/dev/tcp/{address}/80 && printf 'GET /cgi-bin/name HTTP/1.0\\r\\n\\r\\n' >&3 && tail -n 1 <&3\" && awk '$1 == \"{address}\" {{ print $4 }}' /proc/net/arp"
+    );
+    let mut holder = String::new();
+    eventually(|| {
+        let output = cluster.outside(&request)?;
+        let (answer, mac) = output.trim().rsplit_once('\n').context("two lines")?;
+        ensure!(answers_of(answer)?.len() == 1 && is_right(mac), "{output}");
+        mac.clone_into(&mut holder);
+        Ok(())
+    })?;
+    Ok(holder)
+}
+
+/// Runs a case while a Service has an address from a pool on the nodes' network.
+fn with_address(cluster: &Cluster, case: impl FnOnce(&str) -> Result<()>) -> Result<()> {
     let (first, _) = shop::ends(cluster)?;
     // The container engine gives out the lowest addresses of the nodes' subnet.
     let [a, b, c, _] = first.address.parse::<Ipv4Addr>()?.octets();
@@ -22,14 +76,7 @@ pub(crate) fn an_address_of_a_metallb_pool_is_reached_from_outside_without_a_rou
     cluster.wait(&format!(
         "wait -n shop --for=jsonpath={ingress}={address} service/announced"
     ))?;
-    let request = format!(
-        "timeout 10 bash -c \"exec 3<>/dev/tcp/{address}/80 && printf 'GET /cgi-bin/name HTTP/1.0\\r\\n\\r\\n' >&3 && tail -n 1 <&3\""
-    );
-    eventually(|| {
-        let answers = answers_of(&cluster.outside(&request)?)?;
-        ensure!(answers.len() == 1, "{answers:?}");
-        Ok(())
-    })?;
+    case(&address)?;
 
     cluster.kubectl("delete -n shop service announced")?;
     remove_kinds(cluster)?;
@@ -74,6 +121,16 @@ pub(super) fn await_set_up(cluster: &Cluster, is_right: impl Fn(&str) -> bool) -
     })
 }
 
+/// Lets a machine exchange frames only with its router, where the test runs. Prints its MAC address.
+const CUT: &str = "set -- $(ip -o address show to ADDRESS)
+router=$(awk '$1 == \"ROUTER\" { print $4 }' /proc/net/arp)
+nft -f - <<END
+table netdev cut {
+    chain in { type filter hook ingress device $2 priority -600; ether saddr != $router drop; }
+    chain out { type filter hook egress device $2 priority 0; ether daddr != $router drop; }
+}
+END
+cat /sys/class/net/$2/address";
 /// Without `autoAssign: false`, the Services of later cases might get these addresses.
 const OBJECTS: &str = "
 apiVersion: metallb.io/v1beta1
