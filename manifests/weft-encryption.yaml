@@ -174,6 +174,16 @@ data:
                 }
             }
         }
+        # A trap for any peer covers one family, which is IPv4 by default.
+        weft6 : connections.weft {
+            local_addrs = ::
+            remote_addrs = ::
+            children {
+                tunnel {
+                    reqid = 2
+                }
+            }
+        }
     }
 kind: ConfigMap
 metadata:

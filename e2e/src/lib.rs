@@ -14,12 +14,14 @@ pub mod ginkgo;
 mod manual;
 pub mod stand_in;
 pub mod steady;
+mod strongswan;
 mod switch_state;
 
-/// Items for this crate's own tests. They may change in any version.
+/// Items for weft's tests and benches. They may change in any version.
 #[doc(hidden)]
 pub mod internal {
     pub use crate::manual::{blocks, scripts};
+    pub use crate::strongswan::Strongswan;
 }
 
 /// Keeps the paths that this crate had before `weft-fabric` was split from it.

@@ -3,20 +3,13 @@
 //! The userspace datapath cannot encrypt. There the first case shows that no plain packet leaves
 //! either, and the others are reported as ignored.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
-    sync::Arc,
-};
+use std::{fs, path::Path, process::Command, sync::Arc};
 
 use anyhow::{Context, Result, ensure};
-use nix::{
-    sys::signal::{Signal, kill},
-    unistd::Pid,
-};
-use serde_json::Value;
+use nix::sys::signal::{Signal, kill};
+use weft_e2e::internal::Strongswan;
 use weft_fabric::{
+    fabric::FabricConfig,
     management::set_ssl,
     node::{Datapath, Node},
     pod::Pod,
@@ -40,19 +33,28 @@ pub(super) async fn with_encryption_the_underlay_shows_no_byte_of_a_pod() -> Res
     if Datapath::of_this_machine() == Datapath::Userspace {
         return the_userspace_datapath_is_reported_and_sends_nothing().await;
     }
-    with_pods(async |lab, a, b| {
-        let _daemons = Strongswan::on_all(lab).await?;
-        ensure!(send(lab, a, b).await? == [true, true], "without encryption");
-        switch(lab, true).await?;
-        ensure!(send(lab, a, b).await? == [false, true], "with encryption");
-        Ok(())
-    })
-    .await
+    with_pods(hides_the_bytes).await
+}
+
+pub(super) async fn tunnels_over_ipv6_are_encrypted_too() -> Result<()> {
+    let config = FabricConfig {
+        is_underlay_ipv6: true,
+        ..two_nodes()
+    };
+    with_pods_in(config, hides_the_bytes).await
+}
+
+async fn hides_the_bytes(lab: &mut Lab, a: &Arc<Pod>, b: &Arc<Pod>) -> Result<()> {
+    let _daemons = Strongswan::on_all(&lab.fabric).await?;
+    ensure!(send(lab, a, b).await? == [true, true], "without encryption");
+    switch(lab, true).await?;
+    ensure!(send(lab, a, b).await? == [false, true], "with encryption");
+    answers("doctor", 0, &["2 of 2 carry packets"]).await
 }
 
 pub(super) async fn encryption_is_switched_on_and_off_without_loss() -> Result<()> {
     with_pods(async |lab, a, b| {
-        let daemons = Strongswan::on_all(lab).await?;
+        let daemons = Strongswan::on_all(&lab.fabric).await?;
         let [n1, n2] = [a.node(), b.node()];
         ensure!(
             send(lab, a, b).await? == [true, true],
@@ -107,7 +109,7 @@ async fn the_userspace_datapath_is_reported_and_sends_nothing() -> Result<()> {
 pub(super) async fn a_node_without_strongswan_or_its_own_certificate_sends_no_plain_packet()
 -> Result<()> {
     with_pods(async |lab, a, b| {
-        let mut daemons = Strongswan::on_all(lab).await?;
+        let mut daemons = Strongswan::on_all(&lab.fabric).await?;
         let (n1, n2) = (a.node(), b.node());
         switch(lab, true).await?;
         answers("doctor", 0, &["2 of 2 carry packets of 1401 bytes"]).await?;
@@ -152,9 +154,11 @@ pub(super) async fn a_node_without_strongswan_or_its_own_certificate_sends_no_pl
         let stolen = own.replace("/n1/", "/n2/");
         set_files(n1, &stolen).await?;
         daemons[0] = Strongswan::start(n1)?;
-        daemons[1]
-            .await_log("UNACCEPTABLE|unacceptable|no acceptable traffic selectors")
-            .await?;
+        await_log(
+            &daemons[1],
+            "UNACCEPTABLE|unacceptable|no acceptable traffic selectors",
+        )
+        .await?;
         ensure!(
             send_in_vain(lab, a, b).await? == 0,
             "with another's certificate"
@@ -165,17 +169,22 @@ pub(super) async fn a_node_without_strongswan_or_its_own_certificate_sends_no_pl
         // check of that.
         daemons[0].stop()?;
         let name = PeerName::new("n1")?;
-        let bare =
-            Directory::open(Path::new(PKI)).node(&name, Period::days(30), Existing::Renew)?;
+        let bare = Directory::open(Path::new(Strongswan::PKI)).node(
+            &name,
+            Period::days(30),
+            Existing::Renew,
+        )?;
         set_ssl(n1, &bare.files, &[]).await?;
         daemons[0] = Strongswan::start(n1)?;
         lab.await_log(&["its certificate has no tunnel address"])
             .await?;
         daemons[0].stop()?;
         daemons[0] = Strongswan::start_with(n1, |it| it.replace("grep -q 0608", "grep -qv x"))?;
-        daemons[1]
-            .await_log("no matching peer config|constraint check failed")
-            .await?;
+        await_log(
+            &daemons[1],
+            "no matching peer config|constraint check failed",
+        )
+        .await?;
         ensure!(send_in_vain(lab, a, b).await? == 0, "without an address");
 
         // The node leaves, and joins as a new one. The other one only gets flows.
@@ -207,16 +216,16 @@ pub(super) async fn a_node_without_strongswan_or_its_own_certificate_sends_no_pl
 pub(super) async fn encrypted_tunnels_survive_simultaneous_starts_and_new_certificates()
 -> Result<()> {
     with_pods(async |lab, a, b| {
-        let daemons = Strongswan::on_all(lab).await?;
+        let daemons = Strongswan::on_all(&lab.fabric).await?;
         switch(lab, true).await?;
         ensure!(send(lab, a, b).await? == [false, true], "with encryption");
 
         let streams = lab::streams(a, b)?;
         for (node, daemon) in lab.fabric.nodes().iter().zip(&daemons) {
-            let loads = daemon.count("successfully loaded 1 connections");
-            certify(node).await?;
+            let loads = daemon.count("successfully loaded 2 connections");
+            Strongswan::certify(node).await?;
             eventually(async || {
-                ensure!(daemon.count("successfully loaded 1 connections") > loads);
+                ensure!(daemon.count("successfully loaded 2 connections") > loads);
                 Ok(())
             })
             .await?;
@@ -250,7 +259,21 @@ pub(super) async fn encrypted_tunnels_survive_simultaneous_starts_and_new_certif
 async fn with_pods(
     case: impl AsyncFnOnce(&mut Lab, &Arc<Pod>, &Arc<Pod>) -> Result<()>,
 ) -> Result<()> {
-    lab::run(2, &pods(), async |lab| {
+    with_pods_in(two_nodes(), case).await
+}
+
+fn two_nodes() -> FabricConfig {
+    FabricConfig {
+        nodes: 2,
+        ..FabricConfig::default()
+    }
+}
+
+async fn with_pods_in(
+    config: FabricConfig,
+    case: impl AsyncFnOnce(&mut Lab, &Arc<Pod>, &Arc<Pod>) -> Result<()>,
+) -> Result<()> {
+    lab::run_with(config, &pods(), async |lab| {
         // The port exists before its interface, and after it.
         lab.expect("weft-guard");
         lab.expect("status on nonexistent port 65001");
@@ -261,7 +284,7 @@ async fn with_pods(
             .fabric
             .nodes()
             .iter()
-            .map(|it| fs::read_to_string(log_of(it)));
+            .map(|it| fs::read_to_string(Strongswan::log_of(it)));
         outcome.with_context(|| Vec::from_iter(logs.flatten()).join("=== next charon\n"))
     })
     .await
@@ -332,150 +355,25 @@ async fn await_reach(from: &Pod, to: &Pod) -> Result<()> {
     eventually(async || lab::must_reach(from, to, Family::Ipv4).await).await
 }
 
-/// Gives a node a new certificate with its tunnel address.
-async fn certify(node: &Node) -> Result<()> {
-    let (name, address) = (PeerName::new(node.name())?, Some(node.encapsulation()));
-    let directory = Directory::open(Path::new(PKI));
-    let made = directory.node_at(&name, address, Period::days(30), Existing::Renew)?;
-    set_ssl(node, &made.files, &[]).await
-}
-
 /// Sets the key and the certificate of a node, from a line for each.
 async fn set_files(node: &Node, lines: &str) -> Result<()> {
     let (key, certificate) = lines.trim().split_once('\n').context("two lines")?;
-    let ca = format!("{PKI}/controllers-ca.pem");
+    let ca = format!("{}/controllers-ca.pem", Strongswan::PKI);
     node.vsctl(&["set-ssl", key, certificate, &ca])
         .await
         .map(drop)
 }
 
-fn log_of(node: &Node) -> PathBuf {
-    node.directory().join("charon.log")
-}
-
-/// The container of the DaemonSet on a node. It ends when this value is dropped.
-struct Strongswan {
-    script: Option<Child>,
-    log: PathBuf,
-}
-
-impl Strongswan {
-    async fn on_all(lab: &Lab) -> Result<Vec<Strongswan>> {
-        Directory::init(Path::new(PKI), Period::days(30))?;
-        // The first key of a boot loads and tests ciphers, which takes seconds if it is emulated.
-        let state = "src 192.0.2.1 dst 192.0.2.2 proto esp spi 256";
-        let key = format!("aead 'rfc4106(gcm(aes))' 0x{:040} 128", 1);
-        let warm = format!("ip xfrm state add {state} {key} && ip xfrm state flush");
-        let mut all = Vec::new();
-        for node in lab.fabric.nodes() {
-            node.run("sh", &["-c", &warm]).await?;
-            certify(node).await?;
-            all.push(Strongswan::start(node)?);
-        }
-        Ok(all)
-    }
-
-    fn start(node: &Node) -> Result<Strongswan> {
-        Strongswan::start_with(node, str::to_owned)
-    }
-
-    /// Starts the script with its own `/run` and the container's capabilities. `edit` gets each
-    /// file.
-    fn start_with(node: &Node, edit: fn(&str) -> String) -> Result<Strongswan> {
-        let folder = node.directory().join("encryption");
-        fs::create_dir_all(&folder)?;
-        let read = |name: &str| fs::read_to_string(Path::new(FILES).join(name));
-        for name in ["run.sh", "strongswan.conf", "swanctl.conf"] {
-            fs::write(folder.join(name), edit(&read(name)?))?;
-        }
-        let manifest: Value = serde_saphyr::from_str(&read("daemonset.yaml")?)?;
-        let added = "/spec/template/spec/containers/0/securityContext/capabilities/add";
-        let added = manifest.pointer(added).and_then(Value::as_array);
-        let added = added
-            .context("capabilities")?
-            .iter()
-            .filter_map(Value::as_str);
-        let added = String::from_iter(added.map(|it| format!(",+{}", it.to_lowercase())));
-        let enter = format!(
-            "mount --bind /run/weft /mnt; mount -t tmpfs own /run; mkdir /run/weft; mount --bind /mnt /run/weft
-            mount --bind -o ro /proc/sys /proc/sys
-            exec setpriv --no-new-privs --bounding-set=-all{added} sh {}/run.sh",
-            folder.display()
+/// Waits until the log of a daemon has one of these texts, which are separated by `|`.
+async fn await_log(daemon: &Strongswan, texts: &str) -> Result<()> {
+    eventually(async || {
+        ensure!(
+            texts.split('|').any(|it| daemon.count(it) > 0),
+            "no {texts}"
         );
-        let log = fs::File::options()
-            .append(true)
-            .create(true)
-            .open(log_of(node))?;
-        let mut command = Command::new("unshare");
-        command.args(["--mount", "sh", "-ec", &enter]);
-        command.env("OVS_RUNDIR", node.directory());
-        command
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log);
-        Ok(Strongswan {
-            script: Some(node.netns().run(|| command.spawn())??),
-            log: log_of(node),
-        })
-    }
-
-    fn pid(&self) -> Result<Pid> {
-        let script = self.script.as_ref().context("the script has ended")?;
-        Ok(Pid::from_raw(script.id().try_into()?))
-    }
-
-    fn signal(&self, signal: Signal) -> Result<()> {
-        Ok(kill(self.pid()?, signal)?)
-    }
-
-    fn stop(&mut self) -> Result<()> {
-        self.signal(Signal::SIGCONT)?;
-        self.signal(Signal::SIGTERM)?;
-        self.script.take().context("a script")?.wait()?;
         Ok(())
-    }
-
-    fn charon(&self) -> Option<Pid> {
-        let file = format!("/proc/{}/root/run/charon.pid", self.pid().ok()?);
-        Some(Pid::from_raw(
-            fs::read_to_string(file).ok()?.trim().parse().ok()?,
-        ))
-    }
-
-    async fn swanctl(&self, words: &str) -> Result<()> {
-        let socket = format!("/proc/{}/root/run/weft-encryption/charon.vici", self.pid()?);
-        let mut swanctl = tokio::process::Command::new("/usr/sbin/swanctl");
-        swanctl
-            .args(words.split(' '))
-            .arg(format!("--uri=unix://{socket}"));
-        let output = swanctl.output().await?;
-        ensure!(output.status.success(), "{output:?}");
-        Ok(())
-    }
-
-    /// Counts a text in the log.
-    fn count(&self, text: &str) -> usize {
-        let log = fs::read_to_string(&self.log).unwrap_or_default();
-        log.matches(text).count()
-    }
-
-    /// Waits until the log has one of these texts, which are separated by `|`.
-    async fn await_log(&self, texts: &str) -> Result<()> {
-        eventually(async || {
-            ensure!(texts.split('|').any(|it| self.count(it) > 0), "no {texts}");
-            Ok(())
-        })
-        .await
-    }
-}
-
-impl Drop for Strongswan {
-    fn drop(&mut self) {
-        // It may have been stopped before.
-        let _ = self.stop();
-    }
+    })
+    .await
 }
 
 const PODS: [&str; 2] = ["shop/a", "shop/b"];
-const PKI: &str = "/run/weft/pki";
-const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../manifests/encryption");

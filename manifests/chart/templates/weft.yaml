@@ -729,6 +729,7 @@ spec:
               exec weft-cni setup --node=$NODE --encap-ip=$HOST_IP ${datapath:+--datapath-type=$datapath} ${MTU:+--mtu=$MTU} \
                 ${NODE_PORTS:+--node-ports=$NODE_PORTS} ${EXTERNAL_CIDRS:+--external-cidr=$EXTERNAL_CIDRS} \
                 --host-root=/host ${FIREWALL:+--firewall=$FIREWALL} ${ENCAPSULATION:+--encapsulation=$ENCAPSULATION} \
+                ${ENCRYPTION:+--encryption=$ENCRYPTION} \
                 --plugin --stock-plugins=/usr/lib/cni --plugin-ovsdb="$OVS_RUN/db.sock" \
                 ${CNI_BIN_DIR:+--plugin-dir=$CNI_BIN_DIR} ${CNI_CONF_DIR:+--network-dir=$CNI_CONF_DIR} \
                 ${MIGRATE_FROM:+--migrate-from=$MIGRATE_FROM} ${KEEP_OLD_NETWORK:+--keep-old-network} \
@@ -768,6 +769,8 @@ spec:
             - name: FIREWALL
               value: ""
             - name: ENCAPSULATION
+              value: ""
+            - name: ENCRYPTION
               value: ""
             - name: MIGRATE_FROM
               value: ""
@@ -1521,6 +1524,16 @@ data:
                     mark_out = 0x800/0x800
                     mark_in = 0x800/0x800
                     set_mark_in = 0x800/0x800
+                }
+            }
+        }
+        # A trap for any peer covers one family, which is IPv4 by default.
+        weft6 : connections.weft {
+            local_addrs = ::
+            remote_addrs = ::
+            children {
+                tunnel {
+                    reqid = 2
                 }
             }
         }
