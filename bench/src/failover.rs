@@ -11,7 +11,9 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::future::try_join_all;
 use weft_fabric::fabric::{Fabric, FabricConfig};
-use weft_fabric::internal::{Client, POOLS, await_watches, set_silent, set_up_host, write_flows};
+use weft_fabric::internal::{
+    Client, POOLS, await_watches, remove_flows, set_silent, set_up_host, write_flows,
+};
 
 use crate::report::{Report, milliseconds, percentile};
 use crate::running::Running;
@@ -28,7 +30,12 @@ pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
     running.pods(3).await?;
     try_join_all(fabric.nodes().iter().map(|node| set_up_host(node, POOLS))).await?;
     let client = Client::start(&fabric).await?;
-    for (name, flows) in [("idle switches", 0), ("100,000 flows are written", 100_000)] {
+    let loads = [
+        ("idle switches", (0, 1)),
+        ("100,000 flows, 1,000 in a bundle", (100_000, 1_000)),
+        ("100,000 flows in one bundle", (100_000, 100_000)),
+    ];
+    for (name, flows) in loads {
         let mut times = Vec::new();
         for _ in 0..ROUNDS {
             times.push(fail_over(&fabric, &client, flows).await?);
@@ -41,8 +48,12 @@ pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// Cuts the holder off while the other nodes take this many flows, and connects it again.
-async fn fail_over(fabric: &Fabric, client: &Client, flows: u32) -> Result<Duration> {
+/// Cuts the holder off while the other nodes take this many flows in bundles of this size, and connects it again.
+async fn fail_over(
+    fabric: &Fabric,
+    client: &Client,
+    (flows, each): (u32, u32),
+) -> Result<Duration> {
     let target: SocketAddr = TARGET.parse()?;
     await_watches(fabric).await?;
     client.forget_neighbours()?;
@@ -52,13 +63,14 @@ async fn fail_over(fabric: &Fabric, client: &Client, flows: u32) -> Result<Durat
         .nodes()
         .iter()
         .filter(|it| it.name() != holder.name());
-    let writing = try_join_all(others.map(|node| write_flows(node, flows)));
+    let writing = try_join_all(others.map(|node| write_flows(node, flows, each)));
     let outage = async {
         set_silent(fabric, holder.name(), true)?;
         client.await_connection(target).await
     };
     let (_, took) = tokio::try_join!(biased; writing, outage)?;
     set_silent(fabric, holder.name(), false)?;
+    try_join_all(fabric.nodes().iter().map(|node| remove_flows(node))).await?;
     Ok(took)
 }
 

@@ -37,6 +37,7 @@ mod routes;
 mod running;
 mod services;
 mod size;
+mod underlay;
 mod watchers;
 
 use std::path::PathBuf;
@@ -102,6 +103,10 @@ struct Arguments {
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     rounds: u32,
 
+    /// The only way that the measurement underlay takes, in its sandbox
+    #[arg(long, value_enum, hide = true)]
+    way: Option<underlay::Way>,
+
     #[command(flatten)]
     packets: ovn::connections::Options,
 }
@@ -140,6 +145,8 @@ enum Measurement {
     Routes,
     /// A gateway with 1,000 egress addresses that 199 real switches watch; needs root and 6 GB
     Watchers,
+    /// Throughput in Geneve, in VXLAN, without encapsulation and with encryption; needs root
+    Underlay,
     /// Packets through a Service on weft and on OVN, beside a plain switch; needs root
     Ovn,
 }
@@ -157,6 +164,9 @@ fn main() -> Result<ExitCode> {
         let mut report = Report;
         let measured = async {
             let (weft, options) = (&arguments.weft, &arguments.packets);
+            if let Some(way) = arguments.way {
+                return underlay::measure(weft, way).await;
+            }
             match options.subjects.first() {
                 Some(subject) => ovn::connections::measure(weft, *subject, options).await,
                 None if arguments.only == [Measurement::Failover] => {
@@ -260,6 +270,9 @@ async fn measure(arguments: &Arguments) -> Result<()> {
     }
     if wanted(Measurement::Endpoint) {
         services::one_endpoint(&arguments.weft, arguments.rounds, &mut report).await?;
+    }
+    if wanted(Measurement::Underlay) {
+        underlay::compare(&arguments.weft, &mut report).await?;
     }
     // Not by default, because it needs OVN's programs.
     if arguments.only.contains(&Measurement::Ovn) {

@@ -15,7 +15,7 @@
 mod arguments;
 mod bars;
 pub(crate) mod connections;
-mod load;
+pub(crate) mod load;
 mod packets;
 mod results;
 mod switches;

@@ -71,6 +71,7 @@ pub mod internal {
     use std::net::IpAddr;
 
     use ipnet::IpNet;
+    use weft_schema::internal::settings::Encapsulation;
 
     use crate::host::{HostOptions, set_up_host_with};
     use crate::{Attached, Error, HostSetup};
@@ -84,10 +85,12 @@ pub mod internal {
         setup: &HostSetup,
         tunnel: IpAddr,
         external_cidrs: Vec<IpNet>,
+        encapsulation: Encapsulation,
     ) -> Result<Attached, Error> {
         let options = HostOptions {
             tunnel: Some(tunnel),
             external_cidrs,
+            encapsulation,
             ..HostOptions::default()
         };
         set_up_host_with(setup, &options).await

@@ -19,6 +19,7 @@ use tokio::net::TcpSocket;
 use weft_cni::internal::set_up_host_for;
 use weft_cni::netns::Netns;
 use weft_cni::offload::disable_transmit_checksums;
+use weft_schema::internal::settings::Encapsulation;
 
 use crate::fabric::Fabric;
 use crate::host::Networks;
@@ -33,12 +34,21 @@ pub const POOLS: &str = "172.30.0.224/28,fd30::e0/124";
 /// # Errors
 /// The step that failed.
 pub async fn set_up_host(node: &Node, pools: &str) -> Result<()> {
+    set_up_host_in(node, pools, Encapsulation::Geneve).await
+}
+
+/// Like [`set_up_host`], with the option `--encapsulation`.
+///
+/// # Errors
+/// The step that failed.
+pub async fn set_up_host_in(node: &Node, pools: &str, kind: Encapsulation) -> Result<()> {
     let pools: Vec<IpNet> = pools.split(',').map(str::parse).collect::<Result<_, _>>()?;
     let mut networks = Networks::default();
     networks.services.extend(&pools);
     let what = node.host_setup(&networks, scaled(PATIENCE));
     let tunnel = node.encapsulation();
-    let made = (node.netns()).run_async(async move || set_up_host_for(&what, tunnel, pools).await);
+    let made =
+        (node.netns()).run_async(async move || set_up_host_for(&what, tunnel, pools, kind).await);
     let made = made.await?.map(drop);
     made.with_context(|| format!("node {}: host side", node.name()))
 }
@@ -98,17 +108,28 @@ pub async fn await_watches(fabric: &Fabric) -> Result<()> {
     .await
 }
 
-/// Replaces the flows of a table that weft does not use by this many, in one bundle.
+/// Adds this many flows to a table that weft does not use, in bundles of at most `each` flows.
 ///
 /// # Errors
 /// If the switch refuses them.
-pub async fn write_flows(node: &Node, count: u32) -> Result<()> {
+pub async fn write_flows(node: &Node, count: u32, each: u32) -> Result<()> {
     let flow = |number| format!("add table=200,reg0={number},actions=output:1\n");
     let file = node.directory().join("flows");
-    let flows = String::from_iter((0..count).map(flow));
-    std::fs::write(&file, format!("delete table=200\n{flows}"))?;
-    let words = ["--bundle", "add-flows", "%", &file.to_string_lossy()];
-    node.ofctl(&words).await.map(drop)
+    for first in (0..count).step_by(each.try_into()?) {
+        let numbers = first..count.min(first.saturating_add(each));
+        std::fs::write(&file, String::from_iter(numbers.map(flow)))?;
+        let words = ["--bundle", "add-flows", "%", &file.to_string_lossy()];
+        node.ofctl(&words).await?;
+    }
+    Ok(())
+}
+
+/// Removes the flows of [`write_flows`].
+///
+/// # Errors
+/// If the switch does not answer.
+pub async fn remove_flows(node: &Node) -> Result<()> {
+    node.ofctl(&["del-flows", "%", "table=200"]).await.map(drop)
 }
 
 /// See the [module](self).

@@ -39,7 +39,8 @@ mod unixctl;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::edge::{
-        Client, POOLS, await_alive, await_watches, set_silent, set_up_host, watches, write_flows,
+        Client, POOLS, await_alive, await_watches, remove_flows, set_silent, set_up_host,
+        set_up_host_in, watches, write_flows,
     };
     pub use crate::router::Router;
     pub use crate::router::model::{BgpPath, Neighbour, RouterBfd, RouterConfig, RouterKind};

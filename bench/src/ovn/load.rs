@@ -16,7 +16,7 @@ use nix::sys::socket::{setsockopt, sockopt};
 use crate::report::percentile;
 
 /// Serves a port of the calling thread's network namespace until the process ends.
-pub(super) fn serve(port: u16) -> io::Result<()> {
+pub(crate) fn serve(port: u16) -> io::Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))?;
     for _ in 0..CLIENTS {
         let listener = listener.try_clone()?;
@@ -51,7 +51,7 @@ fn reply(mut stream: &TcpStream) -> io::Result<()> {
 
 /// Opens connections for a time, [`CLIENTS`] at once. Returns how many were answered, and how many
 /// were not.
-pub(super) fn connections(server: SocketAddr, time: Duration) -> (u32, u32) {
+pub(crate) fn connections(server: SocketAddr, time: Duration) -> (u32, u32) {
     let begin = Instant::now();
     let client = || {
         let (mut answered, mut lost) = (0, 0);
@@ -71,7 +71,7 @@ pub(super) fn connections(server: SocketAddr, time: Duration) -> (u32, u32) {
 }
 
 /// Connects, sends a byte and reads one. Each step may take a second.
-pub(super) fn exchange(server: SocketAddr) -> io::Result<()> {
+pub(crate) fn exchange(server: SocketAddr) -> io::Result<()> {
     let mut stream = open(server, ONCE)?;
     stream.read_exact(&mut [0])?;
     // A reset leaves no connection behind that would occupy the client's port.
@@ -83,7 +83,7 @@ pub(super) fn exchange(server: SocketAddr) -> io::Result<()> {
 }
 
 /// Returns the median time of one byte to the server and back, on an open connection.
-pub(super) fn round_trip(server: SocketAddr, time: Duration) -> io::Result<Duration> {
+pub(crate) fn round_trip(server: SocketAddr, time: Duration) -> io::Result<Duration> {
     let mut stream = open(server, ECHO)?;
     stream.read_exact(&mut [0])?;
     let (begin, mut times) = (Instant::now(), Vec::new());
@@ -98,7 +98,7 @@ pub(super) fn round_trip(server: SocketAddr, time: Duration) -> io::Result<Durat
 }
 
 /// Returns the bits per second that one connection carries to the server.
-pub(super) fn throughput(server: SocketAddr, time: Duration) -> io::Result<f64> {
+pub(crate) fn throughput(server: SocketAddr, time: Duration) -> io::Result<f64> {
     let mut stream = open(server, DISCARD)?;
     let (begin, block, mut sent) = (Instant::now(), vec![0; BLOCK], 0);
     while begin.elapsed() < time {

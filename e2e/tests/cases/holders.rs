@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use weft_fabric::internal::{
-    Client, POOLS, await_alive, set_silent, set_up_host, watches, write_flows,
+    Client, POOLS, await_alive, remove_flows, set_silent, set_up_host, watches, write_flows,
 };
 use weft_fabric::patience::scaled;
 use weft_fabric::switch::tunnel_counters;
@@ -115,12 +115,12 @@ pub(super) async fn huge_changes_of_flows_raise_no_false_alarm() -> Result<()> {
         // It would remove the flows.
         lab.kill_weft()?;
         for node in lab.fabric.nodes() {
-            write_flows(node, 100_000).await?;
+            write_flows(node, 100_000, 100_000).await?;
         }
         let after = histories(lab).await?;
         ensure!(after == before, "before: {before:#?}\nafter: {after:#?}");
         for node in lab.fabric.nodes() {
-            write_flows(node, 0).await?;
+            remove_flows(node).await?;
         }
         lab.restart_weft()?;
         is_held_by(lab, client, "n1").await
