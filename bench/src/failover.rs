@@ -48,7 +48,8 @@ pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-/// Cuts the holder off while the other nodes take this many flows in bundles of this size, and connects it again.
+/// Cuts the holder off while the other nodes take this many flows in bundles of this size, and
+/// connects it again.
 async fn fail_over(
     fabric: &Fabric,
     client: &Client,

@@ -1,7 +1,7 @@
 //! Throughput and round trips between pods on two nodes, for each way in which packets cross nodes.
 //!
-//! Each way gets a new sandbox. Only the kernel datapath encrypts, so `make bench` also runs this in
-//! a virtual machine.
+//! Each way gets a new sandbox. Only the kernel datapath encrypts, so `make bench` also runs this
+//! in a virtual machine.
 
 use std::ffi::OsString;
 use std::net::SocketAddr;

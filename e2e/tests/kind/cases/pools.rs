@@ -121,7 +121,8 @@ pub(super) fn await_set_up(cluster: &Cluster, is_right: impl Fn(&str) -> bool) -
     })
 }
 
-/// Lets a machine exchange frames only with its router, where the test runs. Prints its MAC address.
+/// Lets a machine exchange frames only with its router, where the test runs. Prints its MAC
+/// address.
 const CUT: &str = "set -- $(ip -o address show to ADDRESS)
 router=$(awk '$1 == \"ROUTER\" { print $4 }' /proc/net/arp)
 nft -f - <<END
