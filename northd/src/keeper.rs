@@ -23,8 +23,8 @@ use weft_stream::internal::LastingProblems;
 use weft_untrusted::ProblemQueue;
 use weft_untrusted::internal::Backoff;
 
+use crate::global::GlobalSettings;
 use crate::index::Row;
-use crate::ipsec::IpsecColumn;
 use crate::northbound::Northbound;
 use crate::problem_log::held_back;
 
@@ -45,7 +45,7 @@ pub(crate) struct Keeper {
     monitor: Monitor,
     northbound: Northbound,
     /// `None` if the column is left to users.
-    ipsec: Option<IpsecColumn>,
+    ipsec: Option<GlobalSettings>,
     /// Receives `true` once the database has all rows.
     synchronized: Option<watch::Sender<bool>>,
     /// Tables and names of rows that cannot be written, because another program has a row of this
@@ -72,10 +72,10 @@ impl Keeper {
         ipsec: Option<bool>,
     ) -> Result<Self, DatabaseError> {
         let mut tables = Northbound::monitored();
-        tables.extend(ipsec.map(|_| IpsecColumn::monitored()));
+        tables.extend(ipsec.map(|_| GlobalSettings::monitored()));
         Ok(Self {
             monitor: nb.monitor(tables).await?,
-            ipsec: ipsec.map(IpsecColumn::new),
+            ipsec: ipsec.map(GlobalSettings::new),
             nb,
             northbound: Northbound::default(),
             synchronized,
@@ -186,7 +186,7 @@ impl Keeper {
         self.problems.set(clashes);
         let mut operations = std::mem::take(&mut plan.operations);
         operations.extend(other);
-        operations.extend(self.ipsec.iter().flat_map(IpsecColumn::operations));
+        operations.extend(self.ipsec.iter().flat_map(GlobalSettings::operations));
         if operations.is_empty() {
             self.northbound.carried_out(plan);
             self.announce_synchronized();
@@ -274,7 +274,7 @@ mod tests {
             for _ in 0..2 {
                 assert!(keeper.submit(&BTreeMap::new(), Vec::new()).await);
             }
-            let monitor = connection.monitor(vec![IpsecColumn::monitored()]).await;
+            let monitor = connection.monitor(vec![GlobalSettings::monitored()]).await;
             let Some(Event::Snapshot(rows)) = monitor.unwrap().told() else {
                 panic!("no rows");
             };

@@ -23,9 +23,9 @@
 
 pub mod allocation;
 pub mod diagnostic;
+mod global;
 pub mod index;
 pub mod inquiry;
-mod ipsec;
 mod keeper;
 pub mod kubernetes;
 mod legacy;

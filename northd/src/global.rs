@@ -13,13 +13,13 @@ use weft_schema::nb::NbGlobal;
 
 /// The wanted value, and the one in the database.
 #[derive(Debug)]
-pub(crate) struct IpsecColumn {
+pub(crate) struct GlobalSettings {
     wanted: bool,
     /// The value of each row. There is one at most.
     known: BTreeMap<Uuid, bool>,
 }
 
-impl IpsecColumn {
+impl GlobalSettings {
     pub(crate) fn new(wanted: bool) -> Self {
         let known = BTreeMap::new();
         Self { wanted, known }
