@@ -125,6 +125,8 @@ macro_rules! table {
     input DefaultDrop -> bool;
     /// True if ARP and ND are answered only for ports that are on a node.
     input AnswersBoundOnly -> bool;
+    /// True if switches keep no record of connections.
+    input RecordIsOff -> bool;
     /// The columns and options that a row sets, but that weft does not implement. `None` if there
     /// are none.
     input UnservedSettings(row: Uuid) -> Arc<model::UnservedSettings>;

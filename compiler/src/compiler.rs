@@ -2,11 +2,13 @@
 //! [`Compiler::compile`] returns what has to change on each node because of them.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use openflow_rs::{CtFlush, EncodedKey};
 use uuid::Uuid;
 use weft_schema::internal::ExtraChange;
+use weft_schema::internal::RECORD;
 use weft_schema::internal::encryption::Step;
 use weft_schema::nb::{self, support::Unserved};
 
@@ -61,6 +63,9 @@ impl Compiler {
                         .as_deref()
                         .is_some_and(topology::row::answers_bound_only);
                     self.set(cell::AnswersBoundOnly, is_set.then_some(true), Vec::new());
+                    let option = row.as_ref().and_then(|row| row.options.get(RECORD));
+                    let is_off = option.is_some_and(|it| it == "off");
+                    self.set(cell::RecordIsOff, is_off.then_some(true), Vec::new());
                 }
                 if let nb::Change::LogicalSwitchPort(port, _) = &change {
                     self.reuse.observe(&self.engine, *port);
@@ -227,6 +232,12 @@ pub fn take_inherited(compiler: &mut Compiler) -> BTreeMap<NodeName, Vec<CtFlush
     let mut flushes = compiler.reuse.take_flushes();
     flushes.retain(|node, _| compiler.nodes.get(node).is_some());
     flushes
+}
+
+/// Returns the addresses that the last compilation has found on another port than before, for each
+/// node whose record of connections might confuse the two ports.
+pub fn take_reused(compiler: &mut Compiler) -> BTreeMap<NodeName, Vec<IpAddr>> {
+    compiler.reuse.take_addresses()
 }
 
 /// Like [`Compiler::compile`], but the deltas have only the nodes' own flows and groups, in no

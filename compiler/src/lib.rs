@@ -82,7 +82,7 @@ pub mod internal {
     };
     pub use crate::compilation::shared_map::{Difference, Packed, SHARDS, SharedMap};
     pub use crate::compiler::{
-        apply_extra, compile_layered, layered, take_holder_changes, take_inherited,
+        apply_extra, compile_layered, layered, take_holder_changes, take_inherited, take_reused,
     };
     pub use crate::direct::flow::sends_directly;
     pub use crate::encryption::{GUARD_OFPORT, encrypted, plain};

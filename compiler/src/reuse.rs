@@ -10,6 +10,9 @@
 //! Each flush makes Open vSwitch search all its connections. So it is done when the address is used
 //! again, and not whenever a port is removed. The new port's row exists before its interface does.
 //!
+//! The record of connections deletes its entries with such an address. Entries match the sender's
+//! identity, so nodes without ACLs are only woken for a port that has none.
+//!
 //! Must not: influence a flow. This module depends on history, and flows do not.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +36,8 @@ pub(crate) struct Reuse {
     released: FxHashMap<(Uuid, IpAddr), u64>,
     /// Flushes that the last compilation has found.
     flushes: BTreeMap<NodeName, Vec<CtFlush>>,
+    /// The reused addresses of the last compilation, by the nodes whose record must drop them.
+    addresses: BTreeMap<NodeName, Vec<IpAddr>>,
 }
 
 /// A port with its addresses.
@@ -57,19 +62,20 @@ impl Reuse {
     /// the engine has run.
     pub(crate) fn compare(&mut self, engine: &Engine) {
         self.flushes.clear();
+        self.addresses.clear();
         let mut arrived = Vec::new();
         for (port, before) in std::mem::take(&mut self.changed) {
             let now = Holder::of(engine, port);
             if before != now {
                 before.into_iter().for_each(|it| self.release(it));
-                arrived.extend(now);
+                arrived.extend(now.map(|holder| (port, holder)));
             }
         }
-        for holder in arrived {
+        for (port, holder) in arrived {
             for address in &holder.addresses {
                 let last = self.released.remove(&(holder.network, *address));
                 if last.is_some_and(|last| last != holder.owner) {
-                    self.flush(engine, holder.switch, *address);
+                    self.flush(engine, (port, holder.switch), *address);
                 }
             }
         }
@@ -77,6 +83,10 @@ impl Reuse {
 
     pub(crate) fn take_flushes(&mut self) -> BTreeMap<NodeName, Vec<CtFlush>> {
         std::mem::take(&mut self.flushes)
+    }
+
+    pub(crate) fn take_addresses(&mut self) -> BTreeMap<NodeName, Vec<IpAddr>> {
+        std::mem::take(&mut self.addresses)
     }
 
     fn release(&mut self, holder: Holder) {
@@ -89,7 +99,7 @@ impl Reuse {
         }
     }
 
-    fn flush(&mut self, engine: &Engine, switch: Uuid, address: IpAddr) {
+    fn flush(&mut self, engine: &Engine, (port, switch): (Uuid, Uuid), address: IpAddr) {
         let Some(domain) = engine.get(cell::Component(switch)).copied() else {
             return;
         };
@@ -97,8 +107,16 @@ impl Reuse {
             source: Some(address),
             ..CtTuple::default()
         };
+        let is_anonymous = engine.get(cell::Identified(port)).is_none();
         for node in engine.all(cell::NodesOfDomain(domain)) {
-            for zone in zones(engine, node, domain) {
+            let zones = zones(engine, node, domain);
+            if is_anonymous || !zones.is_empty() {
+                self.addresses
+                    .entry(node.clone())
+                    .or_default()
+                    .push(address);
+            }
+            for zone in zones {
                 let all = || CtFlush {
                     zone,
                     ..CtFlush::default()

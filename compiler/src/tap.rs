@@ -20,6 +20,7 @@ use crate::node::NodeName;
 use crate::pipeline::priority;
 use crate::pipeline::register::{FLAGS, OFPORT, STEP, TAPPED, access};
 use crate::pipeline::table::{self, TableId};
+use crate::record;
 use crate::unit::draft::physical_flow;
 
 pub use syn_probe::SynProbe;
@@ -50,12 +51,15 @@ pub fn of_port(ofport: u16, transport_port: Option<u16>) -> Vec<Flow> {
                 sent,
                 vec![mark, resubmit(table::CLASSIFY)],
             ),
-            // Only the default flow is below it, which has the same action.
+            // Only the default flow is below it, which has the same actions.
             physical_flow(
                 table::DELIVER,
                 priority::TAP_RECEIVED,
                 received,
-                vec![output],
+                record::flow::delivery()
+                    .into_iter()
+                    .chain([output])
+                    .collect(),
             ),
         ]
     });

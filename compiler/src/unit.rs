@@ -41,7 +41,7 @@ use crate::cell::{self, Reader};
 use crate::compilation::unit::{CompiledUnit, Unit};
 use crate::logical_flow::LogicalFlow;
 use crate::{
-    acl, balancer, direct, holder, host_route, identity, nat, route, router_policy, vxlan,
+    acl, balancer, direct, holder, host_route, identity, nat, record, route, router_policy, vxlan,
 };
 
 pub(crate) use placement::{is_on, nodes_of, nodes_of_layer, place};
@@ -75,7 +75,8 @@ fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
     match unit {
         Unit::Common => {
             derived::compile(&mut draft);
-            defaults::compile(&mut draft);
+            defaults::compile(&mut draft, record::flow::count_delivery(reader));
+            record::flow::compile_common(reader, &mut draft);
             identity::flow::compile_common(&mut draft);
             vxlan::compile_common(reader, &mut draft);
             acl::flow::compile_common(reader, &mut draft);

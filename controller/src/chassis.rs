@@ -171,6 +171,7 @@ impl Configuration {
             prefix_tables: pipeline::Stage::ALL
                 .iter()
                 .map(|stage| stage.table().get())
+                .chain([crate::record::Pattern::TABLE])
                 .collect(),
             term: None,
         }

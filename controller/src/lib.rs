@@ -21,7 +21,7 @@
 //! Invariants: an unreachable or slow node does not delay others. When the controller stops, all
 //! flows stay installed.
 //!
-//! Must not: depend on Kubernetes, or create flows, which is the compiler's job.
+//! Must not: depend on Kubernetes, or define flows, which is the compiler's job.
 
 #![cfg_attr(
     not(test),
@@ -55,6 +55,7 @@ mod node;
 pub mod nodes;
 pub mod northbound;
 pub mod ports;
+mod record;
 pub mod recording;
 mod refusals;
 pub mod session;

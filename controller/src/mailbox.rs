@@ -8,6 +8,7 @@
 //! Must not: hold more than one entry of a key.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use openflow_rs::{CtFlush, EncodedKey};
@@ -74,6 +75,10 @@ pub struct Delivery {
     pub stale_zones: BTreeSet<Ofport>,
     /// Connections to flush at once, because another port now has their address.
     pub(crate) inherited: FxHashSet<CtFlush>,
+    /// Addresses that another port now has, for the record of connections.
+    pub(crate) reused: BTreeSet<IpAddr>,
+    /// True if a query waits for the current counters of that record.
+    pub(crate) reads_record: bool,
     /// Generation that these changes complete. `None`: hold them back until one is set.
     pub generation: Option<u64>,
     /// True if the session may read its switch now.

@@ -577,6 +577,11 @@ impl Main {
                 tasks.flows.leave(|it| it.inherited.extend(inherited));
             }
         }
+        for (node, reused) in weft_compiler::internal::take_reused(&mut compiler) {
+            if let Some(tasks) = self.nodes.get(&node) {
+                tasks.flows.leave(|it| it.reused.extend(reused));
+            }
+        }
         self.take_watches(&mut compiler);
         self.compiler = Some(Box::new(compiler));
         self.observer.compiled(&compilation, took);

@@ -31,6 +31,7 @@ use crate::examination::{Hearing, Peers, Prober};
 use crate::mailbox::{Delivery, Instructions, Mailbox};
 use crate::nodes::NodeSpec;
 use crate::ports::ClaimChanges;
+use crate::record::{Readers, Tally};
 use crate::recording::{Recorder, Side, Track};
 use crate::session::ledger::Counts;
 use crate::session::{KnownEntries, Refusal, Totals};
@@ -84,6 +85,9 @@ pub(crate) enum Report {
     Host(HostStatus),
     /// The counters of the switch, every few probe intervals.
     Counters(Counters),
+    /// News of the record of connections, and the queries that have waited for it.
+    #[expect(dead_code, reason = "the observer does not read it yet")]
+    Record(Tally, Readers),
     /// Number of flows that another program had changed.
     Repaired(usize),
     Progress {
@@ -124,6 +128,7 @@ pub(crate) struct NodeTasks {
     pub(crate) instructions: Arc<Mailbox<Instructions>>,
     pub(crate) traffic: Arc<Mailbox<TrafficRequests>>,
     pub(crate) orders: Arc<Mailbox<Orders>>,
+    readers: Arc<Mailbox<Readers>>,
     pub(crate) tls: Option<TlsClient>,
     /// True once the OVSDB task has got a list of watches.
     pub(crate) has_watches: bool,
@@ -158,6 +163,7 @@ impl NodeTasks {
         let instructions = Mailbox::<Instructions>::new();
         let traffic = Mailbox::new();
         let orders = Mailbox::new();
+        let readers = Mailbox::new();
         let reporter = Reporter {
             node: node.clone(),
             incarnation,
@@ -187,6 +193,7 @@ impl NodeTasks {
                 flows.clone(),
                 traffic.clone(),
                 orders.clone(),
+                readers.clone(),
                 shared.clone(),
                 settings,
             );
@@ -198,6 +205,7 @@ impl NodeTasks {
             instructions,
             traffic,
             orders,
+            readers,
             tls,
             has_watches: false,
             step: None,
@@ -205,6 +213,18 @@ impl NodeTasks {
             probing: None,
             tasks,
         }
+    }
+
+    /// Requests the current counters of the node's record of connections. The result completes once
+    /// the main loop has applied them. While the switch does not answer, it does not complete.
+    #[expect(dead_code, reason = "no query needs it yet")]
+    pub(crate) fn read_record(&self) -> oneshot::Receiver<()> {
+        let (reader, read) = oneshot::channel();
+        self.readers.leave(|readers| {
+            readers.retain(|it| !it.is_closed());
+            readers.push(reader);
+        });
+        read
     }
 
     /// Starts a third task, which sends encrypted probes to these peers, unless it runs. `None`

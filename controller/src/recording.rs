@@ -244,6 +244,8 @@ fn delivered(delivery: &Delivery, layers: &mut Arc<NodeLayers>) -> Delivered {
         turn: delivery.has_turn,
         taps: delivery.has_taps,
         taking: delivery.is_taking,
+        reused: delivery.reused.iter().copied().collect(),
+        reads_record: delivery.reads_record,
     }
 }
 

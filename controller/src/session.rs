@@ -15,6 +15,7 @@
 //!
 //! Invariants:
 //! - At most one bundle is in flight. Later changes are merged by key and sent with the next one.
+//!   The [`record`] of connections has bundles of its own, which follow those of the network.
 //! - A bundle is applied atomically. It adds groups before the flows that use them, and removes
 //!   them after these flows, because deleting a group deletes its flows too. Meters cannot be in a
 //!   bundle: they are added before it, and deleted once no flow uses them.
@@ -33,17 +34,20 @@
 //!
 //! Must not: do IO, read the clock, or depend on other nodes.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use openflow_rs::internal::Listing;
-use openflow_rs::{ErrorMessage, Message};
-use weft_compiler::{CompiledFlow, CompiledGroup, CompiledMeter};
+use openflow_rs::{ErrorMessage, Message, PortReason};
+use weft_compiler::internal::Kind;
+use weft_compiler::{CompiledFlow, CompiledGroup, CompiledMeter, Ofport};
 use weft_expr::Severity;
 use weft_schema::health_check::Endpoint;
 use weft_untrusted::Allowance;
 
 use crate::mailbox::Delivery;
+use crate::record::Tally;
 use crate::status::HostStatus;
 
 use bundle::{Bundle, Start};
@@ -51,6 +55,7 @@ use connections::Connections;
 use ledger::{Counts, Ledger};
 use packets::Packets;
 use reading::Reading;
+use record::Record;
 use refusals::Refusals;
 use turn::Turn;
 
@@ -71,6 +76,7 @@ mod options;
 mod outgoing;
 mod packets;
 mod reading;
+mod record;
 mod refusals;
 mod request;
 mod sending;
@@ -164,6 +170,7 @@ pub struct Session {
     meters: Ledger<CompiledMeter>,
     packets: Packets,
     connections: Connections,
+    record: Record,
     /// Generation of the desired flows.
     wanted: Option<u64>,
     acknowledged: u64,
@@ -240,6 +247,7 @@ impl Session {
             meters: Ledger::default(),
             packets: Packets::new(probe),
             connections: Connections::default(),
+            record: Record::new(),
             wanted: None,
             acknowledged: 0,
             phase: Phase::Disconnected,
@@ -264,12 +272,15 @@ impl Session {
     /// Handles an event, and returns the actions to execute.
     pub fn handle(&mut self, event: Event, now: Instant) -> Vec<Effect> {
         let mut effects = Vec::new();
+        // A caller that takes no tallies must not make them pile up.
+        self.record.tally = None;
         match event {
             Event::Connected => self.connected(now, &mut effects),
             Event::Disconnected => {
                 self.phase = Phase::Disconnected;
                 self.end_turn();
                 self.packets.senders().for_each(|it| it.stop());
+                self.record.disconnected();
             }
             Event::Delivered(delivery) => self.delivered(delivery, now),
             Event::Received { xid, message } => {
@@ -316,8 +327,17 @@ impl Session {
             let flushes = self.connections.flush(now, || take(next_xid));
             effects.extend(flushes.map(Effect::Send));
         }
+        if matches!(self.phase, Phase::Ready | Phase::InFlight(_)) {
+            effects.extend(self.record.run(now).map(Effect::Send));
+        }
         self.packets.run(now, &mut effects);
         effects
+    }
+
+    /// Returns the news of the record of connections from the last event, if any. The flag is false
+    /// while a requested reading is still to come.
+    pub(crate) fn take_tally(&mut self) -> Option<(Tally, bool)> {
+        Some((self.record.tally.take()?, !self.record.is_requested()))
     }
 
     /// Returns the time for the next [`Event::Tick`], if one is needed.
@@ -343,7 +363,9 @@ impl Session {
                 let again = (self.turn != Turn::Awaited).then(|| self.read_again_at());
                 let recheck = again.into_iter().chain(self.refusals.retry_at()).min();
                 let recheck = recheck.filter(|_| matches!(phase, Phase::Ready));
-                let deadlines = [Some(silence), recheck, self.packets.deadline];
+                let is_ready = matches!(phase, Phase::Ready | Phase::InFlight(_));
+                let record = self.record.deadline().filter(|_| is_ready);
+                let deadlines = [Some(silence), recheck, record, self.packets.deadline];
                 deadlines.into_iter().flatten().min()
             }
         }
@@ -422,16 +444,23 @@ impl Session {
             self.grant_turn();
         }
         self.has_taps |= delivery.has_taps;
-        if let Phase::Reading(reading) = &mut self.phase {
-            reading.ignores_taps = self.has_taps;
-        }
         if delivery.is_taking {
             // An echo request would wait behind the bundle.
             (self.heard, self.answered, self.echo_asked) = (now, now, false);
         }
         for (id, meter) in delivery.meters {
             self.packets.meter_changed(id, meter.is_some());
+            self.record.meter_changed(id, meter.is_some(), now);
             self.meters.want(&id, meter);
+        }
+        if let Phase::Reading(reading) = &mut self.phase {
+            reading.ignores_taps = self.has_taps;
+            reading.ignores_entries = self.record.is_on();
+        }
+        self.record.ports_left(&delivery.stale_zones, now);
+        self.record.addresses_reused(&delivery.reused, now);
+        if delivery.reads_record {
+            self.record.request(now);
         }
         self.connections.begin_zones(delivery.stale_zones);
         self.connections.disinherit(delivery.inherited, now);
@@ -440,6 +469,9 @@ impl Session {
 
     fn received(&mut self, xid: u32, message: Message, now: Instant, effects: &mut Vec<Effect>) {
         match message {
+            message if self.record.awaits(xid) && !fence::is_over(&message) => {
+                effects.extend(self.record.receive(&message, now).map(Effect::Send));
+            }
             Message::EchoRequest(data) => {
                 let reply = request::echo_reply(xid, data);
                 if self.echoes.take(reply.len(), now) {
@@ -487,8 +519,16 @@ impl Session {
             }
             Message::BarrierReply => self.barrier(xid, effects),
             message if fence::is_over(&message) => self.close(fence::LOST.to_owned(), effects),
+            Message::PacketIn2(packet) if Kind::of(&packet.userdata) == Some(Kind::Connection) => {
+                self.record.report(&packet, self.packets.host(), now);
+            }
             Message::PacketIn2(packet) => self.packets.receive(&packet, now, effects),
-            Message::PortStatus(status) => self.packets.port_changed(&status, now),
+            Message::PortStatus(status) => {
+                self.packets.port_changed(&status, now);
+                let port = status.port.port.to_u16().and_then(Ofport::new);
+                let left = port.filter(|_| status.reason == PortReason::Delete);
+                self.record.ports_left(&BTreeSet::from_iter(left), now);
+            }
             other => self.disturbed |= disturbance::is_forwarded_request(&other),
         }
     }
@@ -517,6 +557,7 @@ impl Session {
         if reading.is_broken {
             self.start_over();
         }
+        self.record.switch_was_read();
         self.totals.reads += 1;
         self.has_been_read = true;
         self.phase = Phase::Ready;

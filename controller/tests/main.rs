@@ -507,7 +507,11 @@ async fn the_controller_creates_icmp_errors_for_routers_and_returns_them_through
     let bench = Bench::with_ports(&["n1"]).await;
     let node = &bench.nodes[0];
     let limits = node.meters();
-    assert_eq!(limits.len(), 2, "errors and refusals: {limits:?}");
+    assert_eq!(
+        limits.len(),
+        3,
+        "errors, refusals and the record: {limits:?}"
+    );
     assert!(limits[0].contains("rate=100"), "{limits:?}");
     node.capture("port-n1");
     for (to, ttl, message) in [

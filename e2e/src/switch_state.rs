@@ -17,6 +17,7 @@ use tokio::{
     net::UnixStream,
     time::{Duration, timeout},
 };
+use weft_compiler::internal::Pattern;
 use weft_compiler::pipeline::table;
 use weft_fabric::{node::Node, patience::scaled};
 
@@ -99,6 +100,7 @@ impl SwitchState {
             (entry, rest) = first(rest)?;
             let entry = match kind {
                 FLOWS if entry.get(4).copied().is_some_and(table::is_learnt) => continue,
+                FLOWS if is_of_record(entry)? => continue,
                 FLOWS => without_counters(entry)?,
                 GROUPS => in_order(entry)?,
                 _ => entry.to_vec(),
@@ -107,6 +109,12 @@ impl SwitchState {
         }
         Ok(())
     }
+}
+
+/// Returns whether a flow is an entry of the record of connections, which no compiler knows.
+fn is_of_record(flow: &[u8]) -> anyhow::Result<bool> {
+    let table = *flow.get(4).context("no table")?;
+    Ok(Pattern::is_entry(table, number(flow, 6)?.try_into()?))
 }
 
 /// Returns a flow without its counters. `struct ofp15_flow_desc` has 24 bytes, the match, the

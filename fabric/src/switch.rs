@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::Context;
+use weft_compiler::internal::Pattern;
 use weft_compiler::pipeline::table;
 
 use crate::node::Node;
@@ -66,7 +67,8 @@ fn parse_counters(text: &str) -> Option<TunnelCounters> {
 }
 
 /// Returns the flows of the integration bridge as `ovs-ofctl` prints them, without counters. Flows
-/// that the switch has learnt itself are left out.
+/// that the switch has learnt itself are left out, and so are the entries of its record of
+/// connections.
 ///
 /// # Errors
 /// If the switch does not answer.
@@ -75,6 +77,8 @@ pub async fn flows(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     let learnt = [table::AFFINITY, table::NEIGHBOUR].map(|table| format!("table={table},"));
     let is_learnt = |flow: &String| learnt.iter().any(|table| flow.contains(table));
     flows.retain(|flow| !is_learnt(flow) || flow.contains("learn("));
+    let seen = format!("table={},", Pattern::TABLE);
+    flows.retain(|flow| !flow.contains(&seen) || flow.contains("priority=0 "));
     Ok(flows)
 }
 

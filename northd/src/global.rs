@@ -1,32 +1,39 @@
-//! Keeps `NB_Global.ipsec` at the value of the setting `encryption`.
+//! Keeps `NB_Global` in line with the settings `encryption` and `connections`.
 //!
-//! Invariant: the column is written with northd's first rows. A controller that found those rows
+//! Invariant: the row is written with northd's first rows. A controller that found those rows
 //! without it would switch encryption off.
-//! Must not: write another column. The row belongs to the controller and to users too.
+//! Must not: write anything else. The row belongs to the controller and to users too.
 
 use std::collections::BTreeMap;
 
 use uuid::Uuid;
 use weft_ovsdb::{Event, MonitorTable, Operation};
 use weft_schema::Table as _;
+use weft_schema::internal::RECORD;
+use weft_schema::internal::settings::Features;
 use weft_schema::nb::NbGlobal;
 
-/// The wanted value, and the one in the database.
+/// The wanted values, and those in the database. `None` leaves a value to users.
 #[derive(Debug)]
 pub(crate) struct GlobalSettings {
-    wanted: bool,
-    /// The value of each row. There is one at most.
-    known: BTreeMap<Uuid, bool>,
+    ipsec: Option<bool>,
+    records: Option<bool>,
+    /// The monitored columns of each row. There is one at most.
+    known: BTreeMap<Uuid, NbGlobal>,
 }
 
 impl GlobalSettings {
-    pub(crate) fn new(wanted: bool) -> Self {
-        let known = BTreeMap::new();
-        Self { wanted, known }
+    /// `None` if no setting concerns the row.
+    pub(crate) fn new(features: &Features) -> Option<Self> {
+        features.ipsec.or(features.records).map(|_| Self {
+            ipsec: features.ipsec,
+            records: features.records,
+            known: BTreeMap::new(),
+        })
     }
 
     pub(crate) fn monitored() -> MonitorTable {
-        MonitorTable::new(NbGlobal::NAME).columns(["ipsec"])
+        MonitorTable::new(NbGlobal::NAME).columns(["ipsec", "options"])
     }
 
     /// Takes the rows of `NB_Global` out of an event.
@@ -38,25 +45,36 @@ impl GlobalSettings {
             return;
         };
         for change in changes.extract_if(.., |it| *it.table == *NbGlobal::NAME) {
-            let row = change.row.map(|row| NbGlobal::from_row(change.uuid, &row));
-            match row {
-                Some(row) => self.known.insert(change.uuid, row.is_ok_and(|it| it.ipsec)),
-                None => self.known.remove(&change.uuid),
+            let uuid = change.uuid;
+            let row = change.row.map(|row| NbGlobal::from_row(uuid, &row));
+            match row.map(Result::unwrap_or_default) {
+                Some(row) => self.known.insert(uuid, NbGlobal { uuid, ..row }),
+                None => self.known.remove(&uuid),
             };
         }
     }
 
-    /// Returns the operations that give the column its value.
+    /// Returns the operations that give the row its values.
     pub(crate) fn operations(&self) -> Vec<Operation> {
-        let row = |uuid, ipsec| NbGlobal {
-            uuid,
-            ipsec,
+        if let Some(known) = self.known.values().next() {
+            return self.applied_to(known.clone()).update_from(known);
+        }
+        // Also without encryption, because without the row the controller keeps what the nodes
+        // have.
+        let row = NbGlobal {
+            uuid: Uuid::new_v4(),
             ..NbGlobal::default()
         };
-        match self.known.first_key_value() {
-            Some((uuid, known)) => row(*uuid, self.wanted).update_from(&row(*uuid, *known)),
-            // Also for false, because without the row the controller keeps what the nodes have.
-            None => vec![row(Uuid::new_v4(), self.wanted).insert()],
-        }
+        vec![self.applied_to(row).insert()]
+    }
+
+    fn applied_to(&self, mut row: NbGlobal) -> NbGlobal {
+        row.ipsec = self.ipsec.unwrap_or(row.ipsec);
+        match self.records {
+            Some(true) => row.options.remove(RECORD),
+            Some(false) => row.options.insert(RECORD.to_owned(), "off".to_owned()),
+            None => None,
+        };
+        row
     }
 }

@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{debug, warn};
 use uuid::Uuid;
 use weft_ovsdb::{Connection, Event, Monitor, Operation};
+use weft_schema::internal::settings::Features;
 use weft_stream::LogLimit;
 use weft_stream::internal::LastingProblems;
 use weft_untrusted::ProblemQueue;
@@ -44,8 +45,8 @@ pub(crate) struct Keeper {
     nb: Connection,
     monitor: Monitor,
     northbound: Northbound,
-    /// `None` if the column is left to users.
-    ipsec: Option<GlobalSettings>,
+    /// `None` if the row is left to users.
+    global: Option<GlobalSettings>,
     /// Receives `true` once the database has all rows.
     synchronized: Option<watch::Sender<bool>>,
     /// Tables and names of rows that cannot be written, because another program has a row of this
@@ -69,13 +70,14 @@ impl Keeper {
     pub(crate) async fn new(
         nb: Connection,
         synchronized: Option<watch::Sender<bool>>,
-        ipsec: Option<bool>,
+        features: &Features,
     ) -> Result<Self, DatabaseError> {
         let mut tables = Northbound::monitored();
-        tables.extend(ipsec.map(|_| GlobalSettings::monitored()));
+        let global = GlobalSettings::new(features);
+        tables.extend(global.as_ref().map(|_| GlobalSettings::monitored()));
         Ok(Self {
             monitor: nb.monitor(tables).await?,
-            ipsec: ipsec.map(GlobalSettings::new),
+            global,
             nb,
             northbound: Northbound::default(),
             synchronized,
@@ -129,8 +131,8 @@ impl Keeper {
             }
             Event::Changes(_) => {}
         }
-        if let Some(ipsec) = &mut self.ipsec {
-            ipsec.observe(&mut event);
+        if let Some(global) = &mut self.global {
+            global.observe(&mut event);
         }
         for error in self.northbound.observe(event, desired) {
             if let Some(permit) = INVALID_ROWS.permit(Instant::now().into_std()) {
@@ -186,7 +188,7 @@ impl Keeper {
         self.problems.set(clashes);
         let mut operations = std::mem::take(&mut plan.operations);
         operations.extend(other);
-        operations.extend(self.ipsec.iter().flat_map(GlobalSettings::operations));
+        operations.extend(self.global.iter().flat_map(GlobalSettings::operations));
         if operations.is_empty() {
             self.northbound.carried_out(plan);
             self.announce_synchronized();
@@ -251,23 +253,31 @@ mod tests {
         };
         let rows = vec![group.insert(), switch.insert()];
         connection.transact(rows).await.unwrap();
-        let mut keeper = Keeper::new(connection, None, None).await.unwrap();
+        let mut keeper = Keeper::new(connection, None, &Features::default())
+            .await
+            .unwrap();
         let (event, none) = (keeper.next().await.unwrap(), &BTreeMap::new());
         keeper.observe(event, none);
         assert!(keeper.submit(none, Vec::new()).await);
     }
 
     #[tokio::test]
-    async fn the_setting_of_encryption_is_written_to_its_column_and_nothing_else_changes_it() {
+    async fn settings_are_written_to_the_global_row_and_nothing_else_changes_them() {
         let server = Server::new(vec![Database::new(nb::database_schema())]);
         let connection = Connection::local(&server, nb::DATABASE);
-        for (setting, expected) in [
-            (Some(true), true),
-            (None, true),
-            (Some(false), false),
-            (Some(true), true),
+        for (ipsec, records, expected) in [
+            (Some(true), None, (true, None)),
+            (None, None, (true, None)),
+            (None, Some(false), (true, Some("off"))),
+            (Some(false), None, (false, Some("off"))),
+            (Some(true), Some(true), (true, None)),
         ] {
-            let mut keeper = Keeper::new(connection.clone(), None, setting)
+            let setting = Features {
+                ipsec,
+                records,
+                ..Features::default()
+            };
+            let mut keeper = Keeper::new(connection.clone(), None, &setting)
                 .await
                 .unwrap();
             // The second transaction must not insert the row again.
@@ -279,7 +289,13 @@ mod tests {
                 panic!("no rows");
             };
             let row = nb::NbGlobal::from_row(rows[0].uuid, rows[0].row.as_ref().unwrap());
-            assert_eq!(row.unwrap().ipsec, expected, "{setting:?}");
+            let row = row.unwrap();
+            let record = row.options.get(weft_schema::internal::RECORD);
+            assert_eq!(
+                (row.ipsec, record.map(String::as_str)),
+                expected,
+                "{setting:?}"
+            );
         }
     }
 
@@ -287,7 +303,9 @@ mod tests {
     async fn an_event_about_an_earlier_transaction_does_not_repeat_a_later_one() {
         let server = Server::new(vec![Database::new(nb::database_schema())]);
         let connection = Connection::local(&server, nb::DATABASE);
-        let mut keeper = Keeper::new(connection, None, None).await.unwrap();
+        let mut keeper = Keeper::new(connection, None, &Features::default())
+            .await
+            .unwrap();
         let mut index = Index::new(Config::default()).unwrap();
         let namespace = serde_json::json!({"metadata": {"name": "shop"}});
         index.apply(Object::Namespace(

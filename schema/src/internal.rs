@@ -31,6 +31,9 @@ pub const CONNECTIONS: &str = "weft-connections";
 /// `Deployment/web`. A pod without this key is a workload of its own.
 pub const WORKLOAD: &str = "weft-workload";
 
+/// Key of `NB_Global.options`. With `off`, switches keep no record of connections.
+pub const RECORD: &str = "weft-record";
+
 /// Key of `Logical_Switch.external_ids`. With `false`, floods stay on the sender's node.
 pub const MULTICAST: &str = "weft-multicast";
 

@@ -55,6 +55,8 @@ kinds! {
     AclLog = 9, Some(LOGS), Logs;
     /// A tap copies the packet for a command such as `weft capture`. Each tap has its own meter.
     Tap = 10, None, Own;
+    /// The packet begins a connection that no entry of the record counts.
+    Connection = 11, Some(CONNECTIONS), Own;
 }
 
 /// A tenth of a Linux host's own limit (`icmp_msgs_per_sec`), because one controller answers for
@@ -84,6 +86,11 @@ pub(crate) const LOGS: Meter = Meter {
     id: 5,
     rate: 100,
     meaning: "packets that ACLs report in the log",
+};
+pub(crate) const CONNECTIONS: Meter = Meter {
+    id: 6,
+    rate: 100,
+    meaning: "first packets of connections that no entry of the record counts",
 };
 
 /// A meter of a switch. Several kinds may share one.

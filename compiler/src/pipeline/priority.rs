@@ -69,6 +69,7 @@ priorities! {
         BALANCED            100 "stores the number of the set, or tracks a possible reply";
     }
     "ls_in_pre_stateful, ls_in_lb_snat and ls_in_hairpin" {
+        COUNT_BALANCED      200 "counts a new connection to a virtual address for the record";
         HOST_REPLY          110 "turns the host's replies to load-balanced clients back";
         HOST_KEEPS_SOURCE   110 "leaves the host's own source address as it is";
         HAIRPIN_TO_ACLS     110 "sends a port's connection to itself through the ACLs";
@@ -128,11 +129,13 @@ priorities! {
         HOST_TIER_END         1 "skips the namespaced tier and the default drop, towards the host";
     }
     "ls_in_stateful and ls_out_stateful" {
+        NOTE_NEW            230 "notes for the record that the connection is new";
         HAIRPIN_DENIED      220 "takes a denied packet of a port to itself back to ingress";
         HAIRPIN_ALLOWED     210 "takes an allowed one to the ACLs of the other direction";
         REVERSED            200 "restores the fields of a reversed reply";
         STORE_DENIED        121 "like BLOCK, and stores the generation; up to 2 more by protocol";
         BLOCK               120 "marks an established connection as denied";
+        COUNT_DENIED        115 "counts any other denied packet for the record";
         DENIED              110 "drops any other denied packet";
         UNKNOWN_REPLY       105 "passes a server's packet without committing its connection";
         STORE_ALLOWED       101 "like COMMIT, and stores the generation; up to 2 more by protocol";
@@ -316,6 +319,20 @@ priorities! {
         HOLD_LATER          120 "holds the later fragments of the copy";
         DROP_COPY           110 "drops the rest of the copy";
         ORIGINAL            100 "keeps only the first fragment of the original";
+    }
+    "opening" {
+        NOT_RECORDED        120 "ignores multicast, and the packets of the controller";
+        OPENS               110 "counts a SYN, a ping, and a datagram that a stage with ACLs found new";
+        KNOWN_DATAGRAM      100 "ignores the datagrams of an established connection";
+        TO_SERVER_PORT       90 "counts any other datagram to a port below 32768";
+    }
+    "seen" {
+        ANY_SOURCE_ENTRY     60 "counts the connections from all sources of an identity";
+        ANY_TARGET_ENTRY     50 "counts those to all destinations";
+        ANY_PORT_ENTRY       40 "counts those to all ports";
+        EXACT_ENTRY          30 "counts those between two addresses, to one port";
+        REST_OF_SOURCE       20 "counts all others of a source, at the host's port";
+        REST_OF_PORT         10 "counts all others of a port";
     }
     "announce, copy, generation, learn, request, too_long and translated" {
         ENTRY               100 "is the only kind of flow above the default";

@@ -35,6 +35,10 @@ pub const REASSEMBLED: u32 = 1 << 16;
 /// Bit of `flags`: another node sent the packet to a port or group, or the packet came from a
 /// physical network.
 pub const FROM_OUTSIDE: u32 = 1 << 25;
+/// Bits of `flags`: the point at which the record of connections has last counted the packet.
+pub(crate) const POINT: u32 = 3 << 26;
+/// Bit of `flags`: a stage with ACLs has found that the packet begins a connection.
+pub(crate) const OPENS: u32 = 1 << 28;
 /// Bit of the register of `outport`, above the key: the port is on another node, and the tunnel's
 /// destination is set to that node.
 pub const FAR: u32 = 1 << 16;
@@ -256,6 +260,20 @@ pub const ALL: &[RegisterField] = &[
         low: 25,
         width: 1,
         meaning: "another node sent the packet to a port or group, or the packet came from a physical network; it may reach only ports of this node, no router and no localnet port",
+    },
+    RegisterField {
+        name: "flags.point",
+        field: "reg10",
+        low: 26,
+        width: 2,
+        meaning: "where the record of connections counts the packet: 0 delivered, 1 load-balanced, 2 denied at the sender, 3 denied at the receiver",
+    },
+    RegisterField {
+        name: "flags.opens",
+        field: "reg10",
+        low: 28,
+        width: 1,
+        meaning: "a stage with ACLs has found that the packet begins a connection",
     },
     RegisterField {
         name: "flags.tapped",

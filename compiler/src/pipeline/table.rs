@@ -95,6 +95,11 @@ pub(crate) const HOLDER: TableId = TableId(123);
 pub(crate) const REROUTE: TableId = TableId(124);
 /// Follows the connection tracking of an egress address.
 pub(crate) const TRANSLATED: TableId = TableId(125);
+/// Finds the first packets of connections for the record. Called where a packet is delivered,
+/// denied or load-balanced.
+pub(crate) const OPENING: TableId = TableId(126);
+/// Counts or reports a first packet. Called from [`OPENING`]. Sessions install its entries.
+pub(crate) const SEEN: TableId = TableId(127);
 
 /// Returns true if a switch learns the flows of this table by itself. weft does not know them, so
 /// it neither compares nor removes them.
@@ -234,5 +239,15 @@ pub const ALL: &[PhysicalTable] = &[
         id: TRANSLATED,
         name: "translated",
         job: "after an egress address was set or reverted: sends the packet to the host, or the reply on through the router; drops invalid packets and unknown replies",
+    },
+    PhysicalTable {
+        id: OPENING,
+        name: "opening",
+        job: "called where a packet is delivered, denied or load-balanced: finds the first packets of connections",
+    },
+    PhysicalTable {
+        id: SEEN,
+        name: "seen",
+        job: "called from table opening: counts the connection in an entry, or reports it to the controller, which installs the entries",
     },
 ];

@@ -26,7 +26,9 @@ use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::lowering::{self, resubmit};
 use crate::node::NodeName;
 use crate::packet::{IP4, IP6};
+use crate::pipeline::register::OFPORT;
 use crate::pipeline::{DatapathKey, GroupId, Stage, TUNNEL_OFPORT, TableId, priority, table, zone};
+use crate::record::flow::count_delivery;
 use crate::unit::draft::{Draft, datapath_key, physical_flow, tunnel_address};
 use crate::unit::fragments;
 use crate::unit::location::sent_from;
@@ -69,7 +71,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, 
     let Some((resolved, (router, group))) = resolved.zip(keys) else {
         return;
     };
-    let tunnel = tunnel_with_purpose(reader);
+    let (tunnel, count) = (tunnel_with_purpose(reader), count_delivery(reader));
     for node in &resolved.candidates {
         let Some((host, own)) = Host::of(reader, node).zip(tunnel_address(reader, node)) else {
             continue;
@@ -78,7 +80,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, 
         let mut add = |table: TableId, priority: u16, matches: Match, actions: Vec<OfAction>| {
             draft.physical(&here, physical_flow(table, priority, matches, actions));
         };
-        send_out(&mut add, (address, group), &host, (own, &tunnel));
+        send_out(&mut add, (address, group), (&host, &count), (own, &tunnel));
         restore_replies(&mut add, address, router);
         // The packet does not pass the egress pipeline of the host's port.
         let leaving = outport(Arc::clone(&host.name)) & sent_from(address.into());
@@ -101,11 +103,11 @@ pub(super) fn is_reply(matches: Match) -> Match {
 }
 
 /// Adds the flows for packets to the outside. `own` is the tunnel address of this node, and
-/// `tunnel` sends a packet to another one.
+/// `tunnel` sends a packet to another one. `count` counts it for the record of connections.
 fn send_out(
     add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>),
     (address, group): (IpAddr, GroupId),
-    host: &Host,
+    (host, count): (&Host, &[OfAction]),
     (own, tunnel): (IpAddr, &[OfAction]),
 ) {
     let family = if address.is_ipv4() { IP4 } else { IP6 };
@@ -125,7 +127,11 @@ fn send_out(
         IpAddr::V4(own) => tagged().exact(Field::TunDst, own.to_bits()),
         IpAddr::V6(own) => tagged().exact(Field::TunIpv6Dst, own.to_bits()),
     };
-    let commit = vec![track(address, Some(address))];
+    // The record needs the pod's address, so it counts the packet before the translation.
+    let to_host = OfAction::set(Field::Reg(OFPORT), host.ofport);
+    let mut commit = Vec::from_iter((!count.is_empty()).then_some(to_host));
+    commit.extend_from_slice(count);
+    commit.push(track(address, Some(address)));
     add(table::HOLDER, priority::TRANSLATED_HERE, held, commit);
 
     let translated = fragments::from(address)

@@ -16,14 +16,15 @@ use super::packet_length;
 use crate::logical_flow::{Datapath, Scope};
 use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, PortKey, Stage, priority, register, table};
 
-pub(crate) fn compile(draft: &mut Draft) {
+/// `before_delivery` has the actions that precede the output to a port.
+pub(crate) fn compile(draft: &mut Draft, before_delivery: Vec<OfAction>) {
     switch_port_security(draft);
     switch_balancing(draft);
     switch_forwarding(draft);
     router_ingress(draft);
     router_local(draft);
     router_egress(draft);
-    physical(draft);
+    physical(draft, before_delivery);
 }
 
 /// A stage of every switch or of every router, on every node.
@@ -253,7 +254,7 @@ fn router_egress(draft: &mut Draft) {
 }
 
 /// Adds the default flows of the tables between the logical pipelines.
-fn physical(draft: &mut Draft) {
+fn physical(draft: &mut Draft, mut deliver: Vec<OfAction>) {
     let resubmit = |table: crate::pipeline::TableId| OfAction::Resubmit { table: table.get() };
     let mut add = |table: crate::pipeline::TableId, priority, matches, actions| {
         let flow = physical_flow(table, priority, matches, actions);
@@ -286,6 +287,6 @@ fn physical(draft: &mut Draft) {
     add(table::OUTPUT, priority::FAR_PORT, far, send.collect());
     add(table::COPY, priority::DEFAULT, Match::new(), tunnel());
     let ofport = Subfield::new(Field::Reg(register::OFPORT), 0, 16);
-    let deliver = vec![OfAction::OutputField(ofport)];
+    deliver.push(OfAction::OutputField(ofport));
     add(table::DELIVER, priority::DEFAULT, Match::new(), deliver);
 }

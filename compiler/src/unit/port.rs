@@ -44,7 +44,7 @@ use crate::pipeline::{
     DatapathKey, DatapathKind, PortKey, Stage, UNKNOWN, priority, register, table,
 };
 use crate::topology::derived_port;
-use crate::{acl, balancer, host_route, identity};
+use crate::{acl, balancer, host_route, identity, record};
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     let Some(switch_port) = reader.read(cell::SwitchPort(port)).cloned() else {
@@ -211,12 +211,13 @@ impl PortUnit<'_, '_, '_> {
             .exact(Field::Reg(register::INPORT), port.get())
             .masked(Field::Reg(register::FLAGS), 0u8, 1u8);
         self.draft.physical(&self.here, back);
-        let actions = vec![
+        let mut actions = record::flow::count_delivery(self.reader);
+        actions.extend([
             OfAction::set(Field::InPort, NO_PORT),
             OfAction::PushVlan(0x8100),
             OfAction::set(Field::VlanVid, VLAN_PRESENT | tag),
             OfAction::OutputField(Subfield::new(Field::Reg(register::OFPORT), 0, 16)),
-        ];
+        ]);
         let deliver = port_flow(table::DELIVER, datapath, port, actions);
         self.draft.physical(&self.here, deliver);
     }

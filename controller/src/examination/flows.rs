@@ -12,6 +12,8 @@ use weft_compiler::pipeline::{Stage, table};
 use weft_compiler::{CompiledFlow, CompiledGroup};
 use weft_inspect::exam::{Drift, Entry};
 
+use crate::record::Pattern;
+
 /// The entries that a node should have, and the selection to return.
 #[derive(Debug, Default)]
 pub(crate) struct Compiled {
@@ -69,6 +71,7 @@ impl Compiled {
                 Some((wanted, found)) if lasts && wanted.0.add() == found.add() => None,
                 Some(_) => Some(Drift::Changed),
                 None if table::is_learnt(entry.flow.table) => None,
+                None if Pattern::of_entry(&entry.flow).is_some() => None,
                 None => Some(Drift::Extra),
             };
             add(

@@ -58,6 +58,11 @@ impl Main {
                     .set_reachable(&node, queries::is_reachable(status), now().epoch_ms);
             }
             Report::Counters(counters) => self.observer.counted(&node, counters, now().epoch_ms),
+            Report::Record(_, readers) => {
+                for reader in readers {
+                    let _caller_is_gone = reader.send(());
+                }
+            }
             Report::Repaired(flows) => self.observer.repaired(&node, flows, now().epoch_ms),
             Report::Trouble(reason) => {
                 status.trouble = reason;

@@ -22,6 +22,7 @@ use crate::cluster::Link;
 use crate::counters::{Counted, CounterReader, port_request};
 use crate::mailbox::{Delivery, Mailbox};
 use crate::nodes::NodeSpec;
+use crate::record::Readers;
 use crate::recording::{self, Track};
 use crate::session::ledger::Counts;
 use crate::session::{Effect, Event, Note, Outgoing, Session, Totals};
@@ -60,6 +61,9 @@ pub(super) struct Task {
     began: Instant,
     traffic: Arc<Mailbox<TrafficRequests>>,
     orders: Arc<Mailbox<Orders>>,
+    readers: Arc<Mailbox<Readers>>,
+    /// The readers that wait for the session's next reading of the record.
+    waiting: Readers,
     shared: Shared,
     /// The latest generation that the session has received.
     delivered: u64,
@@ -77,6 +81,7 @@ impl Task {
         mailbox: Arc<Mailbox<Delivery>>,
         traffic: Arc<Mailbox<TrafficRequests>>,
         orders: Arc<Mailbox<Orders>>,
+        readers: Arc<Mailbox<Readers>>,
         shared: Shared,
         settings: TaskSettings,
     ) -> Task {
@@ -112,6 +117,8 @@ impl Task {
             began: now,
             traffic,
             orders,
+            readers,
+            waiting: Readers::new(),
             shared,
             delivered: 0,
         }
@@ -163,6 +170,7 @@ impl Task {
                     } else {
                         self.log_unreachable(&remote, &reason);
                     }
+                    self.waiting.clear();
                     self.handle(Event::Disconnected, &mut queue).await;
                 }
                 Err(error) => self.log_unreachable(&remote, &error.to_string()),
@@ -305,6 +313,11 @@ impl Task {
                     let messages = orders.map(|(order, caller)| taps.begin(order, caller, xid, now));
                     queue.extend(messages.filter(|it| !it.is_empty()).map(Outgoing::from));
                     self.deliver(Delivery { has_taps: taps.was_used(), ..Delivery::default() }, &mut queue).await
+                }
+                readers = self.readers.take(), if self.link == Link::Up => {
+                    self.waiting.retain(|it| !it.is_closed());
+                    self.waiting.extend(readers);
+                    self.deliver(Delivery { reads_record: true, ..Delivery::default() }, &mut queue).await
                 }
                 () = sleep_until(taps.deadline()) => {
                     queue.push_back(taps.expire(Instant::now()).into());
@@ -463,6 +476,10 @@ impl Task {
         if let Some(status) = host {
             self.reporter.report(Report::Host(status)).await;
         }
+        if let Some((tally, is_fresh)) = self.session.take_tally() {
+            let readers = Vec::from_iter(self.waiting.extract_if(.., |_| is_fresh));
+            self.reporter.report(Report::Record(tally, readers)).await;
+        }
         // Last, so that the counts are current when the acknowledgement is published.
         if let Some(generation) = acknowledged {
             self.reporter.report(Report::Acknowledged(generation)).await;
@@ -595,6 +612,7 @@ mod tests {
                 Task::new(
                     spec,
                     mailbox,
+                    Mailbox::new(),
                     Mailbox::new(),
                     Mailbox::new(),
                     Shared::default(),

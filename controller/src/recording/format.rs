@@ -115,6 +115,10 @@ pub(crate) struct Delivered {
     pub(super) taps: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) taking: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) reused: Vec<IpAddr>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) reads_record: bool,
 }
 
 /// The number of a group, the message that adds it, and the flush of its connections.

@@ -174,6 +174,8 @@ fn delivery(delivered: Delivered, layers: &mut Arc<NodeLayers>) -> Result<Delive
         has_turn: delivered.turn,
         has_taps: delivered.taps,
         is_taking: delivered.taking,
+        reused: delivered.reused.into_iter().collect(),
+        reads_record: delivered.reads_record,
         ..Delivery::default()
     };
     for flow in delivered.flows.iter().chain(&delivered.gone) {

@@ -28,9 +28,9 @@ use bytes::Bytes;
 use openflow_rs::{
     Action, EncodedKey, Field, Match, Message, NO_BUFFER, PacketIn2, PacketOut, PortNo, PortStatus,
 };
-use weft_compiler::CompiledFlow;
 use weft_compiler::internal::{Kind, Limit};
 use weft_compiler::pipeline::meter;
+use weft_compiler::{CompiledFlow, Ofport};
 use weft_untrusted::Allowance;
 
 use super::Effect;
@@ -102,6 +102,8 @@ impl Packets {
             Kind::AclLog => &mut self.acl_logs,
             // `taps.rs` takes them before the session, so that no recording contains a capture.
             Kind::Tap => return None,
+            // `session/record.rs` takes them, because it also exchanges flows with the switch.
+            Kind::Connection => return None,
         })
     }
 
@@ -124,6 +126,11 @@ impl Packets {
         if let Some(responder) = kind.and_then(|kind| self.responder(kind)) {
             responder.respond(packet, now, effects);
         }
+    }
+
+    /// Returns the port of the node's host, if it has one.
+    pub(super) fn host(&self) -> Option<Ofport> {
+        self.host_probes.ofport()
     }
 
     /// Handles a port that the switch has added, changed or removed.

@@ -17,6 +17,7 @@ use super::Note;
 use super::connections::Connections;
 use super::known::{Encoded, KnownEntries, Seen};
 use super::ledger::{ByKey, Ledger};
+use crate::record::Pattern;
 use crate::taps::{is_tap_flow, is_tap_meter};
 
 /// Destinations of the entries.
@@ -42,6 +43,8 @@ pub(super) struct Reading {
     pub(super) is_broken: bool,
     /// True if flows and meters of taps are not stale.
     pub(super) ignores_taps: bool,
+    /// True if the entries of the record of connections are not stale.
+    pub(super) ignores_entries: bool,
 }
 
 impl Reading {
@@ -58,6 +61,7 @@ impl Reading {
             stale_bytes: 0,
             is_broken: false,
             ignores_taps,
+            ignores_entries: false,
         }
     }
 
@@ -190,6 +194,9 @@ impl Reading {
     ) -> Option<EncodedKey> {
         // Flows that the switch has learnt itself are ignored.
         if table::is_learnt(entry.flow.table) || self.ignores_taps && is_tap_flow(&entry) {
+            return None;
+        }
+        if self.ignores_entries && Pattern::of_entry(&entry.flow).is_some() {
             return None;
         }
         // A flow with a timeout is never weft's, even if it is otherwise equal.

@@ -89,7 +89,9 @@ impl Session {
         effects.push(Effect::Send(request::read_flows(flows)));
         effects.push(Effect::Send(request::read_groups(groups)));
         effects.push(Effect::Send(request::read_meters(meters)));
-        self.phase = Phase::Reading(Reading::new([flows, groups, meters], self.has_taps));
+        let mut reading = Reading::new([flows, groups, meters], self.has_taps);
+        reading.ignores_entries = self.record.is_on();
+        self.phase = Phase::Reading(reading);
         true
     }
 

@@ -85,7 +85,9 @@ pub(super) async fn huge_sets_and_lists_of_acls_lose_no_denial() -> anyhow::Resu
         let pods = lab.pods(PODS).await?;
         let [a, b, _] = &pods;
         let flows = async || {
-            let text = b.node().ofctl(&["dump-aggregate", BR_INT]).await?;
+            // Entries of the record of connections have longer cookies, and follow the traffic.
+            let compiled = ["dump-aggregate", BR_INT, "cookie=0/0xffffffff00000000"];
+            let text = b.node().ofctl(&compiled).await?;
             let (_, count) = text.split_once("flow_count=").context("no count")?;
             anyhow::Ok(count.trim().parse::<usize>()?)
         };

@@ -53,6 +53,7 @@ mod probing;
 mod problems;
 mod programs;
 mod random_policies;
+mod record;
 mod refusal;
 mod runtime;
 mod selections;
@@ -144,6 +145,7 @@ cases! {
     upgrade::a_controller_with_different_flows_takes_over_in_one_bundle_and_loses_no_packet,
     standalone::a_separate_controller_reaches_its_nodes_over_the_underlay_and_follows_the_nodes_file,
     standalone::restarting_an_external_ovsdb_server_disturbs_nothing,
+    record::the_record_equals_what_was_sent_across_a_restart on both,
     examine::a_capture_copies_packets_and_leaves_nothing_behind,
     examine::drops_and_flows_name_their_pods,
     examine::the_doctor_finds_narrow_and_closed_tunnels_and_a_bundle_has_its_report,

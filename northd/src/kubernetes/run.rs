@@ -135,7 +135,7 @@ pub async fn run_replica(
     };
     let keeper = tokio::select! {
         () = cancel.cancelled() => return Ok(()),
-        keeper = Keeper::new(nb.clone(), config.synchronized, replica.features.ipsec) => keeper?,
+        keeper = Keeper::new(nb.clone(), config.synchronized, &replica.features) => keeper?,
     };
     let revision = match config.says_revision {
         true => tokio::select! {

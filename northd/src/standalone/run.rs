@@ -102,13 +102,13 @@ pub async fn run_from_files(
 ) -> Result<(), Error> {
     // Watch before reading, so that a change in between is noticed.
     let watch = files::watch(&config.manifests)?;
-    let ipsec = features.ipsec;
+    let global = features.clone();
     let index = Index::with(config.index, features, Vec::new())?;
     let mut manifests = Manifests::default();
     manifests.update(&files::read(&config.manifests, &watch.writers())?);
     let keeper = tokio::select! {
         () = cancel.cancelled() => return Ok(()),
-        keeper = Keeper::new(nb, config.synchronized, ipsec) => keeper?,
+        keeper = Keeper::new(nb, config.synchronized, &global) => keeper?,
     };
     let task = Task {
         index,

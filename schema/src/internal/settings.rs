@@ -79,6 +79,8 @@ pub struct Features {
     pub encapsulation: Encapsulation,
     /// The value that northd gives `NB_Global.ipsec`. `None` leaves the column to users.
     pub ipsec: Option<bool>,
+    /// False if switches keep no record of connections. `None` leaves the option to users.
+    pub records: Option<bool>,
 }
 
 impl Features {
@@ -146,6 +148,7 @@ impl Default for Features {
             watch_interval: 200,
             encapsulation: Encapsulation::Geneve,
             ipsec: None,
+            records: None,
         }
     }
 }
@@ -514,6 +517,25 @@ pub const SETTINGS: &[Setting] = &[
             value_name: "WAY",
             help: "Whether the tunnels between nodes are encrypted; sets NB_Global.ipsec",
             default: "the column stays as it is",
+            needs_hosts: false,
+        }),
+        ..PLAIN
+    },
+    Setting {
+        key: "connections",
+        parser: OneOf(&["on", "off"], |it, word| {
+            it.features.records = Some(word == "on");
+        }),
+        meaning: "`on`: switches keep a [record of connections](../design/connections.md); \
+            `off`: they have no flows for it. Quote the word in YAML",
+        default: "`on`",
+        example: "off",
+        flag: Some(Flag {
+            name: "connections",
+            value_name: "STATE",
+            help: "Whether switches keep a record of connections; sets \
+                NB_Global.options:weft-record",
+            default: "the option stays as it is; without it, on",
             needs_hosts: false,
         }),
         ..PLAIN

@@ -17,9 +17,9 @@
 use std::time::{Duration, Instant};
 
 use openflow_rs::{EncodedKey, PacketIn2};
-use weft_compiler::CompiledFlow;
 use weft_compiler::host_probe::{HostProbe, Sighting};
 use weft_compiler::internal::Kind;
+use weft_compiler::{CompiledFlow, Ofport};
 
 use super::{Effect, Responder, Sender, packet_out, userdata_of};
 use crate::status::HostStatus;
@@ -198,6 +198,11 @@ impl Responder for HostProbes {
 }
 
 impl HostProbes {
+    /// Returns the port of the host. `None` if there is no host to probe.
+    pub(super) fn ofport(&self) -> Option<Ofport> {
+        self.targets.first().map(|target| target.probe.ofport)
+    }
+
     pub(super) fn new(timeout: Duration) -> HostProbes {
         HostProbes {
             targets: Vec::new(),

@@ -59,9 +59,9 @@ pub(crate) fn a_suspended_replica_is_replaced_and_changes_nothing_when_resumed(
     let process = cluster.on_node(&place, &process)?.replace('\n', " ");
     let signal = |name: &str| cluster.on_node(&place, &format!("kill -{name} {process}"));
     let flows = || {
-        let dump = "ovs-ofctl -O OpenFlow15 --no-stats dump-flows br-int | sort";
+        let dump = format!("{COMPILED_FLOWS} | sort");
         let nodes = cluster.nodes()?;
-        let dumps = nodes.iter().map(|node| cluster.on_node(node, dump));
+        let dumps = nodes.iter().map(|node| cluster.on_node(node, &dump));
         dumps.collect::<Result<Vec<_>>>()
     };
     let replicas =
@@ -259,8 +259,7 @@ pub(crate) fn a_removed_node_can_join_again(cluster: &Cluster) -> Result<()> {
     cluster.kubectl(&format!("delete node {}", last.node))?;
     // The other nodes no longer send packets to it, or accept packets from it.
     eventually(|| {
-        let flows = "ovs-ofctl -O OpenFlow15 dump-flows br-int";
-        let flows = cluster.on_node(&first.node, flows)?;
+        let flows = cluster.on_node(&first.node, COMPILED_FLOWS)?;
         let known = flows.matches(address).count();
         ensure!(known == 0, "{} still has {known} flows for it", first.node);
         Ok(())
@@ -408,3 +407,7 @@ spec:
   terminationGracePeriodSeconds: 0
   containers: [{name: probe, image: 'weft-probe:local', command: [sleep, infinity]}]
 ";
+
+/// Lists a node's flows, except the entries of its record of connections, which follow the traffic.
+const COMPILED_FLOWS: &str =
+    "ovs-ofctl -O OpenFlow15 --no-stats dump-flows br-int | grep -v cookie=0x7365656e........,";

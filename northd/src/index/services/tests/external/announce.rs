@@ -225,8 +225,9 @@ async fn the_database_gets_the_groups_and_loses_them_again() {
     use weft_schema::nb;
 
     let server = Server::new(vec![Database::new(nb::database_schema())]);
+    let features = weft_schema::internal::settings::Features::default();
     let connect =
-        || crate::keeper::Keeper::new(Connection::local(&server, nb::DATABASE), None, None);
+        || crate::keeper::Keeper::new(Connection::local(&server, nb::DATABASE), None, &features);
     let mut index = announcing(POOL);
     let excluded = worker(1, json!({"labels": {EXCLUDED: ""}}), "True");
     for object in [
