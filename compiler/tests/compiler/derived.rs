@@ -244,14 +244,15 @@ proptest! {
             if is_answer(&one, &packet, &name) && !is_answer(&two, &packet, &name) {
                 // Derived ports are answered for on more nodes. Elsewhere the request goes to the
                 // port with the address, which answers the same.
-                let owner = shape.ports.iter().zip(&twists).zip(1..).find(|((port, twist), _)| {
+                let owner = shape.ports.iter().zip(&twists).zip(1..).find(|((port, twist), number)| {
                     // Two ports may have the same host number, and only one of them its IPv4
-                    // address.
+                    // address. The sender may be the other one.
                     !matches!(twist, Twist::OnlyIpv6)
+                        && *number != index + 1
                         && u128::from(ipv4(port.0, port.1).to_bits()) == packet.get(Symbol::ArpTpa)
                 });
-                let ((port, _), number) = owner.expect("the answer is for a port with that address");
-                prop_assert!(port.0 == shape.ports[index].0 && number != index + 1, "{}", one.trace);
+                let ((port, _), _) = owner.expect("the answer is for another port with that address");
+                prop_assert!(port.0 == shape.ports[index].0, "{}", one.trace);
                 continue;
             }
             prop_assert_eq!(
