@@ -79,7 +79,8 @@ pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-async fn await_answer(client: &Pod, target: SocketAddr) -> Result<()> {
+/// Waits until a target answers a connection.
+pub(crate) async fn await_answer(client: &Pod, target: SocketAddr) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     while ask(client, target, Transport::Tcp).await.is_none() {
         if Instant::now() > deadline {
@@ -90,7 +91,7 @@ async fn await_answer(client: &Pod, target: SocketAddr) -> Result<()> {
 }
 
 /// Measures the answered connections per second.
-async fn connections(client: &Arc<Pod>, target: SocketAddr) -> f64 {
+pub(crate) async fn connections(client: &Arc<Pod>, target: SocketAddr) -> f64 {
     let begin = Instant::now();
     let mut asking = JoinSet::new();
     for _ in 0..CLIENTS {

@@ -32,6 +32,7 @@ mod policies;
 #[cfg(test)]
 mod policy_page;
 mod process;
+mod record;
 mod report;
 mod routes;
 mod running;
@@ -139,6 +140,8 @@ enum Measurement {
     /// Connections per second between two pods: directly, through a Service and through a policy;
     /// needs root
     Connections,
+    /// Connections per second with and without the record, steady and beside a sweep; needs root
+    Record,
     /// Time until a LoadBalancer address works again after its node has fallen silent; needs root
     Failover,
     /// Time until a BGP router has or lacks a route; needs root
@@ -178,6 +181,9 @@ fn main() -> Result<ExitCode> {
                 None if arguments.only == [Measurement::Watchers] => {
                     watchers::measure(weft, &mut report).await
                 }
+                None if arguments.only == [Measurement::Record] => {
+                    record::measure(weft, arguments.rounds.min(RECORD_TURNS), &mut report).await
+                }
                 None => connections::measure(weft, &mut report).await,
             }
         };
@@ -186,13 +192,16 @@ fn main() -> Result<ExitCode> {
     runtime()?.block_on(measure(&arguments))?;
     let with_packets = [
         (Measurement::Connections, "connections"),
+        (Measurement::Record, "record"),
         (Measurement::Failover, "failover"),
         (Measurement::Routes, "routes"),
         (Measurement::Watchers, "watchers"),
     ];
     for (measurement, name) in with_packets {
         if arguments.only.is_empty() || arguments.only.contains(&measurement) {
-            let words = [name.into(), "--weft".into(), arguments.weft.clone().into()];
+            let rounds = format!("--rounds={}", arguments.rounds);
+            let weft = arguments.weft.clone();
+            let words = [name.into(), rounds.into(), "--weft".into(), weft.into()];
             let code = sandbox::run_inside(words)?.code;
             if code != ExitCode::SUCCESS {
                 return Ok(code);
@@ -280,3 +289,6 @@ async fn measure(arguments: &Arguments) -> Result<()> {
     }
     Ok(())
 }
+
+/// Most turns of the measurement `record`. Each takes 12 s.
+const RECORD_TURNS: u32 = 7;

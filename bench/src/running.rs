@@ -53,8 +53,7 @@ impl Running {
             Some(host) => host.run(spawn)??,
             None => spawn()?,
         };
-        let remote = format!("unix:{DIRECTORY}/nb.sock").parse()?;
-        let nb = Connection::connect(remote, nb::DATABASE, ConnectOptions::default());
+        let nb = northbound()?;
         let ports = [Transport::Tcp, Transport::Udp].map(|transport| ContainerPort {
             transport,
             port: 80,
@@ -75,6 +74,16 @@ impl Running {
     pub(crate) async fn stop(self) {
         self.kubelet.stop().await;
     }
+}
+
+/// Returns a connection to weft's northbound database.
+pub(crate) fn northbound() -> Result<Connection> {
+    let remote = format!("unix:{DIRECTORY}/nb.sock").parse()?;
+    Ok(Connection::connect(
+        remote,
+        nb::DATABASE,
+        ConnectOptions::default(),
+    ))
 }
 
 /// Replaces the file of manifests with this name.
