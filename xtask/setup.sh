@@ -146,6 +146,7 @@ case $jobs in *" test "*)
     want ovn-nbctl ovn-common
     want ovn-northd ovn-central
     want tcpdump tcpdump
+    want nfcapd nfdump
     want zsh zsh
     want fish fish
     want promtool prometheus

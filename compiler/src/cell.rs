@@ -170,6 +170,8 @@ macro_rules! table {
     relation PortGroupsNamed(name: Arc<str>) -> Uuid;
     /// Meters with a name.
     relation MetersNamed(name: Arc<str>) -> Uuid;
+    /// All rows of `Sampling_App`.
+    relation SamplingApps -> Uuid;
     /// Groups that a switch port is in.
     relation GroupsOfPort(port: Uuid) -> Uuid;
     /// Switches and groups that list an ACL.

@@ -13,6 +13,7 @@
 mod conntrack;
 mod instruction;
 mod learn;
+pub(crate) mod sample;
 mod table;
 mod text;
 mod wire;

@@ -119,6 +119,7 @@ pub use self::tlv_table::{TlvCommand, TlvMapping, TlvTableMod, TlvTableReply};
 /// Items that only weft's other crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::action::sample::Sample;
     pub use crate::bundle::append_bundled;
     #[cfg(feature = "io")]
     pub use crate::connection::undecoded::receive_undecoded;

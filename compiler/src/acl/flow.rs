@@ -36,6 +36,7 @@ mod hairpin;
 mod port;
 mod reply;
 mod rule;
+mod sample;
 mod set;
 
 use openflow_rs::{Action as OfAction, Field, Match};

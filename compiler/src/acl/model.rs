@@ -42,6 +42,8 @@ pub(crate) struct Acl {
     pub(crate) trusts_identities: bool,
     /// The OpenFlow priority of its flows, which is not that of the row.
     pub(crate) priority: u16,
+    /// `None` if its new connections are not sampled.
+    pub(crate) sampling: Option<Sampling>,
     /// Empty unless logical flows are needed, for a trace or a test.
     pub(crate) logical_forms: Vec<LogicalForm>,
     pub(crate) terms: Vec<Term>,
@@ -63,6 +65,15 @@ impl Acl {
             false => Recognition::Address,
         }
     }
+}
+
+/// The samples of an ACL's new connections.
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) struct Sampling {
+    /// `Sample.metadata`, which no other row of that table has.
+    pub(crate) point: u32,
+    /// An action `sample` for each collector.
+    pub(crate) actions: Vec<openflow_rs::Action>,
 }
 
 /// The way in which flows recognize the members of a set.

@@ -24,6 +24,7 @@
 //! Must not: read the members of a set, unless the match needs them (`!=`, for example).
 
 mod groups;
+mod sample;
 mod terms;
 mod verdict;
 
@@ -102,6 +103,7 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
         is_of_policy: tier != Tier::FIRST && row.external_ids.contains_key(keys::POLICY),
         trusts_identities: false,
         priority: priority(row.priority, denies),
+        sampling: sample::read(reader, &row),
         logical_forms: Vec::new(),
         terms: Vec::new(),
         groups: Vec::new(),

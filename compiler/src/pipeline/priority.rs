@@ -334,7 +334,7 @@ priorities! {
         REST_OF_SOURCE       20 "counts all others of a source, at the host's port";
         REST_OF_PORT         10 "counts all others of a port";
     }
-    "announce, copy, generation, learn, request, too_long and translated" {
+    "announce, copy, generation, learn, request, sample, too_long and translated" {
         ENTRY               100 "is the only kind of flow above the default";
     }
 }

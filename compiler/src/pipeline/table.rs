@@ -100,6 +100,8 @@ pub(crate) const TRANSLATED: TableId = TableId(125);
 pub(crate) const OPENING: TableId = TableId(126);
 /// Counts or reports a first packet. Called from [`OPENING`]. Sessions install its entries.
 pub(crate) const SEEN: TableId = TableId(127);
+/// Samples a new connection for IPFIX collectors. Called from the verdict of an ACL.
+pub(crate) const SAMPLE: TableId = TableId(128);
 
 /// Returns true if a switch learns the flows of this table by itself. weft does not know them, so
 /// it neither compares nor removes them.
@@ -249,5 +251,10 @@ pub const ALL: &[PhysicalTable] = &[
         id: SEEN,
         name: "seen",
         job: "called from table opening: counts the connection in an entry, or reports it to the controller, which installs the entries",
+    },
+    PhysicalTable {
+        id: SAMPLE,
+        name: "sample",
+        job: "called from an ACL with sample_new, with the number of its Sample in reg3: samples the packet unless its connection is established",
     },
 ];

@@ -361,6 +361,10 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             let key = cell::MetersNamed(Arc::from(row.name.as_str()));
             vec![Emission::member(key, row.uuid)]
         }
+        Value::ExtraRow(row) => {
+            let app = row.typed::<nb::SamplingApp>();
+            Vec::from_iter(app.map(|app| Emission::member(cell::SamplingApps, app.uuid)))
+        }
         Value::AclRow(row) => vec![Emission::demand(cell::Acl(row.uuid))],
         Value::MacBindingRow(row) => {
             let port = cell::MacBindingsOf(Arc::from(row.logical_port.as_str()));

@@ -56,6 +56,7 @@ mod random_policies;
 mod record;
 mod refusal;
 mod runtime;
+mod samples;
 mod selections;
 mod services;
 mod spoofing;
@@ -256,6 +257,7 @@ cases! {
     policy_connections::policies_of_administrators_apply_to_a_pod_that_reaches_itself_through_a_service,
     policy_connections::a_pod_does_not_inherit_the_connections_of_an_ended_pod_with_its_address,
     acl_stages::every_action_decides_and_logs_in_every_stage,
+    samples::an_acl_sends_one_ipfix_record_for_each_new_connection,
     acl_stages::acls_and_load_balancers_share_the_connections_of_a_port,
     fragments::acls_judge_fragments_by_the_ports_of_their_datagram,
     fragments::fragments_open_connections_to_balancers_of_switches_and_routers,

@@ -17,7 +17,7 @@ use crate::property::{decode_property, encode_bytes, unknown_property};
 use crate::subfield::Subfield;
 use crate::wire::{Reader, Writer};
 
-const EXPERIMENTER: u16 = 0xffff;
+pub(super) const EXPERIMENTER: u16 = 0xffff;
 /// Vendor number of Open vSwitch's extensions.
 pub(crate) const NICIRA: u32 = 0x2320;
 const CONTROLLER_MAX_LEN: u16 = 0;

@@ -32,7 +32,7 @@ use weft_expr::{Action, Expr, Pipeline, Predicate, Symbol, inport, outport};
 use weft_schema::internal::MESH_PROBES;
 use weft_schema::service::{FORWARDED, PROBES};
 
-use super::{AddFlow, add_parts, begin, hairpin, neighbours, to};
+use super::{AddFlow, add_parts, begin, hairpin, neighbours, sample, to};
 use crate::acl::model::{Acl, Conditions, PortSet, Term};
 use crate::acl::step::{Step, Tier};
 use crate::cell::{self, Reader};
@@ -89,7 +89,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
         }
         match &term.conditions {
             Conditions::Plain(fields) => {
-                let verdict = draft.actions(reader, term.stage, &term.verdict);
+                let verdict = sample::verdict(reader, draft, &acl, &term);
                 let matches = condition(fields)
                     .iter()
                     .chain(own.iter())

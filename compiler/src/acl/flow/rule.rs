@@ -24,7 +24,7 @@ use uuid::Uuid;
 use weft_expr::{Action, Symbol};
 use weft_schema::keys;
 
-use super::{scope, to};
+use super::{sample, scope, to};
 use crate::acl::model::{Acl, Conditions, PortSet};
 use crate::acl::row::switches_of;
 use crate::acl::step::Step;
@@ -64,6 +64,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     draft.own("ACL", uuid, &acl.name);
     let scope = scope(&acl);
     describe(reader, draft, uuid, &acl);
+    sample::compile(draft, &scope, &acl);
     for term in &acl.terms {
         let Conditions::Clauses(clauses) = &term.conditions else {
             continue;
@@ -76,7 +77,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
             let flow = physical_flow(term.stage.table(), acl.priority, matches, actions);
             draft.physical(&scope, flow);
         };
-        let verdict = draft.actions(reader, term.stage, &term.verdict);
+        let verdict = sample::verdict(reader, draft, &acl, term);
         add(draft, is_met, verdict);
         // Clause 1 is the port, so the term's own clauses are numbered from 2.
         let n = u8::try_from(clauses.len() + 1).unwrap_or(u8::MAX);

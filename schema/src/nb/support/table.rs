@@ -52,8 +52,8 @@ tables! {
         "meter"                            Served  "without one, each node reports at most 100 packets a second";
         "label"                            Served  "in `ct_label`";
         "tier"                             Served  "";
-        "sample_new"                       Refused "packets are not sampled";
-        "sample_est"                       Refused "packets are not sampled";
+        "sample_new"                       Served  "[as IPFIX](samples.md)";
+        "sample_est"                       Refused "only new connections are sampled; use sample_new";
         "network_function_group"           Refused "packets pass no network functions";
         "options"                          Keys    "";
         "options"["apply-after-lb"]        Served  "";
@@ -379,9 +379,22 @@ tables! {
         "external_ids"  Idle    "free for clients";
     }
     "QoS": "QoS rules are not served yet: `Logical_Switch.qos_rules` is refused";
-    "Sample": "packets are not sampled";
-    "Sample_Collector": "packets are not sampled";
-    "Sampling_App": "packets are not sampled";
+    "Sample" {
+        "collectors"  Served "";
+        "metadata"    Served "the Observation Point ID";
+    }
+    "Sample_Collector" {
+        "id"            Idle   "for ovn-northd";
+        "name"          Idle   "free for clients";
+        "probability"   Served "";
+        "set_id"        Served "each node needs this `Flow_Sample_Collector_Set`";
+        "external_ids"  Idle   "free for clients";
+    }
+    "Sampling_App" {
+        "type"          Served "only `acl-new` has an effect";
+        "id"            Served "the highest byte of the Observation Domain ID; the other bytes are 0";
+        "external_ids"  Idle   "free for clients";
+    }
     "SSL": "`NB_Global.ssl` is refused";
     "Static_MAC_Binding" {
         "logical_port"          Served "";
