@@ -253,7 +253,7 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     if arguments.len() < 2 && plugin::is_called() {
         return plugin::main();
     }
-    let arguments = match Arguments::try_parse_from(arguments) {
+    let arguments = match Arguments::try_parse_from(arguments).and_then(check) {
         Ok(arguments) => arguments,
         Err(error) => {
             // Ignored: a reader such as `head` may close the pipe early.
@@ -321,6 +321,22 @@ pub fn parse_ports(text: &str) -> Result<RangeInclusive<u16>, String> {
     weft_schema::internal::settings::port_range(text)
 }
 
+/// Refuses options that exclude each other by their values.
+fn check(arguments: Arguments) -> Result<Arguments, clap::Error> {
+    match &arguments.command {
+        Command::Setup(it)
+            if it.encryption == "ipsec" && it.encapsulation != Encapsulation::Geneve =>
+        {
+            let message = "--encryption ipsec needs --encapsulation geneve; remove one of them\n";
+            Err(clap::Error::raw(
+                clap::error::ErrorKind::ArgumentConflict,
+                message,
+            ))
+        }
+        _ => Ok(arguments),
+    }
+}
+
 fn parse_encapsulation(text: &str) -> Result<Encapsulation, String> {
     let mut values = Values::default();
     Setting::find("encapsulation").map_or(Ok(()), |it| it.read(&mut values, text))?;
@@ -341,6 +357,16 @@ mod tests {
         for text in ["", "80", "-", "81-80", "0-80", "1-65536", "a-b"] {
             assert!(parse_ports(text).is_err(), "{text:?} passed");
         }
+    }
+
+    #[test]
+    fn only_geneve_is_encrypted() {
+        let is_valid = ["geneve", "vxlan", "none"].map(|kind| {
+            let line = "weft-cni setup --node n1 --encap-ip 192.0.2.1 --encryption ipsec";
+            let words = line.split(' ').chain(["--encapsulation", kind]);
+            Arguments::try_parse_from(words).and_then(check).is_ok()
+        });
+        assert_eq!(is_valid, [true, false, false]);
     }
 
     #[test]
