@@ -64,8 +64,8 @@ pub(super) async fn selected_pods_leave_with_an_egress_address_and_connections_s
         lab.audit().await?;
 
         lab.expect("no node can hold them");
-        lab.expect("is not used as an egress address");
         lab.write("nodes", Some(&nodes(0)))?;
+        answers("status --check", 1, &["No node is known to announce"]).await?;
         let dropped = ["no node can hold the sender's egress address"];
         answers("trace default/other 172.30.0.210:8080", 1, &dropped).await?;
         lab.flows_are_as_computed().await?;

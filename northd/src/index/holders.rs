@@ -35,7 +35,7 @@ pub(crate) type Announced = (IpAddr, Way);
 pub(crate) struct Holders {
     /// The setting `watchInterval`, in milliseconds.
     watch_interval: u16,
-    /// The candidates of each address with their scores, the best first. No list is empty.
+    /// The candidates of each address with their scores, the best first.
     candidates: BTreeMap<Announced, Vec<(u64, Arc<str>)>>,
     /// Nodes that are not ready. This is no part of [`Node`](super::hosts::Node), because every
     /// change of a node there is work for policies and Services.
@@ -92,8 +92,8 @@ impl Holders {
             || is_eligible && weakest.is_none_or(|it| self.score(address, node) >= it.0)
     }
 
-    /// Chooses the candidates of an address among the eligible nodes. Without any, the address has
-    /// no group. `ids` are further `external_ids` of the group, which name the address's object.
+    /// Chooses the candidates of an address among the eligible nodes. Without any, its group is
+    /// empty. `ids` are further `external_ids` of the group, which name the address's object.
     pub(crate) fn set<'a>(
         &mut self,
         address: Announced,
@@ -110,17 +110,18 @@ impl Holders {
                 best.truncate(candidates_max(address));
             }
         }
-        if !best.is_empty() {
-            self.add_rows(address, &best, ids);
-            self.candidates.insert(address, best);
-        }
+        self.add_rows(address, &best, ids);
+        self.candidates.insert(address, best);
     }
 
     /// Removes the group of an address, if it has one.
     pub(crate) fn remove(&mut self, address: Announced) {
-        for (_, node) in self.candidates.remove(&address).unwrap_or_default() {
+        let Some(candidates) = self.candidates.remove(&address) else {
+            return;
+        };
+        self.rows.insert(group_id(address), None);
+        for (_, node) in candidates {
             self.rows.insert(chassis_id(address, &node), None);
-            self.rows.insert(group_id(address), None);
         }
     }
 

@@ -243,8 +243,9 @@ fn the_policy_stays_when_the_last_candidate_goes_and_a_new_node_takes_its_own_ad
     index.delete(&ObjectRef::node("n2"));
     index.step();
     let policy = r#"reroute {"192.0.2.77"}"#;
-    check(&index, &[policy], &["no node can hold", ASSIGNABLE]);
-    assert!(!rows(&index).iter().any(|it| it.contains(" on ")));
+    let unheld = "192.0.2.77 on ";
+    check(&index, &[policy, unheld], &["no node can hold", ASSIGNABLE]);
+    assert!(!rows(&index).iter().any(|it| it.contains(" on n")));
     index.apply(node(77, true));
     index.step();
     check(&index, &["2001:db8::77 on n77"], &["node n77 has it"]);

@@ -107,7 +107,9 @@ impl Announcements {
                 wishes = &[];
             }
             let (eligible, found) = eligible(wishes, hosts);
-            match wishes.first().map(Wish::service) {
+            // A Service may lack local endpoints by intent, so its address is not unheld then.
+            let first = wishes.first().filter(|_| !eligible.is_empty());
+            match first.map(Wish::service) {
                 Some(first) => {
                     let ids = [
                         (keys::NAMESPACE, &*first.namespace),
