@@ -110,7 +110,7 @@ pub(super) async fn a_node_without_strongswan_or_its_own_certificate_sends_no_pl
 -> Result<()> {
     with_pods(async |lab, a, b| {
         let mut daemons = Strongswan::on_all(&lab.fabric).await?;
-        let (n1, n2) = (a.node(), b.node());
+        let n1 = a.node();
         switch(lab, true).await?;
         answers("doctor", 0, &["2 of 2 carry packets of 1401 bytes"]).await?;
         answers("trace shop/a shop/b:80", 0, &["tunnel", "encrypted"]).await?;
@@ -191,10 +191,7 @@ pub(super) async fn a_node_without_strongswan_or_its_own_certificate_sends_no_pl
         daemons[0].stop()?;
         set_files(n1, &own).await?;
         let all = lab.fabric.nodes_yaml();
-        let others = format!(
-            "nodes:\n- {{name: n2, ovsdb: \"unix:{}\"}}\n",
-            n2.ovsdb().display()
-        );
+        let others = nodes_file(&lab.fabric.nodes()[1..]);
         lab.expect("unknown node \"n1\"");
         write_nodes(&others)?;
         lab.await_log(&["node left"]).await?;
@@ -232,6 +229,22 @@ pub(super) async fn encrypted_tunnels_survive_simultaneous_starts_and_new_certif
         }
         lab::nothing_was_lost(streams).await.context("renewal")?;
 
+        let streams = lab::streams(a, b)?;
+        let rekeyings = [
+            ("--rekey --child tunnel", "closing CHILD_SA"),
+            ("--rekey --ike weft", "rekeyed between"),
+        ];
+        for (command, sign) in rekeyings {
+            let before = daemons[1].count(sign);
+            daemons[0].swanctl(command).await?;
+            eventually(async || {
+                ensure!(daemons[1].count(sign) > before, "no {sign}");
+                Ok(())
+            })
+            .await?;
+        }
+        lab::nothing_was_lost(streams).await.context("rekeying")?;
+
         // Both daemons find a request of their kernel when they continue.
         daemons[0].swanctl("--terminate --ike weft").await?;
         let charons = Vec::from_iter(daemons.iter().filter_map(Strongswan::charon));
@@ -250,9 +263,53 @@ pub(super) async fn encrypted_tunnels_survive_simultaneous_starts_and_new_certif
         for (daemon, before) in daemons.iter().zip(starts) {
             ensure!(daemon.count("initiating IKE_SA") > before, "only one began");
         }
-        answers("doctor", 0, &["2 of 2 carry packets of 1401 bytes"]).await
+        answers("doctor", 0, &["2 of 2 carry packets of 1401 bytes"]).await?;
+
+        // The kernel keeps the keys of a charon that crashes, and the script starts another.
+        let crashed = daemons[0].charon().context("charon")?;
+        let loads = daemons[0].count("successfully loaded");
+        kill(crashed, Signal::SIGKILL)?;
+        ensure!(send(lab, a, b).await? == [false, true], "after a crash");
+        eventually(async || {
+            ensure!(daemons[0].count("successfully loaded") > loads);
+            ensure!(daemons[0].charon().is_some_and(|it| it != crashed));
+            Ok(())
+        })
+        .await?;
+        await_reach(a, b).await.context("with a new charon")
     })
     .await
+}
+
+pub(super) async fn a_third_node_joins_while_two_keep_their_encrypted_tunnels() -> Result<()> {
+    with_pods_in(FabricConfig::default(), async |lab, a, b| {
+        let daemons = Strongswan::on_all(&lab.fabric).await?;
+        let nodes = lab.fabric.nodes().to_vec();
+        write_nodes(&nodes_file(&nodes[..2]))?;
+        lab.await_log(&["node left"]).await?;
+        switch_among(lab, &nodes[..2], true).await?;
+        ensure!(daemons[2].charon().is_none(), "the third takes part");
+
+        let (streams, uplinks) = (lab::streams(a, b)?, Watch::uplinks(lab)?);
+        let charons = [daemons[0].charon(), daemons[1].charon()];
+        write_nodes(&nodes_file(&nodes))?;
+        switch(lab, true).await?;
+        answers("doctor", 0, &["6 of 6 carry packets of 1401 bytes"]).await?;
+        lab::nothing_was_lost(streams).await?;
+        let plain = uplinks.after(&[], Direction::Out, is_plain_tunnel).await?;
+        ensure!(plain.concat().is_empty(), "a plain packet");
+        ensure!(charons == [daemons[0].charon(), daemons[1].charon()]);
+        Ok(())
+    })
+    .await
+}
+
+fn nodes_file(nodes: &[Arc<Node>]) -> String {
+    let entry = |it: &Arc<Node>| {
+        let (name, socket) = (it.name(), it.ovsdb());
+        format!("- {{name: {name}, ovsdb: \"unix:{}\"}}\n", socket.display())
+    };
+    "nodes:\n".to_owned() + &String::from_iter(nodes.iter().map(entry))
 }
 
 /// Runs a case with a pod on each of two nodes.
@@ -296,12 +353,16 @@ fn pods() -> String {
 
 /// Switches encryption on or off, and waits until all nodes have taken the last step.
 async fn switch(lab: &Lab, is_on: bool) -> Result<()> {
+    switch_among(lab, lab.fabric.nodes(), is_on).await
+}
+
+async fn switch_among(lab: &Lab, nodes: &[Arc<Node>], is_on: bool) -> Result<()> {
     lab.nbctl(&format!("set NB_Global . ipsec={is_on}")).await?;
     let last = match is_on {
         true => format!("external_ids:{STEP}=enforcing"),
         false => format!("external_ids:{STEP}{{=}}[]"),
     };
-    for node in lab.fabric.nodes() {
+    for node in nodes {
         let wait = async || {
             node.vsctl(&["wait-until", "open_vswitch", ".", &last])
                 .await

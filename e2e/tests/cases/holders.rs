@@ -199,6 +199,8 @@ async fn with_addresses(
                 Ok(())
             })
             .await?;
+            let links = node.run("ip", &["link"]).await?;
+            ensure!(links.contains("ALLMULTI"), "{links}");
             node.uninstall_host(scaled(PATIENCE)).await?;
             let left = node.run("sh", &["-c", "nft list tables; ip link"]).await?;
             ensure!(

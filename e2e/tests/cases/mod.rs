@@ -240,6 +240,7 @@ cases! {
     encryption::encryption_is_switched_on_and_off_without_loss on kernel,
     encryption::a_node_without_strongswan_or_its_own_certificate_sends_no_plain_packet on kernel,
     encryption::encrypted_tunnels_survive_simultaneous_starts_and_new_certificates on kernel,
+    encryption::a_third_node_joins_while_two_keep_their_encrypted_tunnels on kernel,
     encryption::tunnels_over_ipv6_are_encrypted_too on kernel,
     encapsulation::vxlan_carries_pods_floods_watches_and_egress_addresses_with_the_same_verdicts,
     switch_pod::the_pod_asks_the_kernel_for_its_datapath_and_raises_its_descriptors,
