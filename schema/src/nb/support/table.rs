@@ -340,7 +340,7 @@ tables! {
         "options"["debug_drop_collector_set"]      Refused "dropped packets are not sampled; use weft trace";
         "options"["debug_drop_domain_id"]          Idle    "for debug_drop_collector_set";
         "options"["ignore_lsp_down"]               Served  "ARP for a pod of northd is answered only once the pod is on its node";
-        "options"["vxlan_mode"]                    Idle    "tunnels are always Geneve";
+        "options"["vxlan_mode"]                    Idle    "the setting `encapsulation` chooses the tunnels";
         "options"["use_ct_inv_match"]              Idle    "for hardware offload";
         "options"["use_common_zone"]               Idle    "for hardware offload";
         "options"["bfd-min-rx"]                    Idle    "weft sends no BFD";
