@@ -92,6 +92,10 @@ pub mod internal {
     pub use crate::packet::kind::{Kind, Limit};
     pub use crate::packet::{Ethernet, Ip};
     pub use crate::record::model::{Pattern, Point, Transport};
+    pub use crate::tap::direct_probe::{
+        DIRECTLY, direct_probes, of_direct_probes, read_direct_probe,
+    };
     pub use crate::tap::tunnel_probe::encrypted_probe;
     pub use crate::trace::excerpt::trace_with_holders;
+    pub use crate::vxlan::tunnel_fault;
 }

@@ -7,6 +7,7 @@
 //! Must not: return the key of a compiled flow, or repeat actions that depend on rows. Rows may
 //! change while a tap exists.
 
+pub(crate) mod direct_probe;
 mod syn_probe;
 pub(crate) mod tunnel_probe;
 

@@ -18,6 +18,7 @@ use weft_schema::Table as _;
 use weft_schema::nb::LogicalSwitchPort;
 
 use crate::cell::{self, Reader};
+use crate::compiler::Compiler;
 use crate::diagnostic::Diagnostic;
 use crate::holder::model::Uplinks;
 use crate::logical_flow::Scope;
@@ -84,29 +85,45 @@ pub(crate) fn tunnel_with_purpose(reader: &mut Reader<'_>) -> Vec<Action> {
 /// Returns whether a node is set up for the kind of tunnel that the rows name. If not, closes its
 /// tunnel port and reports that. A node that has not reported yet counts as set up.
 pub(crate) fn check_node(reader: &mut Reader<'_>, draft: &mut Draft, node: &NodeName) -> bool {
-    let wanted = is_used(reader);
-    let uplinks = reader.read(cell::Uplinks(node.clone()));
-    if uplinks == Some(&Uplinks::Unknown) || uplinks.is_some_and(Uplinks::has_vxlan) == wanted {
+    let is_wanted = is_used(reader);
+    let Some(fault) = fault(reader.read(cell::Uplinks(node.clone())), is_wanted) else {
         return true;
-    }
+    };
     let all = Match::new().exact(Field::InPort, TUNNEL_OFPORT);
     let close = physical_flow(table::CLASSIFY, priority::WRONG_TUNNEL, all, Vec::new());
     draft.physical(&Scope::At(node.clone()), close);
     // A node without a host is still being set up.
     let host = reader.first(cell::HostsAt(node.clone()));
     if let Some(row) = host.and_then(|it| reader.read(cell::SwitchPortRow(it)).cloned()) {
-        let not = if wanted { "not " } else { "" };
         reader.diagnose(Diagnostic {
             table: LogicalSwitchPort::NAME,
             uuid: row.uuid,
             name: row.name.clone(),
             column: "options",
-            message: format!(
-                "{node} has no tunnels, because it is {not}set up for VXLAN; set it up again with the cluster's encapsulation"
-            ),
+            message: format!("{node} {fault}"),
         });
     }
     false
+}
+
+/// Returns a sentence if the compiler has closed the tunnel port of a node with a host.
+#[must_use]
+pub fn tunnel_fault(compiler: &Compiler, node: &NodeName) -> Option<String> {
+    let engine = compiler.engine();
+    engine.all(cell::HostsAt(node.clone())).next()?;
+    let is_wanted = engine.all(cell::VxlanPorts).next().is_some();
+    let fault = fault(engine.get(cell::Uplinks(node.clone())), is_wanted)?;
+    Some(format!("it {fault}"))
+}
+
+fn fault(uplinks: Option<&Uplinks>, is_wanted: bool) -> Option<String> {
+    let has_vxlan = uplinks.is_some_and(Uplinks::has_vxlan);
+    let not = if is_wanted { "not " } else { "" };
+    (uplinks != Some(&Uplinks::Unknown) && has_vxlan != is_wanted).then(|| {
+        format!(
+            "has no tunnels, because it is {not}set up for VXLAN; set it up again with the cluster's encapsulation"
+        )
+    })
 }
 
 /// Returns the bits of the ingress and the egress port, each with its place in the source MAC.

@@ -20,6 +20,7 @@ use openflow_rs::{
     Part,
 };
 use tokio::sync::oneshot;
+use weft_compiler::internal::{of_direct_probes, read_direct_probe};
 use weft_compiler::pipeline::table;
 use weft_compiler::tap;
 use weft_inspect::exam::{
@@ -49,14 +50,17 @@ pub(crate) enum Job {
     Listeners(Vec<(String, tap::SynProbe)>),
     /// Reads the traffic from these nodes, each with its tunnel address.
     Traffic(Vec<(String, std::net::IpAddr)>),
-    /// Sends probes, each to the named node, and returns those that have arrived from others.
+    /// Sends probes, and returns those that have arrived from others.
     Probe {
         id: u64,
         step: Step,
         mtu: u16,
-        probes: Vec<(String, PacketOut)>,
+        probes: Vec<Probe>,
     },
 }
+
+/// A packet, with the sender as the packet names it, and the receiver.
+pub(crate) type Probe = ((String, String), PacketOut);
 
 impl Visit {
     pub(crate) async fn run(self) -> Examined {
@@ -181,7 +185,7 @@ impl Switch {
             id,
             Place::Probes,
             PROBE_RATE,
-            vec![tap::of_probes()],
+            [&[tap::of_probes()][..], &of_direct_probes()].concat(),
             PROBE_SECONDS,
         )
         .await
@@ -192,18 +196,18 @@ impl Switch {
         id: u64,
         step: Step,
         mtu: u16,
-        probes: Vec<(String, PacketOut)>,
+        probes: Vec<Probe>,
     ) -> Result<(), String> {
-        let (peers, packets): (Vec<_>, Vec<_>) = probes.into_iter().unzip();
+        let (ends, packets): (Vec<_>, Vec<_>) = probes.into_iter().unzip();
         self.order(Order::Ask(
             packets.into_iter().map(Message::PacketOut).collect(),
         ))
         .await?;
-        self.facts
-            .probed
-            .extend(peers.into_iter().map(|peer| (self.node.clone(), peer)));
+        self.facts.probed.extend(ends);
         for (_, packet) in self.collect(id, step).await?.packets {
-            if let Some((sender, length)) = tap::read_probe(&packet.packet) {
+            let frame = &packet.packet;
+            let read = read_direct_probe(frame).or_else(|| tap::read_probe(frame));
+            if let Some((sender, length)) = read {
                 self.facts.heard.insert((
                     sender.to_owned(),
                     self.node.clone(),

@@ -98,7 +98,7 @@ pub struct Examined {
     pub missed: u64,
     /// The MTU of pods, in bytes.
     pub mtu: u16,
-    /// Senders and receivers of probes.
+    /// Senders and receivers of probes. On the direct path, a sender is `n1 directly over IPv4`.
     pub probed: BTreeSet<(String, String)>,
     /// Probes that have arrived: sender, receiver, and whether the probe had the full MTU.
     pub heard: BTreeSet<(String, String, bool)>,

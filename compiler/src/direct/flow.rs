@@ -203,7 +203,7 @@ impl NodeUnit<'_> {
 }
 
 /// Returns the addresses that two prefixes have in common.
-fn common(one: IpNet, other: IpNet) -> Option<IpNet> {
+pub(crate) fn common(one: IpNet, other: IpNet) -> Option<IpNet> {
     let inner = one.contains(&other).then_some(other);
     inner.or(other.contains(&one).then_some(one))
 }

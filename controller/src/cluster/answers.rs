@@ -41,8 +41,10 @@ pub(super) struct DirectMtu {
 }
 
 impl DirectMtu {
-    /// Returns the MTU for a port with these addresses. `None` unless all are in the networks.
-    fn of(&self, addresses: &str) -> Option<u16> {
+    /// Returns the MTU for a port with these addresses, on a node with these uplinks. `None` unless
+    /// all addresses are in the networks, and the node has a direct path.
+    fn of(&self, uplinks: Option<&Uplinks>, addresses: &str) -> Option<u16> {
+        uplinks.filter(|it| it.has_direct_path())?;
         let is_within = |word: &str| {
             let address = word.parse::<IpNet>().map(|it| it.addr());
             address.is_ok_and(|it| self.networks.iter().any(|network| network.contains(&it)))
@@ -90,6 +92,21 @@ impl Cluster {
         }
     }
 
+    /// Returns the MTU that a port gets, in bytes. 0 until it is known.
+    pub(crate) fn mtu_of(&self, port: &str) -> u16 {
+        let direct = || {
+            let member = self.members.get(&self.bound.get(port)?.bound.node)?;
+            let addresses = self.northbound.addressing(port)?.addresses;
+            (self.direct.as_ref()?).of(member.uplinks.as_ref(), &addresses)
+        };
+        direct().unwrap_or(self.mtu)
+    }
+
+    /// Returns the MTU of the direct path, in bytes. `None` if no router uses that path.
+    pub(crate) fn direct_mtu(&self) -> Option<u16> {
+        self.direct.as_ref().map(|it| it.mtu)
+    }
+
     pub(super) fn send_answers(&mut self, effects: &mut Vec<Effect>) {
         let mut batches: BTreeMap<NodeName, Vec<(Uuid, Option<Answer>)>> = BTreeMap::new();
         for (node, row) in self.retracted.drain(..) {
@@ -115,12 +132,8 @@ impl Cluster {
                 Stage::Installed(at) => Some(*at),
                 _ => None,
             };
-            let has_path = member
-                .uplinks
-                .as_ref()
-                .is_some_and(Uplinks::has_direct_path);
-            let direct = self.direct.as_ref().filter(|_| has_path);
-            let mtu = direct.and_then(|it| it.of(&addressing.addresses));
+            let direct = self.direct.as_ref();
+            let mtu = direct.and_then(|it| it.of(member.uplinks.as_ref(), &addressing.addresses));
             let answer = Answer {
                 port,
                 mac: addressing.mac,

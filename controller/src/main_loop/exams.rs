@@ -6,12 +6,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use weft_compiler::NodeName;
+use weft_compiler::internal::direct_probes;
 use weft_inspect::Snapshot;
 use weft_inspect::exam::{Exam, Step};
 
 use super::Main;
 use crate::counters::{DENIALS, MISSES};
-use crate::examination::{Compiled, Job, Visit};
+use crate::examination::{Compiled, Job, Probe, Visit};
 
 impl Main {
     /// Returns a visit for each node of the snapshot that this controller has a session with.
@@ -133,30 +134,34 @@ impl Main {
             }
             Exam::Capture(id, step, capture) => Job::Capture(*id, *step, capture.clone()),
             Exam::Doctor(id, step) => {
-                let mtu = snapshot.exam.mtu;
                 let peers = neighbours(ring.binary_search(&node).ok()?, ring.len());
                 let peers = peers
                     .into_iter()
                     .filter_map(|it| ring.get(it))
                     .filter(|_| *step == Step::Poll);
-                let probe = |peer: &NodeName, length| {
-                    Some((
-                        peer.to_string(),
-                        compiler?.tunnel_probe(node, peer, length)?,
-                    ))
-                };
-                let probes = peers
-                    .flat_map(|peer| [probe(peer, SMALL_PROBE), probe(peer, mtu)])
-                    .flatten()
-                    .collect();
+                let probes = peers.flat_map(|peer| self.probes(node, peer)).collect();
                 Job::Probe {
                     id: *id,
                     step: *step,
-                    mtu,
+                    mtu: snapshot.exam.mtu,
                     probes,
                 }
             }
         })
+    }
+
+    /// Returns a small and a full probe for each way from one node to another.
+    fn probes(&self, from: &NodeName, to: &NodeName) -> Vec<Probe> {
+        let Some(compiler) = self.compiler.as_deref() else {
+            return Vec::new();
+        };
+        let tunnelled = [SMALL_PROBE, self.cluster.pod_mtu()].into_iter();
+        let tunnelled = tunnelled.filter_map(|length| compiler.tunnel_probe(from, to, length));
+        let direct = self.cluster.direct_mtu().into_iter();
+        let direct = direct.flat_map(|mtu| [SMALL_PROBE, mtu]);
+        let direct = direct.flat_map(|length| direct_probes(compiler, [from, to], length));
+        let all = tunnelled.map(|it| (from.to_string(), it)).chain(direct);
+        Vec::from_iter(all.map(|(sender, packet)| ((sender, to.to_string()), packet)))
     }
 }
 

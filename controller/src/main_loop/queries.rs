@@ -11,6 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use openflow_rs::PortNo;
 use tokio::sync::{mpsc, oneshot};
 use weft_compiler::NodeName;
+use weft_compiler::internal::tunnel_fault;
 use weft_inspect::snapshot::{Node, Traffic};
 use weft_inspect::{Query, Snapshot};
 
@@ -56,10 +57,13 @@ impl Main {
             if let Some(status) = self.current.nodes.get(name) {
                 complete(node, status, self.cluster.is_pending(&name.as_str().into()));
             }
+            let compiler = self.compiler.as_deref();
+            let fault = compiler.and_then(|it| tunnel_fault(it, &name.as_str().into()));
+            node.faults.extend(fault);
         }
         self.cluster.describe_encryption(&mut snapshot);
         if let Some(pod) = &mut snapshot.pod {
-            pod.mtu = Some(self.cluster.pod_mtu()).filter(|mtu| *mtu != 0);
+            pod.mtu = Some(self.cluster.mtu_of(&pod.port)).filter(|mtu| *mtu != 0);
         }
         let exam = exam.filter(|_| snapshot.is_ready && snapshot.failure.is_none());
         let visits = match exam {

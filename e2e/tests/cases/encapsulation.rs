@@ -58,10 +58,13 @@ pub(super) async fn without_encapsulation_pods_cross_nodes_as_they_are_with_the_
         let listing = "trace default/client default/server:80 --detailed";
         answers(listing, 0, &["directly from n1 to n2"]).await?;
         answers("trace default/client flat/b", 0, &["tunnel to n2"]).await?;
+        answers("pod default/client", 0, &["1500"]).await?;
+        doctor_notices_a_lost_table(open.node()).await?;
 
         let router = lab.fabric.add_host("router", ROUTER).await?;
         router.run(|| disable_transmit_checksums("eth0"))??;
         other_packets_keep_the_tunnels_and_their_mtu(&pods, &router).await?;
+        a_tenant_keeps_its_tunnels(lab, &wire).await?;
         a_host_forwards_nothing_from_the_address_of_a_pod(lab, &pods).await?;
         a_router_carries_the_packets(lab, &pods, &router).await?;
 
@@ -85,7 +88,6 @@ pub(super) async fn vxlan_carries_pods_floods_watches_and_egress_addresses_with_
 -> Result<()> {
     lab::run_as(Setting::WithHosts, 2, "", async |lab| {
         lab.write("egress", Some(EGRESS))?;
-        lab.expect("is not used as an egress address");
         lab.expect("no node can hold");
         change_to(lab, "geneve").await?;
         let pods = Pods::start(lab).await?;
@@ -142,6 +144,8 @@ pub(super) async fn vxlan_carries_pods_floods_watches_and_egress_addresses_with_
         ensure!(seen.is_none(), "a host forwards VXLAN: {seen:?}");
         drop(listener);
 
+        set_up(open.node(), "geneve").await?;
+        answers("status --check", 1, &["✗ Node n2", "not set up for VXLAN"]).await?;
         change_to(lab, "geneve").await?;
         must_reach(near, far, Family::Ipv4).await?;
         uninstall(lab).await
@@ -176,6 +180,19 @@ async fn crosses_as_it_is(wire: &Tap, from: &Pod, to: &Pod, family: Family) -> R
     Ok(())
 }
 
+async fn doctor_notices_a_lost_table(node: &Node) -> Result<()> {
+    answers("doctor", 0, &[ALL_DIRECT]).await?;
+    node.run("nft", &["delete table netdev weft-direct"])
+        .await?;
+    let lost = [
+        "Direct paths: 4 of 4 carry nothing",
+        "n1 → n2 (IPv6)",
+        "✓ Tunnels: 2 of 2",
+    ];
+    answers("doctor", 1, &lost).await?;
+    set_up(node, "none").await
+}
+
 async fn other_packets_keep_the_tunnels_and_their_mtu(pods: &Pods, outside: &Netns) -> Result<()> {
     let (client, [near, far]) = (&*pods.client, &pods.flat);
     let _witnesses = [
@@ -203,6 +220,18 @@ async fn other_packets_keep_the_tunnels_and_their_mtu(pods: &Pods, outside: &Net
     let (accepted, _) = listener.accept()?;
     let size = nix::sys::socket::getsockopt(&accepted, nix::sys::socket::sockopt::TcpMaxSeg)?;
     ensure!(size <= 1398, "the server sends segments of {size} bytes");
+    Ok(())
+}
+
+async fn a_tenant_keeps_its_tunnels(lab: &Lab, wire: &Tap) -> Result<()> {
+    let green: &[_] = &[("router", "green"), ("subnets", "10.9.8.0/24")];
+    let tenant = lab::manifests(&[("green", green)], &[("green/a", "n1"), ("green/b", "n2")]);
+    lab.write("tenant", Some(&tenant))?;
+    let [near, far] = lab.pods(["green/a", "green/b"]).await?;
+    ensure!(near.attached().mtu == 1438, "{}", near.attached().mtu);
+    wire.pending()?;
+    must_reach(&near, &far, Family::Ipv4).await?;
+    ensure!(tunnel_ports(wire)? == [GENEVE_PORT].into(), "no tunnel");
     Ok(())
 }
 
@@ -265,6 +294,7 @@ async fn a_router_carries_the_packets(lab: &mut Lab, pods: &Pods, router: &Netns
         // Without its gateway, IPv6 takes the tunnel.
         must_reach(ends[0], ends[1], Family::Ipv6).await?;
     }
+    answers("doctor", 0, &[ALL_DIRECT]).await?;
     // The router ends before weft does.
     lab.expect("BGP session is down");
     Ok(())
@@ -460,4 +490,5 @@ const BLOCKS: &str = "apiVersion: metallb.io/v1beta1
 kind: BGPAdvertisement
 metadata: {name: blocks, namespace: metallb-system, annotations: {weft.dev/advertise: pods}}
 ";
+const ALL_DIRECT: &str = "Direct paths: 4 of 4 carry packets of full size";
 const PORT: u16 = 8080;

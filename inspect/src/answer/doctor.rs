@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::json;
+use weft_compiler::internal::DIRECTLY;
 
 use super::exam::unknown_nodes;
 use super::{Answer, Exit, caveats, nodes};
@@ -25,7 +26,11 @@ pub(super) fn answer(snapshot: &Snapshot, now_ms: u64) -> Answer {
             format!("Nodes: {0} of {0} work.", snapshot.nodes.len()),
         ));
     }
-    findings.extend(tunnels(exam));
+    findings.extend(
+        [TUNNELS, DIRECT_PATHS]
+            .iter()
+            .flat_map(|it| probed(exam, it)),
+    );
     findings.extend(snapshot.fabric.encryption.as_ref().map(|it| it.finding()));
     findings.extend(holders::findings(&snapshot.fabric.addresses));
     findings.extend(bgp::findings(&snapshot.fabric.sessions));
@@ -50,38 +55,44 @@ pub(super) fn answer(snapshot: &Snapshot, now_ms: u64) -> Answer {
     }
 }
 
-fn tunnels(exam: &Examined) -> Vec<Finding> {
-    let (all, mtu) = (exam.tunnels().count(), exam.mtu);
-    let (narrow, closed): (Vec<_>, Vec<_>) = exam
-        .broken_tunnels()
+/// A way between nodes, with the words for its faults.
+struct Way {
+    title: &'static str,
+    is_direct: bool,
+    if_closed: &'static str,
+}
+
+fn probed(exam: &Examined, way: &Way) -> Vec<Finding> {
+    let is_of_way = |(from, _): &&(String, String)| from.contains(DIRECTLY) == way.is_direct;
+    let (title, all) = (way.title, exam.tunnels().filter(is_of_way).count());
+    let full = match way.is_direct {
+        true => "packets of full size".to_owned(),
+        false => format!("packets of {} bytes", exam.mtu),
+    };
+    let (narrow, closed): (Vec<_>, Vec<_>) = (exam.broken_tunnels().filter(is_of_way))
         .partition(|(from, to)| exam.heard.contains(&(from.clone(), to.clone(), false)));
     let kinds = [
-        (
-            closed,
-            "carry nothing".to_owned(),
-            "Allow UDP port 6081 between the nodes, or 4789 with VXLAN (firewall-cmd --add-port=6081/udp, or ufw allow 6081/udp), and check the routes to their tunnel addresses.",
-        ),
+        (closed, "carry nothing".to_owned(), way.if_closed),
         (
             narrow,
-            format!("lose packets of {mtu} bytes"),
+            format!("lose {full}"),
             "Small packets pass. The network between the nodes has a smaller MTU than weft assumes.",
         ),
     ];
+    let name = |(from, to): &&(String, String)| match from.split_once(DIRECTLY) {
+        Some((from, family)) => format!("{from} → {to} ({family})"),
+        None => format!("{from} → {to}"),
+    };
     let mut findings = Vec::from_iter(kinds.into_iter().filter(|it| !it.0.is_empty()).map(
         |(pairs, fault, remedy)| {
-            let names = list(pairs.iter().map(|(from, to)| format!("{from} → {to}")));
-            Finding::new(
-                Level::Problem,
-                format!("Tunnels: {} of {all} {fault}: {names}.", pairs.len()),
-            )
-            .with([remedy])
+            let names = list(pairs.iter().map(name));
+            let summary = format!("{title}: {} of {all} {fault}: {names}.", pairs.len());
+            Finding::new(Level::Problem, summary).with([remedy])
         },
     ));
     if findings.is_empty() && all > 0 {
-        findings.push(Finding::new(
-            Level::Fine,
-            format!("Tunnels: {all} of {all} carry packets of {mtu} bytes."),
-        ));
+        let summary = format!("{title}: {all} of {all} carry {full}.");
+        findings.push(Finding::new(Level::Fine, summary));
     }
     findings
 }
@@ -150,6 +161,16 @@ fn versions(exam: &Examined) -> Finding {
     }
 }
 
+const TUNNELS: Way = Way {
+    title: "Tunnels",
+    is_direct: false,
+    if_closed: "Allow UDP port 6081 between the nodes, or 4789 with VXLAN (firewall-cmd --add-port=6081/udp, or ufw allow 6081/udp), and check the routes to their tunnel addresses.",
+};
+const DIRECT_PATHS: Way = Way {
+    title: "Direct paths",
+    is_direct: true,
+    if_closed: "The nodes' network must carry the addresses of pods: give its routers routes to the nodes' blocks, and switch a cloud's check of addresses off. If a node lacks the nftables table netdev weft-direct, set it up again.",
+};
 const WEEK_MS: u64 = 7 * 86_400_000;
 /// Smallest difference between clocks that is reported.
 const SKEW_MS: u64 = 2_000;
