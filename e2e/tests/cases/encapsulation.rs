@@ -1,8 +1,8 @@
 //! The setting `encapsulation`: what the underlay carries, and that pods notice only their MTU.
 //!
 //! ```text
-//! router ── underlay ─┬─ n1: client, stranger, flat/a
-//!                     └─ n2: server, which accepts only the client; open, flat/b
+//! router ── underlay ─┬─ n1: client, stranger, flat/a, green/a
+//!                     └─ n2: server, which accepts only the client; open, flat/b, green/b
 //! ```
 
 use std::collections::BTreeSet;
@@ -64,7 +64,7 @@ pub(super) async fn without_encapsulation_pods_cross_nodes_as_they_are_with_the_
         let router = lab.fabric.add_host("router", ROUTER).await?;
         router.run(|| disable_transmit_checksums("eth0"))??;
         other_packets_keep_the_tunnels_and_their_mtu(&pods, &router).await?;
-        a_tenant_keeps_its_tunnels(lab, &wire).await?;
+        a_tenant_keeps_its_tunnels(&pods.tenant, &wire).await?;
         a_host_forwards_nothing_from_the_address_of_a_pod(lab, &pods).await?;
         a_router_carries_the_packets(lab, &pods, &router).await?;
 
@@ -223,14 +223,16 @@ async fn other_packets_keep_the_tunnels_and_their_mtu(pods: &Pods, outside: &Net
     Ok(())
 }
 
-async fn a_tenant_keeps_its_tunnels(lab: &Lab, wire: &Tap) -> Result<()> {
-    let green: &[_] = &[("router", "green"), ("subnets", "10.9.8.0/24")];
-    let tenant = lab::manifests(&[("green", green)], &[("green/a", "n1"), ("green/b", "n2")]);
-    lab.write("tenant", Some(&tenant))?;
-    let [near, far] = lab.pods(["green/a", "green/b"]).await?;
-    ensure!(near.attached().mtu == 1438, "{}", near.attached().mtu);
+async fn a_tenant_keeps_its_tunnels([near, far]: &[Arc<Pod>; 2], wire: &Tap) -> Result<()> {
+    let show = || {
+        Command::new("ip")
+            .args(["link", "show", "tenant0"])
+            .output()
+    };
+    let link = String::from_utf8(near.netns().run(show)??.stdout)?;
+    ensure!(link.contains(" mtu 1438 "), "{link}");
     wire.pending()?;
-    must_reach(&near, &far, Family::Ipv4).await?;
+    is_pinged(near, address(far, Family::Ipv4)?, 1438).await?;
     ensure!(tunnel_ports(wire)? == [GENEVE_PORT].into(), "no tunnel");
     Ok(())
 }
@@ -307,6 +309,7 @@ struct Pods {
     open: Arc<Pod>,
     /// The pods of a namespace with its own subnet.
     flat: [Arc<Pod>; 2],
+    tenant: [Arc<Pod>; 2],
 }
 
 impl Pods {
@@ -330,6 +333,9 @@ spec: {{nodeName: {node}, containers: [{{name: main, image: none}}]}}
         let flat: &[_] = &[("subnets", "10.77.1.0/24")];
         let flat = lab::manifests(&[("flat", flat)], &[("flat/a", "n1"), ("flat/b", "n2")]);
         lab.write("pods", Some(&(flat + &placed.map(pod).concat() + SERVER)))?;
+        let green: &[_] = &[("router", "green"), ("subnets", "10.9.8.0/24")];
+        let green = lab::manifests(&[("green", green)], &[("green/a", "n1"), ("green/b", "n2")]);
+        lab.write("tenant", Some(&green))?;
         let names = [
             "default/client",
             "default/stranger",
@@ -337,14 +343,17 @@ spec: {{nodeName: {node}, containers: [{{name: main, image: none}}]}}
             "default/open",
             "flat/a",
             "flat/b",
+            "green/a",
+            "green/b",
         ];
-        let [client, stranger, server, open, near, far] = lab.pods(names).await?;
+        let [client, stranger, server, open, near, far, tenant @ ..] = lab.pods(names).await?;
         Ok(Pods {
             client,
             stranger,
             server,
             open,
             flat: [near, far],
+            tenant,
         })
     }
 
