@@ -1531,11 +1531,6 @@ data:
         weft6 : connections.weft {
             local_addrs = ::
             remote_addrs = ::
-            children {
-                tunnel {
-                    reqid = 2
-                }
-            }
         }
     }
 kind: ConfigMap
