@@ -331,7 +331,7 @@ priorities! {
         ANY_TARGET_ENTRY     50 "counts those to all destinations";
         ANY_PORT_ENTRY       40 "counts those to all ports";
         EXACT_ENTRY          30 "counts those between two addresses, to one port";
-        REST_OF_SOURCE       20 "counts all others of a source, at the host's port";
+        REST_OF_SOURCE       20 "counts all others of a source, at one port";
         REST_OF_PORT         10 "counts all others of a port";
     }
     "announce, copy, generation, learn, request, sample, too_long and translated" {

@@ -12,7 +12,7 @@ use crate::node::Ofport;
 /// | folded ports | `port` |
 /// | folded destinations | `destination`; for a Service also `port` |
 /// | folded sources | `source`; for a Service also `destination` and `port` |
-/// | the last entry of a pod at its host's port | `destination`, `protocol`, `port` |
+/// | the last entry of a source at a port | `destination`, `protocol`, `port` |
 /// | the last entry of a port | all |
 ///
 /// Besides, ICMP has no `port`, and only [`Point::Balanced`] has a `service`.

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! Many similar entries are *folded* into one that leaves a field open. Each port has a *budget* of
-//! entries at each point. Beyond it, a *last entry* counts all its other connections.
+//! entries at each point, and each source has one on the node. Beyond a budget, a *last entry*
+//! counts all other connections of that port or source.
 //!
 //! Invariant: there are at most [`ENTRIES_MAX`] entries, whatever the switch sends.
 
@@ -106,7 +107,16 @@ impl Entries {
         }
         // All pods reach the outside by the host's port, so each has a budget of its own there.
         let own = self.beside(exact).filter(|it| it.source == exact.source);
-        (is_host && own.count() >= PORT_BUDGET).then(|| rest_of_source(exact))
+        let is_spent = is_host && own.count() >= PORT_BUDGET || self.is_source_spent(exact);
+        is_spent.then(|| rest_of_source(exact))
+    }
+
+    /// Returns whether a source has used up its budget. A sweep of all pods leaves few entries at
+    /// each port, but would fill the node.
+    fn is_source_spent(&self, exact: &Pattern) -> bool {
+        let sender = |it: &Pattern| (it.source, it.identity);
+        let own = self.all.keys().filter(|it| sender(it) == sender(exact));
+        self.all.len() >= SOURCE_BUDGET && own.count() >= SOURCE_BUDGET
     }
 
     /// Returns the fold that a new connection causes, with its pattern.
@@ -377,6 +387,8 @@ const MEMBERS_MAX: usize = 16;
 const ANONYMOUS_MAX: usize = 64;
 /// Most entries of a port at one point, and of one source at the host's port.
 pub(super) const PORT_BUDGET: usize = 256;
+/// Most entries of one source at all ports, without its last entries.
+pub(super) const SOURCE_BUDGET: usize = 1_000;
 /// Most entries of the host's port at one point.
 const HOST_BUDGET: usize = 1_500;
 /// Most entries of a node, without last entries.

@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use openflow_rs::{BundleControl, Field, FlowDesc, FlowStats, Match, NO_BUFFER};
 
-use super::entries::{ENTRIES_MAX, PORT_BUDGET};
+use super::entries::{ENTRIES_MAX, PORT_BUDGET, SOURCE_BUDGET};
 use super::*;
 use crate::record::Point;
 
@@ -408,6 +408,24 @@ fn a_sweep_that_repeats_neither_address_nor_port_uses_up_only_its_own_budget() {
     let folded = Vec::from_iter(patterns.iter().filter(|it| it.is_folded()));
     assert_eq!((patterns.len(), folded.len()), (PORT_BUDGET + 1, 1));
     assert_eq!(folded[0].source, Some(Syn::outwards(4, 0).source));
+}
+
+#[test]
+fn a_sweep_of_all_pods_of_a_node_leaves_room_for_other_sources() {
+    let (mut node, pods) = (Node::new(), 10..250);
+    let to_all = |port| {
+        pods.clone().map(move |pod| Syn {
+            port,
+            ..Syn::between(4, pod)
+        })
+    };
+    node.stream((1..=20).flat_map(to_all), 90);
+    let new = Syn::between(2, 10);
+    node.send(new);
+    node.read();
+    assert_eq!((node.count(new), node.missed), (1, 0));
+    assert_eq!(node.counts.values().sum::<u64>(), 20 * 240 + 1);
+    assert_eq!(node.flows.len(), SOURCE_BUDGET + pods.len() + 1);
 }
 
 #[test]
