@@ -50,6 +50,7 @@ impl CompiledFlow {
     pub fn new(flow: Flow) -> Result<CompiledFlow, EncodeError> {
         let mut meters = flow.actions.iter().filter_map(|action| match action {
             Action::Controller(controller) => controller.meter,
+            Action::Meter(meter) => Some(*meter),
             _ => None,
         });
         let meter = meters.next().and_then(NonZeroU32::new);

@@ -28,6 +28,7 @@ pub mod compilation;
 mod compiler;
 pub mod diagnostic;
 mod direct;
+mod domain_name;
 mod encryption;
 mod engine;
 pub mod health_check;
@@ -85,6 +86,11 @@ pub mod internal {
         apply_extra, compile_layered, layered, take_holder_changes, take_inherited, take_reused,
     };
     pub use crate::direct::flow::sends_directly;
+    pub use crate::domain_name::address::{AddressFlow, is_address_flow};
+    pub use crate::domain_name::answer::DnsAnswer;
+    pub use crate::domain_name::held::HeldPacket;
+    pub use crate::domain_name::rule::{Clause, DomainRules, SendingPort};
+    pub use crate::domain_name::transport::{DnsCopy, DnsStreams};
     pub use crate::encryption::{GUARD_OFPORT, encrypted, plain};
     pub use crate::holder::address::HeldAddress;
     pub use crate::holder::model::{Duty, HolderGroup, Uplink, Uplinks, Watch, Watches};
@@ -96,6 +102,6 @@ pub mod internal {
         DIRECTLY, direct_probes, of_direct_probes, read_direct_probe,
     };
     pub use crate::tap::tunnel_probe::encrypted_probe;
-    pub use crate::trace::excerpt::trace_with_holders;
+    pub use crate::trace::excerpt::{assume_resolved, trace_domain_names, trace_with_holders};
     pub use crate::vxlan::tunnel_fault;
 }

@@ -21,8 +21,8 @@
 //!   bundle: they are added before it, and deleted once no flow uses them.
 //! - A port's conntrack zone is flushed before its first flows are sent, and connections end with
 //!   the flow or group that translates them.
-//! - A packet-in is answered at once or not at all, and scheduled packets wait until the switch has
-//!   all flows ([`packets`]).
+//! - A packet-in is answered at once or not at all, unless it waits for a DNS answer. Scheduled
+//!   packets wait until the switch has all flows ([`packets`]).
 //! - A switch that asks for too many echoes, or does not finish its lists of flows, groups and
 //!   meters, is disconnected.
 //! - Flows are sent only when the desired flows are known, and the switch was read since it
@@ -517,6 +517,9 @@ impl Session {
                     bundle.control(xid, control);
                 }
             }
+            Message::BarrierReply if xid == packets::BARRIER_XID => {
+                self.packets.domain_names.written()
+            }
             Message::BarrierReply => self.barrier(xid, effects),
             message if fence::is_over(&message) => self.close(fence::LOST.to_owned(), effects),
             Message::PacketIn2(packet) if Kind::of(&packet.userdata) == Some(Kind::Connection) => {
@@ -553,6 +556,10 @@ impl Session {
         }
         let ledgers = (&mut self.flows, &mut self.groups, &mut self.meters);
         reading.finish(ledgers, &mut self.connections);
+        let addresses = std::mem::take(&mut reading.addresses);
+        for stale in self.packets.domain_names.listed(addresses, self.heard) {
+            reading.found_stale(stale.flow(), &mut self.flows, &mut self.connections);
+        }
         effects.push(Effect::Note(reading.note()));
         if reading.is_broken {
             self.start_over();
@@ -649,6 +656,10 @@ impl Session {
                     format!("the switch answered the map of tunnel options with {error}"),
                     effects,
                 );
+            }
+            // Packets and the flows of domain names are sent during a read too.
+            Phase::Reading(_) if xid == 0 => {
+                effects.push(Effect::Note(Note::StrayError(error.to_string())))
             }
             Phase::Reading(_) => self.close(format!("the switch cannot be read: {error}"), effects),
         }

@@ -101,6 +101,8 @@ impl SwitchState {
             let entry = match kind {
                 FLOWS if entry.get(4).copied().is_some_and(table::is_learnt) => continue,
                 FLOWS if is_of_record(entry)? => continue,
+                // The addresses of domain names, which the session writes.
+                FLOWS if entry.get(16..20) == Some(b"name") => continue,
                 FLOWS => without_counters(entry)?,
                 GROUPS => in_order(entry)?,
                 _ => entry.to_vec(),

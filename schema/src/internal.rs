@@ -4,6 +4,7 @@
 
 mod address_range;
 pub mod direct;
+pub mod domain_name;
 pub mod encryption;
 mod extra_row;
 pub mod holder;

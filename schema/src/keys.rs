@@ -17,6 +17,7 @@
 //! | `Logical_Router_Static_Route.options` [`NODE`] | northd | compiler |
 //! | `Load_Balancer.external_ids` [`NAMESPACE`], [`SERVICE`] | northd | users |
 //! | `ACL.external_ids` [`NAMESPACE`], [`POLICY`] | northd | `weft trace`, users |
+//! | `ACL.external_ids` `weft-domain-name`, `weft-dns-servers` | northd | compiler |
 //! | `Port_Group.external_ids` [`SELECTOR`], [`ROUTER`], [`PORT`] | northd | users |
 //! | `Load_Balancer_Health_Check.external_ids`: see [`crate::health`] | controller | compiler, users |
 //! | `Load_Balancer.options`: see [`crate::service`] | northd | compiler |

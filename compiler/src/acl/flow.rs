@@ -27,11 +27,14 @@
 //! | clauses with an address set | `set.rs` | `Unit::AddressSet` |
 //! | all other clauses, and the verdict | `rule.rs` | `Unit::Acl` |
 //!
+//! The addresses of a domain name are a clause too, which the node's session writes (`domain.rs`).
+//!
 //! Invariants, without which Open vSwitch misses matches: the flow with the verdict matches only
 //! `conj_id`, it is on every node that has a clause, and no flow serves two clauses of one match.
 //!
 //! Must not: list the members of a set in the flows of an ACL's own unit.
 
+mod domain;
 mod hairpin;
 mod port;
 mod reply;

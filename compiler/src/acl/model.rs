@@ -19,11 +19,13 @@
 //!
 //! Must not: contain the members of a port group or address set. A new member then changes no ACL.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::{Action, Expr, Field, Masked, Symbol};
+use weft_schema::internal::domain_name::Pattern;
 
 use crate::acl::step::{Step, Tier};
 use crate::pipeline::Stage;
@@ -47,6 +49,8 @@ pub(crate) struct Acl {
     /// Empty unless logical flows are needed, for a trace or a test.
     pub(crate) logical_forms: Vec<LogicalForm>,
     pub(crate) terms: Vec<Term>,
+    /// The domain name that it allows. The last clause of each term is then that of the name.
+    pub(crate) domain: Option<Box<Domain>>,
     /// Its flows go to the nodes that have a port of these groups, or of `switches`.
     pub(crate) groups: Vec<Uuid>,
     pub(crate) switches: Vec<Uuid>,
@@ -74,6 +78,14 @@ pub(crate) struct Sampling {
     pub(crate) point: u32,
     /// An action `sample` for each collector.
     pub(crate) actions: Vec<openflow_rs::Action>,
+}
+
+/// The [domain name](crate::domain_name) of an ACL.
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) struct Domain {
+    pub(crate) pattern: Pattern,
+    /// The virtual addresses whose DNS answers count.
+    pub(crate) servers: Vec<IpAddr>,
 }
 
 /// The way in which flows recognize the members of a set.

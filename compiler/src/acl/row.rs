@@ -23,6 +23,7 @@
 //!
 //! Must not: read the members of a set, unless the match needs them (`!=`, for example).
 
+mod domain;
 mod groups;
 mod sample;
 mod terms;
@@ -83,7 +84,20 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
     };
     let denies = matches!(row.action.as_str(), "drop" | "reject");
     let parsed = parse_match(&row.match_expression).map_err(|error| error.to_string());
-    let branches = parsed.and_then(|matches| branches(reader, &owners, side, &matches));
+    let named = parsed
+        .as_ref()
+        .ok()
+        .and_then(|it| domain::split(&row, side, it));
+    let branches = parsed.and_then(|matches| {
+        let Some((domain, rest)) = &named else {
+            return branches(reader, &owners, side, &matches);
+        };
+        let mut branches = branches(reader, &owners, side, rest)?;
+        for branch in &mut branches {
+            domain::complete(domain, &mut branch.matches, &mut branch.terms);
+        }
+        Ok(branches)
+    });
     let branches = branches.unwrap_or_else(|error| {
         let closed = match denies {
             true => "it denies everything until then",
@@ -106,6 +120,7 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
         sampling: sample::read(reader, &row),
         logical_forms: Vec::new(),
         terms: Vec::new(),
+        domain: named.map(|(domain, _)| Box::new(domain)),
         groups: Vec::new(),
         switches: Vec::new(),
     };
@@ -125,8 +140,13 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
                 verdict: verdict.clone(),
             }));
         for term in branch.terms {
+            let version = read.domain.as_deref().map(|it| domain::version(it, &term));
+            let version = version.unwrap_or_default();
             let placed = |(step, verdict): &(Step, Vec<Action>)| Term {
-                uuid: Uuid::new_v5(&acl, format!("{} {number}", step.number()).as_bytes()),
+                uuid: Uuid::new_v5(
+                    &acl,
+                    format!("{} {number}{version}", step.number()).as_bytes(),
+                ),
                 stage,
                 step: *step,
                 verdict: verdict.clone(),

@@ -57,6 +57,12 @@ kinds! {
     Tap = 10, None, Own;
     /// The packet begins a connection that no entry of the record counts.
     Connection = 11, Some(CONNECTIONS), Own;
+    /// The packet is a copy of a DNS answer to a port with domain names. Each port has its own
+    /// meter.
+    DnsAnswer = 12, None, Own;
+    /// ACLs deny the first packet of such a port, and the switch has paused it. Each port has its
+    /// own meter.
+    Held = 13, None, Own;
 }
 
 /// A tenth of a Linux host's own limit (`icmp_msgs_per_sec`), because one controller answers for
@@ -92,6 +98,42 @@ pub(crate) const CONNECTIONS: Meter = Meter {
     rate: 100,
     meaning: "first packets of connections that no entry of the record counts",
 };
+
+/// A pod that asks for both families with three search domains gets eight answers for a name.
+pub(crate) const DNS_ANSWERS: PortMeters = PortMeters {
+    base: 0x1_0000,
+    rate: 500,
+    meaning: "DNS answers to one port with [domain names](domain-names.md)",
+};
+pub(crate) const HELD_PACKETS: PortMeters = PortMeters {
+    base: 0x2_0000,
+    rate: 200,
+    meaning: "denied first packets of one such port",
+};
+pub(crate) const PORT_METERS: [PortMeters; 2] = [DNS_ANSWERS, HELD_PACKETS];
+
+/// Meters of which each port has its own.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct PortMeters {
+    /// The number of a port's meter is this plus its OpenFlow port.
+    pub(crate) base: u32,
+    /// Packets per second. After a pause, as many may pass at once.
+    pub(crate) rate: u32,
+    /// Description of their packets for the generated page about the pipeline.
+    pub(crate) meaning: &'static str,
+}
+
+impl PortMeters {
+    /// Returns the number of the meter of an OpenFlow port.
+    pub(crate) fn of(self, ofport: u16) -> u32 {
+        self.base | u32::from(ofport)
+    }
+
+    /// Returns the meters that the one with this number belongs to.
+    pub(crate) fn with(id: u32) -> Option<PortMeters> {
+        PORT_METERS.into_iter().find(|it| it.base >> 16 == id >> 16)
+    }
+}
 
 /// A meter of a switch. Several kinds may share one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -8,7 +8,7 @@ use super::{
     DatapathKind, FIRST_BALANCER_GROUP, FIRST_MULTICAST_KEY, OPTION_CLASS, OPTION_LENGTH,
     OPTION_TYPE, PortKey, Stage, TUNNEL_OFPORT, meter, register, table, zone,
 };
-use crate::packet::kind::{Meter, meters};
+use crate::packet::kind::{Meter, PORT_METERS, meters};
 
 /// Returns the text of `docs/design/pipeline.md`.
 #[must_use]
@@ -117,6 +117,13 @@ fn write_meters(text: &mut String) {
         "| {first} – {last} | 1 – {0} | as the rate | packets of ACLs with a `meter` |",
         meter::MAX_RATE
     );
+    for meters in PORT_METERS {
+        let (base, rate, meaning) = (meters.base, meters.rate, meters.meaning);
+        let _ = writeln!(
+            text,
+            "| {base} + OpenFlow port | {rate} | {rate} | {meaning} |"
+        );
+    }
 }
 
 fn write_zones(text: &mut String) {

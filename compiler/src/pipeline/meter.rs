@@ -12,7 +12,7 @@
 //!
 //! The table of [kinds](kind) fixes the rates of the meters up to 1,000. The numbers from 1,001 on
 //! are for the meters that ACLs name: the rest is the rate. So a flow that names a meter is enough
-//! to define it.
+//! to define it. Only ports with domain names have meters of their own, from 65,537 on.
 //!
 //! Must not: depend on a node.
 
@@ -31,7 +31,8 @@ pub fn meter_of_rate(rate: u32) -> u32 {
 /// Returns the rate of a meter for reports of ACLs, in packets per second. `None` for other meters.
 #[must_use]
 pub fn rate_of_reports(id: u32) -> Option<u32> {
-    let is_for_reports = id == kind::LOGS.id || id > BEFORE_RATES;
+    let is_for_reports =
+        id == kind::LOGS.id || (BEFORE_RATES + 1..=BEFORE_RATES + MAX_RATE).contains(&id);
     let meter = meter(id).filter(|_| is_for_reports)?;
     Some(meter.bands.first()?.rate)
 }
@@ -40,8 +41,9 @@ pub fn rate_of_reports(id: u32) -> Option<u32> {
 /// no such meter.
 #[must_use]
 pub fn meter(id: u32) -> Option<Meter> {
-    let rate = match id.checked_sub(BEFORE_RATES) {
-        Some(rate @ 1..=MAX_RATE) => rate,
+    let rate = match (id.checked_sub(BEFORE_RATES), kind::PortMeters::with(id)) {
+        (Some(rate @ 1..=MAX_RATE), _) => rate,
+        (_, Some(of_ports)) => of_ports.rate,
         _ => kind::meters().iter().find(|meter| meter.id == id)?.rate,
     };
     Some(Meter {

@@ -98,6 +98,7 @@ priorities! {
         SAVE_NETWORK         10 "saves the upper half of the IPv6 source, for reversed replies";
     }
     "ls_in_policed and ls_out_policed" {
+        DNS_ANSWER          130 "copies DNS answers to a port with domain names to the controller";
         HOST_TRACKED        125 "tracks those packets from the host that need a known reply";
         FROM_HOST           120 "lets all other packets from the host skip the ACLs";
         HAIRPIN_REPLY       115 "sends replies of a port to itself to the ACLs";
@@ -126,6 +127,7 @@ priorities! {
     }
     "the stages with ACLs, in the step of a tier" {
         HAIRPIN_SELECTED  65535 "allows a pod with a NetworkPolicy to reach itself";
+        HELD_DENIED           1 "drops a held packet that the controller returns as still denied";
         HOST_TIER_END         1 "skips the namespaced tier and the default drop, towards the host";
     }
     "ls_in_stateful and ls_out_stateful" {
@@ -135,9 +137,11 @@ priorities! {
         REVERSED            200 "restores the fields of a reversed reply";
         STORE_DENIED        121 "like BLOCK, and stores the generation; up to 2 more by protocol";
         BLOCK               120 "marks an established connection as denied";
+        HOLD                119 "holds a denied first packet of a port with domain names";
         COUNT_DENIED        115 "counts any other denied packet for the record";
         DENIED              110 "drops any other denied packet";
         UNKNOWN_REPLY       105 "passes a server's packet without committing its connection";
+        STORE_LABEL         104 "like STORE_ALLOWED, and stores the label of a domain name";
         STORE_ALLOWED       101 "like COMMIT, and stores the generation; up to 2 more by protocol";
         COMMIT              100 "commits an allowed connection";
         COMMIT_LABEL         90 "commits it with the label of the ACL";

@@ -90,6 +90,10 @@ pub(crate) mod mode {
     pub(crate) const REVERSED: u32 = 1 << 10;
     /// The reversed reply is at the client's port, and not at the server's.
     pub(crate) const AT_CLIENT: u32 = 1 << 11;
+    /// The controller may hold the packet if ACLs deny it. [`set`] does not change this bit.
+    pub(crate) const MAY_WAIT: u32 = 1 << 20;
+    /// The packet is a DNS answer of which the controller has a copy. Nor does [`set`] change this.
+    pub(crate) const COPIED: u32 = 1 << 21;
 
     /// Returns one of these bits as a part of its register.
     pub(crate) fn bit(mode: u32) -> Part {
@@ -386,6 +390,8 @@ uses! {
     "reg0[7]"      "switch, ls_in_hairpin and stages with ACLs"   "the packet's connection leads from its port to the same port";
     "reg0[8..9]"   "switch, stages with ACLs"                     "the generation of the connection has been compared, and is the current one";
     "reg0[10..11]" "switch, stages with ACLs"                     "the packet is a reply with the fields of the client's packets, and is at the client's port";
+    "reg0[20]"     "switch, ls_in_policed to ls_in_stateful"      "the sender has domain names, and the controller has not held the packet yet";
+    "reg0[21]"     "switch, ls_out_policed"                       "the controller has a copy of this DNS answer";
     "reg2"         "switch, stages with ACLs"                     "current generation of the node's ACLs";
     "xreg2"        "switch, ls_out_unsnat to ls_out_acl"          "upper half of the IPv6 source, before translation";
     "reg3"         "switch, ls_in_policed to ls_in_stateful"      "label of the ACL that has allowed the packet; also in ls_out_policed to ls_out_stateful";

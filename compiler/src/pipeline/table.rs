@@ -102,6 +102,8 @@ pub(crate) const OPENING: TableId = TableId(126);
 pub(crate) const SEEN: TableId = TableId(127);
 /// Samples a new connection for IPFIX collectors. Called from the verdict of an ACL.
 pub(crate) const SAMPLE: TableId = TableId(128);
+/// Lists the domain names of ports for the controller. No packet enters it.
+pub(crate) const DOMAIN_NAMES: TableId = TableId(130);
 
 /// Returns true if a switch learns the flows of this table by itself. weft does not know them, so
 /// it neither compares nor removes them.
@@ -256,5 +258,10 @@ pub const ALL: &[PhysicalTable] = &[
         id: SAMPLE,
         name: "sample",
         job: "called from an ACL with sample_new, with the number of its Sample in reg3: samples the packet unless its connection is established",
+    },
+    PhysicalTable {
+        id: DOMAIN_NAMES,
+        name: "domain_names",
+        job: "no packet enters it: its notes tell the controller which domain names the ACLs of a port allow",
     },
 ];

@@ -21,7 +21,8 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use weft_expr::{Constant, Packet, Pipeline, PortSymbol, Sets};
+use weft_expr::{Constant, Packet, Pipeline, PortSymbol, Sets, Symbol};
+use weft_schema::internal::domain_name::Pattern;
 
 use crate::acl::model::PortSet;
 use crate::cell;
@@ -41,6 +42,8 @@ pub struct Excerpt<'a> {
     written: RefCell<BTreeMap<Unit, Rc<[LogicalFlow]>>>,
     states: &'a [CtState],
     holders: BTreeMap<IpAddr, NodeName>,
+    /// The labels of the domain names that the sender has resolved to the destination.
+    resolved: Vec<u32>,
 }
 
 impl Compiler {
@@ -59,6 +62,7 @@ impl Compiler {
             written: RefCell::default(),
             states: &[],
             holders: BTreeMap::new(),
+            resolved: Vec::new(),
         }
     }
 
@@ -123,26 +127,71 @@ impl Compiler {
 pub fn trace_with_holders(
     compiler: &mut Compiler,
     holders: BTreeMap<IpAddr, NodeName>,
-    (node, datapath, port): (&NodeName, DatapathRef, &str),
+    entrance: (&NodeName, DatapathRef, &str),
     packet: &Packet,
     states: &[CtState],
 ) -> Outcome {
     let mut excerpt = compiler.excerpt();
     excerpt.holders = holders;
-    let send = |excerpt: &Excerpt<'_>, known| {
-        interpret_among(excerpt, node, datapath, port, packet, known)
-    };
-    let mut known = Connections::default();
-    // An established connection has the translations that its first packet created, so send
-    // that packet first.
-    if states.first().is_some_and(|it| it.is_established()) {
-        known = send(&excerpt, known).connections;
-    }
-    excerpt.states = states;
-    send(&excerpt, known)
+    excerpt.send(entrance, packet, states)
 }
 
-impl Excerpt<'_> {
+/// Like [`trace_with_holders`], once for each domain name in the ACLs of the sending port, as if
+/// the port had resolved that name to the destination.
+pub fn trace_domain_names(
+    compiler: &mut Compiler,
+    holders: BTreeMap<IpAddr, NodeName>,
+    entrance: (&NodeName, DatapathRef, &str),
+    packet: &Packet,
+    states: &[CtState],
+) -> Vec<(Pattern, Outcome)> {
+    let pattern = |unit| {
+        let Unit::Acl(acl) = unit else { return None };
+        let acl = compiler.engine().get(cell::Acl(acl))?;
+        Some(acl.domain.as_ref()?.pattern.clone())
+    };
+    let patterns = BTreeSet::from_iter(
+        compiler
+            .acls_about(entrance.2)
+            .into_iter()
+            .filter_map(pattern),
+    );
+    let mut excerpt = compiler.excerpt();
+    excerpt.holders = holders;
+    let trace = |pattern: Pattern| {
+        assume_resolved(&mut excerpt, [pattern.clone()]);
+        (pattern, excerpt.send(entrance, packet, states))
+    };
+    patterns.into_iter().map(trace).collect()
+}
+
+/// Lets the next traces in an excerpt assume that their destination is an address of these domain
+/// names. Without this call, no ACL with a domain name matches.
+pub fn assume_resolved(excerpt: &mut Excerpt<'_>, patterns: impl IntoIterator<Item = Pattern>) {
+    excerpt.resolved = patterns.into_iter().map(|it| it.label()).collect();
+}
+
+impl<'a> Excerpt<'a> {
+    fn send(
+        &mut self,
+        (node, datapath, port): (&NodeName, DatapathRef, &str),
+        packet: &Packet,
+        states: &'a [CtState],
+    ) -> Outcome {
+        let send = |excerpt: &Excerpt<'_>, known| {
+            interpret_among(excerpt, node, datapath, port, packet, known)
+        };
+        let mut known = Connections::default();
+        // An established connection has the translations that its first packet created, so send
+        // that packet first.
+        if states.first().is_some_and(|it| it.is_established()) {
+            self.states = &[];
+            known = send(self, known).connections;
+        }
+        self.states = states;
+        send(self, known)
+    }
+
     /// Returns the number of units that were written again.
     #[must_use]
     pub fn units_written(&self) -> usize {
@@ -195,11 +244,25 @@ impl Network for Excerpt<'_> {
         }
         drop(compiler);
         let datapaths = [Datapath::One(datapath), Datapath::Every(datapath.kind)];
+        // The address of a domain name counts like a connection with its label.
+        let labelled = |label: &u32| {
+            let mut packet = packet.clone();
+            packet.set(Symbol::CtAclLabel, *label);
+            packet
+        };
+        let labels = self
+            .resolved
+            .iter()
+            .filter(|_| stage == Stage::LsInAclAfterLb);
+        let labelled = Vec::from_iter(labels.map(labelled));
         let applies = |flow: &&LogicalFlow| {
             flow.stage == stage
                 && datapaths.contains(&flow.datapath)
                 && is_on(&flow.scope, node, self.compiler.borrow().engine())
-                && flow.matches.holds(packet, self)
+                && labelled
+                    .iter()
+                    .chain([packet])
+                    .any(|it| flow.matches.holds(it, self))
         };
         let mut matching = Vec::new();
         for unit in units {

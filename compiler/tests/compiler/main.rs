@@ -7,6 +7,7 @@ mod balancers;
 mod client_acls;
 mod derived;
 mod direct;
+mod domain_names;
 mod egress;
 mod encryption;
 mod golden;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use openflow_rs::{Action, EncodedFlow, Flow, FlowDesc, Group, MultipartReply};
 use rustc_hash::FxHashMap;
+use weft_compiler::internal::is_address_flow;
 use weft_compiler::pipeline::{Stage, table};
 use weft_compiler::{CompiledFlow, CompiledGroup};
 use weft_inspect::exam::{Drift, Entry};
@@ -72,6 +73,7 @@ impl Compiled {
                 Some(_) => Some(Drift::Changed),
                 None if table::is_learnt(entry.flow.table) => None,
                 None if Pattern::of_entry(&entry.flow).is_some() => None,
+                None if is_address_flow(&entry.flow) => None,
                 None => Some(Drift::Extra),
             };
             add(

@@ -6,9 +6,9 @@
 //! ```
 //!
 //! A [`Responder`] handles the packets of one [`Kind`]. A [`Sender`] sends packets on a schedule.
-//! Health checks and probes of the host are both. Each learns all that it needs from userdata or
-//! from flows. A new protocol is a row in `compiler/src/packet/kind.rs`, a file beside the ones
-//! below, and an entry in [`Packets::responder`] or [`Packets::senders`].
+//! Health checks, probes of the host and domain names are both. Each learns all that it needs from
+//! userdata or from flows. A new protocol is a row in `compiler/src/packet/kind.rs`, a file beside
+//! the ones below, and an entry in [`Packets::responder`] or [`Packets::senders`].
 //!
 //! Invariants: packets go only to the session's own switch, so a node that forges packet-ins harms
 //! only itself. The time is an argument, so a replayed recording has the same packets.
@@ -17,6 +17,7 @@
 
 mod acl_logs;
 mod announcements;
+mod domain_names;
 mod health_checks;
 mod host_probes;
 mod replies;
@@ -34,6 +35,8 @@ use weft_compiler::{CompiledFlow, Ofport};
 use weft_untrusted::Allowance;
 
 use super::Effect;
+
+pub(super) use domain_names::BARRIER_XID;
 
 /// Handles packets from the switch.
 trait Responder {
@@ -67,6 +70,7 @@ pub(super) struct Packets {
     health_checks: health_checks::HealthChecks,
     host_probes: host_probes::HostProbes,
     announcements: announcements::Announcements,
+    pub(super) domain_names: domain_names::DomainNames,
     /// The allowance of [`Limit::Shared`].
     shared: Allowance,
     /// The allowance of [`Limit::Logs`].
@@ -86,6 +90,7 @@ impl Packets {
             health_checks: health_checks::HealthChecks::new(),
             host_probes: host_probes::HostProbes::new(probe),
             announcements: announcements::Announcements::default(),
+            domain_names: domain_names::DomainNames::default(),
             shared: Allowance::new(Limit::SHARED_RATE, SECOND),
             logs: Allowance::new(0, SECOND),
             log_rates: BTreeMap::new(),
@@ -97,6 +102,7 @@ impl Packets {
         Some(match kind {
             Kind::Icmp4 | Kind::Icmp6 | Kind::TcpReset | Kind::Reject => &mut self.replies,
             Kind::Arp | Kind::NeighbourSolicitation => &mut self.replies,
+            Kind::DnsAnswer | Kind::Held => &mut self.domain_names,
             Kind::HealthCheck => &mut self.health_checks,
             Kind::HostProbe => &mut self.host_probes,
             Kind::AclLog => &mut self.acl_logs,
@@ -112,6 +118,7 @@ impl Packets {
             &mut self.health_checks,
             &mut self.host_probes,
             &mut self.announcements,
+            &mut self.domain_names,
         ];
         all.into_iter()
     }

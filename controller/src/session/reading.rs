@@ -9,7 +9,8 @@
 use std::borrow::Borrow;
 
 use openflow_rs::internal::{Listed, Listing};
-use openflow_rs::{EncodedKey, FlowDesc, Group, MultipartReply, Part};
+use openflow_rs::{EncodedKey, Flow, FlowDesc, Group, MultipartReply, Part};
+use weft_compiler::internal::AddressFlow;
 use weft_compiler::pipeline::table;
 use weft_compiler::{CompiledFlow, CompiledGroup, CompiledMeter};
 
@@ -39,6 +40,9 @@ pub(super) struct Reading {
     stale: usize,
     /// Bytes that are needed to delete the stale entries one by one.
     stale_bytes: usize,
+    /// The flows of addresses that ports have resolved. No ledger has them.
+    pub(super) addresses: Vec<AddressFlow>,
+    address_bytes: usize,
     /// True if a part could not be decoded, or the switch has too many stale entries.
     pub(super) is_broken: bool,
     /// True if flows and meters of taps are not stale.
@@ -59,6 +63,8 @@ impl Reading {
             found: 0,
             stale: 0,
             stale_bytes: 0,
+            addresses: Vec::new(),
+            address_bytes: 0,
             is_broken: false,
             ignores_taps,
             ignores_entries: false,
@@ -201,8 +207,28 @@ impl Reading {
         }
         // A flow with a timeout is never weft's, even if it is otherwise equal.
         let lasts = entry.idle_timeout == 0 && entry.hard_timeout == 0;
+        if let Some(address) = AddressFlow::of(&entry.flow)
+            && lasts
+            && self.address_bytes < ADDRESSES_MAX
+        {
+            self.address_bytes += ENTRY + size_of_val(address.clauses.as_slice());
+            self.addresses.push(address);
+            return None;
+        }
         let flow = self.valid(CompiledFlow::new(entry.flow))?;
         self.compare_flow(&flow, lasts, flows, connections)
+    }
+
+    /// Counts one of [`Reading::addresses`] as stale.
+    pub(super) fn found_stale(
+        &mut self,
+        flow: Flow,
+        flows: &mut Ledger<CompiledFlow>,
+        connections: &mut Connections,
+    ) {
+        if let Some(flow) = self.valid(CompiledFlow::new(flow)) {
+            self.compare_flow(&flow, true, flows, connections);
+        }
     }
 
     /// Returns the flow's key if it is the desired one. `lasts`: it has no timeout.
@@ -280,6 +306,8 @@ impl Reading {
 
 /// In bytes. Enough for about 100,000 flows of another program.
 pub(super) const STALE_MAX: usize = 32 << 20;
+/// In bytes. Enough for 250 ports with all their addresses. Further flows count as stale.
+const ADDRESSES_MAX: usize = 64 << 20;
 /// Memory for an entry besides its key, in bytes: its place in a table, and the connections that it
 /// translates.
 const ENTRY: usize = 192;

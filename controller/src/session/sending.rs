@@ -83,6 +83,9 @@ impl Session {
                     self.groups.applied(change);
                 }
                 self.took_meters(&bundle);
+                if self.start == Start::Blank {
+                    self.packets.domain_names.listed(Vec::new(), self.heard);
+                }
                 self.start = Start::Known;
                 self.totals.bundles += 1;
                 let count = [flows.0, flows.1, groups.0, groups.1]

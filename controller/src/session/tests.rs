@@ -14,6 +14,7 @@ use weft_compiler::Ofport;
 use super::turn::RECHECK;
 use super::*;
 
+mod domain_names;
 mod hostile;
 mod layers;
 
@@ -37,6 +38,8 @@ struct Peer {
     reported: Vec<Effect>,
     /// Zones to flush with the next delivery.
     stale_zones: BTreeSet<Ofport>,
+    /// The flows that were added outside of bundles, and the packets that were resumed.
+    unbundled: domain_names::Unbundled,
 }
 
 impl Peer {
@@ -56,6 +59,7 @@ impl Peer {
             steps: Vec::new(),
             reported: Vec::new(),
             stale_zones: BTreeSet::new(),
+            unbundled: domain_names::Unbundled::default(),
         };
         peer.deliver(&[], 1);
         peer.event(Event::Connected);
@@ -139,7 +143,7 @@ impl Peer {
                 let body = match request.body {
                     MultipartRequest::Flows(_) => {
                         self.reads += 1;
-                        MultipartReply::Flows(Vec::new())
+                        MultipartReply::Flows(self.unbundled.listed())
                     }
                     MultipartRequest::Groups(_) => MultipartReply::Groups(Vec::new()),
                     MultipartRequest::Meters(_) => MultipartReply::Meters(self.meters.clone()),
@@ -170,7 +174,7 @@ impl Peer {
                 }
                 return;
             }
-            _ => return,
+            other => return self.unbundled.take_in(other),
         };
         self.answers.push_back((xid, answer));
     }

@@ -32,10 +32,11 @@ use weft_expr::{Action, Expr, Pipeline, Predicate, Symbol, inport, outport};
 use weft_schema::internal::MESH_PROBES;
 use weft_schema::service::{FORWARDED, PROBES};
 
-use super::{AddFlow, add_parts, begin, hairpin, neighbours, sample, to};
+use super::{AddFlow, add_parts, begin, domain, hairpin, neighbours, sample, to};
 use crate::acl::model::{Acl, Conditions, PortSet, Term};
 use crate::acl::step::{Step, Tier};
 use crate::cell::{self, Reader};
+use crate::domain_name::rule::SendingPort;
 use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::lowering::condition;
 use crate::model::SwitchPort;
@@ -73,6 +74,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let Some((datapath, key)) = keys else {
         return;
     };
+    let sender = SendingPort::new(datapath, key);
+    domain::compile(reader, draft, (sender, &place), &terms);
     let mut clauses: BTreeMap<(Stage, u16, Match), Vec<OfAction>> = BTreeMap::new();
     for (acl, term) in terms {
         let on_switch = Match::new().exact(Field::Metadata, datapath.get());
@@ -161,6 +164,10 @@ fn enter(
             _ => LABEL.set(0),
         }];
         actions.push(mode::set(modes));
+        // Only from here on. A denial before load balancing must not be evaluated again.
+        if stage == Stage::LsInAclAfterLb && terms.iter().any(|(acl, _)| acl.domain.is_some()) {
+            actions.push(mode::bit(mode::MAY_WAIT).set(1));
+        }
         match is_stateless(stage) {
             true => actions.extend(Step::Stateless.enter(stage)),
             false => actions.extend([Step::Connection.set(), Action::next()]),

@@ -32,14 +32,17 @@
 //! Must not: apply to a port with ACLs that users wrote. Those may match fields that a reply does
 //! not show, and may use the label.
 
-use openflow_rs::{Action as OfAction, Ct, Field, Match, Subfield};
+use openflow_rs::{Action as OfAction, Ct, Field, Flow, Match, Subfield};
+use weft_expr::Symbol;
+use weft_schema::internal::domain_name::LABEL_BIT;
 
 use super::TRACKED;
 use crate::acl::step::{Step, Tier};
 use crate::logical_flow::Scope;
-use crate::lowering::{port_zone, resubmit};
+use crate::lowering::{port_zone, resubmit, subfield};
 
 use crate::packet::{IP4, IP6};
+use crate::pipeline::register::access::LABEL;
 use crate::pipeline::register::{self, BLOCKED, NATTED, generation, mode};
 use crate::pipeline::{Stage, TableId, priority, table};
 use crate::unit::draft::{Draft, physical_flow};
@@ -207,6 +210,23 @@ fn store(
     }
 }
 
+/// Returns the flow that replaces one of [`store`] if a domain name has allowed a packet from the
+/// client, and also stores the name's label. `sent` matches a port's packets of one IP version.
+pub(super) fn store_label(sent: Match) -> Flow {
+    let (register, label) = (
+        subfield(LABEL.whole()),
+        subfield(Symbol::CtAclLabel.whole()),
+    );
+    let matches = outdated(sent)
+        .masked(Field::CtState, TRACKED, TRACKED | RELATED | REPLY_BIT)
+        .masked(Field::CtMark, 0u32, NATTED)
+        .masked(register.field, LABEL_BIT, LABEL_BIT);
+    let stage = Stage::LsInStateful;
+    let on = resubmit(stage.following().unwrap_or(stage).table());
+    let actions = vec![commit(0, &[OfAction::copy(register, label)]), on];
+    physical_flow(stage.table(), priority::STORE_LABEL, matches, actions)
+}
+
 /// Returns the action that commits a connection with the current generation. `blocked` is
 /// [`BLOCKED`] or 0, and `label` has the actions that fill `ct_label`.
 fn commit(blocked: u32, label: &[OfAction]) -> OfAction {
@@ -313,11 +333,11 @@ fn outdated(matches: Match) -> Match {
 }
 
 /// Limits a match to packets that have the [`mode`] bits `set`, and lack the bits `clear`.
-fn in_mode(matches: Match, set: u32, clear: u32) -> Match {
+pub(super) fn in_mode(matches: Match, set: u32, clear: u32) -> Match {
     matches.masked(Field::Reg(0), set, set | clear)
 }
 
-fn set_mode(set: u32, clear: u32) -> OfAction {
+pub(super) fn set_mode(set: u32, clear: u32) -> OfAction {
     OfAction::SetField {
         field: Field::Reg(0),
         value: set.into(),
@@ -329,6 +349,6 @@ fn set_mode(set: u32, clear: u32) -> OfAction {
 const ESTABLISHED: u32 = 1 << 1;
 const RELATED: u32 = 1 << 2;
 const REPLY_BIT: u32 = 1 << 3;
-const INVALID: u32 = 1 << 4;
+pub(super) const INVALID: u32 = 1 << 4;
 /// The state of a reply of a known connection.
-const REPLY: u32 = TRACKED | ESTABLISHED | REPLY_BIT;
+pub(super) const REPLY: u32 = TRACKED | ESTABLISHED | REPLY_BIT;

@@ -59,7 +59,7 @@ tables! {
         "options"["apply-after-lb"]        Served  "";
         "options"["log-related"]           Served  "needs `log`, and a `label` that no other ACL has";
         "options"["persist-established" = "false"] Refused "a new ACL also applies to established connections";
-        "external_ids"                     Idle    "free for clients";
+        "external_ids"                     Served  "free for clients; with `weft-domain-name`, the ACL [allows a domain name](../design/domain-names.md#rows)";
     }
     "Address_Set" {
         "name"          Served "for `ACL`, `NAT` and `Logical_Router_Policy` rows";
