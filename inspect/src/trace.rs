@@ -5,13 +5,14 @@
 //!                                                                      └─listing.rs─▶ the forms of ovn-trace
 //! ```
 
+mod domain_names;
 mod ends;
 mod listing;
 mod packet;
 mod paths;
 pub(crate) mod verdict;
 
-use weft_compiler::internal::trace_with_holders;
+use weft_compiler::internal::{trace_domain_names, trace_with_holders};
 use weft_compiler::interpret::{CtState, Outlet};
 use weft_compiler::logical_flow::DatapathRef;
 use weft_compiler::{Compiler, NodeName};
@@ -133,14 +134,22 @@ fn follow(
         let (from, packet) = (&sending.from.name, &sending.packet);
         let held = &snapshot.fabric.addresses;
         let holder = |it: &Held| Some((it.address, it.holders.first()?.as_str().into()));
-        let holders = held
-            .iter()
-            .filter(|it| !it.is_routed)
-            .filter_map(holder)
-            .collect();
+        let holders = || {
+            held.iter()
+                .filter(|it| !it.is_routed)
+                .filter_map(holder)
+                .collect()
+        };
         let entrance = (&sending.node, sending.switch, from.as_str());
-        let outcome = trace_with_holders(compiler, holders, entrance, packet, &states);
+        let outcome = trace_with_holders(compiler, holders(), entrance, packet, &states);
         let mut paths = paths::of(directory, held, sending, &outcome);
+        if !paths.iter().any(|path| path.is_delivered) {
+            let resolved = trace_domain_names(compiler, holders(), entrance, packet, &states);
+            let resolved = resolved.into_iter();
+            let resolved =
+                resolved.map(|(name, it)| (name, paths::of(directory, held, sending, &it)));
+            domain_names::qualify(&mut paths, sending, resolved);
+        }
         for path in &mut paths {
             if sending.is_ping_by_default && !path.is_delivered && !path.is_open {
                 path.notes
