@@ -155,6 +155,7 @@ case $jobs in *" test "*)
     want busybox busybox-static
     want bird bird2
     want /usr/lib/frr/bgpd frr
+    want dnsmasq dnsmasq-base
     ;;
 esac
 case $jobs in *" browser "*)

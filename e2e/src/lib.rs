@@ -10,6 +10,7 @@
 
 pub mod audit;
 pub mod browser;
+mod dns;
 pub mod ginkgo;
 mod manual;
 pub mod stand_in;
@@ -20,6 +21,9 @@ mod switch_state;
 /// Items for weft's tests and benches. They may change in any version.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::dns::{
+        DNS_ADDRESSES, DNS_MANIFESTS, Dnsmasq, dns_query, resolve, resolve_over_tcp,
+    };
     pub use crate::manual::{blocks, scripts};
     pub use crate::strongswan::Strongswan;
 }

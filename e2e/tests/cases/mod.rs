@@ -14,6 +14,7 @@ mod churn;
 mod cni;
 mod connections;
 mod demo;
+mod domain_names;
 mod egress;
 mod encapsulation;
 mod encryption;
@@ -257,6 +258,10 @@ cases! {
     policy_connections::a_feed_from_a_server_stops_at_a_denial_and_continues_when_it_is_allowed_again on both,
     policy_connections::policies_of_administrators_apply_to_a_pod_that_reaches_itself_through_a_service,
     policy_connections::a_pod_does_not_inherit_the_connections_of_an_ended_pod_with_its_address,
+    domain_names::a_pod_reaches_the_addresses_of_its_names_from_the_first_packet_on on both,
+    domain_names::an_open_connection_outlives_the_ttl_and_ends_with_its_rule,
+    domain_names::dns_and_known_addresses_work_without_a_controller_and_after_its_restart,
+    domain_names::a_flood_of_names_harms_no_other_pod_and_other_servers_open_nothing,
     acl_stages::every_action_decides_and_logs_in_every_stage,
     samples::an_acl_sends_one_ipfix_record_for_each_new_connection,
     acl_stages::acls_and_load_balancers_share_the_connections_of_a_port,

@@ -196,6 +196,24 @@ impl Programs {
         Ok(())
     }
 
+    /// Suspends a program, as if it hung, or lets it continue.
+    pub(super) fn suspend(&self, role: Role, is_suspended: bool) -> anyhow::Result<()> {
+        use nix::sys::signal::{Signal, kill};
+        let child = self
+            .running
+            .get(&role)
+            .context("the program does not run")?;
+        let signal = if is_suspended {
+            Signal::SIGSTOP
+        } else {
+            Signal::SIGCONT
+        };
+        Ok(kill(
+            nix::unistd::Pid::from_raw(child.id().try_into()?),
+            signal,
+        )?)
+    }
+
     /// Kills all programs.
     pub(super) fn kill_all(&mut self) -> anyhow::Result<()> {
         for role in [Role::Northd, Role::Controller, Role::Database] {

@@ -33,6 +33,7 @@ mod spec;
 mod tenant;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use k8s_openapi::api::networking::v1 as networking;
@@ -66,6 +67,8 @@ pub(crate) struct Policies {
     changed: Vec<(Uuid, Option<Row>)>,
     /// Routers that have networks. A cluster-wide policy has ACLs for each of them.
     routers: BTreeSet<Arc<str>>,
+    /// Addresses of the cluster's DNS, whose answers give domain names their addresses.
+    dns: Vec<IpAddr>,
 }
 
 /// One policy, and the rows that were last computed for it.
@@ -229,6 +232,14 @@ impl Policies {
         self.dirty.extend(affected.map(|(id, _)| id.clone()));
     }
 
+    /// Records new addresses of the cluster's DNS, and marks the policies with domain names dirty.
+    pub(crate) fn set_dns(&mut self, addresses: &[IpAddr]) {
+        self.dns = addresses.to_vec();
+        let entries = self.entries.iter();
+        let affected = entries.filter(|(_, entry)| entry.spec.names_domains());
+        self.dirty.extend(affected.map(|(id, _)| id.clone()));
+    }
+
     /// Recomputes the groups and ACLs that recorded changes affect.
     ///
     /// `selected` has, for each selector, the pods that it has started or stopped matching.
@@ -345,6 +356,10 @@ impl Policies {
             );
             found.insert(0, Diagnostic::new(id.reference(), "spec", message));
         }
+        if self.dns.is_empty() && entry.spec.names_domains() {
+            let message = "has domainNames, which allow nothing without the Service kube-system/kube-dns; give the cluster's DNS that name and a cluster address";
+            found.push(Diagnostic::new(id.reference(), "spec.egress", message));
+        }
         problems.set(Subject::Policy(id.clone()), found);
         let mut groups: BTreeMap<GroupKey, Vec<Uuid>> = BTreeMap::new();
         let mut acls = BTreeMap::new();
@@ -353,7 +368,7 @@ impl Policies {
             _ => self.routers.clone(),
         };
         for router in routers {
-            let drafted = rules::draft(id, entry, &router, &self.named_ports, cluster);
+            let drafted = rules::draft(id, entry, &router, (&self.named_ports, &self.dns), cluster);
             for Acl {
                 applies_to,
                 peer_groups,

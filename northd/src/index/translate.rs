@@ -101,6 +101,10 @@ impl Index {
 
         let selected = self.labels.take_changes();
         notes.extend(self.translate_services(&selected, &networks, &touched.ports));
+        let is_dns_changed = self.services.update_dns();
+        if is_dns_changed {
+            self.policies.set_dns(self.services.dns());
+        }
         let nodes = self.translate_holders(nodes);
         let cluster = cluster!(self);
         let (pods, outputs) = (
@@ -118,7 +122,9 @@ impl Index {
             &mut self.problems,
         );
         notes.extend(cluster.report_selections(&touched.ports, &mut self.problems));
-        touched.ports.extend(self.ports_with_other_peers());
+        touched
+            .ports
+            .extend(self.ports_with_other_peers(is_dns_changed));
         let changes = self.update_rows(touched);
         let problems = self.problems.take_changes();
         Step {
@@ -187,8 +193,7 @@ impl Index {
 
     /// First ports of tenants' pods whose peers have changed: the host of their node, or the
     /// cluster's DNS.
-    fn ports_with_other_peers(&mut self) -> Vec<PortId> {
-        let is_dns_changed = self.services.update_dns();
+    fn ports_with_other_peers(&self, is_dns_changed: bool) -> Vec<PortId> {
         let hosts = self.hosts.touched();
         if !is_dns_changed && hosts.is_empty() {
             return Vec::new();

@@ -87,7 +87,7 @@ impl Entry {
             let peers = rule.peers.as_deref().unwrap_or(&all).iter();
             let of_pods = peers.map(move |peer| match peer {
                 Peer::Pods(pods) => copies(rule, pods, PEER_ACL_FLOWS),
-                Peer::Block(..) | Peer::Nodes(_) => 0,
+                Peer::Block(..) | Peer::Nodes(_) | Peer::Domain(_) => 0,
             });
             // The blocks of a rule share one group of receiving pods, so they count as one peer.
             let of_blocks = || copies(rule, &PodSelector::all(), PEER_ACL_FLOWS);
@@ -124,7 +124,7 @@ impl Rule {
     pub(super) fn flows(&self) -> usize {
         let peers = self.peers.iter().flatten().map(|peer| match peer {
             Peer::Block(cidr, except) => prefixes(*cidr, except),
-            Peer::Pods(_) | Peer::Nodes(_) => 1,
+            Peer::Pods(_) | Peer::Nodes(_) | Peer::Domain(_) => 1,
         });
         let ports = self.ports.iter().flatten().map(|port| match port {
             Port::Range(_, first, last) => masks(*first, *last).saturating_mul(PORT_FLOWS),

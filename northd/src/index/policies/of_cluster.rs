@@ -19,6 +19,7 @@ use ipnet::IpNet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector as Written;
 use serde::{Deserialize as _, de::DeserializeOwned};
 use serde_json::Value;
+use weft_schema::internal::domain_name::Pattern;
 
 use self::written::{WrittenPeer, WrittenPort, WrittenProtocol, WrittenRule};
 use super::rules::{STEPS, steps_of};
@@ -48,7 +49,7 @@ pub(super) fn read(id: &PolicyId, policy: &ClusterPolicy) -> (Spec, Vec<Diagnost
     );
     let has_lost_rules = reading.has_unknown_list(written);
     let [ingress, egress] = [("ingress", "from"), ("egress", "to")].map(|direction| {
-        let mut rules = reading.rules_in_order(direction, part(written, direction.0));
+        let mut rules = reading.rules_in_order(direction, rank, part(written, direction.0));
         rules.retain(|rule| !only_denies || rule.action == Action::Deny);
         if has_lost_rules && rules.is_empty() {
             rules.push(denies_everything());
@@ -147,7 +148,12 @@ impl Reading<'_> {
     }
 
     /// Reads the rules of one direction. `side` is the field with the peers: `from` or `to`.
-    fn rules_in_order(&mut self, (direction, side): (&str, &str), written: &Value) -> Vec<Rule> {
+    fn rules_in_order(
+        &mut self,
+        (direction, side): (&str, &str),
+        rank: Rank,
+        written: &Value,
+    ) -> Vec<Rule> {
         let field = format!("spec.{direction}");
         if !written.is_array() && !written.is_null() {
             self.refuse(
@@ -157,8 +163,8 @@ impl Reading<'_> {
             return vec![denies_everything()];
         }
         let rules = written.as_array().into_iter().flatten().enumerate();
-        let rules =
-            rules.map(|(at, rule)| self.rule_or_closed(&format!("{field}[{at}]"), side, rule));
+        let rules = rules
+            .map(|(at, rule)| self.rule_or_closed(&format!("{field}[{at}]"), side, rank, rule));
         let rules: Vec<Rule> = rules.collect();
         if steps_of(&rules).any(|step| step >= STEPS) {
             let message = format!(
@@ -170,10 +176,16 @@ impl Reading<'_> {
     }
 
     /// Reads a rule. If it has any error, returns a replacement that fails closed.
-    fn rule_or_closed(&mut self, field: &str, side: &str, written: &Value) -> Rule {
+    fn rule_or_closed(&mut self, field: &str, side: &str, rank: Rank, written: &Value) -> Rule {
         let before = self.problems.len();
         let rule = self.parse(field, written);
         let rule = rule.and_then(|rule| self.rule(field, side, &rule));
+        if let Some(message) = rule
+            .as_ref()
+            .and_then(|it| misplaced_domains(it, side, rank))
+        {
+            self.refuse(format!("{field}.{side}"), message.to_owned());
+        }
         if let Some(rule) = rule.filter(|_| self.problems.len() == before) {
             return rule;
         }
@@ -258,15 +270,24 @@ impl Reading<'_> {
 
     /// Appends the peers of one entry of `from` or `to`. An entry can list several networks.
     fn peers(&mut self, field: &str, peer: &WrittenPeer, peers: &mut Vec<Peer>) {
-        if !peer.domain_names.is_empty() {
-            let message = "domainNames are not enforced; name the networks of these hosts";
-            return self.refuse(field.to_owned(), message.to_owned());
-        }
         let names_pods = peer.namespaces.is_some() || peer.pods.is_some();
+        let names_domains = !peer.domain_names.is_empty();
         self.check_exclusive(
             field,
-            &[names_pods, peer.nodes.is_some(), !peer.networks.is_empty()],
+            &[
+                names_pods,
+                peer.nodes.is_some(),
+                !peer.networks.is_empty(),
+                names_domains,
+            ],
         );
+        if names_domains {
+            let patterns = peer
+                .domain_names
+                .iter()
+                .filter_map(|it| self.domain(field, it));
+            return peers.extend(patterns.map(Peer::Domain));
+        }
         if let Some(nodes) = &peer.nodes {
             let nodes = self.selector(&nodes.into(), &format!("{field}.nodes"));
             return peers.extend(nodes.map(Peer::Nodes));
@@ -285,6 +306,17 @@ impl Reading<'_> {
                 }
             }
         }
+    }
+
+    fn domain(&mut self, field: &str, written: &str) -> Option<Pattern> {
+        let pattern = Pattern::parse(written);
+        if pattern.is_none() {
+            let message = format!(
+                "\"{written}\" is not a domain name; write one such as example.com or *.example.com"
+            );
+            self.refuse(format!("{field}.domainNames"), message);
+        }
+        pattern
     }
 
     /// Reads an entry of `protocols`, the list of ports in a ClusterNetworkPolicy.
@@ -354,6 +386,26 @@ impl Reading<'_> {
                 None
             }
         }
+    }
+}
+
+/// Returns a message if a rule has domain names where NPEP-133 does not define them.
+fn misplaced_domains(rule: &Rule, side: &str, rank: Rank) -> Option<&'static str> {
+    rule.domains().next()?;
+    if side != "to" || rule.action != Action::Allow {
+        Some("has domainNames, which only egress rules with Accept can have; name networks instead")
+    } else if matches!(
+        rank,
+        Rank::OfCluster {
+            is_baseline: true,
+            ..
+        }
+    ) {
+        Some("has domainNames, which a baseline policy cannot have; use the tier Admin")
+    } else if rule.names_ports() {
+        Some("has domainNames, whose hosts have no named ports; write port numbers")
+    } else {
+        None
     }
 }
 

@@ -25,13 +25,17 @@
 //! Egress ACLs are evaluated after load balancing. They see the address of a Service's endpoint,
 //! and never the address of the Service.
 //!
+//! Each [domain name](domain_name) of a rule has an ACL of its own.
+//!
 //! Must not: list addresses of pods. Each new pod would then change ACLs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
 use weft_expr::{Constant, Expr, Operand, PortSymbol, Predicate, Relation, Symbol};
+use weft_schema::internal::domain_name::{self, Pattern};
 use weft_schema::tier::{ADMIN, BASELINE, NAMESPACED};
 use weft_schema::{RowId, keys, nb};
 
@@ -61,12 +65,13 @@ enum Direction {
     Egress,
 }
 
-/// Builds the ACLs of a policy for those of its pods that have a port on `router`.
+/// Builds the ACLs of a policy for those of its pods that have a port on `router`. `dns` has the
+/// addresses of the cluster's DNS.
 pub(super) fn draft(
     id: &PolicyId,
     entry: &Entry,
     router: &Arc<str>,
-    named_ports: &NamedPorts,
+    (named_ports, dns): (&NamedPorts, &[IpAddr]),
     cluster: &Cluster<'_>,
 ) -> Vec<Acl> {
     let Some(selector) = entry.selectors.get(&entry.spec.pods).copied() else {
@@ -87,6 +92,7 @@ pub(super) fn draft(
             router,
             direction,
             named_ports,
+            dns,
             cluster,
             acls: &mut acls,
         };
@@ -114,6 +120,7 @@ struct Drafting<'a, 'c> {
     router: &'a Arc<str>,
     direction: Direction,
     named_ports: &'a NamedPorts,
+    dns: &'a [IpAddr],
     cluster: &'a Cluster<'c>,
     acls: &'a mut Vec<Acl>,
 }
@@ -182,6 +189,9 @@ impl Drafting<'_, '_> {
             let ports = numbered
                 .as_deref()
                 .map_or(Predicate::Ip.into(), ports_match);
+            for pattern in BTreeSet::from_iter(rule.domains()) {
+                self.domain(&name, pattern, &ports, verdict);
+            }
             self.add_for_peers(
                 applies_to,
                 &name,
@@ -198,6 +208,27 @@ impl Drafting<'_, '_> {
             };
             self.named(&name, rule.peers.as_deref(), (*protocol, port), verdict);
         }
+    }
+
+    /// Adds the ACL for one domain name of a rule. A tenant's router gets none, because the DNS
+    /// answers arrive at another port of the pod.
+    fn domain(&mut self, name: &str, pattern: &Pattern, ports: &Expr, verdict: Verdict) {
+        if self.cluster.settings.is_of_tenants(self.router) {
+            return;
+        }
+        let matches = Symbol::CtAclLabel.is(pattern.label()) & ports.clone();
+        let applies_to = self.group(self.selector, None);
+        self.add(applies_to, Vec::new(), name, matches, verdict);
+        let Some(Acl { row, .. }) = self.acls.last_mut() else {
+            return;
+        };
+        let servers = Vec::from_iter(self.dns.iter().map(IpAddr::to_string));
+        row.uuid = RowId::<nb::Acl>::derived(&format!("{} {pattern}", row.uuid)).uuid();
+        row.label = pattern.label().into();
+        row.external_ids.extend([
+            (domain_name::NAME.to_owned(), pattern.to_string()),
+            (domain_name::SERVERS.to_owned(), servers.join(" ")),
+        ]);
     }
 
     /// Adds the ACLs for one named port of a rule. The name is resolved in the receiving pod: the
@@ -224,7 +255,7 @@ impl Drafting<'_, '_> {
         let all = [Peer::Pods(PodSelector::all())];
         let peers = peers.unwrap_or(&all).iter().filter_map(|peer| match peer {
             Peer::Pods(selector) => Some((peer, *self.selectors.get(selector)?)),
-            Peer::Block(..) | Peer::Nodes(_) => None,
+            Peer::Block(..) | Peer::Nodes(_) | Peer::Domain(_) => None,
         });
         for (at, (peer, selector)) in peers.collect::<Vec<_>>().into_iter().enumerate() {
             for port in numbers(selector) {
@@ -312,6 +343,7 @@ impl Drafting<'_, '_> {
         let (mut sets, mut networks, mut with_exceptions) = (Vec::new(), Vec::new(), Vec::new());
         for peer in peers {
             match peer {
+                Peer::Domain(_) => {}
                 Peer::Block(cidr, _) if !is_of_family(cidr) => {}
                 Peer::Block(cidr, except) if except.is_empty() => networks.push(*cidr),
                 Peer::Block(cidr, except) => {

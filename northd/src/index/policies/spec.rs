@@ -13,6 +13,7 @@ use ipnet::IpNet;
 use k8s_openapi::api::networking::v1 as networking;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector as Written;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use weft_schema::internal::domain_name::Pattern;
 
 use super::budget::RULE_FLOWS;
 use crate::diagnostic::Diagnostic;
@@ -77,6 +78,8 @@ pub(super) enum Peer {
     Block(IpNet, Vec<IpNet>),
     /// All addresses of the nodes with matching labels.
     Nodes(LabelSelector),
+    /// The addresses that the sender has resolved a matching name to.
+    Domain(Pattern),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -102,7 +105,7 @@ impl Spec {
         let peers = self.rules().flat_map(|rule| rule.peers.iter().flatten());
         let peers = peers.filter_map(|peer| match peer {
             Peer::Pods(selector) => Some(selector.clone()),
-            Peer::Block(..) | Peer::Nodes(_) => None,
+            Peer::Block(..) | Peer::Nodes(_) | Peer::Domain(_) => None,
         });
         let mut selectors: BTreeSet<PodSelector> = peers.collect();
         selectors.insert(self.pods.clone());
@@ -131,9 +134,22 @@ impl Spec {
         let mut peers = self.rules().flat_map(|rule| rule.peers.iter().flatten());
         peers.any(|peer| matches!(peer, Peer::Nodes(_)))
     }
+
+    /// Returns whether any rule has a domain name as a peer.
+    pub(super) fn names_domains(&self) -> bool {
+        self.rules().any(|rule| rule.domains().next().is_some())
+    }
 }
 
 impl Rule {
+    /// Returns the domain names among the peers.
+    pub(super) fn domains(&self) -> impl Iterator<Item = &Pattern> {
+        self.peers.iter().flatten().filter_map(|peer| match peer {
+            Peer::Domain(pattern) => Some(pattern),
+            Peer::Pods(_) | Peer::Block(..) | Peer::Nodes(_) => None,
+        })
+    }
+
     /// Returns whether any peer of the rule is a network.
     pub(super) fn names_blocks(&self) -> bool {
         let mut peers = self.peers.iter().flatten();
