@@ -31,7 +31,7 @@ use crate::examination::{Hearing, Peers, Prober};
 use crate::mailbox::{Delivery, Instructions, Mailbox};
 use crate::nodes::NodeSpec;
 use crate::ports::ClaimChanges;
-use crate::record::{Readers, Tally};
+use crate::record::{Readers, Resolved, Tally};
 use crate::recording::{Recorder, Side, Track};
 use crate::session::ledger::Counts;
 use crate::session::{KnownEntries, Refusal, Totals};
@@ -88,6 +88,8 @@ pub(crate) enum Report {
     /// News of the record of connections, and the queries that have waited for it.
     #[expect(dead_code, reason = "the observer does not read it yet")]
     Record(Tally, Readers),
+    /// The names that pods have resolved. Sent before the counts of their connections.
+    Resolved(Vec<Resolved>),
     /// Number of flows that another program had changed.
     Repaired(usize),
     Progress {

@@ -50,7 +50,6 @@ pub(crate) type Readers = Vec<oneshot::Sender<()>>;
 
 /// A DNS answer that a pod has received.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(dead_code, reason = "no session reports it yet")]
 pub(crate) struct Resolved {
     /// The OpenFlow port of the pod.
     pub(crate) ofport: Ofport,

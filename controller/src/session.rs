@@ -47,7 +47,7 @@ use weft_schema::health_check::Endpoint;
 use weft_untrusted::Allowance;
 
 use crate::mailbox::Delivery;
-use crate::record::Tally;
+use crate::record::{Resolved, Tally};
 use crate::status::HostStatus;
 
 use bundle::{Bundle, Start};
@@ -338,6 +338,11 @@ impl Session {
     /// while a requested reading is still to come.
     pub(crate) fn take_tally(&mut self) -> Option<(Tally, bool)> {
         Some((self.record.tally.take()?, !self.record.is_requested()))
+    }
+
+    /// Returns the DNS answers that pods with domain names have received since the last call.
+    pub(crate) fn take_resolved(&mut self) -> Vec<Resolved> {
+        self.packets.domain_names.take_resolved()
     }
 
     /// Returns the time for the next [`Event::Tick`], if one is needed.

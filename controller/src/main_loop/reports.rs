@@ -6,7 +6,7 @@
 use std::time::Instant;
 
 use weft_compiler::NodeName;
-use weft_inspect::internal::{set_connections, set_verdicts};
+use weft_inspect::internal::{connections, set_connections, set_verdicts};
 
 use super::{Main, now, queries};
 use crate::cluster::{Attempt, Event};
@@ -61,6 +61,12 @@ impl Main {
             Report::Record(_, readers) => {
                 for reader in readers {
                     let _caller_is_gone = reader.send(());
+                }
+            }
+            Report::Resolved(answers) => {
+                for it in answers {
+                    let port = (&node, it.ofport);
+                    connections::resolved(&mut self.observer, port, &it.name, &it.addresses);
                 }
             }
             Report::Repaired(flows) => self.observer.repaired(&node, flows, now().epoch_ms),

@@ -477,6 +477,11 @@ impl Task {
             self.reporter.report(Report::Host(status)).await;
         }
         if let Some((tally, is_fresh)) = self.session.take_tally() {
+            // Only counts use the names, so a flood of answers causes no reports of its own.
+            let resolved = self.session.take_resolved();
+            if !resolved.is_empty() {
+                self.reporter.report(Report::Resolved(resolved)).await;
+            }
             let readers = Vec::from_iter(self.waiting.extract_if(.., |_| is_fresh));
             self.reporter.report(Report::Record(tally, readers)).await;
         }

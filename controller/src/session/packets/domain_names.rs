@@ -28,6 +28,7 @@ use weft_compiler::internal::{
 use weft_untrusted::Allowance;
 
 use super::{Effect, Responder, SECOND, Sender};
+use crate::record::Resolved;
 use crate::session::request;
 use addresses::Addresses;
 
@@ -55,6 +56,8 @@ struct Port {
     streams: DnsStreams,
     /// In the order of their deadlines.
     held: VecDeque<Held>,
+    /// The latest answers that the record of connections has not got yet, the oldest first.
+    resolved: VecDeque<Resolved>,
     /// Bytes of copied packets that are parsed.
     copies: Allowance,
     /// Number of paused packets that are accepted.
@@ -105,6 +108,13 @@ impl DomainNames {
         self.is_writing = false;
     }
 
+    /// Returns the latest answers of each port since the last call, whether or not a rule has their
+    /// names.
+    pub(in crate::session) fn take_resolved(&mut self) -> Vec<Resolved> {
+        let ports = self.ports.values_mut();
+        ports.flat_map(|it| it.resolved.drain(..)).collect()
+    }
+
     fn learn(&mut self, packet: &PacketIn2, now: Instant) -> Option<()> {
         let copy = DnsCopy::of(packet)?;
         let port = self.ports.get_mut(&copy.port)?;
@@ -114,6 +124,11 @@ impl DomainNames {
                 self.busy.insert(copy.port);
                 self.sweep_at.get_or_insert(now + SECOND);
             }
+            port.remember(Resolved {
+                ofport: copy.ofport,
+                name: answer.names.into_iter().next()?,
+                addresses: answer.addresses,
+            });
         }
         Some(())
     }
@@ -249,10 +264,22 @@ impl Port {
             addresses: Addresses::new(),
             streams: DnsStreams::default(),
             held: VecDeque::new(),
+            resolved: VecDeque::new(),
             copies: Allowance::new(COPIED_BYTES, SECOND),
             pauses: Allowance::new(PAUSED_PACKETS, SECOND),
             prompt_writes: Allowance::new(PROMPT_WRITES, PROMPT_PERIOD),
             next_write: None,
+        }
+    }
+
+    fn remember(&mut self, answer: Resolved) {
+        self.resolved.retain(|it| *it != answer);
+        self.resolved.push_back(answer);
+        let mut addresses: usize = self.resolved.iter().map(|it| it.addresses.len()).sum();
+        while (self.resolved.len() > RESOLVED_ANSWERS || addresses > RESOLVED_ADDRESSES)
+            && let Some(oldest) = self.resolved.pop_front()
+        {
+            addresses -= oldest.addresses.len();
         }
     }
 
@@ -301,6 +328,9 @@ const HOLD: Duration = Duration::from_millis(500);
 const HELD_BYTES: usize = 128 << 10;
 /// Most bytes of copies that are parsed for one port in a second.
 const COPIED_BYTES: usize = 1 << 20;
+/// Most answers of one port that wait for the next tally, and most addresses in them.
+const RESOLVED_ANSWERS: usize = 64;
+const RESOLVED_ADDRESSES: usize = 512;
 /// Most paused packets of one port in a second: the rate of its meter, and the burst.
 const PAUSED_PACKETS: usize = 400;
 /// After each write, a switch checks all flows in its datapath. So a port that has caused this many

@@ -373,3 +373,26 @@ fn a_port_that_keeps_finding_new_addresses_is_written_five_times_a_second() {
     peer.pass(seconds(1));
     assert_eq!(peer.open(1).len(), 500);
 }
+
+#[test]
+fn the_record_gets_the_latest_names_of_each_port_once() {
+    let mut peer = Peer::with_names();
+    let taken = |peer: &mut Peer| {
+        let answers = peer.session.take_resolved().into_iter();
+        Vec::from_iter(answers.map(|it| (it.ofport.get(), it.name, it.addresses.len())))
+    };
+    peer.resolve(1, NAME, 30, 1..3);
+    peer.resolve(1, "Denied.example", 30, 3..4);
+    peer.resolve(1, NAME, 30, 1..3);
+    let expected = [(1, "denied.example".into(), 1), (1, NAME.into(), 2)];
+    assert_eq!(taken(&mut peer), expected);
+    assert_eq!(taken(&mut peer), []);
+    // A flood displaces only the port's own answers.
+    peer.resolve(2, NAME, 30, 1..2);
+    for (addresses, kept) in [(1, 64), (200, 2)] {
+        (0..100).for_each(|it| peer.resolve(1, &format!("n{it}.example"), 30, 0..addresses));
+        let (own, other): (Vec<_>, Vec<_>) = taken(&mut peer).into_iter().partition(|it| it.0 == 1);
+        assert_eq!((own.len(), &*own[kept - 1].1), (kept, "n99.example"));
+        assert_eq!(other.len(), usize::from(addresses == 1));
+    }
+}
