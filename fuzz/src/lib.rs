@@ -16,6 +16,7 @@
 
 mod bfd;
 mod bgp;
+mod dns;
 pub mod expr_match;
 pub mod frame;
 pub mod nb_row;
@@ -33,6 +34,7 @@ mod zoo;
 pub mod internal {
     pub use crate::bfd::check as check_bfd;
     pub use crate::bgp::check as check_bgp;
+    pub use crate::dns::check as check_dns;
 }
 
 /// A fuzz target.
@@ -60,6 +62,7 @@ macro_rules! targets {
 targets! {
     bfd,
     bgp,
+    dns,
     expr_match,
     frame,
     nb_row,
