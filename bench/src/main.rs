@@ -19,6 +19,7 @@ mod cluster;
 mod compile;
 mod connections;
 mod controller;
+mod domain_names;
 mod failover;
 #[cfg(test)]
 mod guards;
@@ -142,6 +143,9 @@ enum Measurement {
     Connections,
     /// Connections per second with and without the record, steady and beside a sweep; needs root
     Record,
+    /// Delay of a DNS answer and of the first packet after it, for a pod with domain names; needs
+    /// root
+    DomainNames,
     /// Time until a LoadBalancer address works again after its node has fallen silent; needs root
     Failover,
     /// Time until a BGP router has or lacks a route; needs root
@@ -184,6 +188,9 @@ fn main() -> Result<ExitCode> {
                 None if arguments.only == [Measurement::Record] => {
                     record::measure(weft, arguments.rounds.min(RECORD_TURNS), &mut report).await
                 }
+                None if arguments.only == [Measurement::DomainNames] => {
+                    domain_names::measure(weft, arguments.rounds, &mut report).await
+                }
                 None => connections::measure(weft, &mut report).await,
             }
         };
@@ -193,6 +200,7 @@ fn main() -> Result<ExitCode> {
     let with_packets = [
         (Measurement::Connections, "connections"),
         (Measurement::Record, "record"),
+        (Measurement::DomainNames, "domain-names"),
         (Measurement::Failover, "failover"),
         (Measurement::Routes, "routes"),
         (Measurement::Watchers, "watchers"),
