@@ -5,6 +5,7 @@ mod chart;
 mod check;
 mod conformance;
 mod distributions;
+mod domain_names;
 mod faults;
 mod hosts;
 mod install;
@@ -102,6 +103,7 @@ const USUAL: &[Case] = cases![
     shop::every_replica_reports_which_changes_all_nodes_have,
     shop::names_resolve_and_services_answer,
     policies::a_network_policy_selects_who_reaches_a_pod,
+    domain_names::a_pod_reaches_the_addresses_that_coredns_has_given_it,
     hosts::hosts_reach_pods_and_services,
     hosts::hosts_receive_each_packet_once,
     hosts::outside_clients_reach_node_ports_host_ports_and_load_balancers,
