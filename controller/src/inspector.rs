@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use weft_inspect::exam::Exam;
+use weft_inspect::internal::connections::add_unread_nodes;
 use weft_inspect::snapshot::Traffic;
 use weft_inspect::{Query, Snapshot};
 
@@ -25,6 +26,8 @@ pub struct Inspector {
 #[derive(Debug)]
 pub(crate) struct Request {
     pub(crate) query: Query,
+    /// True if the caller only asks for [`Reply::readings`], and repeats the query after them.
+    pub(crate) is_for_readings: bool,
     pub(crate) reply: oneshot::Sender<Reply>,
 }
 
@@ -38,6 +41,10 @@ pub(crate) struct Reply {
     /// The traffic of the pod. It is requested first, so it arrives before its node's sign of life.
     pub(crate) traffic: Option<oneshot::Receiver<Traffic>>,
     pub(crate) visits: Vec<Visit>,
+    /// Each completes once the observer has the current counts of a switch's connections.
+    pub(crate) readings: Vec<oneshot::Receiver<()>>,
+    /// Number of further nodes with selected connections.
+    pub(crate) unread_nodes: usize,
 }
 
 impl Inspector {
@@ -50,7 +57,12 @@ impl Inspector {
     /// Returns what the controller knows about a query. A trace waits for the running compilation.
     /// `None` if the controller has ended.
     pub async fn ask(&self, query: Query) -> Option<Snapshot> {
+        let unread_nodes = match query {
+            Query::Connections(_) => self.read_records(query.clone()).await?,
+            _ => 0,
+        };
         let mut snapshot = self.gather(query).await?;
+        add_unread_nodes(&mut snapshot, unread_nodes);
         if !snapshot.exam.samples.is_empty() {
             let identify = Query::Exam(Exam::Identify(snapshot.exam.samples));
             snapshot.exam.samples = self.gather(identify).await?.exam.samples;
@@ -58,15 +70,38 @@ impl Inspector {
         Some(snapshot)
     }
 
-    async fn gather(&self, query: Query) -> Option<Snapshot> {
+    async fn request(&self, query: Query, is_for_readings: bool) -> Option<Reply> {
         let (reply, replied) = oneshot::channel();
-        self.requests.send(Request { query, reply }).await.ok()?;
+        let request = Request {
+            query,
+            is_for_readings,
+            reply,
+        };
+        self.requests.send(request).await.ok()?;
+        replied.await.ok()
+    }
+
+    /// Waits for the current counts of the connections that a query selects. Returns the number of
+    /// nodes without them.
+    async fn read_records(&self, query: Query) -> Option<usize> {
+        let reply = self.request(query, true).await?;
+        let deadline = tokio::time::Instant::now() + Duration::from_millis(SWITCH_TIMEOUT_MS);
+        let mut unread = reply.unread_nodes;
+        for reading in reply.readings {
+            let read = tokio::time::timeout_at(deadline, reading).await;
+            unread += usize::from(!matches!(read, Ok(Ok(()))));
+        }
+        Some(unread)
+    }
+
+    async fn gather(&self, query: Query) -> Option<Snapshot> {
         let Reply {
             mut snapshot,
             signs_of_life,
             traffic,
             visits,
-        } = replied.await.ok()?;
+            ..
+        } = self.request(query, false).await?;
         for facts in futures::future::join_all(visits.into_iter().map(Visit::run)).await {
             snapshot.exam.merge(facts);
         }
@@ -88,5 +123,5 @@ impl Inspector {
 
 /// Number of queries that may wait.
 pub(crate) const QUERIES: usize = 16;
-/// Time for a switch to report the counters of a port.
+/// Time for a switch to report the counters of a port, or of its connections.
 const SWITCH_TIMEOUT_MS: u64 = 3_000;

@@ -45,6 +45,7 @@ use crate::{Config, Error, northbound, status};
 mod encryption;
 mod exams;
 mod queries;
+mod record;
 mod reports;
 mod watches;
 

@@ -86,7 +86,6 @@ pub(crate) enum Report {
     /// The counters of the switch, every few probe intervals.
     Counters(Counters),
     /// News of the record of connections, and the queries that have waited for it.
-    #[expect(dead_code, reason = "the observer does not read it yet")]
     Record(Tally, Readers),
     /// The names that pods have resolved. Sent before the counts of their connections.
     Resolved(Vec<Resolved>),
@@ -219,7 +218,6 @@ impl NodeTasks {
 
     /// Requests the current counters of the node's record of connections. The result completes once
     /// the main loop has applied them. While the switch does not answer, it does not complete.
-    #[expect(dead_code, reason = "no query needs it yet")]
     pub(crate) fn read_record(&self) -> oneshot::Receiver<()> {
         let (reader, read) = oneshot::channel();
         self.readers.leave(|readers| {

@@ -13,36 +13,11 @@
 //! Must not: name pods. Sessions know only addresses and OpenFlow ports.
 
 use std::net::IpAddr;
-use std::time::Duration;
 
 use tokio::sync::oneshot;
 use weft_compiler::Ofport;
 pub(crate) use weft_compiler::internal::{Pattern, Point};
-
-/// The news of one node. A session sends at most one a second by itself, and one for each reading.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Tally {
-    /// Time since this session began to record. `None` if the record is off.
-    pub(crate) recorded_for: Option<Duration>,
-    /// First packets since then that neither an entry nor a report has counted. This is a total,
-    /// which replaces the previous one. It may fall slightly, when late reports arrive.
-    pub(crate) missed: u64,
-    /// The patterns whose counts have risen.
-    pub(crate) counts: Vec<Count>,
-}
-
-/// New connections of one pattern.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Count {
-    pub(crate) pattern: Pattern,
-    /// Connections since the pattern was last reported. At least 1.
-    pub(crate) rise: u64,
-    /// Time since the last of them.
-    pub(crate) idle: Duration,
-    /// True if the session has found the entry on the switch. The rise is then all that the entry
-    /// has ever counted, and an earlier session may have reported a part of it.
-    pub(crate) is_inherited: bool,
-}
+pub(crate) use weft_inspect::internal::connections::{Count, Tally};
 
 /// The callers that wait for a fresh reading. The main loop notifies them after it has applied the
 /// [`Tally`] that they come with.

@@ -12,6 +12,7 @@ use openflow_rs::PortNo;
 use tokio::sync::{mpsc, oneshot};
 use weft_compiler::NodeName;
 use weft_compiler::internal::tunnel_fault;
+use weft_inspect::internal::connections::find_rules;
 use weft_inspect::snapshot::{Node, Traffic};
 use weft_inspect::{Query, Snapshot};
 
@@ -28,19 +29,28 @@ impl Main {
         if request.reply.is_closed() {
             return Ok(());
         }
+        if let (Query::Connections(selection), true) = (&request.query, request.is_for_readings) {
+            let _caller_is_gone = request.reply.send(self.read_records(selection));
+            return Ok(());
+        }
         if request.query.needs_compiler() && self.compiler.is_none() {
             self.waiting.push(request);
             return Ok(());
         }
-        let Request { query, reply } = request;
+        let Request { query, reply, .. } = request;
         let exam = match &query {
             Query::Exam(exam) => Some(exam.clone()),
             _ => None,
         };
-        let observer = std::mem::take(&mut self.observer);
+        let mut observer = std::mem::take(&mut self.observer);
         let mut compiler = self.compiler.take();
         let answering = tokio::task::spawn_blocking(move || {
-            let answer = || observer.answer(&query, compiler.as_deref_mut(), now().epoch_ms);
+            let answer = || {
+                if let Some(compiler) = compiler.as_deref_mut() {
+                    find_rules(&mut observer, Some(&query), compiler, now().epoch_ms);
+                }
+                observer.answer(&query, compiler.as_deref_mut(), now().epoch_ms)
+            };
             (catch_unwind(AssertUnwindSafe(answer)), observer, compiler)
         });
         let snapshot;
@@ -121,7 +131,7 @@ impl Main {
             snapshot,
             signs_of_life,
             traffic,
-            visits: Vec::new(),
+            ..Reply::default()
         }
     }
 

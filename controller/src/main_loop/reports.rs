@@ -58,7 +58,8 @@ impl Main {
                     .set_reachable(&node, queries::is_reachable(status), now().epoch_ms);
             }
             Report::Counters(counters) => self.observer.counted(&node, counters, now().epoch_ms),
-            Report::Record(_, readers) => {
+            Report::Record(tally, readers) => {
+                self.take_tally(&node, &tally);
                 for reader in readers {
                     let _caller_is_gone = reader.send(());
                 }

@@ -315,7 +315,7 @@ pub(super) async fn answers(command: &str, status: i32, parts: &[&str]) -> Resul
 }
 
 /// Waits until a series has a wanted value, and returns it.
-async fn metric(series: &str, is_wanted: impl Fn(usize) -> bool) -> Result<usize> {
+pub(super) async fn metric(series: &str, is_wanted: impl Fn(usize) -> bool) -> Result<usize> {
     eventually(async || {
         let text = get(METRICS, "/metrics", "Host: weft").await?;
         let value = text
@@ -362,4 +362,4 @@ pub(super) async fn eventually<T>(mut attempt: impl AsyncFnMut() -> Result<T>) -
 }
 
 /// Each case has a network namespace of its own.
-const METRICS: &str = "127.0.0.1:9476";
+pub(super) const METRICS: &str = "127.0.0.1:9476";

@@ -12,6 +12,7 @@ mod by_hand;
 mod by_nbctl;
 mod churn;
 mod cni;
+mod connection_lines;
 mod connections;
 mod demo;
 mod domain_names;
@@ -154,6 +155,9 @@ cases! {
     inspect::a_trace_names_the_cause_and_agrees_with_real_packets,
     inspect::a_node_that_stops_is_first_in_every_answer_until_it_returns,
     inspect::metrics_count_what_happens_on_the_switches,
+    connection_lines::connections_are_listed_with_their_workloads_service_and_policy,
+    connection_lines::connections_of_hosts_and_outside_clients_are_listed_and_their_traces_agree,
+    connection_lines::the_connections_of_two_replicas_add_up_also_after_a_handover,
     problems::status_names_nodes_that_claim_one_port_or_one_identity,
     problems::status_names_files_and_rows_that_weft_cannot_use,
     page::in_a_browser_the_page_agrees_with_the_switches_and_only_the_operator_reads_it,
