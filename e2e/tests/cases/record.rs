@@ -1,80 +1,189 @@
 //! The record of connections, compared with the packets that pods have sent.
 
-use std::net::{IpAddr, SocketAddr};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use tokio::net::UdpSocket;
-use weft_fabric::node::Node;
+use serde_json::Value;
+use tokio::net::{TcpSocket, UdpSocket};
+use tokio::process::Command;
 use weft_fabric::pod::Pod;
 use weft_fabric::probe::{Family, ask};
 use weft_fabric::responder::Transport;
 
 use super::inspect::eventually;
-use super::lab::{self, Lab, address};
+use super::lab::{self, Lab, address, weft};
 use super::policies::settle;
 
-pub(super) async fn the_record_equals_what_was_sent_across_a_restart() -> Result<()> {
+/// The counts of lines, by texts such as `web 10.0.0.2 > db 10.0.1.2 tcp 80 allowed`.
+type Lines = BTreeMap<String, u64>;
+/// The target of each step of a sweep.
+type Targets<'a> = &'a dyn Fn(u16) -> SocketAddr;
+
+pub(super) async fn the_record_equals_what_was_sent_across_a_restart_and_a_reused_address()
+-> Result<()> {
+    lab::run(2, SHOP, async |lab: &mut Lab| {
+        let [web, desk, db] = lab.pods(["shop/web", "shop/desk", "shop/db"]).await?;
+        let mut sent = Lines::new();
+        settle(lab).await?;
+        talk([&web, &desk, &db], &mut sent).await?;
+        await_lines(&sent).await?;
+        // The client's node has one more entry for each address of the Service.
+        await_entries(lab, sent.len() + VIPS.len()).await?;
+
+        lab.kill_weft()?;
+        talk([&web, &desk, &db], &mut sent).await?;
+        lab.restart_weft()?;
+        await_lines(&sent).await?;
+
+        // The heir has the same labels too, so its packets match all entries of `web`.
+        let addresses = web.addresses();
+        let asks = format!("annotations: {{weft.dev/addresses: {}}}", addresses[0]);
+        drop(web);
+        let shop = SHOP.replace("name: web,", &format!("name: heir, {asks},"));
+        lab.write("case", Some(&shop))?;
+        let [heir, ..] = &lab.pods(["shop/heir", "shop/desk", "shop/db"]).await?;
+        ensure!(heir.addresses() == addresses, "{:?}", heir.addresses());
+        settle(lab).await?;
+        talk([heir, &desk, &db], &mut sent).await?;
+        await_lines(&sent).await
+    })
+    .await
+}
+
+pub(super) async fn sweeps_are_folded_and_the_record_of_other_pods_stays_exact() -> Result<()> {
     lab::run(2, SHOP, async |lab: &mut Lab| {
         let [web, desk, db] = &lab.pods(["shop/web", "shop/desk", "shop/db"]).await?;
-        for round in 1..=2 {
-            settle(lab).await?;
-            let mut expected = Vec::new();
-            for (family, vip) in Family::ALL.into_iter().zip(VIPS) {
-                let (from, to, desk_address) = (
-                    address(web, family)?,
-                    address(db, family)?,
-                    address(desk, family)?,
-                );
-                connect(web, SocketAddr::new(to, 80), 3).await?;
-                connect(web, vip.parse()?, 2).await?;
-                connect(db, SocketAddr::new(from, 80), 1)
-                    .await
-                    .err()
-                    .context("db may connect")?;
-                send(web, SocketAddr::new(to, 40_000), 2).await?;
-                send(desk, SocketAddr::new(to, 53), 4).await?;
-                ask(desk, SocketAddr::new(from, 53), Transport::Udp)
-                    .await
-                    .context("no answer")?;
-                web.ping(desk_address).await.context("no ping")?;
-                expected.extend([
-                    (db, from, "tp_dst=80", 5),
-                    (web, from, "ct_tp_dst=8080", 2),
-                    (db, from, "tp_dst=40000", 2),
-                    (db, desk_address, "tp_dst=53", 4),
-                    (web, desk_address, "tp_dst=53", 1),
-                    (desk, from, "icmp", 1),
-                ]);
-            }
-            for (pod, from, text, count) in expected {
-                counts(pod.node(), from, text, count * round).await?;
-            }
-            lab.restart_weft()?;
+        settle(lab).await?;
+        let (at_web, at_db) = (address(web, Family::Ipv4)?, address(db, Family::Ipv4)?);
+        connect(web, (at_db, 80).into(), 1).await?;
+        await_entries(lab, 1).await?;
+
+        let far = |step: u16| IpAddr::from(Ipv4Addr::from_bits(11 << 24 | u32::from(step) << 8));
+        let (mut steps, mut connections) = ((1_000..32_000).cycle(), 1);
+        let sweeps: [(&Pod, Targets<'_>, &str); 3] = [
+            (desk, &|step| (at_web, step).into(), " udp * allowed"),
+            (db, &|step| (far(step), 7).into(), "> * * udp 7 denied"),
+            // No fold covers this one, so it uses up the entries of its port.
+            (db, &|step| (far(step), step).into(), "> * * * * denied"),
+        ];
+        for (from, target, folded) in sweeps {
+            let socket = bind(from, Family::Ipv4)?;
+            eventually(async || {
+                let lines = lines().await?;
+                connect(web, (at_db, 80).into(), 1).await?;
+                connections += 1;
+                for step in steps.by_ref().take(100) {
+                    socket.send_to(b"?", target(step)).await?;
+                }
+                // More than the meter lets through before the entry is installed.
+                let is_it = |(line, count): (&String, &u64)| line.ends_with(folded) && *count > 400;
+                ensure!(lines.iter().any(is_it), "no line {folded}: {lines:#?}");
+                Ok(())
+            })
+            .await?;
         }
+        let entries = entries(lab).await?;
+        // Those of one port, its last entry, the folded ports, and the pair.
+        ensure!(entries <= 256 + 3, "{entries} entries");
+
+        send(web, (at_db, 53).into(), 2).await?;
+        let pair = format!("web {at_web} > db {at_db}");
+        let expected = Lines::from([
+            (format!("{pair} tcp 80 allowed"), connections),
+            (format!("{pair} udp 53 allowed"), 2),
+        ]);
+        eventually(async || {
+            let mut found = lines().await?;
+            found.retain(|line, _| line.starts_with("web "));
+            ensure!(found == expected, "expected {expected:#?}: {found:#?}");
+            Ok(())
+        })
+        .await
+    })
+    .await
+}
+
+/// Sends first packets to each point of the record, in both families, and adds them to `sent`.
+async fn talk([web, desk, db]: [&Pod; 3], sent: &mut Lines) -> Result<()> {
+    for (family, vip) in Family::ALL.into_iter().zip(VIPS) {
+        let at = |pod, port| address(pod, family).map(|it| SocketAddr::new(it, port));
+        connect(web, at(db, 80)?, 3).await?;
+        connect(web, vip.parse()?, 2).await?;
+        send(web, at(db, 40_000)?, 2).await?;
+        send(desk, at(db, 53)?, 4).await?;
+        send(desk, at(web, 53)?, 1).await?;
+        send_syn(db, at(web, 80)?).await?;
+        for (from, to, kind, count) in [
+            (web, db, "tcp 80 allowed", 5),
+            (web, db, "udp 40000 allowed", 2),
+            (desk, db, "udp 53 denied", 4),
+            (desk, web, "udp 53 allowed", 1),
+            (db, web, "tcp 80 denied", 1),
+        ] {
+            let end = |pod: &Pod| {
+                let name = pod.name().trim_start_matches("shop/");
+                anyhow::Ok(format!("{name} {}", address(pod, family)?))
+            };
+            let line = format!("{} > {} {kind}", end(from)?, end(to)?);
+            *sent.entry(line).or_default() += count;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the lines of `weft connections --pods`. `*` stands for what a line lacks.
+async fn lines() -> Result<Lines> {
+    let command = weft(&["connections", "--pods", "--json"]);
+    let output = Command::from(command).output().await?;
+    let answer: Value =
+        serde_json::from_slice(&output.stdout).with_context(|| format!("{output:?}"))?;
+    let word = |value: &Value| match value {
+        Value::Null => "*".to_owned(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    let mut lines = Lines::new();
+    for line in answer["connections"].as_array().context("no lines")? {
+        let [from, to] = [&line["from"], &line["to"]]
+            .map(|end| format!("{} {}", word(&end["name"]), word(&end["address"])));
+        let kind = ["protocol", "port", "verdict"].map(|key| word(&line[key]));
+        let text = format!("{from} > {to} {}", kind.join(" "));
+        *lines.entry(text).or_default() += line["count"].as_u64().context("no count")?;
+    }
+    Ok(lines)
+}
+
+/// Waits until the record has exactly these lines.
+async fn await_lines(sent: &Lines) -> Result<()> {
+    eventually(async || {
+        let found = lines().await?;
+        ensure!(found == *sent, "sent {sent:#?}, recorded {found:#?}");
         Ok(())
     })
     .await
 }
 
-/// Waits until the entry with this source and this text in its match has a count.
-async fn counts(node: &Node, from: IpAddr, text: &str, wanted: u64) -> Result<()> {
+/// Counts the entries of all switches.
+async fn entries(lab: &Lab) -> Result<usize> {
+    let mut count = 0;
+    for node in lab.fabric.nodes() {
+        let entries = ["dump-flows", "%", "table=127"];
+        count += node.ofctl(&entries).await?.matches("actions=drop").count();
+    }
+    Ok(count)
+}
+
+/// Waits until the switches have this many entries, and count with them.
+async fn await_entries(lab: &Lab, wanted: usize) -> Result<()> {
     eventually(async || {
-        let flows = node.ofctl(&["dump-flows", "%", "table=127"]).await?;
-        let line = flows
-            .lines()
-            .find(|it| it.contains(&format!("_src={from},")) && it.contains(&format!(",{text}")));
-        let line = line.with_context(|| format!("{from} {text} {flows}"))?;
-        let field = |name| {
-            line.split_once(name)
-                .and_then(|it| it.1.split(',').next())
-                .context("field")
-        };
-        let count = u64::from_str_radix(field("cookie=0x7365656e")?, 16)?
-            + field("n_packets=")?.parse::<u64>()?;
-        ensure!(count == wanted, "{wanted} {line}\n{flows}");
+        let found = entries(lab).await?;
+        ensure!(found == wanted, "{found} entries instead of {wanted}");
         Ok(())
     })
-    .await
+    .await?;
+    settle(lab).await
 }
 
 /// Opens this many connections, one after the other.
@@ -86,15 +195,29 @@ async fn connect(from: &Pod, to: SocketAddr, count: usize) -> Result<()> {
     Ok(())
 }
 
+/// Sends one SYN, which is not repeated.
+async fn send_syn(from: &Pod, to: SocketAddr) -> Result<()> {
+    let socket = from.netns().run(match to {
+        SocketAddr::V4(_) => TcpSocket::new_v4,
+        SocketAddr::V6(_) => TcpSocket::new_v6,
+    })??;
+    let _not_awaited = tokio::time::timeout(Duration::ZERO, socket.connect(to)).await;
+    Ok(())
+}
+
 /// Sends this many datagrams, each from another port.
 pub(super) async fn send(from: &Pod, to: SocketAddr, count: usize) -> Result<()> {
-    let own = SocketAddr::new(address(from, Family::of(to.ip()))?, 0);
     for _ in 0..count {
-        let socket = from.netns().run(|| std::net::UdpSocket::bind(own))??;
-        socket.set_nonblocking(true)?;
-        UdpSocket::from_std(socket)?.send_to(b"?", to).await?;
+        bind(from, Family::of(to.ip()))?.send_to(b"?", to).await?;
     }
     Ok(())
+}
+
+fn bind(pod: &Pod, family: Family) -> Result<UdpSocket> {
+    let own = SocketAddr::new(address(pod, family)?, 0);
+    let socket = pod.netns().run(|| std::net::UdpSocket::bind(own))??;
+    socket.set_nonblocking(true)?;
+    Ok(UdpSocket::from_std(socket)?)
 }
 
 const VIPS: [&str; 2] = ["10.96.9.3:8080", "[fd77:6566:7400:3::903]:8080"];
