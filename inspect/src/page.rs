@@ -1,7 +1,7 @@
 //! The pages of `weft ui`: the answers of the commands as HTML, with links.
 //!
 //! A page is complete without its script, which only reloads the content, highlights parts of the
-//! map, and handles the key `/` and the theme. Templates escape all markup, and `text` all control
+//! map, and handles keys and the theme. Templates escape all markup, and `text` all control
 //! characters.
 //!
 //! Must not: grow with the cluster, or change anything.

@@ -8,7 +8,8 @@ use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use weft_e2e::browser::Browser;
-use weft_fabric::{patience::scaled, probe::Family, switch};
+use weft_fabric::probe::{Family, Probe, reach};
+use weft_fabric::{patience::scaled, switch};
 
 use super::inspect::{PODS, enable_loopback, expect_an_outage, get, shop};
 use super::lab::{self, PATIENCE, weft};
@@ -18,7 +19,7 @@ pub(super) async fn in_a_browser_the_page_agrees_with_the_switches_and_only_the_
     lab::run(2, &shop(), async |lab| {
         expect_an_outage(lab);
         enable_loopback().await?;
-        let [web, other, ..] = lab.pods(PODS).await?;
+        let [web, other, db, ..] = lab.pods(PODS).await?;
         let mut ui = Command::from(weft(&["ui"]))
             .stdout(Stdio::piped())
             .kill_on_drop(true)
@@ -63,6 +64,35 @@ pub(super) async fn in_a_browser_the_page_agrees_with_the_switches_and_only_the_
         browser.shows("Refused on n1").await?;
         browser.press("/<b>x</b>\r").await?;
         browser.shows("is named <b>x</b>.").await?;
+
+        // The map shows a denial by itself, and the keyboard leads to its trace.
+        browser
+            .call(
+                "Page.navigate",
+                json!({"url": format!("http://{PAGE}/map?of=shop")}),
+            )
+            .await?;
+        browser.shows("All namespaces").await?;
+        ensure!(reach(&web, &db, Probe::Icmp, Family::Ipv4).await.is_none());
+        browser.shows("denied by shop/db").await?;
+        let focus = |selector| format!("document.querySelector('{selector}').focus()");
+        browser.evaluate(&focus(".card")).await?;
+        let right = json!({"type": "keyDown", "key": "ArrowRight"});
+        browser.call("Input.dispatchKeyEvent", right).await?;
+        let focused = browser.evaluate("document.activeElement.textContent").await?;
+        ensure!(focused.as_str().is_some_and(|it| it.starts_with("db-0")), "{focused}");
+        // The table's link has the address of the arrow, and keeps the focus in a reload.
+        browser.evaluate(&focus("td .problem[href]")).await?;
+        let reload = "new Promise((done) => new MutationObserver(() => done(document.activeElement.parentNode.tagName))\
+                      .observe(content, {childList: true}))";
+        ensure!(browser.evaluate(reload).await? == "TD");
+        browser.evaluate(&focus(".arrow.denied")).await?;
+        let enter =
+            json!({"type": "keyDown", "key": "Enter", "windowsVirtualKeyCode": 13, "text": "\r"});
+        browser.call("Input.dispatchKeyEvent", enter).await?;
+        browser
+            .shows("NetworkPolicy shop/db isolates the receiver")
+            .await?;
 
         // Live.
         browser.click("Overview").await?;

@@ -23,7 +23,8 @@ use crate::connections::{Connection, Detail, End, EndKind, Selection, Verdict};
 use crate::document::Level;
 use crate::words::{count, grouped, list};
 use crate::{Answer, Query};
-use graph::Graph;
+use graph::{Graph, Roles};
+use layout::Layout;
 
 pub(super) async fn page(request: &Request<'_, impl Source>) -> Content {
     let view = View {
@@ -46,17 +47,29 @@ pub(super) async fn page(request: &Request<'_, impl Source>) -> Content {
             .details
             .push(format!("Hidden: {hidden} of DNS and probes."));
     }
-    let graph = Graph::new(lines, view.of);
+    let (graph, layout) = arranged(lines, view.of);
     Ok(html! {
         (view.controls())
         (title(&verdict))
         @if !lines.is_empty() {
-            (drawing::svg(&graph, &view, now_ms))
+            (drawing::svg(&graph, &layout, &view, now_ms))
             (legend(&graph))
             (table(lines, &view, now_ms))
             (folded(&graph, &view))
         }
     })
+}
+
+fn arranged<'a>(lines: &'a [Connection], of: &str) -> (Graph<'a>, Layout) {
+    let with = |roles| {
+        let graph = Graph::new(lines, of, roles);
+        let layout = Layout::new(&graph);
+        (graph, layout)
+    };
+    // The map of one workload has its clients on the left, and its servers on the right.
+    let joined = (!of.contains('/')).then(|| with(Roles::Joined));
+    let joined = joined.filter(|it| !it.1.is_tangled);
+    joined.unwrap_or_else(|| with(Roles::Apart))
 }
 
 /// The parameters of the page.
@@ -131,7 +144,8 @@ impl View<'_> {
             (0, _) => "No connections".to_owned(),
             (1, 0) => "1 connection".to_owned(),
             (_, 0) => format!("{} connections", grouped(all)),
-            _ => format!("{} of {} connections denied", grouped(denied), grouped(all)),
+            (1, _) => "1 denied connection".to_owned(),
+            _ => format!("{} connections ({} denied)", grouped(all), grouped(denied)),
         }
     }
 
@@ -155,7 +169,10 @@ impl View<'_> {
                     a.switch.on[is_on] href=(other.url()) { @if is_on { span role="img" aria-label="on" { "✓ " } } (label) }
                 }
                 form action="/map" {
-                    input name="of" aria-label="Namespace or workload" placeholder="Namespace or workload";
+                    input name="of" aria-label="Namespace or workload" placeholder="namespace/workload";
+                    @for ((name, _), _) in SWITCHES.iter().zip(self.switches).filter(|it| it.1) {
+                        input type="hidden" name=(name) value="1";
+                    }
                 }
             }
         }
@@ -191,6 +208,7 @@ fn table(lines: &[Connection], view: &View<'_>, now_ms: u64) -> Markup {
     let mut lines = Vec::from_iter(lines);
     lines.sort_by_key(|it| Reverse(it.verdict));
     let has_ports = !view.of.is_empty();
+    let has_services = lines.iter().take(ROWS).any(|it| !it.services.is_empty());
     let end = |end: &End| {
         let name = match (end.kind, has_ports) {
             (EndKind::Workload, false) => text(&end.namespace),
@@ -203,7 +221,8 @@ fn table(lines: &[Connection], view: &View<'_>, now_ms: u64) -> Markup {
             table.list.connections {
                 tr {
                     th scope="col" { "from" } th scope="col" { "to" }
-                    @if has_ports { th scope="col" { "port" } th scope="col" { "Service" } }
+                    @if has_ports { th scope="col" { "port" } }
+                    @if has_services { th scope="col" { "Service" } }
                     th scope="col" { "verdict" } th.number scope="col" { "count" } th.number scope="col" { "last" }
                 }
                 @for line in lines.iter().take(ROWS) {
@@ -211,7 +230,8 @@ fn table(lines: &[Connection], view: &View<'_>, now_ms: u64) -> Markup {
                     @let verdict = text(&verdict_text(line));
                     tr {
                         td { (end(&line.from)) } td { (end(&line.to)) }
-                        @if has_ports { td { (line.port_text()) } td { (text(&list(&line.services))) } }
+                        @if has_ports { td { (line.port_text()) } }
+                        @if has_services { td { (text(&list(&line.services))) } }
                         td {
                             (mark(if is_denied { Level::Problem } else { Level::Fine }))
                             @if let Some(url) = view.url_of_line(line) { a.problem[is_denied] href=(url) { (verdict) } } @else { (verdict) }

@@ -1,4 +1,4 @@
-// Reloads the content of a visible page, highlights parts of the map, and handles the key "/" and the theme.
+// Reloads the content of a visible page, highlights parts of the map, and handles keys and the theme.
 // Every page also works without this script.
 "use strict";
 
@@ -10,21 +10,30 @@ addEventListener("DOMContentLoaded", () => {
   let shown = content.innerHTML;
   let loadedAt = Date.now();
 
+  // Returns the controls by an identity that outlasts a reload. Several links may have one address.
+  function controls() {
+    const all = new Map();
+    for (const control of content.querySelectorAll("a, input, button, summary, details")) {
+      let identity = control.tagName + (control.getAttribute("href") ?? control.name);
+      while (all.has(identity)) identity += "+";
+      all.set(identity, control);
+    }
+    return all;
+  }
+
   // Replaces the content, and keeps the focus, typed text and open details.
   function replace(next) {
-    const controls = () => [...content.querySelectorAll("a, input, button, summary, details")];
-    const identity = (control) => control.tagName + (control.getAttribute("href") ?? control.name);
-    const before = new Map(controls().map((control) => [identity(control), control]));
-    const focused = content.contains(document.activeElement) && identity(document.activeElement);
+    const before = controls();
+    const focused = [...before].find(([, control]) => control === document.activeElement)?.[0];
     const scrolled = content.querySelector(".canvas")?.scrollLeft;
     shown = next.innerHTML;
     content.replaceChildren(...next.childNodes);
-    for (const control of controls()) {
-      const old = before.get(identity(control));
+    for (const [identity, control] of controls()) {
+      const old = before.get(identity);
       if (old?.tagName === "INPUT") control.replaceWith(old);
       if (old?.open) control.open = true;
     }
-    controls().find((control) => identity(control) === focused)?.focus({ preventScroll: true });
+    controls().get(focused)?.focus({ preventScroll: true });
     content.querySelector(".canvas")?.scrollTo(scrolled, 0);
   }
 
@@ -36,6 +45,19 @@ addEventListener("DOMContentLoaded", () => {
     const arrows = parts.filter((part) => part === chosen || (chosen && cards(part).includes(chosen.dataset.cards)));
     const lit = new Set(arrows.flatMap(cards));
     for (const part of parts) part.classList.toggle("faded", !!chosen && !arrows.includes(part) && !lit.has(part.dataset.cards));
+  }
+
+  // Moves the focus from a card of the map to the nearest one in a direction.
+  function step(card, [right, down]) {
+    const from = card.getBoundingClientRect();
+    const distance = (other) => {
+      const to = other.getBoundingClientRect();
+      const [x, y] = [to.x - from.x, to.y - from.y];
+      const isAhead = right ? x * right > from.width / 2 : y * down > 0 && Math.abs(x) < from.width / 2;
+      return isAhead ? 4 * Math.abs(x) + Math.abs(y) : Infinity;
+    };
+    const ahead = [...content.querySelectorAll(".card[href]")].filter((other) => distance(other) < Infinity);
+    ahead.sort((one, other) => distance(one) - distance(other))[0]?.focus();
   }
 
   async function reload() {
@@ -76,6 +98,11 @@ addEventListener("DOMContentLoaded", () => {
     if (event.key === "/" && event.target.tagName !== "INPUT") {
       event.preventDefault();
       find.focus();
+    }
+    const direction = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] }[event.key];
+    if (direction && event.target.matches(".card") && !event.altKey && !event.metaKey) {
+      event.preventDefault();
+      step(event.target, direction);
     }
   });
 });

@@ -76,7 +76,7 @@ fn a_denied_arrow_leads_from_the_namespaces_to_the_trace_of_its_packet() {
     let click = |page: &str| replica.get(&values(page, "<a class=\"arrow denied", "href")[0]);
     let shop = click(&replica.get("/map"));
     assert!(
-        shop.contains("1 of 3 connections denied since 01:00:00 UTC"),
+        shop.contains("3 connections (1 denied) since 01:00:00 UTC"),
         "{shop}"
     );
     assert!(
@@ -98,6 +98,29 @@ fn a_denied_arrow_leads_from_the_namespaces_to_the_trace_of_its_packet() {
     more(&mut replica.0.borrow_mut());
     assert_eq!(cards(&shop).len(), 3);
     assert_eq!(cards(&shop), cards(&replica.get("/map?of=shop")));
+}
+
+#[test]
+fn workloads_that_all_connect_to_each_other_are_drawn_as_senders_and_receivers() {
+    let mut network = Network::new(&["n1", "n2"]);
+    for number in 0..5 {
+        network.pod(
+            &format!("mesh/w{number}-0"),
+            &format!("10.1.0.{number}"),
+            "n1",
+        );
+    }
+    network.observe();
+    for (from, to) in (0..25).map(|it| (it / 5, it % 5)).filter(|it| it.0 != it.1) {
+        let entry = format!("10.1.0.{from} 10.1.0.{to} 80");
+        network.count(&format!("mesh_w{to}-0"), Delivered, &entry);
+    }
+    let replica = Replica(network.into());
+    for (of, expected) in [("mesh", &[5, 5][..]), ("mesh/w0", &[4, 1, 4])] {
+        let cards = cards(&replica.get(&format!("/map?of={of}")));
+        let columns = cards.chunk_by(|one, other| one[0] == other[0]);
+        assert_eq!(Vec::from_iter(columns.map(<[_]>::len)), expected, "{of}");
+    }
 }
 
 #[test]
@@ -123,7 +146,10 @@ fn maps_of_a_thousand_workloads_stay_small_keep_denials_and_show_names_as_text()
     let shop = replica.get("/map?of=shop");
     let one = values(&shop, "<a class=\"card", "href");
     let one = replica.get(one.iter().find(|it| it.ends_with("777")).unwrap());
-    assert!(shop.contains("982 more"), "{shop}");
+    assert!(
+        values(&shop, "<a class=\"card", "href").contains(&"#folded".to_owned()),
+        "{shop}"
+    );
     for page in [shop, one] {
         assert_eq!(
             values(&page, "<a class=\"arrow denied", "href").len(),

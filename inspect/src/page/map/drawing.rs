@@ -16,18 +16,19 @@ use crate::connections::{Connection, EndKind, Verdict};
 use crate::page::parts::text;
 use crate::words::grouped;
 
-pub(super) fn svg(graph: &Graph<'_>, view: &View<'_>, now_ms: u64) -> Markup {
-    let layout = Layout::new(graph);
+pub(super) fn svg(graph: &Graph<'_>, layout: &Layout, view: &View<'_>, now_ms: u64) -> Markup {
     let (width, height) = layout.size;
     let mut cards = Vec::from_iter(graph.cards.iter().zip(&layout.cards).enumerate());
     // The keyboard visits them column by column.
     cards.sort_by(|(_, (_, a)), (_, (_, b))| a.0.total_cmp(&b.0).then(a.1.total_cmp(&b.1)));
+    // Later arrows cover earlier ones.
+    let mut arrows = Vec::from_iter(graph.arrows.iter().zip(&layout.arrows));
+    arrows.sort_by_key(|(it, _)| (it.verdict, !is_minor(graph, it)));
     html! {
         .canvas {
             svg.map.large[width > SHRUNK_MAX] viewBox=(format!("0 0 {width} {height}")) width=(width) height=(height)
                 role="group" aria-label="Map. The table below has the same connections." {
-                // Denied arrows come last, so that no other covers them.
-                @for (it, points) in graph.arrows.iter().zip(&layout.arrows).rev() {
+                @for (it, points) in arrows {
                     (arrow(graph, it, points, view, now_ms))
                 }
                 @for (number, (it, corner)) in cards { (card(it, number, *corner, view)) }
@@ -73,20 +74,21 @@ fn arrow(
         path.line d=(course) stroke-width=(1.25 + 0.25 * f64::from(count.max(1).ilog10().min(6))) {}
         path.head d=(format!("M{x} {y}l-8 -4.5v9z")) {}
     };
-    let class = match (is_denied, arrow.lines.iter().any(is_recent)) {
-        (true, true) => "arrow denied",
-        (true, false) => "arrow denied earlier",
-        (false, true) => "arrow",
-        (false, false) => "arrow earlier",
-    };
+    let is_earlier = !arrow.lines.iter().any(is_recent);
     let cards = format!("{} {}", arrow.from, arrow.to.0);
     html! {
         @if let Some(url) = view.url_of_line(latest).filter(|_| is_denied) {
-            a class=(class) data-cards=(cards) href=(url) { (drawn) }
+            a.arrow.denied.earlier[is_earlier] data-cards=(cards) href=(url) { (drawn) }
         } @else {
-            g class=(class) data-cards=(cards) { (drawn) }
+            g.arrow.denied[is_denied].earlier[is_earlier].minor[is_minor(graph, arrow)] data-cards=(cards) { (drawn) }
         }
     }
+}
+
+/// Returns whether an arrow is pale, because it is allowed and stands for ends without a card.
+fn is_minor(graph: &Graph<'_>, arrow: &Arrow<'_>) -> bool {
+    let is_shared = |at: usize| graph.cards.get(at).is_some_and(|it| it.end.is_none());
+    arrow.verdict == Verdict::Allowed && (is_shared(arrow.from) || is_shared(arrow.to.0))
 }
 
 /// Returns a path that curves from each point to the next, and runs straight along lanes.
@@ -130,8 +132,8 @@ fn card(card: &Card<'_>, number: usize, (x, y): Point, view: &View<'_>) -> Marku
             title { (text(&name_of(card))) ", " (text(&about)) }
             rect width=(WIDTH) height=(height(card.rows.len())) rx="10" {}
             path.icon d=(icon) transform="translate(12 14)" {}
-            text.name x="41" y="22" { (short(&name_of(card), 19)) }
-            text.about x="41" y="37" { (short(&about, 25)) }
+            text.name x="41" y="22" { (short(&name_of(card), 20)) }
+            text.about x="41" y="37" { (short(&about, 26)) }
             @if !card.rows.is_empty() { path.rule d=(format!("M0 {HEAD}h{WIDTH}")) {} }
             @for (number, it) in card.rows.iter().enumerate() { (row(it, row_middle(number))) }
         }
@@ -141,19 +143,22 @@ fn card(card: &Card<'_>, number: usize, (x, y): Point, view: &View<'_>) -> Marku
 fn row(row: &Row<'_>, middle: f64) -> Markup {
     let services = BTreeSet::from_iter(row.lines.iter().flat_map(|it| &it.services));
     let service = services.first().and_then(|it| it.rsplit('/').next());
+    let service = service.and_then(|it| it.split(':').next());
+    let service = service.map_or_else(String::new, |it| format!("via {it}"));
     let is_denied = row.verdict == Verdict::Denied;
     let (port, note) = match (row.port.as_str(), is_denied) {
         ("", true) => ("✗ denied".to_owned(), ""),
         ("", false) => ("allowed".to_owned(), ""),
         (port, true) => (format!("✗ {port}"), "denied"),
-        (port, false) => (port.to_owned(), service.unwrap_or_default()),
+        (port, false) => (port.to_owned(), service.as_str()),
     };
-    let room = 22_usize.saturating_sub(port.chars().count());
+    let count = rounded(sum(&row.lines));
+    let room = 26_usize.saturating_sub(port.chars().count() + count.len());
     html! {
         g.row.denied[is_denied] {
             @if is_denied { rect x="4" y=(middle - ROW / 2.0 + 1.0) width=(WIDTH - 8.0) height=(ROW - 2.0) rx="5" {} }
             text x="12" y=(middle + 4.0) { (port) tspan.about dx="6" { (short(note, room)) } }
-            text.about x=(WIDTH - 12.0) y=(middle + 4.0) text-anchor="end" { (rounded(sum(&row.lines))) }
+            text.about x=(WIDTH - 12.0) y=(middle + 4.0) text-anchor="end" { (count) }
         }
     }
 }

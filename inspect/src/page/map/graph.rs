@@ -1,9 +1,12 @@
-//! From lines to the cards and arrows of a map, of which there are at most [`CARDS`] and
+//! From lines to the cards and arrows of a map, of which there are at most [`Roles::cards`] and
 //! [`ARROWS`].
 //!
 //! If there are too many ends, those of other namespaces fold into their namespace. If there are
-//! still too many, those with denials and those with the most neighbours keep their card, and the
-//! others share one.
+//! still too many, those with denials, of the namespace, and with the most neighbours keep their
+//! card, and the others share one.
+//!
+//! If most ends connect to each other, no order lets their arrows run one way. Each end then gets
+//! [two cards](Roles::Apart).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,20 +49,43 @@ pub(super) struct Arrow<'a> {
     pub(super) lines: Vec<&'a Connection>,
 }
 
-/// A card before it has a number. The flag is true for a receiver that is no workload. It gets a
-/// card apart from the sender of the same name, so that connections do not seem to return.
+/// The cards of a workload that both sends and receives.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Roles {
+    Joined,
+    /// One for each role. A workload that the map is about keeps one card.
+    Apart,
+}
+
+impl Roles {
+    /// Returns the most cards of a map. Cards that are apart stand in only two tall columns.
+    const fn cards(self) -> usize {
+        match self {
+            Roles::Joined => 28,
+            Roles::Apart => 20,
+        }
+    }
+}
+
+/// A card before it has a number. The flag is true for a receiver with a card apart from the sender
+/// of the same name. Ends that are no workloads always have one, so that connections do not seem to
+/// return.
 type Place = (Option<End>, bool);
 
 impl<'a> Graph<'a> {
     /// `of` is a namespace or a workload, or empty if the ends are namespaces.
-    pub(super) fn new(lines: &'a [Connection], of: &str) -> Graph<'a> {
+    pub(super) fn new(lines: &'a [Connection], of: &str, roles: Roles) -> Graph<'a> {
         let namespace = of.split('/').next().unwrap_or_default();
         let is_subject = |end: &End| match of.contains('/') {
             true => end.to_string() == of,
             false => end.kind == EndKind::Workload && (of.is_empty() || end.namespace == of),
         };
         let places_by = |is_coarse: bool| {
-            let place = |end, is_receiver| place(end, is_receiver, is_coarse.then_some(namespace));
+            let place = |end, is_receiver| {
+                let (card, is_apart) = place(end, is_receiver, is_coarse.then_some(namespace));
+                let is_split = roles == Roles::Apart && !(of.contains('/') && is_subject(end));
+                (card, is_apart || is_receiver && is_split)
+            };
             Vec::from_iter(
                 lines
                     .iter()
@@ -67,16 +93,19 @@ impl<'a> Graph<'a> {
             )
         };
         let mut places = places_by(false);
-        if BTreeSet::from_iter(places.iter().flatten()).len() > CARDS {
+        if BTreeSet::from_iter(places.iter().flatten()).len() > roles.cards() {
             places = places_by(true);
         }
-        let folded = fold(&mut places, lines, is_subject);
+        let (folded, sharing) = fold(&mut places, lines, is_subject, roles.cards());
         let numbers = Vec::from_iter(BTreeSet::from_iter(places.iter().flatten()));
         let number = |place| numbers.binary_search(&place).unwrap_or(0);
         let ends = Vec::from_iter(places.iter().map(|[from, to]| [number(from), number(to)]));
-        let mut cards = Vec::from_iter(numbers.iter().map(|(end, _)| Card {
+        let mut cards = Vec::from_iter(numbers.iter().map(|(end, is_receiver)| Card {
             end: end.clone(),
-            ends: if end.is_some() { 1 } else { folded.len() },
+            ends: match (end, is_receiver, sharing) {
+                (Some(_), ..) => 1,
+                (None, false, [ends, _]) | (None, true, [_, ends]) => ends,
+            },
             is_subject: end.as_ref().is_some_and(is_subject),
             rows: Vec::new(),
         }));
@@ -91,15 +120,27 @@ impl<'a> Graph<'a> {
         arrows.retain(|it| {
             it.from != it.to.0 || it.verdict == Verdict::Denied || is_workload(it.from)
         });
-        arrows.sort_by_key(|it| Reverse(it.verdict));
-        let omitted = arrows.split_off(arrows.len().min(ARROWS)).len();
+        let omitted = arrows.len().saturating_sub(ARROWS);
         Graph {
             cards,
-            arrows,
+            arrows: most_important(arrows),
             folded,
             omitted,
         }
     }
+}
+
+/// Returns up to [`ARROWS`]: denied ones first, and then the first ones of each sender and row.
+fn most_important(arrows: Vec<Arrow<'_>>) -> Vec<Arrow<'_>> {
+    let (mut senders, mut rows) = (BTreeMap::new(), BTreeMap::new());
+    let mut ranked = Vec::from_iter(arrows.into_iter().map(|arrow| {
+        let sent: &mut usize = senders.entry(arrow.from).or_default();
+        let received: &mut usize = rows.entry(arrow.to).or_default();
+        (*sent, *received) = (*sent + 1, *received + 1);
+        ((Reverse(arrow.verdict), *sent.min(received)), arrow)
+    }));
+    ranked.sort_by_key(|it| it.0);
+    ranked.into_iter().take(ARROWS).map(|it| it.1).collect()
 }
 
 /// Returns the card of an end. With `only`, all ends outside that namespace fold.
@@ -117,12 +158,14 @@ fn place(end: &End, is_receiver: bool, only: Option<&str>) -> Place {
     (Some(card), is_receiver)
 }
 
-/// Replaces the least important places until [`CARDS`] are left. Returns their ends.
+/// Replaces the least important places until `cards` are left. Returns their ends, and
+/// the number of senders and of receivers among them.
 fn fold(
     places: &mut [[Place; 2]],
     lines: &[Connection],
     is_subject: impl Fn(&End) -> bool,
-) -> Vec<End> {
+    cards: usize,
+) -> (Vec<End>, [usize; 2]) {
     let mut facts = BTreeMap::<&Place, (bool, BTreeSet<&Place>)>::new();
     for ([from, to], line) in places.iter().zip(lines) {
         for (place, other) in [(from, to), (to, from)] {
@@ -131,25 +174,42 @@ fn fold(
             neighbours.insert(other);
         }
     }
-    if facts.len() <= CARDS {
-        return Vec::new();
+    if facts.len() <= cards {
+        return Default::default();
     }
     let mut ranked = Vec::from_iter(facts);
     ranked.sort_by_cached_key(|(place, (has_denials, neighbours))| {
         let is_subject = place.0.as_ref().is_some_and(&is_subject);
-        Reverse((*has_denials, neighbours.len(), is_subject))
+        Reverse((*has_denials, is_subject, neighbours.len()))
     });
-    let rest = ranked.iter().skip(CARDS - 2).map(|it| it.0.clone());
+    // Senders and receivers take turns, so that their columns get about the same height.
+    let (mut left, mut right) = (0, 0);
+    let mut ranked = Vec::from_iter(ranked.into_iter().map(|(place, (has_denials, _))| {
+        let (height, step) = if place.1 {
+            (&mut right, 3)
+        } else {
+            (&mut left, 2)
+        };
+        *height += step;
+        (place, (Reverse(has_denials), *height))
+    }));
+    ranked.sort_by_key(|it| it.1);
+    let rest = ranked.iter().skip(cards - 2).map(|it| it.0.clone());
     let rest = Vec::from_iter(rest);
     let is_folded = BTreeSet::from_iter(&rest);
+    let (mut senders, mut receivers) = (BTreeSet::new(), BTreeSet::new());
     for [from, to] in places {
-        for (place, is_receiver) in [(from, false), (to, true)] {
+        for (place, is_receiver, ends) in [(from, false, &mut senders), (to, true, &mut receivers)]
+        {
             if is_folded.contains(&*place) {
-                *place = (None, is_receiver);
+                ends.insert(std::mem::replace(place, (None, is_receiver)));
             }
         }
     }
-    rest.into_iter().filter_map(|it| it.0).collect()
+    let mut listed = BTreeSet::new();
+    let ends = rest.iter().filter_map(|it| it.0.as_ref());
+    let ends = ends.filter(|it| listed.insert(*it)).cloned().collect();
+    (ends, [senders.len(), receivers.len()])
 }
 
 impl<'a> Card<'a> {
@@ -219,7 +279,6 @@ pub(super) fn title_of(end: &End) -> String {
     }
 }
 
-const CARDS: usize = 20;
 const ARROWS: usize = 80;
 /// Rows of a card for each verdict.
 const PORTS: usize = 3;

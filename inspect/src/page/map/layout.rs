@@ -23,6 +23,8 @@ pub(super) struct Layout {
     /// For each arrow: its start, the two ends of each lane, and its end.
     pub(super) arrows: Vec<Vec<Point>>,
     pub(super) size: Point,
+    /// True if the arrows are hard to follow: many pass other cards, run back, or are steep.
+    pub(super) is_tangled: bool,
 }
 
 pub(super) type Point = (f64, f64);
@@ -72,7 +74,11 @@ impl Layout {
             routes.push((route, from < to));
         }
         arrange(&mut items);
-        let left = |item: &Item| MARGIN + item.column as f64 * (WIDTH + GAP);
+        let gaps = items.iter().map(|it| it.column).fold(1, usize::max) as f64;
+        // More arrows need more room to fan out.
+        let wanted = GAP + 10.0 * graph.arrows.len() as f64;
+        let gap = wanted.min((PAGE - WIDTH) / gaps - WIDTH).max(GAP).round();
+        let left = |item: &Item| MARGIN + item.column as f64 * (WIDTH + gap);
         let points = |(route, is_forward): (Vec<(usize, f64)>, bool)| {
             let ends = route.iter().enumerate().flat_map(|(number, (item, at))| {
                 let (x, y) = (left(&items[*item]), items[*item].top + at);
@@ -100,6 +106,7 @@ impl Layout {
             ),
             arrows: routes.into_iter().map(points).collect(),
             size: (size.0 + MARGIN, size.1 + MARGIN),
+            is_tangled: lanes.len() > graph.cards.len() + 4 || size.1 > HEIGHT_MAX,
         }
     }
 }
@@ -217,12 +224,16 @@ pub(super) fn row_middle(row: usize) -> f64 {
 }
 
 /// Width of a card.
-pub(super) const WIDTH: f64 = 184.0;
+pub(super) const WIDTH: f64 = 196.0;
 /// Height of the part of a card with its name.
 pub(super) const HEAD: f64 = 48.0;
 pub(super) const ROW: f64 = 22.0;
-/// Room between two columns.
-const GAP: f64 = 88.0;
+/// Least room between two columns.
+const GAP: f64 = 72.0;
+/// Width up to which the columns spread.
+const PAGE: f64 = 1_200.0;
+/// Height above which arrows are too steep to follow.
+const HEIGHT_MAX: f64 = 1_300.0;
 const MARGIN: f64 = 36.0;
 const AROUND_CARD: f64 = 11.0;
 const AROUND_LANE: f64 = 6.0;
