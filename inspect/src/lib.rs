@@ -27,6 +27,7 @@ mod holders;
 pub mod metrics;
 mod observer;
 pub mod page;
+mod placement;
 pub mod query;
 mod record;
 pub mod snapshot;
@@ -48,6 +49,7 @@ pub mod internal {
     pub use crate::encryption::{ENCRYPTION_FAULT, EncryptionFacts, NodeEncryption};
     pub use crate::holders::NextHops;
     pub use crate::words::{count, list};
+    pub use crate::placement::with_nodes;
     use crate::{Observer, Snapshot};
 
     /// The record of connections: its lines, and the calls that feed and read it.

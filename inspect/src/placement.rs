@@ -1,0 +1,104 @@
+//! Invents the nodes of a network that exists only as rows, so that a compiler can trace in it.
+//!
+//! Each port is assumed to be on the node that its row requests, and each localnet port on all
+//! nodes. Logical flows do not depend on which nodes are connected, or on their addresses.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+
+use weft_compiler::internal::{ExtraInput, Uplinks};
+use weft_compiler::pipeline::TUNNEL_OFPORT;
+use weft_compiler::{Binding, Input, Node, NodeName, Ofport};
+use weft_schema::keys;
+use weft_schema::nb::{Change, LogicalSwitchPort};
+
+/// Returns the compiler's inputs for rows, with nodes for their ports. Ports that request no node
+/// are on `default_node`.
+#[must_use]
+pub fn with_nodes(
+    changes: Vec<Change>,
+    mut extra: Vec<ExtraInput>,
+    default_node: Option<&str>,
+) -> (Vec<Input>, Vec<ExtraInput>) {
+    let mut ports = Vec::from_iter(changes.iter().filter_map(|change| match change {
+        Change::LogicalSwitchPort(_, row) => row.as_deref(),
+        _ => None,
+    }));
+    ports.sort_by_key(|port| &port.name);
+    let mut inputs = place(&ports, default_node);
+    // Only the nodes themselves know in which networks they can hold addresses.
+    extra.extend(inputs.iter().filter_map(|input| match input {
+        Input::Node(node, _) => Some(ExtraInput::Uplinks(node.clone(), Some(Uplinks::Unknown))),
+        _ => None,
+    }));
+    inputs.extend(changes.into_iter().map(Input::Nb));
+    (inputs, extra)
+}
+
+/// Creates the nodes that ports request, and binds each port to its node.
+fn place(ports: &[&LogicalSwitchPort], default_node: Option<&str>) -> Vec<Input> {
+    let mut inputs = Vec::new();
+    let requested = Vec::from_iter(ports.iter().filter_map(|port| {
+        let is_interface = port.kind.is_empty() && port.parent_name.is_none();
+        let node = port
+            .options
+            .get(keys::REQUESTED_CHASSIS)
+            .map(String::as_str);
+        Some((
+            port.name.as_str(),
+            node.or(default_node.filter(|_| is_interface))?,
+        ))
+    }));
+    let nodes: BTreeSet<&str> = requested.iter().map(|(_, node)| *node).collect();
+    let tunnel_ofport =
+        Ofport::new(TUNNEL_OFPORT).expect("the tunnel port is in the range of OpenFlow ports");
+    for (number, node) in (1..).zip(&nodes) {
+        let encap_ip = IpAddr::V4(Ipv4Addr::from_bits(
+            FIRST_ADDRESS.to_bits().saturating_add(number),
+        ));
+        // No OpenFlow is needed for any node.
+        inputs.push(Input::Kept(NodeName::from(*node), false));
+        inputs.push(Input::Node(
+            NodeName::from(*node),
+            Some(Node {
+                encap_ip,
+                tunnel_ofport,
+            }),
+        ));
+    }
+    // Localnet ports are assumed to be on every node. Only the nodes themselves know which physical
+    // networks they have.
+    let localnets = ports.iter().filter(|port| port.kind == "localnet");
+    let plug = Ofport::new(PLUG_OFPORT).expect("in the range of OpenFlow ports");
+    let plugs: Vec<Input> = localnets
+        .flat_map(|port| {
+            let name: Arc<str> = Arc::from(port.name.as_str());
+            let plug = move |node: &&str| {
+                Input::Plug(NodeName::from(*node), Arc::clone(&name), Some(plug))
+            };
+            nodes.iter().map(plug).collect::<Vec<_>>()
+        })
+        .collect();
+    inputs.extend(plugs);
+    let mut last: BTreeMap<&str, u16> = BTreeMap::new();
+    for (port, node) in requested {
+        let number = last.entry(node).or_default();
+        *number = number.saturating_add(1);
+        // `None` if the node has more ports than OpenFlow has numbers. Such a port is treated as if
+        // no node had it.
+        let binding = Ofport::new(*number).map(|ofport| Binding {
+            node: NodeName::from(node),
+            ofport,
+            enforced_mtu: None,
+        });
+        inputs.push(Input::Binding(Arc::from(port), binding));
+    }
+    inputs
+}
+
+/// OpenFlow port of localnet ports. Logical flows do not contain it.
+const PLUG_OFPORT: u16 = 64_000;
+/// The nodes' tunnel addresses follow this one, which is reserved (RFC 1112), so no trace names
+/// them. They must differ, but appear in no output.
+const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(240, 0, 0, 0);
