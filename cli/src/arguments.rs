@@ -6,6 +6,7 @@ mod certificates;
 pub(crate) mod connections;
 pub(crate) mod exam;
 pub(crate) mod inspect;
+pub(crate) mod kubeconfig;
 mod network;
 pub(crate) mod target;
 

@@ -20,12 +20,13 @@ mod taints;
 mod tests;
 mod values;
 
-use std::{path::PathBuf, process::ExitCode};
+use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::Args;
 use weft_inspect::Answer;
 
+use crate::arguments::kubeconfig::Kubeconfig;
 use crate::inspect;
 use crate::terminal::in_one_line;
 
@@ -48,21 +49,8 @@ pub(crate) struct Check {
     #[arg(long)]
     json: bool,
 
-    /// The kubeconfig file [default: KUBECONFIG, or ~/.kube/config]
-    #[arg(long, value_name = "FILE")]
-    kubeconfig: Option<PathBuf>,
-
-    /// Context of the kubeconfig [default: its current context]
-    #[arg(long, value_name = "NAME")]
-    context: Option<String>,
-
-    /// Cluster of the kubeconfig [default: that of the context]
-    #[arg(long, value_name = "NAME")]
-    cluster: Option<String>,
-
-    /// User of the kubeconfig [default: that of the context]
-    #[arg(long, value_name = "NAME")]
-    user: Option<String>,
+    #[command(flatten)]
+    kubeconfig: Kubeconfig,
 }
 
 /// Runs the command, and returns its exit status.

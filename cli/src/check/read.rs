@@ -8,8 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use futures::future::join_all;
 use http::{Request, header::CONTENT_TYPE};
-use kube::config::{KubeConfigOptions, Kubeconfig};
-use kube::{Client, Config};
+use kube::Client;
 use serde_json::{Value, json};
 
 use super::Check;
@@ -20,20 +19,7 @@ use crate::terminal::in_one_line;
 /// Reads everything that the check needs. Fails without the version or the Nodes. Other requests
 /// that fail become gaps.
 pub(super) async fn cluster(arguments: &Check) -> Result<Cluster> {
-    let kubeconfig = match &arguments.kubeconfig {
-        Some(path) => Kubeconfig::read_from(path),
-        None => Kubeconfig::read(),
-    };
-    let kubeconfig = kubeconfig.context("no kubeconfig; set KUBECONFIG, or use --kubeconfig")?;
-    let options = KubeConfigOptions {
-        context: arguments.context.clone(),
-        cluster: arguments.cluster.clone(),
-        user: arguments.user.clone(),
-    };
-    let config = Config::from_custom_kubeconfig(kubeconfig, &options).await;
-    let config = config.context("kubeconfig")?;
-    let server = format!("API server {}", config.cluster_url);
-    let client = Client::try_from(config).context(server.clone())?;
+    let (client, server) = arguments.kubeconfig.client().await?;
     let version = get(&client, "/version").await.context(server.clone())?;
     let nodes = get(&client, "/api/v1/nodes").await.context(server)?;
     let mut gaps = Vec::new();
