@@ -26,6 +26,7 @@ pub mod diagnostic;
 mod global;
 pub mod index;
 pub mod inquiry;
+mod inventory;
 mod keeper;
 pub mod kubernetes;
 mod legacy;
@@ -37,10 +38,27 @@ pub mod standalone;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::index::bgp::{Origin, RouteTable, Session};
+    pub use crate::index::input::{Input, Untyped};
+    pub use crate::index::row::Row;
+    pub use crate::index::trial::Trial;
+    pub use crate::inventory::Inventory;
+    pub use crate::inventory::workload::Workload;
     pub use crate::kubernetes::client::connect_with_limits;
+    pub use crate::kubernetes::inventory::list_cluster;
     pub use crate::kubernetes::kubelet::api_servers_of_kubelet;
     pub use crate::kubernetes::run::{Replica, run_replica};
+    pub use crate::standalone::manifest::repository::read_manifests;
     pub use crate::standalone::run::run_from_files;
+
+    /// Returns the labels of a pod. `None` if there is no such pod.
+    #[must_use]
+    pub fn labels_of_pod<'a>(
+        index: &'a crate::index::Index,
+        namespace: &str,
+        name: &str,
+    ) -> Option<&'a std::collections::BTreeMap<String, String>> {
+        index.labels_of_pod(namespace, name)
+    }
 
     /// Like [`Index::new`](crate::index::Index::new), with features.
     ///

@@ -18,7 +18,7 @@
 //! start.
 
 mod files;
-mod manifest;
+pub(crate) mod manifest;
 mod node;
 mod placement;
 pub(crate) mod run;

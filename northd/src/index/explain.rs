@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 
 use super::Index;
-use super::id::ServiceId;
+use super::id::{PodId, ServiceId};
 use super::labels::LabelSet;
 
 impl Index {
@@ -40,6 +40,10 @@ impl Index {
             },
             _ => none,
         })
+    }
+
+    pub(crate) fn labels_of_pod(&self, namespace: &str, name: &str) -> Option<&LabelSet> {
+        self.labels.of_pod(&PodId::new(namespace, name))
     }
 
     /// Returns whether a Service exists and has no virtual address.

@@ -17,17 +17,22 @@ use crate::diagnostic::ObjectRef;
 
 /// An object of any kind in the table of kinds.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Input {
+pub enum Input {
+    /// An object of a kind with a Rust type.
     Typed(Object),
+    /// Any other.
     Untyped(Box<Untyped>),
 }
 
 /// An object whose `spec` is still JSON.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Untyped {
-    pub(crate) kind: &'static Kind,
-    pub(crate) metadata: ObjectMeta,
-    pub(crate) spec: Value,
+pub struct Untyped {
+    /// Its kind.
+    pub kind: &'static Kind,
+    /// Name and other metadata.
+    pub metadata: ObjectMeta,
+    /// `spec`, which depends on the kind.
+    pub spec: Value,
 }
 
 /// The path of a field, and a message.
@@ -63,7 +68,33 @@ impl Input {
         }))
     }
 
-    pub(crate) fn reference(&self) -> ObjectRef {
+    /// Returns its metadata. `None` for a pod and a foreign policy, which keep only some fields.
+    pub fn metadata_mut(&mut self) -> Option<&mut ObjectMeta> {
+        Some(match self {
+            Self::Untyped(it) => &mut it.metadata,
+            Self::Typed(Object::Namespace(it)) => &mut it.metadata,
+            Self::Typed(Object::Node(it)) => &mut it.metadata,
+            Self::Typed(Object::Service(it)) => &mut it.metadata,
+            Self::Typed(Object::EndpointSlice(it)) => &mut it.metadata,
+            Self::Typed(Object::NetworkPolicy(it)) => &mut it.metadata,
+            Self::Typed(Object::ClusterPolicy(it)) => &mut it.metadata,
+            Self::Typed(Object::Network(it)) => &mut it.metadata,
+            Self::Typed(Object::Pod(_) | Object::Foreign(_)) => return None,
+        })
+    }
+
+    /// Moves it to a namespace. That has no effect on an object of the whole cluster.
+    pub(crate) fn set_namespace(&mut self, namespace: &str) {
+        if let Self::Typed(Object::Pod(pod)) = self {
+            pod.namespace = namespace.into();
+        } else if let Some(metadata) = self.metadata_mut() {
+            metadata.namespace = Some(namespace.to_owned());
+        }
+    }
+
+    /// Returns its kind, namespace and name.
+    #[must_use]
+    pub fn reference(&self) -> ObjectRef {
         let object = match self {
             Self::Typed(object) => return object.reference(),
             Self::Untyped(object) => object,

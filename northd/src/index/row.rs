@@ -28,7 +28,7 @@ macro_rules! rows {
     ($( $(#[$meta:meta])* $table:ident, $name:ident; )*) => {
         /// A row that northd writes.
         #[derive(Clone, Debug, PartialEq)]
-        pub(crate) enum Row {
+        pub enum Row {
             $( $(#[$meta])* $table(Arc<$table>), )*
         }
 
@@ -50,8 +50,17 @@ macro_rules! rows {
                 })
             }
 
+            /// Returns the change that a monitor reports for the row.
+            #[must_use]
+            pub fn to_change(&self) -> RowChange {
+                let row = match self {
+                    $( Self::$table(row) => row.to_row(), )*
+                };
+                RowChange { table: self.table().into(), uuid: self.uuid(), row: Some(Arc::new(row)) }
+            }
+
             /// UUID of the row.
-            pub(crate) fn uuid(&self) -> Uuid {
+            pub fn uuid(&self) -> Uuid {
                 match self {
                     $( Self::$table(row) => row.uuid, )*
                 }

@@ -12,7 +12,7 @@ use serde::Deserialize;
 /// A pod in which all other fields are empty.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(from = "Fields")]
-pub(super) struct SparsePod(pub(super) core::Pod);
+pub(crate) struct SparsePod(pub(crate) core::Pod);
 
 #[derive(Deserialize)]
 struct Fields {

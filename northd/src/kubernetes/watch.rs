@@ -145,4 +145,4 @@ where
 
 /// Field selector for pods that may have an address: they are bound to a node and have not ended. A
 /// pod that ends is reported as deleted.
-const PODS: &str = "spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed";
+pub(super) const PODS: &str = "spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed";

@@ -5,6 +5,7 @@
 
 mod parse;
 mod policy;
+pub(crate) mod repository;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -16,7 +17,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use weft_files::Writers;
 use weft_schema::internal::kinds::{Kind, Scope};
 
-use self::parse::parse;
+use self::parse::{Repository, parse};
 use super::files::{self, Files, FilesError};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::{
@@ -74,6 +75,8 @@ struct Parsed {
     /// Objects of kinds that stand-alone mode does not use.
     ignored: Vec<ObjectRef>,
     problems: Vec<Diagnostic>,
+    /// `None` in stand-alone mode.
+    repository: Option<Repository>,
 }
 
 #[derive(Clone, Debug)]

@@ -16,10 +16,29 @@ use super::policy::{self, Written};
 use super::{Manifest, Parsed};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::{ForeignKind, Input, Object, PolicyKind};
+use crate::inventory::workload::{self, Workload};
 use crate::standalone::yaml::{self, Fault, Json};
 
+/// The parts that only a file of a repository has.
+#[derive(Debug)]
+pub(super) struct Repository {
+    /// The namespace of objects that name none.
+    pub(super) namespace: String,
+    /// All workloads, Deployments included.
+    pub(super) workloads: Vec<Workload>,
+}
+
 pub(super) fn parse(path: &Arc<Path>, contents: Result<String, String>) -> Parsed {
+    parse_in(path, contents, None)
+}
+
+pub(super) fn parse_in(
+    path: &Arc<Path>,
+    contents: Result<String, String>,
+    repository: Option<Repository>,
+) -> Parsed {
     let mut parsed = Parsed {
+        repository,
         contents,
         manifests: Vec::new(),
         ignored: Vec::new(),
@@ -65,7 +84,18 @@ fn add(
     let of_items = head.kind.as_deref().and_then(|it| it.strip_suffix("List"));
     // The name of another kind may end in the same way.
     let Some(kind) = of_items.filter(|it| it.is_empty() || json.place_of(ITEMS).is_some()) else {
-        return add_object(path, json, head, parsed);
+        let has_namespace = head
+            .metadata
+            .as_ref()
+            .is_some_and(|it| it.namespace.is_some());
+        let first = parsed.manifests.len();
+        add_object(path, json, head, parsed)?;
+        if let Some(repository) = parsed.repository.as_ref().filter(|_| !has_namespace)
+            && let Some(Manifest::Object(object)) = parsed.manifests.get_mut(first)
+        {
+            object.set_namespace(&repository.namespace);
+        }
+        return Ok(());
     };
     read::<List>(path, None, json)?;
     let implied = Head {
@@ -103,6 +133,14 @@ fn add_object(
         },
     };
     let at = Some(&reference);
+    if let Some(repository) = &mut parsed.repository
+        && workload::KINDS.iter().any(|it| it.0 == reference.kind)
+    {
+        let written: workload::Written = read(path, at, json)?;
+        let workload = written.read(&reference.kind, &repository.namespace);
+        repository.workloads.extend(workload);
+        return Ok(());
+    }
     let object = match reference.kind.as_str() {
         _ if is_foreign => {
             parsed.ignored.push(reference);
@@ -131,6 +169,8 @@ fn add_object(
             parsed.manifests.push(Manifest::Deployment(deployment));
             return Ok(());
         }
+        // A repository also has files for other programs, such as the values of a Helm chart.
+        "" if parsed.repository.is_some() && reference.name.is_empty() => return Ok(()),
         "" => {
             return Err(Box::new(Diagnostic {
                 file: Some(path.to_path_buf()),

@@ -1,0 +1,18 @@
+//! An inventory: all objects of a cluster or of some files, read once, for `weft preview`.
+//!
+//! In addition to the kinds that northd watches, it has the objects that create pods. A repository
+//! has no Pods, and a CronJob has none most of the time.
+
+pub(crate) mod workload;
+
+use self::workload::Workload;
+use crate::index::Input;
+
+/// See the [module](self).
+#[derive(Clone, Debug, Default)]
+pub struct Inventory {
+    /// The objects of the kinds that configure the network.
+    pub objects: Vec<Input>,
+    /// The objects that create pods.
+    pub workloads: Vec<Workload>,
+}

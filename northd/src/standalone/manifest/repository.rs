@@ -1,0 +1,56 @@
+//! Reads the manifests of a repository into an [`Inventory`].
+
+use std::num::NonZero;
+use std::path::Path;
+use std::sync::Arc;
+
+use super::parse::{Repository, parse_in};
+use super::{Collected, Manifest, Parsed};
+use crate::diagnostic::Diagnostic;
+use crate::inventory::Inventory;
+
+/// Parses files, each with its text. `namespace` is that of the objects that name none.
+#[must_use]
+pub fn read_manifests(
+    files: &[(Arc<Path>, String)],
+    namespace: &str,
+) -> (Inventory, Vec<Diagnostic>) {
+    let (mut collected, mut workloads) = (Collected::default(), Vec::new());
+    for ((file, _), parsed) in files.iter().zip(parse_all(files, namespace)) {
+        collected.problems.extend(parsed.problems);
+        for manifest in parsed.manifests {
+            if let Manifest::Object(object) = manifest {
+                collected.add(file, object);
+            }
+        }
+        for workload in parsed.repository.into_iter().flat_map(|it| it.workloads) {
+            let reference = &workload.reference;
+            if collected.has_good_name(file, reference) && collected.is_first(file, reference) {
+                workloads.push(workload);
+            }
+        }
+    }
+    let objects = collected.objects.into_iter().map(|it| it.value).collect();
+    (Inventory { objects, workloads }, collected.problems)
+}
+
+/// Uses all processors, because YAML takes most of the time of a large preview.
+fn parse_all(files: &[(Arc<Path>, String)], namespace: &str) -> Vec<Parsed> {
+    let parse = |(path, text): &(Arc<Path>, String)| {
+        let repository = Repository {
+            namespace: namespace.to_owned(),
+            workloads: Vec::new(),
+        };
+        parse_in(path, Ok(text.clone()), Some(repository))
+    };
+    let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
+    let shares = files.chunks(files.len().div_ceil(threads).max(1));
+    std::thread::scope(|scope| {
+        let start = |share| scope.spawn(move || Vec::from_iter(<[_]>::iter(share).map(parse)));
+        let running = Vec::from_iter(shares.map(start));
+        let ended = running.into_iter().map(|thread| thread.join());
+        ended
+            .flat_map(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            .collect()
+    })
+}
