@@ -11,6 +11,7 @@ use crate::bgp::BgpSession;
 use crate::connections::Connections;
 use crate::encryption::EncryptionFacts;
 use crate::holders::Held;
+use crate::policy::denial::Denial;
 
 /// See the [module](self).
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -19,6 +20,12 @@ pub struct Fabric {
     /// `None` if tunnels are plain, and should be.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) encryption: Option<EncryptionFacts>,
+    /// The connection of a trace that a NetworkPolicy denies.
+    #[serde(skip)]
+    pub(crate) denial: Option<Denial>,
+    /// The policy that would allow it, as YAML.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) remedy: Option<String>,
     pub(crate) columns: Vec<Column>,
     pub(crate) rows: Vec<Row>,
     /// Number of switches without a row.

@@ -28,6 +28,7 @@ pub mod metrics;
 mod observer;
 pub mod page;
 mod placement;
+mod policy;
 pub mod query;
 mod record;
 pub mod snapshot;
@@ -82,6 +83,25 @@ pub mod internal {
     /// Records the entries of a node's table of connections and their limit. `None`: not known.
     pub fn set_connections(observer: &mut Observer, node: &NodeName, used: Option<[u64; 2]>) {
         observer.set_connections(node, used);
+    }
+
+    /// NetworkPolicies as YAML.
+    pub mod policy {
+        pub use crate::policy::{Peer, Policy, Rule, Selector, comment};
+    }
+
+    /// Adds the policy that would allow a traced connection, if a NetworkPolicy denies it. `labels`
+    /// takes the namespace and the name of a pod.
+    pub fn add_remedy<'a>(
+        snapshot: &mut Snapshot,
+        labels: impl Fn(&str, &str) -> Option<&'a BTreeMap<String, String>>,
+    ) {
+        let policy = snapshot
+            .fabric
+            .denial
+            .take()
+            .and_then(|it| it.remedy(labels));
+        snapshot.fabric.remedy = policy.map(|it| it.to_string());
     }
 
     /// Adds the state of encryption to a snapshot.

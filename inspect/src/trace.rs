@@ -5,6 +5,7 @@
 //!                                                                      └─listing.rs─▶ the forms of ovn-trace
 //! ```
 
+mod denial;
 mod domain_names;
 mod ends;
 mod listing;
@@ -155,6 +156,9 @@ fn follow(
                 path.notes
                     .push("This traced a ping. For TCP, add :PORT to the receiver.".to_owned());
             }
+        }
+        if snapshot.fabric.denial.is_none() && request.states.is_empty() {
+            snapshot.fabric.denial = denial::of(directory, sending, &outcome);
         }
         traced.paths.extend(paths);
         match traced.packet.is_empty() {

@@ -54,8 +54,12 @@ pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
             .details
             .extend(traced.notes.iter().take(SHOWN).cloned());
     }
-    let facts =
+    let mut facts =
         json!({ "packet": traced.packet, "paths": traced.paths, "listing": traced.listing });
+    let remedy = snapshot.fabric.remedy.as_ref();
+    if let Some((facts, policy)) = facts.as_object_mut().zip(remedy) {
+        facts.insert("policy".to_owned(), json!(policy));
+    }
     let mut answer = Answer::of(findings, facts);
     if let Some((_, path)) = evaluated.first() {
         let mut fields = vec![
@@ -77,6 +81,10 @@ pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
             .filter(|_| is_tunnelled(path));
         fields.extend(encryption.map(|it| ("tunnel", it.between(&path.nodes).to_owned())));
         answer.blocks.push(Block::Fields(fields));
+    }
+    if let Some(policy) = remedy {
+        let text = format!("\n# The smallest policy that lifts this denial:\n{policy}\n");
+        answer.blocks.push(Block::Listing(text));
     }
     answer.blocks.extend(warnings(snapshot).map(Block::Finding));
     answer

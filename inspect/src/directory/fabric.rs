@@ -82,6 +82,8 @@ impl Directory {
         }
         rows.sort_by(|one, two| (&one.routers, &one.switch).cmp(&(&two.routers, &two.switch)));
         Fabric {
+            denial: None,
+            remedy: None,
             encryption: None,
             addresses: Vec::new(),
             sessions: Vec::new(),

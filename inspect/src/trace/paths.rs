@@ -486,7 +486,7 @@ fn admits(row: &LoadBalancer, packet: &Packet) -> bool {
     ranges.is_none_or(|ranges| ranges.split_whitespace().any(has_source))
 }
 
-fn destination(packet: &Packet) -> Option<IpAddr> {
+pub(super) fn destination(packet: &Packet) -> Option<IpAddr> {
     match packet.get(Symbol::EthType) {
         0x0800 => Some(Ipv4Addr::from_bits(packet.get(Symbol::Ip4Dst).try_into().ok()?).into()),
         0x86dd => Some(Ipv6Addr::from_bits(packet.get(Symbol::Ip6Dst)).into()),

@@ -1,5 +1,5 @@
 //! Adds to a snapshot what only northd knows: problems of objects, why Services have no endpoints,
-//! and the use of addresses.
+//! the labels of pods, and the use of addresses.
 //!
 //! Must not: lose the controller's facts if northd is busy.
 
@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use weft_inspect::Snapshot;
+use weft_inspect::internal::add_remedy;
 use weft_inspect::query::{Receiver, Unresolved};
 use weft_inspect::snapshot::{Problem, ProblemKind};
 use weft_northd::index::{Index, Unserved};
 use weft_northd::inquiry::Inquiry;
-use weft_northd::internal::migration_progress;
+use weft_northd::internal::{labels_of_pod, migration_progress};
 use weft_northd::{Diagnostic, ObjectRef};
 
 pub(super) async fn add(northd: &mpsc::Sender<Inquiry>, snapshot: &mut Snapshot) {
@@ -90,6 +91,9 @@ fn complete(snapshot: &mut Snapshot, index: &Index, problems: &[Diagnostic]) {
             "Service {namespace}/{name} has no virtual address that weft serves; name a pod or an address."
         );
     }
+    add_remedy(snapshot, |namespace, pod| {
+        labels_of_pod(index, namespace, pod)
+    });
     snapshot.totals.addresses = index.address_usage();
     if let Some(message) = migration_progress(index).filter(|_| snapshot.subjects.is_none()) {
         let object = "Migration".to_owned();
