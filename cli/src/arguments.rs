@@ -8,6 +8,7 @@ pub(crate) mod exam;
 pub(crate) mod inspect;
 pub(crate) mod kubeconfig;
 mod network;
+pub(crate) mod preview;
 pub(crate) mod target;
 
 use std::net::SocketAddr;

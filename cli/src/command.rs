@@ -5,6 +5,7 @@
 use clap::{Args, Parser, Subcommand};
 
 use crate::arguments::inspect::Inspect;
+use crate::arguments::preview::{Preview, Suggest};
 use crate::arguments::{Controller, Demo, LflowList, Nb, Northd, Pki, Run};
 use crate::logging::LogFormat;
 use crate::{api_server, check, clean_up, completion, nbctl};
@@ -55,6 +56,11 @@ pub(crate) struct Log {
 pub(crate) enum Command {
     #[command(flatten)]
     Inspect(Inspect),
+    /// Before kubectl apply: list the recorded connections that a change breaks, and the possible
+    /// ones that it closes and opens
+    Preview(Preview),
+    /// Print NetworkPolicies that allow the recorded connections of a namespace, and no others
+    Suggest(Suggest),
     /// Before the installation: find the kind of a Kubernetes cluster, what is in the way, and the
     /// values to install with
     Check(check::Check),

@@ -30,6 +30,7 @@ mod nb;
 mod nbctl;
 mod network;
 mod pki;
+mod preview;
 mod run;
 mod shutdown;
 mod status;
@@ -68,11 +69,16 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     let mut kubectl_options = None;
     if kubectl::is_caller(given.first()) {
         let (options, words) = kubectl::split(&given);
-        let is_check = Arguments::try_parse_from(given.iter().take(1).chain(&words))
-            .is_ok_and(|it| matches!(it.command, Command::Check(_)));
+        let is_local =
+            Arguments::try_parse_from(given.iter().take(1).chain(&words)).is_ok_and(|it| {
+                matches!(
+                    it.command,
+                    Command::Check(_) | Command::Preview(_) | Command::Suggest(_)
+                )
+            });
         given.truncate(1);
         given.extend(words);
-        match is_check {
+        match is_local {
             // It runs on this machine, and has kubectl's options itself.
             true => given.extend(options),
             false => kubectl_options = Some(options),
@@ -113,7 +119,7 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
             // weft_ovsdb logs errors only: while the demo starts, its servers are not listening
             // yet.
             Command::Demo(_) => "warn,weft_ovsdb=error",
-            Command::Check(_) => "off",
+            Command::Check(_) | Command::Preview(_) | Command::Suggest(_) => "off",
             // The command prints its error itself.
             _ => "error",
         });
@@ -125,13 +131,14 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     if let Command::Demo(arguments) = arguments.command {
         return demo::main(arguments, given);
     }
-    if let Command::Inspect(command) = &arguments.command {
-        return inspect::main(command, None).unwrap_or_else(|error| exit_code(Err(error)));
-    }
-    if let Command::Check(arguments) = &arguments.command {
-        return check::main(arguments).unwrap_or_else(|error| exit_code(Err(error)));
-    }
-    exit_code(on_runtime(arguments.command))
+    let outcome = match &arguments.command {
+        Command::Inspect(command) => inspect::main(command, None),
+        Command::Check(arguments) => check::main(arguments),
+        Command::Preview(arguments) => preview::main(arguments),
+        Command::Suggest(arguments) => preview::suggest(arguments),
+        _ => return exit_code(on_runtime(arguments.command)),
+    };
+    outcome.unwrap_or_else(|error| exit_code(Err(error)))
 }
 
 fn exit_code(outcome: Result<()>) -> ExitCode {
@@ -163,7 +170,11 @@ fn on_runtime(command: Command) -> Result<()> {
             Command::CleanUp(arguments) => clean_up::run(arguments).await,
             Command::FindApiServer(arguments) => api_server::find(&arguments),
             Command::Pki(command) => pki::run(command).await,
-            Command::Check(_) | Command::Demo(_) | Command::Inspect(_) => {
+            Command::Check(_)
+            | Command::Demo(_)
+            | Command::Inspect(_)
+            | Command::Preview(_)
+            | Command::Suggest(_) => {
                 unreachable!("these start their own runtime")
             }
         }

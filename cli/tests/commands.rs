@@ -407,6 +407,44 @@ fn assert_failure_object(output: &Output) -> String {
     object["error"].as_str().expect("a reason").to_owned()
 }
 
+#[test]
+fn a_preview_reads_files_as_windows_saves_them_and_names_a_wrong_one() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let policy = "kind: NetworkPolicy\r\nmetadata: {name: p}\r\nspec: {podSelector: {}}\r\n";
+    let record = r#"{"coverage": {"since_ms": 0}, "connections": [{"protocol": "tcp", "port": 1,
+        "from": {"kind": "workload", "namespace": "office", "name": "desk"},
+        "to": {"kind": "workload", "namespace": "shop", "name": "db"}}]}"#;
+    let wrong = "metadata: {name: p}";
+    for (name, text) in [("p", policy), ("record", record), ("wrong", wrong)] {
+        let units = [0xfeff].into_iter().chain(text.encode_utf16());
+        let bytes = Vec::from_iter(units.flat_map(u16::to_le_bytes));
+        fs::write(folder.path().join(name), bytes).expect("a file");
+    }
+    let manifests = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/quickstart");
+    for (line, status, part) in [
+        ("preview -n shop -f p", 0, "possible connections close"),
+        ("preview -n shop -f p --fail-on close", 1, "shop/p, ingress"),
+        ("preview -n shop -f p --record record", 1, "breaks"),
+        ("preview -n shop --delete p", 0, "NetworkPolicy shop/p"),
+        ("preview -f p --record wrong", 2, "wrong is no record"),
+        ("preview -f wrong", 2, "wrong: kind"),
+        ("preview -f p", 0, "No pod is in the namespace of"),
+        ("preview -f missing", 2, "missing: No such file"),
+        ("suggest shop --record record", 0, "name: recorded-db"),
+        ("suggest shpo --record record", 2, "Namespace shpo"),
+        ("suggest shop", 2, "add --record"),
+    ] {
+        let output = run(Command::new(WEFT)
+            .args(line.split(' '))
+            .args(["--manifests", manifests])
+            .env_remove("WEFT_SOCKET")
+            .current_dir(folder.path()));
+        let text = lines(&[output.stdout, output.stderr].concat()).join("\n");
+        assert_eq!(output.status.code(), Some(status), "{line}: {text}");
+        assert!(text.contains(part), "{line}: {text}");
+    }
+}
+
 fn run(command: &mut Command) -> Output {
     command
         .stdin(Stdio::null())

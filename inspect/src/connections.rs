@@ -355,6 +355,12 @@ impl End {
         }
     }
 
+    /// Returns whether it is the host on the node of the other end.
+    #[must_use]
+    pub fn is_own_node(&self) -> bool {
+        self.kind == EndKind::Node && self.name == End::own_node().name
+    }
+
     fn without_member(self) -> End {
         End {
             member: String::new(),

@@ -371,7 +371,7 @@ fn endpoints(list: &str) -> impl Iterator<Item = &str> {
 }
 
 /// `NetworkPolicy shop/db`, or `ACL NAME`.
-pub(crate) fn policy_of(acl: &nb::Acl) -> String {
+pub fn policy_of(acl: &nb::Acl) -> String {
     let id = |key| acl.external_ids.get(key);
     match (
         id(keys::POLICY).and_then(|it| it.split_once('/')),

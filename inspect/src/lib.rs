@@ -47,10 +47,12 @@ pub mod internal {
 
     pub use crate::answer::report::Report;
     pub use crate::bgp::BgpSession;
+    pub use crate::directory::policy_of;
     pub use crate::encryption::{ENCRYPTION_FAULT, EncryptionFacts, NodeEncryption};
     pub use crate::holders::NextHops;
-    pub use crate::words::{count, list};
     pub use crate::placement::with_nodes;
+    pub use crate::trace::offline::{Fate, Opening, trace_all};
+    pub use crate::words::{count, duration, list};
     use crate::{Observer, Snapshot};
 
     /// The record of connections: its lines, and the calls that feed and read it.

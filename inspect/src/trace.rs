@@ -9,6 +9,7 @@ mod denial;
 mod domain_names;
 mod ends;
 mod listing;
+pub(crate) mod offline;
 mod packet;
 mod paths;
 pub(crate) mod verdict;

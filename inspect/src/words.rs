@@ -14,7 +14,7 @@ pub(crate) fn grouped(number: u64) -> String {
 }
 
 /// `80 ms`, `30 s`, `5 min`, `7 h`, `3 days`.
-pub(crate) fn duration(milliseconds: u64) -> String {
+pub fn duration(milliseconds: u64) -> String {
     match milliseconds / 1000 {
         0..2 => format!("{milliseconds} ms"),
         seconds @ 2..120 => format!("{seconds} s"),

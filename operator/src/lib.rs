@@ -38,7 +38,7 @@ pub mod trust;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::configuration::InForce;
-    pub use crate::configuration::defaults::{complete, pod_subnet, unknown_keys};
+    pub use crate::configuration::defaults::{complete, in_force, pod_subnet, unknown_keys};
     pub use crate::password::read_password;
     pub use crate::setup::{SetupReplica, run_setup_in};
 }

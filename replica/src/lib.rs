@@ -70,7 +70,7 @@ use tasks::Tasks;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::alone::{run_alone, run_northd_alone};
-    pub use crate::networks::check as check_configuration;
+    pub use crate::networks::{check as check_configuration, index_config};
 }
 
 /// Source of Kubernetes objects and of the list of nodes.

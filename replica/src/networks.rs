@@ -10,8 +10,11 @@ pub fn check(configuration: &Configuration) -> Result<(), String> {
     index.map(drop).map_err(|error| error.to_string())
 }
 
-/// northd's configuration. Empty lists keep northd's defaults.
-pub(crate) fn index_config(configuration: &Configuration) -> Result<index::Config, String> {
+/// Returns northd's configuration. Empty lists keep northd's defaults.
+///
+/// # Errors
+/// A text for the user, if the range of node ports is invalid.
+pub fn index_config(configuration: &Configuration) -> Result<index::Config, String> {
     let mut index = index::Config {
         load_balancer_pool: configuration.load_balancer_pools.clone(),
         external_cidrs: configuration.external_cidrs.clone(),

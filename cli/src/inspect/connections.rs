@@ -48,7 +48,6 @@ pub(super) async fn run(
 }
 
 /// Returns the connections that all replicas have recorded.
-#[allow(dead_code)]
 pub(crate) async fn fetch(
     target: &Target,
     plugin: Option<Plugin<'_>>,

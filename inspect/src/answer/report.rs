@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::Answer;
+use super::{Answer, Exit};
 use crate::document::{Block, Finding, Level};
 use crate::words::count;
 
@@ -10,6 +10,8 @@ use crate::words::count;
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     findings: Vec<Finding>,
+    /// Blocks that follow the finding at a position.
+    below: Vec<(usize, Block)>,
 }
 
 impl Report {
@@ -31,6 +33,43 @@ impl Report {
     /// Adds a fact that needs no action.
     pub fn fine(&mut self, summary: &str, details: &[&str]) {
         self.add(Level::Fine, summary, details);
+    }
+
+    /// Adds a table to the last finding, and perhaps a line after it. Only [`Report::worst_first`]
+    /// shows them.
+    pub fn table(
+        &mut self,
+        headings: &'static [&'static str],
+        rows: Vec<Vec<String>>,
+        end: Option<String>,
+    ) {
+        let position = self.findings.len().saturating_sub(1);
+        let blocks = [Block::Table(headings, rows)].into_iter();
+        let blocks = blocks.chain(end.map(Block::Listing));
+        self.below.extend(blocks.map(|it| (position, it)));
+    }
+
+    /// Returns the findings with their tables. Those that fail the command come first.
+    #[must_use]
+    pub fn worst_first(self, facts: Value) -> Answer {
+        let mut findings = Vec::from_iter(self.findings.into_iter().enumerate());
+        findings.sort_by_key(|it| it.1.level.min(Level::Warning));
+        let exit = findings
+            .iter()
+            .map(|it| it.1.level)
+            .min()
+            .map_or(Exit::Fine, Exit::from);
+        let blocks = findings.into_iter().flat_map(|(position, finding)| {
+            let below = self.below.iter().filter(move |it| it.0 == position);
+            [Block::Finding(finding)]
+                .into_iter()
+                .chain(below.map(|it| it.1.clone()))
+        });
+        Answer {
+            exit,
+            blocks: blocks.collect(),
+            facts,
+        }
     }
 
     fn add(&mut self, level: Level, summary: &str, details: &[&str]) {

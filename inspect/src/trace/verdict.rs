@@ -12,9 +12,9 @@ use weft_expr::Symbol;
 use weft_schema::keys;
 use weft_schema::nb::LogicalSwitchPort;
 
-use super::{locate, packet, paths};
+use super::{Sending, Unsent, locate, packet, paths};
 use crate::connections::{Rule, TraceArguments, Transport, Verdict};
-use crate::directory::{Directory, ips_of, name_of, policy_of};
+use crate::directory::{Directory, Named, ips_of, name_of, policy_of};
 use crate::query::Name;
 
 /// The first packet of a connection.
@@ -30,26 +30,44 @@ pub(crate) struct Attempt<'a> {
     pub(crate) port: u16,
 }
 
-impl Attempt<'_> {
-    /// Returns the verdict, with the rule that denies or those that allow. `None` if the packet
-    /// ends for another reason.
-    pub(crate) fn judge(
+impl<'a> Attempt<'a> {
+    /// Returns the packet, and the place at which it enters the network.
+    pub(super) fn sending(
         &self,
-        directory: &Directory,
-        compiler: &mut Compiler,
-    ) -> Option<(Verdict, Vec<Rule>)> {
+        directory: &'a Directory,
+        compiler: &Compiler,
+    ) -> Result<Sending<'a>, Unsent> {
         let first_port = directory.port_towards(self.from, &[self.target]);
         let from = first_port.unwrap_or(self.from);
-        let (switch, node) = locate(compiler, from).ok()?;
+        let (switch, node) = locate(compiler, from)?;
         let target = (self.target, self.protocol.name(), self.port);
-        let mut packet = packet::first_packet(directory, (from, switch), None, target).ok()?;
+        let mut packet = packet::first_packet(directory, (from, switch), None, target)?;
         match self.client {
             Some(client @ IpAddr::V4(_)) => packet.set(Symbol::Ip4Src, client),
             Some(client @ IpAddr::V6(_)) => packet.set(Symbol::Ip6Src, client),
             None => {}
         }
-        let entrance = (&node, switch, from.name.as_str());
-        let outcome = trace_with_holders(compiler, BTreeMap::new(), entrance, &packet, &[]);
+        Ok(Sending {
+            from,
+            switch,
+            node,
+            to: Some(self.to.map_or(Named::Address(self.target), Named::Port)),
+            packet,
+            is_ping_by_default: false,
+            client: self.client,
+        })
+    }
+
+    /// Returns the verdict, with the rule that denies or those that allow. `None` if the packet
+    /// ends for another reason.
+    pub(crate) fn judge(
+        &self,
+        directory: &'a Directory,
+        compiler: &mut Compiler,
+    ) -> Option<(Verdict, Vec<Rule>)> {
+        let sending = self.sending(directory, compiler).ok()?;
+        let entrance = (&sending.node, sending.switch, sending.from.name.as_str());
+        let outcome = trace_with_holders(compiler, BTreeMap::new(), entrance, &sending.packet, &[]);
         let mut rules = Vec::new();
         for event in outcome.trace.iter() {
             let Event::Matched { flow, .. } = event else {

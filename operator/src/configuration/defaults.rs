@@ -2,10 +2,11 @@
 //! weft's defaults. `weft check` uses the same functions as the controller.
 
 use ipnet::IpNet;
+use k8s_openapi::api::core::v1::ConfigMap;
 use serde::Deserialize;
-use weft_schema::internal::settings;
+use weft_schema::internal::settings::{self, Features};
 
-use super::{Configuration, Data, fill_join_cidrs, parse};
+use super::{Configuration, Data, fill_join_cidrs, parse, remembered, saved};
 
 /// Returns the configuration for this content of the ConfigMap. `kubeadm` is the text of kubeadm's
 /// ClusterConfiguration, or empty. `ranges` are the networks of all ServiceCIDRs.
@@ -17,6 +18,16 @@ pub fn complete(data: &Data, kubeadm: &str, ranges: &[IpNet]) -> Result<Configur
     fill(&mut configuration, kubeadm, ranges);
     fill_join_cidrs(&mut configuration);
     Ok(configuration)
+}
+
+/// Returns the configuration that replicas use with this ConfigMap, if `changes` replace its keys.
+///
+/// # Errors
+/// A text for the user, if a value is invalid.
+pub fn in_force(map: &ConfigMap, changes: Data) -> Result<(Configuration, Features), String> {
+    let mut data = saved(map).unwrap_or_else(|| remembered::data_of(map));
+    data.extend(changes);
+    Ok((complete(&data, "", &[])?, parse(&data)?.features))
 }
 
 /// Returns a notice for the user about keys that weft does not know. `None` if there are none.

@@ -172,6 +172,6 @@ const fn optional(group: &'static str, versions: &'static [&'static str]) -> Api
 const LOCAL: &str =
     "is not enforced by weft; write a NetworkPolicy, or a ClusterNetworkPolicy for rules that deny";
 const GLOBAL: &str = "is not enforced by weft; write a ClusterNetworkPolicy";
-const STAGED: &str = "has no effect, because weft does not preview policies; remove it";
+const STAGED: &str = "has no effect; remove it, and try policies with weft preview";
 const EGRESS: &str =
     "is not enforced by weft; write a ClusterNetworkPolicy with egress to networks";

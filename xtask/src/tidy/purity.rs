@@ -42,6 +42,7 @@ const SOURCES: &[&str] = &[
     "northd/src/index",
     "ovsdb/src/database",
     "ovsdb/src/record.rs",
+    "preview/src",
     "schema/src",
     "untrusted/src",
 ];

@@ -1,0 +1,97 @@
+//! `weft preview` and `weft suggest`. Both compute in this process, so they delay no controller.
+//!
+//! ```text
+//!  API server, or --manifests ─▶ Cluster ─┐
+//!  -f, --delete ───────────────▶ Change ──┼─▶ weft-preview (pure) ─▶ stdout
+//!  replicas, or --record ──────▶ Record ──┘
+//! ```
+//!
+//! Must not: change the cluster.
+
+mod files;
+mod sources;
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use anyhow::Result;
+use weft_inspect::Answer;
+use weft_inspect::document::Layout;
+use weft_northd::internal::read_manifests;
+use weft_preview::internal::{Change, Guard, Preview, Record};
+
+use self::sources::Present;
+use crate::arguments::preview::{self as arguments, Effect};
+use crate::{inspect, terminal};
+
+/// Runs `weft preview`, and returns its exit status.
+pub(crate) fn main(arguments: &arguments::Preview) -> Result<ExitCode> {
+    let answer = runtime()?.block_on(preview(arguments));
+    let answer = answer.unwrap_or_else(|failure| failure);
+    inspect::print_as(&answer, arguments.json)?;
+    Ok(ExitCode::from(answer.exit as u8))
+}
+
+/// Runs `weft suggest`, and returns its exit status.
+pub(crate) fn suggest(arguments: &arguments::Suggest) -> Result<ExitCode> {
+    let suggested = runtime()?.block_on(suggestion(arguments));
+    let (policies, answer) = suggested.unwrap_or_else(|failure| (String::new(), failure));
+    terminal::write_stdout(&policies)?;
+    terminal::write_stderr(&answer.text(Layout::default()));
+    Ok(ExitCode::from(answer.exit as u8))
+}
+
+fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.enable_all().build()
+}
+
+async fn preview(arguments: &arguments::Preview) -> Result<Answer, Answer> {
+    let sources = &arguments.sources;
+    let present = Present::read(sources, arguments.namespace.as_deref()).await?;
+    let change = Change {
+        applied: files::read_change(&arguments.filename, &present.namespace)?,
+        deleted: files::read_change(&arguments.delete, &present.namespace)?,
+        prunes: arguments.prune,
+    };
+    let preview = Preview::new(&present.cluster, change);
+    let record = match arguments.no_record {
+        true => Record::None,
+        false => sources::record(sources, preview.namespaces()).await?,
+    };
+    let guard = Guard {
+        closing: arguments.fail_on.contains(&Effect::Close),
+        opening: arguments.fail_on.contains(&Effect::Open),
+    };
+    Ok(preview.answer(&record, guard, &present.gaps))
+}
+
+/// Returns the policies and their preview.
+async fn suggestion(arguments: &arguments::Suggest) -> Result<(String, Answer), Answer> {
+    let (sources, namespace) = (&arguments.sources, &arguments.namespace);
+    let present = Present::read(sources, Some(namespace)).await?;
+    let mut record = sources::record(sources, Some([namespace.clone()].into())).await?;
+    if sources.record.is_none() {
+        record = sources::with_other_namespaces(sources, record, namespace).await?;
+    }
+    let connections = match &record {
+        Record::Read(it) if it.coverage.since_ms.is_some() => it,
+        Record::Read(_) => return Err(Answer::unknown("no node records connections")),
+        Record::Unreadable(reason) => return Err(Answer::unknown(reason)),
+        Record::None => {
+            return Err(Answer::usage(
+                "Manifests have no recorded connections; add --record FILE or --socket PATH.",
+            ));
+        }
+    };
+    let policies = weft_preview::internal::suggest(&present.cluster, namespace, connections);
+    let policies = policies.map_err(|reason| Answer::usage(&reason))?;
+    let (applied, _) = read_manifests(&[(Path::new("stdout").into(), policies.clone())], namespace);
+    let change = Change {
+        applied,
+        ..Change::default()
+    };
+    let answer =
+        Preview::new(&present.cluster, change).answer(&record, Guard::default(), &present.gaps);
+    Ok((policies, answer))
+}

@@ -1,0 +1,138 @@
+//! Reads the present objects and the record of connections, from a cluster or from files.
+//!
+//! Invariant: every request to the API server is a GET. The record needs `kubectl exec`.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use anyhow::{Context as _, Error, Result};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::Api;
+use weft_inspect::Answer;
+use weft_inspect::internal::connections::{Connections, Detail, Selection};
+use weft_northd::index::Config;
+use weft_northd::internal::list_cluster;
+use weft_preview::internal::{Cluster, Origin, Record};
+use weft_schema::internal::settings::Features;
+
+use super::files;
+use crate::arguments::preview::Sources;
+use crate::inspect::{Plugin, connections};
+use crate::kubectl::NAMESPACE;
+use crate::terminal::in_one_line;
+
+/// The objects before a change.
+pub(super) struct Present {
+    pub(super) cluster: Cluster,
+    /// The namespace of objects that name none.
+    pub(super) namespace: String,
+    /// A sentence for each document that could not be read.
+    pub(super) gaps: Vec<String>,
+}
+
+impl Present {
+    pub(super) async fn read(sources: &Sources, namespace: Option<&str>) -> Result<Self, Answer> {
+        if sources.manifests.is_empty() {
+            let present = Self::of_cluster(sources, namespace).await;
+            return present.map_err(|error| Answer::unknown(&in_one_line(&error)));
+        }
+        let namespace = namespace.unwrap_or("default");
+        let (inventory, problems) = files::read(&sources.manifests, namespace)?;
+        let settings = settings(&ConfigMap::default(), sources);
+        let (config, features) = settings.map_err(|error| Answer::usage(&error))?;
+        Ok(Present {
+            cluster: Cluster::new(inventory, config, features, Origin::Manifests),
+            namespace: namespace.to_owned(),
+            gaps: problems.iter().map(ToString::to_string).collect(),
+        })
+    }
+
+    async fn of_cluster(sources: &Sources, namespace: Option<&str>) -> Result<Self> {
+        let (client, server) = sources.kubeconfig.client().await?;
+        let maps = Api::<ConfigMap>::namespaced(client.clone(), NAMESPACE);
+        let map = maps.get_opt("weft").await.context(server.clone())?;
+        let settings = settings(&map.unwrap_or_default(), sources);
+        let (config, features) = settings.map_err(Error::msg).context("ConfigMap weft")?;
+        let inventory = list_cluster(&client, &features).await;
+        let inventory = inventory.map_err(Error::msg).context(server)?;
+        Ok(Present {
+            cluster: Cluster::new(inventory, config, features, Origin::ApiServer),
+            namespace: namespace.unwrap_or(client.default_namespace()).to_owned(),
+            gaps: Vec::new(),
+        })
+    }
+}
+
+fn settings(map: &ConfigMap, sources: &Sources) -> Result<(Config, Features), String> {
+    let changes = sources.set.iter().cloned().collect();
+    let (configuration, features) = weft_operator::internal::in_force(map, changes)?;
+    Ok((
+        weft_replica::internal::index_config(&configuration)?,
+        features,
+    ))
+}
+
+/// Returns at least the lines with an end in one of these namespaces. `None` stands for all.
+pub(super) async fn record(
+    sources: &Sources,
+    namespaces: Option<BTreeSet<String>>,
+) -> Result<Record, Answer> {
+    if let Some(file) = &sources.record {
+        let record = of_file(file).map_err(|error| Answer::usage(&in_one_line(&error)));
+        return record.map(Record::Read);
+    }
+    let is_here = sources.target.socket.is_some();
+    if !is_here && !sources.manifests.is_empty() {
+        return Ok(Record::None);
+    }
+    let options = sources.kubeconfig.words();
+    let plugin = (!is_here).then_some(Plugin {
+        options: &options,
+        words: &[],
+    });
+    // The lines of all pods of a cluster would be too many.
+    let namespace = namespaces
+        .filter(|it| it.len() == 1)
+        .and_then(|mut it| it.pop_first());
+    let selection = Selection {
+        detail: namespace
+            .as_ref()
+            .map_or(Detail::Workloads, |_| Detail::Pods),
+        namespace,
+        ..Selection::default()
+    };
+    Ok(
+        match connections::fetch(&sources.target, plugin, selection).await {
+            Ok(connections) => Record::Read(connections),
+            Err(error) => Record::Unreadable(in_one_line(&error)),
+        },
+    )
+}
+
+/// Adds the rest of the cluster to the record of a namespace. A sweep over addresses leaves only a
+/// few lines in each namespace, which look like real connections.
+pub(super) async fn with_other_namespaces(
+    sources: &Sources,
+    own: Record,
+    namespace: &str,
+) -> Result<Record, Answer> {
+    let Record::Read(mut own) = own else {
+        return Ok(own);
+    };
+    Ok(match record(sources, None).await? {
+        Record::Read(mut all) => {
+            (all.connections)
+                .retain(|it| it.from.namespace != namespace && it.to.namespace != namespace);
+            own.connections.append(&mut all.connections);
+            Record::Read(own)
+        }
+        missing => missing,
+    })
+}
+
+fn of_file(file: &Path) -> Result<Connections> {
+    serde_json::from_str(&files::text(file)?).with_context(|| {
+        let file = file.display();
+        format!("{file} is no record; write one with weft connections --pods --json")
+    })
+}

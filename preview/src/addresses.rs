@@ -1,0 +1,157 @@
+//! The ranges of addresses that rules distinguish. No rule treats two addresses of a range
+//! differently, so one address stands for all.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use ipnet::{IpNet, Ipv4Subnets, Ipv6Subnets};
+use serde_json::Value;
+use weft_northd::index::Object;
+use weft_northd::internal::Input;
+use weft_schema::service::NODE_PORTS;
+
+use crate::change::Edits;
+use crate::cluster::Cluster;
+
+/// Ranges that cover all addresses of both families, numbered in ascending order.
+#[derive(Debug)]
+pub(crate) struct Ranges {
+    firsts: Vec<IpAddr>,
+    /// Networks with no machine outside the cluster.
+    inside: Vec<IpNet>,
+}
+
+impl Ranges {
+    pub(crate) fn new(cluster: &Cluster, edits: &Edits) -> Ranges {
+        let mut networks = Vec::new();
+        for object in cluster
+            .objects
+            .values()
+            .chain(edits.objects.values().flatten())
+        {
+            add_networks(object, &mut networks);
+        }
+        let mut firsts =
+            BTreeSet::from([Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()]);
+        for network in networks {
+            firsts.insert(network.network());
+            firsts.extend(after(&network));
+        }
+        let config = &cluster.config;
+        let configured = [
+            &config.cluster_cidrs,
+            &config.namespace_cidrs,
+            &config.service_cidrs,
+            &config.load_balancer_pool,
+        ];
+        let join = config.hosts.iter().map(|it| &it.join_cidrs);
+        let mut inside = Vec::from_iter(configured.into_iter().chain(join).flatten().copied());
+        inside.extend(SPECIAL.iter().filter_map(|it| it.parse::<IpNet>().ok()));
+        inside.extend(IpNet::new(NODE_PORTS.0.into(), 24).map(|it| it.trunc()));
+        inside.extend(cluster.nodes().flat_map(|it| it.1).map(IpNet::from));
+        Ranges {
+            firsts: firsts.into_iter().collect(),
+            inside: IpNet::aggregate(&inside),
+        }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.firsts.len()
+    }
+
+    /// Returns whether any rule names a network.
+    pub(crate) fn are_divided(&self) -> bool {
+        self.len() > 2
+    }
+
+    /// Returns the number of an address's range.
+    pub(crate) fn of(&self, address: IpAddr) -> usize {
+        self.firsts.partition_point(|first| *first <= address) - 1
+    }
+
+    pub(crate) fn is_outside(&self, address: IpAddr) -> bool {
+        !self.inside.iter().any(|it| it.contains(&address))
+    }
+
+    /// Returns an address of a range that is outside the cluster, if there is one.
+    pub(crate) fn outside_in(&self, range: usize) -> Option<IpAddr> {
+        let candidates = std::iter::once(self.firsts[range]);
+        let mut candidates = candidates.chain(self.inside.iter().filter_map(after));
+        candidates.find(|it| self.of(*it) == range && self.is_outside(*it))
+    }
+
+    /// Returns the fewest networks that cover these ranges.
+    pub(crate) fn networks(&self, ranges: impl IntoIterator<Item = usize>) -> Vec<IpNet> {
+        let mut networks = Vec::new();
+        for range in ranges {
+            match (self.firsts[range], self.firsts.get(range + 1)) {
+                (IpAddr::V4(first), next) => {
+                    let last = match next {
+                        Some(IpAddr::V4(next)) => next.to_bits() - 1,
+                        _ => u32::MAX,
+                    };
+                    networks.extend(Ipv4Subnets::new(first, last.into(), 0).map(IpNet::V4));
+                }
+                (IpAddr::V6(first), next) => {
+                    let last = match next {
+                        Some(IpAddr::V6(next)) => next.to_bits() - 1,
+                        _ => u128::MAX,
+                    };
+                    networks.extend(Ipv6Subnets::new(first, last.into(), 0).map(IpNet::V6));
+                }
+            }
+        }
+        IpNet::aggregate(&networks)
+    }
+}
+
+/// Returns the first address after a network. `None` at the end of its family.
+fn after(network: &IpNet) -> Option<IpAddr> {
+    Some(match network.broadcast() {
+        IpAddr::V4(last) => Ipv4Addr::from_bits(last.to_bits().checked_add(1)?).into(),
+        IpAddr::V6(last) => Ipv6Addr::from_bits(last.to_bits().checked_add(1)?).into(),
+    })
+}
+
+fn add_networks(object: &Input, networks: &mut Vec<IpNet>) {
+    let mut add = |text: &String| networks.extend(text.trim().parse::<IpNet>());
+    match object {
+        Input::Typed(Object::NetworkPolicy(policy)) => {
+            let Some(spec) = &policy.spec else { return };
+            let senders = spec.ingress.iter().flatten().map(|it| &it.from);
+            let peers = senders.chain(spec.egress.iter().flatten().map(|it| &it.to));
+            for block in peers.flatten().flatten().flat_map(|it| &it.ip_block) {
+                add(&block.cidr);
+                block.except.iter().flatten().for_each(&mut add);
+            }
+        }
+        Input::Typed(Object::Service(service)) => {
+            let specs = service.spec.iter();
+            let ranges = specs.flat_map(|it| &it.load_balancer_source_ranges);
+            ranges.flatten().for_each(add);
+        }
+        Input::Untyped(object) if object.kind.name.ends_with("Policy") => {
+            each_text(&object.spec, &mut add);
+        }
+        _ => {}
+    }
+}
+
+fn each_text(value: &Value, visit: &mut impl FnMut(&String)) {
+    match value {
+        Value::String(text) => visit(text),
+        Value::Array(items) => items.iter().for_each(|it| each_text(it, visit)),
+        Value::Object(fields) => fields.values().for_each(|it| each_text(it, visit)),
+        _ => {}
+    }
+}
+
+/// Networks that routers do not forward to a single machine.
+const SPECIAL: [&str; 6] = [
+    "0.0.0.0/8",
+    "127.0.0.0/8",
+    "224.0.0.0/3",
+    "::/8",
+    "fe80::/10",
+    "ff00::/8",
+];

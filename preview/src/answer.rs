@@ -1,0 +1,275 @@
+//! `weft preview`: runs the comparison, and words its three lists.
+//!
+//! Must not: report that nothing breaks without the period that the record covers.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+use weft_inspect::Answer;
+use weft_inspect::internal::connections::Connections;
+use weft_inspect::internal::{Report, count, duration, list};
+
+use crate::addresses::Ranges;
+use crate::change::{Change, Edits};
+use crate::cluster::Cluster;
+use crate::ends::Ends;
+use crate::names::Names;
+use crate::ports;
+use crate::possible::{Line, Possible};
+use crate::recorded::{Broken, Recorded};
+use crate::sample::Sample;
+use crate::situations::{Receiver, Situations};
+
+/// A change of a cluster.
+#[derive(Debug)]
+pub struct Preview<'a> {
+    cluster: &'a Cluster,
+    edits: Edits,
+}
+
+/// The record of connections that a preview uses.
+#[derive(Debug)]
+pub enum Record {
+    /// The user has asked for none.
+    None,
+    /// It could not be read, for this reason.
+    Unreadable(String),
+    /// The lines.
+    Read(Connections),
+}
+
+/// The possible connections that count as problems.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Guard {
+    /// True if none may close.
+    pub closing: bool,
+    /// True if none may open.
+    pub opening: bool,
+}
+
+impl<'a> Preview<'a> {
+    /// Finds the objects that a change alters.
+    #[must_use]
+    pub fn new(cluster: &'a Cluster, change: Change) -> Self {
+        let edits = Edits::new(cluster, change);
+        Preview { cluster, edits }
+    }
+
+    /// Returns the namespaces for which the record is needed. `None` stands for all.
+    #[must_use]
+    pub fn namespaces(&self) -> Option<BTreeSet<String>> {
+        self.edits.namespaces()
+    }
+
+    /// Compares both worlds. `gaps` are sentences about objects that could not be read.
+    #[must_use]
+    pub fn answer(&self, record: &Record, guard: Guard, gaps: &[String]) -> Answer {
+        let ranges = Ranges::new(self.cluster, &self.edits);
+        let mut sample = match Sample::new(self.cluster, &self.edits, &ranges) {
+            Ok(sample) => sample,
+            Err(error) => return Answer::usage(&error.to_string()),
+        };
+        let problems = std::mem::take(&mut sample.problems);
+        let ends = Ends::new(self.cluster, sample, ranges);
+        let mut situations = Situations::new(&ends);
+        let lines = match record {
+            Record::Read(record) => &record.connections[..],
+            Record::None | Record::Unreadable(_) => &[],
+        };
+        // The record comes first, because the number of traces is limited.
+        let recorded = Recorded::new(&ends, lines, &mut situations);
+        let possible = Possible::new(&ends);
+        possible.request(&mut situations);
+        situations.trace();
+        let (lines, is_traced) = possible.lines(&mut situations);
+
+        let mut report = Report::default();
+        add_mistakes(&mut report, &self.edits, &ends);
+        let mut facts = json!({"objects": self.edits.len()});
+        let broken = recorded.broken(&mut situations);
+        add_recorded(&mut report, &mut facts, record, broken, recorded.unmatched);
+        let names = Names::new(&ends);
+        for (opens, is_guarded) in [(false, guard.closing), (true, guard.opening)] {
+            let own = Vec::from_iter(lines.iter().filter(|it| it.effect.opens == opens));
+            add_possible(&mut report, (opens, is_guarded), &own, (&ends, &names));
+            let own = own.iter().map(|line| line_facts(line, &ends, &names));
+            facts[if opens { "opens" } else { "closes" }] = own.collect();
+        }
+        if possible.omitted > 0 || !is_traced {
+            let summary = "The lists of possible connections are incomplete.";
+            let remedy = "The change affects too many workloads or ports; preview it in parts.";
+            match guard.closing || guard.opening {
+                true => report.unknown(summary, &[remedy]),
+                false => report.warning(summary, &[remedy]),
+            }
+        }
+        for gap in gaps.iter().take(SHOWN) {
+            report.unknown(gap, &["The preview lacks this object, or a part of it."]);
+        }
+        for problem in problems.iter().take(SHOWN) {
+            report.warning(&problem.to_string(), &[]);
+        }
+        report.worst_first(facts)
+    }
+}
+
+/// Warns if a change has less effect than its author must expect. Its lists would look harmless.
+fn add_mistakes(report: &mut Report, edits: &Edits, ends: &Ends) {
+    if !edits.missing.is_empty() {
+        let missing = list(&edits.missing);
+        report.warning(&format!("Not found, so not deleted: {missing}."), &[]);
+    } else if edits.len() == 0 {
+        report.warning("The change alters no object that weft reads.", &[]);
+    }
+    let used = BTreeSet::from_iter(ends.classes.iter().map(|it| &*it.workload.namespace));
+    let idle = edits.objects.iter().filter(|(id, object)| {
+        object.is_some() && id.kind == "NetworkPolicy" && !used.contains(&*id.namespace)
+    });
+    let idle = Vec::from_iter(idle.map(|it| it.0));
+    if !idle.is_empty() {
+        let summary = format!("No pod is in the namespace of {}.", list(idle));
+        report.warning(
+            &summary,
+            &["If the file names no namespace, add -n NAMESPACE."],
+        );
+    }
+}
+
+fn add_recorded(
+    report: &mut Report,
+    facts: &mut Value,
+    record: &Record,
+    broken: Vec<Broken>,
+    unmatched: usize,
+) {
+    let (breaks, may_break): (Vec<_>, Vec<_>) = broken.into_iter().partition(|it| it.is_certain);
+    (facts["breaks"], facts["may_break"]) = (json!(breaks), json!(may_break));
+    let unknown = "Not known: which recorded connections break.";
+    let coverage = match record {
+        Record::None => return,
+        Record::Unreadable(reason) => return report.unknown(unknown, &[reason]),
+        Record::Read(record) => &record.coverage,
+    };
+    facts["coverage"] = json!(coverage);
+    let mut notes = coverage.sentences();
+    if unmatched > 0 {
+        let lines = count(unmatched, "line");
+        notes.push(format!(
+            "Not compared: {lines} with an end that the cluster lacks."
+        ));
+    }
+    let mut notes = Vec::from_iter(notes.iter().map(String::as_str));
+    let is_incomplete = coverage.omitted > 0 || !coverage.absent_nodes.is_empty();
+    if breaks.is_empty() && may_break.is_empty() {
+        return match is_incomplete || coverage.since_ms.is_none() {
+            true => report.unknown(unknown, &notes),
+            false => report.fine("No recorded connection breaks.", &notes),
+        };
+    }
+    for (lines, is_certain) in [(breaks, true), (may_break, false)] {
+        let kinds = count(lines.len(), "kind");
+        let verb = if lines.len() == 1 { "breaks" } else { "break" };
+        match is_certain {
+            _ if lines.is_empty() => continue,
+            true => report.problem(&format!("{kinds} of recorded connections {verb}."), &notes),
+            false => {
+                notes.insert(0, "The record does not show which of these are in use.");
+                report.unknown(
+                    &format!("{kinds} of recorded connections may break."),
+                    &notes,
+                );
+            }
+        }
+        notes.clear();
+        let rows = lines.into_iter().map(|line| {
+            let age = duration(coverage.now_ms.saturating_sub(line.last_ms));
+            vec![
+                line.from,
+                line.to,
+                line.port,
+                line.count.to_string(),
+                age,
+                line.rule,
+            ]
+        });
+        add_table(
+            report,
+            &["from", "to", "port", "count", "last", "rule"],
+            rows,
+        );
+    }
+}
+
+fn add_possible(
+    report: &mut Report,
+    (opens, is_guarded): (bool, bool),
+    lines: &[&Line],
+    (ends, names): (&Ends, &Names<'_>),
+) {
+    let verb = if opens { "open" } else { "close" };
+    let summary = match lines.len() {
+        0 => return report.fine(&format!("No possible connection {verb}s."), &[]),
+        1 => format!("1 kind of possible connections {verb}s."),
+        number => format!("{number} kinds of possible connections {verb}."),
+    };
+    match is_guarded {
+        true => report.problem(&summary, &[]),
+        false => report.warning(&summary, &[]),
+    }
+    let rows = lines.iter().map(|line| {
+        let (own, others) = (&line.effect.ports, ports::others(&line.effect.ports));
+        let mut ports = match others.len() {
+            0 => "all".to_owned(),
+            number if number < own.len() => format!("all except {}", list(others)),
+            _ => list(own.iter()),
+        };
+        ports.extend(line.effect.family.map(|it| [" (IPv4)", " (IPv6)"][it]));
+        let to = match receivers(line, ends) {
+            (to, fronts) if fronts.is_empty() => names.short(&to),
+            (_, fronts) => list(fronts),
+        };
+        vec![
+            names.short(&line.from),
+            to,
+            ports,
+            line.effect.reason.text(ends),
+        ]
+    });
+    add_table(report, &["from", "to", "ports", "rule"], rows);
+}
+
+fn add_table(
+    report: &mut Report,
+    headings: &'static [&'static str],
+    rows: impl ExactSizeIterator<Item = Vec<String>>,
+) {
+    let more = rows.len().saturating_sub(SHOWN);
+    let rest = (more > 0).then(|| format!("… and {more} more. --json lists all."));
+    report.table(headings, rows.take(SHOWN).collect(), rest);
+}
+
+fn line_facts(line: &Line, ends: &Ends, names: &Names<'_>) -> Value {
+    let (to, fronts) = receivers(line, ends);
+    json!({
+        "from": names.complete(&line.from),
+        "to": ([names.complete(&to), fronts].concat()),
+        "ports": Vec::from_iter(line.effect.ports.iter().map(ToString::to_string)),
+        "family": line.effect.family.map(|it| ["ipv4", "ipv6"][it]),
+        "rule": line.effect.reason.text(ends),
+    })
+}
+
+/// Returns the ends among a line's receivers, and the names of the fronts.
+fn receivers(line: &Line, ends: &Ends) -> (Vec<usize>, Vec<String>) {
+    let (mut own, mut fronts) = (Vec::new(), Vec::new());
+    for receiver in &line.to {
+        match receiver {
+            Receiver::End(end) => own.push(*end),
+            Receiver::Front(front) => fronts.push(ends.fronts[*front].id.to_string()),
+        }
+    }
+    (own, fronts)
+}
+
+/// Most lines of each list in the text.
+const SHOWN: usize = 50;

@@ -1,0 +1,224 @@
+//! A change, and what Kubernetes would make of it.
+//!
+//! Deleting a namespace deletes its objects. An applied object keeps the fields that the API server
+//! and controllers have written, such as the address of a pod and the node ports of a Service.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::{Service, ServiceSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::Value;
+use weft_northd::ObjectRef;
+use weft_northd::index::{Object, Pod};
+use weft_northd::internal::{Input, Inventory, Workload};
+
+use crate::cluster::{Cluster, Origin, WorkloadId};
+
+/// Objects to apply and to delete.
+#[derive(Debug, Default)]
+pub struct Change {
+    /// The objects to add or replace.
+    pub applied: Inventory,
+    /// The objects to delete. Only their names count.
+    pub deleted: Inventory,
+    /// True if all objects that `applied` lacks are deleted.
+    pub prunes: bool,
+}
+
+/// The objects that differ after a change. `None` stands for a deleted one.
+#[derive(Debug, Default)]
+pub(crate) struct Edits {
+    pub(crate) objects: BTreeMap<ObjectRef, Option<Input>>,
+    /// By namespace and name.
+    pub(crate) pods: BTreeMap<(Arc<str>, Arc<str>), Option<Pod>>,
+    pub(crate) workloads: BTreeMap<WorkloadId, Option<Workload>>,
+    /// Objects to delete that do not exist.
+    pub(crate) missing: Vec<ObjectRef>,
+}
+
+impl Edits {
+    pub(crate) fn new(cluster: &Cluster, change: Change) -> Edits {
+        let mut edits = Edits::default();
+        let applied = references(&change.applied);
+        let mut deleted = references(&change.deleted);
+        if change.prunes {
+            deleted.extend(all_of(cluster).filter(|it| !applied.contains(it)));
+        }
+        let namespaces = deleted.iter().filter(|it| it.kind == "Namespace");
+        let namespaces = BTreeSet::from_iter(namespaces.map(|it| it.name.clone()));
+        if !namespaces.is_empty() {
+            deleted.extend(all_of(cluster).filter(|it| namespaces.contains(&it.namespace)));
+        }
+        for object in change.applied.objects {
+            edits.apply(cluster, object);
+        }
+        for workload in change.applied.workloads {
+            let id = WorkloadId::of(&workload);
+            if cluster.groups.get(&id).and_then(|it| it.declared.as_ref()) != Some(&workload) {
+                edits.workloads.insert(id, Some(workload));
+            }
+        }
+        for object in deleted {
+            edits.delete(cluster, object);
+        }
+        edits
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.objects.len() + self.pods.len() + self.workloads.len()
+    }
+
+    /// Returns the namespaces with an end of each connection that the change can affect. `None`
+    /// stands for all.
+    pub(crate) fn namespaces(&self) -> Option<BTreeSet<String>> {
+        let of_objects = self.objects.keys().map(|id| match id.kind.as_str() {
+            "Namespace" => Some(id.name.clone()),
+            "Service" | "EndpointSlice" | "NetworkPolicy" | "NetworkAttachmentDefinition" => {
+                Some(id.namespace.clone())
+            }
+            _ => None,
+        });
+        let of_pods = self.pods.keys().map(|it| &it.0);
+        let others = of_pods.chain(self.workloads.keys().map(|it| &it.namespace));
+        of_objects
+            .chain(others.map(|it| Some(it.to_string())))
+            .collect()
+    }
+
+    pub(crate) fn deletes_node(&self, node: &str) -> bool {
+        matches!(self.objects.get(&ObjectRef::node(node)), Some(None))
+    }
+
+    fn apply(&mut self, cluster: &Cluster, mut object: Input) {
+        if let Input::Typed(Object::Pod(mut pod)) = object {
+            let name = (Arc::clone(&pod.namespace), Arc::clone(&pod.name));
+            let old = cluster.pod(&name.0, &name.1);
+            if let Some(old) = old {
+                keep_of_pod(old, &mut pod, cluster.origin);
+            }
+            if old != Some(&*pod) {
+                self.pods.insert(name, Some(*pod));
+            }
+            return;
+        }
+        let id = object.reference();
+        let old = cluster.objects.get(&id);
+        if old == Some(&object) {
+            return;
+        }
+        if let Some(old) = old {
+            keep(old.clone(), &mut object, cluster.origin);
+        }
+        if old != Some(&object) {
+            self.objects.insert(id, Some(object));
+        }
+    }
+
+    fn delete(&mut self, cluster: &Cluster, object: ObjectRef) {
+        let workload = WorkloadId::new(&object.namespace, &object.name, &object.kind);
+        if cluster.objects.contains_key(&object) {
+            self.objects.insert(object, None);
+        } else if object.kind == "Pod" && cluster.pod(&object.namespace, &object.name).is_some() {
+            self.pods
+                .insert((workload.namespace, object.name.into()), None);
+        } else if cluster.groups.contains_key(&workload) {
+            self.workloads.insert(workload, None);
+        } else {
+            self.missing.push(object);
+        }
+    }
+}
+
+fn references(inventory: &Inventory) -> BTreeSet<ObjectRef> {
+    let workloads = inventory.workloads.iter().map(|it| it.reference.clone());
+    let objects = inventory.objects.iter().map(Input::reference);
+    objects.chain(workloads).collect()
+}
+
+fn all_of(cluster: &Cluster) -> impl Iterator<Item = ObjectRef> {
+    let of_groups = cluster.groups.values().flat_map(|group| {
+        let pods = group.pods.iter();
+        let pods = pods.map(|it| ObjectRef::pod(&it.namespace, &it.name));
+        pods.chain(group.declared.iter().map(|it| it.reference.clone()))
+    });
+    cluster.objects.keys().cloned().chain(of_groups)
+}
+
+fn keep_of_pod(old: &Pod, new: &mut Pod, origin: Origin) {
+    new.uid.clone_from(&old.uid);
+    new.node = new.node.take().or_else(|| old.node.clone());
+    if new.addresses.is_empty() {
+        new.addresses.clone_from(&old.addresses);
+    }
+    if origin == Origin::ApiServer {
+        let written = std::mem::replace(&mut new.annotations, old.annotations.clone());
+        new.annotations.extend(written);
+        (new.is_ready, new.is_terminating) = (old.is_ready, old.is_terminating);
+    }
+}
+
+/// Copies the fields that the new version of an object leaves to Kubernetes.
+fn keep(mut old: Input, new: &mut Input, origin: Origin) {
+    if let Some((old, new)) = old.metadata_mut().zip(new.metadata_mut()) {
+        new.uid = old.uid.take();
+        new.creation_timestamp = old.creation_timestamp.take();
+        if origin == Origin::ApiServer {
+            merge(old, new);
+        }
+    }
+    match (old, new) {
+        (Input::Typed(Object::Node(old)), Input::Typed(Object::Node(new))) => {
+            new.spec = new.spec.take().or(old.spec);
+            new.status = new.status.take().or(old.status);
+        }
+        (Input::Typed(Object::Service(old)), Input::Typed(Object::Service(new))) => {
+            keep_of_service(*old, new);
+        }
+        _ => {}
+    }
+}
+
+/// Like `kubectl apply`, removes only those labels and annotations that it has applied before.
+fn merge(old: &mut ObjectMeta, new: &mut ObjectMeta) {
+    let applied = old.annotations.as_ref().and_then(|it| it.get(LAST_APPLIED));
+    let applied: Option<Value> = applied.and_then(|it| serde_json::from_str(it).ok());
+    let applied = applied.unwrap_or_default();
+    for (field, old, new) in [
+        ("labels", &mut old.labels, &mut new.labels),
+        ("annotations", &mut old.annotations, &mut new.annotations),
+    ] {
+        for (key, value) in old.take().into_iter().flatten() {
+            if applied["metadata"][field].get(&key).is_none() {
+                new.get_or_insert_default().entry(key).or_insert(value);
+            }
+        }
+    }
+}
+
+fn keep_of_service(old: Service, new: &mut Service) {
+    new.status = new.status.take().or(old.status);
+    let (Some(old), Some(new)) = (old.spec, &mut new.spec) else {
+        return;
+    };
+    if new.cluster_ip.is_none() && new.cluster_ips.is_none() && new.type_.as_deref() != EXTERNAL {
+        (new.cluster_ip, new.cluster_ips) = (old.cluster_ip, old.cluster_ips);
+        new.ip_families = new.ip_families.take().or(old.ip_families);
+        new.ip_family_policy = new.ip_family_policy.take().or(old.ip_family_policy);
+    }
+    if has_node_ports(new) {
+        for port in new.ports.iter_mut().flatten() {
+            let mut before = old.ports.iter().flatten();
+            let before = before.find(|it| it.name == port.name);
+            port.node_port = port.node_port.or(before.and_then(|it| it.node_port));
+        }
+    }
+}
+
+fn has_node_ports(spec: &ServiceSpec) -> bool {
+    matches!(spec.type_.as_deref(), Some("NodePort" | "LoadBalancer"))
+}
+
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+/// The type of Services without an address.
+const EXTERNAL: Option<&str> = Some("ExternalName");

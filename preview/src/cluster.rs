@@ -1,0 +1,145 @@
+//! The objects of a cluster before a change, with its pods by workload.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::Node;
+use weft_northd::ObjectRef;
+use weft_northd::index::{Config, Object, Pod};
+use weft_northd::internal::{Input, Inventory, Workload, workload_of};
+use weft_schema::internal::settings::Features;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub struct Cluster {
+    pub(crate) config: Config,
+    pub(crate) features: Features,
+    pub(crate) origin: Origin,
+    /// All objects except pods and workloads.
+    pub(crate) objects: BTreeMap<ObjectRef, Input>,
+    pub(crate) groups: BTreeMap<WorkloadId, Group>,
+}
+
+/// The source of a cluster's objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// An API server. A changed object keeps the labels that other programs have given it.
+    ApiServer,
+    /// Files. A changed object replaces the old one.
+    Manifests,
+}
+
+/// The name of a workload. A pod without an owner is a workload of the kind `Pod`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct WorkloadId {
+    pub(crate) namespace: Arc<str>,
+    pub(crate) name: String,
+    pub(crate) kind: String,
+}
+
+/// A workload with its pods.
+#[derive(Debug, Default)]
+pub(crate) struct Group {
+    /// `None` if weft does not read objects of its kind.
+    pub(crate) declared: Option<Workload>,
+    pub(crate) pods: Vec<Pod>,
+}
+
+impl Cluster {
+    /// Sorts the objects of a cluster in which northd has this configuration.
+    #[must_use]
+    pub fn new(inventory: Inventory, config: Config, features: Features, origin: Origin) -> Self {
+        let (mut objects, mut groups) = (BTreeMap::new(), BTreeMap::<_, Group>::new());
+        for object in inventory.objects {
+            match object {
+                Input::Typed(Object::Pod(pod)) if pod.has_ended => {}
+                Input::Typed(Object::Pod(pod)) => {
+                    let group = groups.entry(WorkloadId::of_pod(&pod)).or_default();
+                    group.pods.push(*pod);
+                }
+                object => drop(objects.insert(object.reference(), object)),
+            }
+        }
+        for workload in inventory.workloads {
+            let group = groups.entry(WorkloadId::of(&workload)).or_default();
+            group.declared = Some(workload);
+        }
+        Self {
+            config,
+            features,
+            origin,
+            objects,
+            groups,
+        }
+    }
+
+    pub(crate) fn groups_in<'a>(
+        &'a self,
+        namespace: &'a str,
+    ) -> impl Iterator<Item = (&'a WorkloadId, &'a Group)> {
+        let groups = self.groups.range(WorkloadId::new(namespace, "", "")..);
+        groups.take_while(move |(id, _)| *id.namespace == *namespace)
+    }
+
+    pub(crate) fn pod<'a>(&'a self, namespace: &'a str, name: &str) -> Option<&'a Pod> {
+        let mut pods = self.groups_in(namespace).flat_map(|it| &it.1.pods);
+        pods.find(|pod| *pod.name == *name)
+    }
+
+    /// Returns each node with the addresses of its machine.
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = (&str, Vec<IpAddr>)> {
+        self.objects.iter().filter_map(|(id, object)| match object {
+            Input::Typed(Object::Node(node)) => Some((id.name.as_str(), addresses_of(node))),
+            _ => None,
+        })
+    }
+}
+
+fn addresses_of(node: &Node) -> Vec<IpAddr> {
+    let all = node
+        .status
+        .iter()
+        .flat_map(|it| it.addresses.iter().flatten());
+    let mut all = Vec::from_iter(all);
+    all.sort_by_key(|it| it.type_ != "InternalIP");
+    all.iter()
+        .filter_map(|it| it.address.parse().ok())
+        .collect()
+}
+
+impl WorkloadId {
+    pub(crate) fn new(namespace: &str, name: &str, kind: &str) -> Self {
+        Self {
+            namespace: namespace.into(),
+            name: name.to_owned(),
+            kind: kind.to_owned(),
+        }
+    }
+
+    pub(crate) fn of(workload: &Workload) -> Self {
+        let id = &workload.reference;
+        Self::new(&id.namespace, &id.name, &id.kind)
+    }
+
+    pub(crate) fn of_pod(pod: &Pod) -> Self {
+        let owner = workload_of(pod).and_then(|it| it.split_once('/'));
+        let (kind, name) = owner.unwrap_or(("Pod", &pod.name));
+        Self::new(&pod.namespace, name, kind)
+    }
+}
+
+impl fmt::Display for WorkloadId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.namespace, self.name)
+    }
+}
+
+impl Group {
+    /// Returns its pods, or its template if it has none.
+    pub(crate) fn examples(&self) -> impl Iterator<Item = &Pod> + Clone {
+        let declared = self.declared.iter().filter(|_| self.pods.is_empty());
+        self.pods.iter().chain(declared.map(|it| &it.template))
+    }
+}

@@ -1,0 +1,328 @@
+//! The recorded connections that a change breaks.
+//!
+//! A line of the record may stand for several pairs and ports, such as all clients outside the
+//! cluster. It *breaks* if the change closes all of those that are open, and *may break* if it
+//! closes only some.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use weft_inspect::internal::connections::{self, Connection, EndKind, Verdict};
+
+use crate::ends::{End, Ends, Kind};
+use crate::services::Way;
+use crate::situations::{Pair, Reason, Receiver, Shift, Situations};
+use crate::world::family_of;
+
+/// Recorded connections that break, or may break.
+#[derive(Debug, Serialize)]
+pub(crate) struct Broken {
+    pub(crate) from: String,
+    pub(crate) to: String,
+    pub(crate) port: String,
+    pub(crate) rule: String,
+    pub(crate) count: u64,
+    pub(crate) last_ms: u64,
+    #[serde(skip)]
+    pub(crate) is_certain: bool,
+}
+
+/// The lines of a record that the change may affect.
+pub(crate) struct Recorded<'a> {
+    ends: &'a Ends,
+    candidates: Vec<Candidate<'a>>,
+    /// Number of lines with an end that the cluster lacks.
+    pub(crate) unmatched: usize,
+}
+
+struct Candidate<'a> {
+    line: &'a Connection,
+    direct: Vec<Pair>,
+    through_services: Vec<Pair>,
+    /// True if `direct` has only the pairs with a changed end.
+    is_partial: bool,
+}
+
+/// Finds the ends that the record names.
+struct Finder<'a> {
+    ends: &'a Ends,
+    /// By namespace and name.
+    workloads: BTreeMap<(&'a str, &'a str), Vec<usize>>,
+    nodes: Vec<usize>,
+    outside: Vec<usize>,
+}
+
+/// The effect on the pairs of a line that were open.
+#[derive(Default)]
+struct Tally {
+    closed: Option<Reason>,
+    has_open: bool,
+}
+
+impl<'a> Recorded<'a> {
+    /// Selects the lines, and has their situations traced.
+    pub(crate) fn new(
+        ends: &'a Ends,
+        lines: &'a [Connection],
+        situations: &mut Situations<'_>,
+    ) -> Self {
+        let finder = Finder::new(ends);
+        let (mut candidates, mut unmatched) = (Vec::new(), 0);
+        for line in lines.iter().filter(|it| it.verdict == Verdict::Allowed) {
+            let Some(candidate) = finder.candidate(line) else {
+                unmatched += 1;
+                continue;
+            };
+            let pairs = candidate.direct.iter().chain(&candidate.through_services);
+            if pairs.clone().any(|pair| situations.describe(*pair)) {
+                for pair in pairs {
+                    situations.describe(*pair);
+                    situations.request(*pair);
+                }
+                candidates.push(candidate);
+            }
+        }
+        Recorded {
+            ends,
+            candidates,
+            unmatched,
+        }
+    }
+
+    /// Returns the lines that break or may break, by workload.
+    pub(crate) fn broken(&self, situations: &mut Situations<'_>) -> Vec<Broken> {
+        let mut sums = BTreeMap::<_, (u64, u64)>::new();
+        for candidate in &self.candidates {
+            let Some((is_certain, reason)) = self.verdict(candidate, situations) else {
+                continue;
+            };
+            let line = candidate.line;
+            let names = (name(&line.from), name(&line.to), line.port_text());
+            let sum = sums.entry((names, reason.text(self.ends), is_certain));
+            let sum = sum.or_default();
+            *sum = (sum.0.saturating_add(line.count), sum.1.max(line.last_ms));
+        }
+        let lines = sums.into_iter().map(|(key, (count, last_ms))| {
+            let ((from, to, port), rule, is_certain) = key;
+            Broken {
+                from,
+                to,
+                port,
+                rule,
+                count,
+                last_ms,
+                is_certain,
+            }
+        });
+        lines.collect()
+    }
+
+    /// Returns whether a line breaks for certain, and why. `None` if it keeps working.
+    fn verdict(
+        &self,
+        candidate: &Candidate<'_>,
+        situations: &mut Situations<'_>,
+    ) -> Option<(bool, Reason)> {
+        let through_services = tally(&candidate.through_services, None, situations);
+        let stays = |pair: &Pair| match pair.to {
+            Receiver::End(end) => self.ends.all[end].states[1].is_some(),
+            Receiver::Front(_) => true,
+        };
+        // Clients of a deleted pod continue with the other pods of its workload or Service.
+        let mut direct = candidate.direct.clone();
+        if through_services.has_open || direct.iter().any(stays) {
+            direct.retain(stays);
+        }
+        let mut direct = tally(&direct, Some(candidate.line), situations);
+        direct.has_open |= candidate.is_partial;
+        let verdicts = [through_services, direct].into_iter();
+        let verdicts = verdicts.filter_map(|it| Some((!it.has_open, it.closed?)));
+        verdicts.max_by_key(|it| it.0)
+    }
+}
+
+/// Looks up the port of `line` for some pairs. Without a line, all of their ports count.
+fn tally(pairs: &[Pair], line: Option<&Connection>, situations: &mut Situations<'_>) -> Tally {
+    let (protocol, port) = line.map_or((None, None), |it| (it.protocol, it.port));
+    let mut tally = Tally::default();
+    for pair in pairs {
+        situations.describe(*pair);
+        let Some(number) = situations.number() else {
+            tally.closed = Some(Reason::Other("not traced: the change is too large".into()));
+            tally.has_open = true;
+            continue;
+        };
+        let shifts = situations.shifts[number].iter();
+        for (_, shift) in shifts.filter(|it| it.0.has(protocol, port)) {
+            match shift {
+                Shift::StaysOpen => tally.has_open = true,
+                Shift::Closes(reason) => {
+                    tally
+                        .closed
+                        .get_or_insert_with(|| situations.resolve(reason));
+                }
+                Shift::StaysClosed | Shift::Opens(_) => {}
+            }
+        }
+    }
+    tally
+}
+
+impl<'a> Finder<'a> {
+    fn new(ends: &'a Ends) -> Self {
+        let mut workloads = BTreeMap::<_, Vec<usize>>::new();
+        for (number, end) in ends.all.iter().enumerate() {
+            if let (Kind::Pods(class, _), Some(_)) = (&end.kind, &end.states[0]) {
+                let id = &ends.classes[*class].workload;
+                let key = (&*id.namespace, id.name.as_str());
+                workloads.entry(key).or_default().push(number);
+            }
+        }
+        Finder {
+            ends,
+            workloads,
+            nodes: ends.those(End::is_node),
+            outside: ends.those(End::is_outside),
+        }
+    }
+
+    /// Returns the pairs of a line that matter. `None` if the cluster lacks one of its ends.
+    fn candidate<'b>(&self, line: &'b Connection) -> Option<Candidate<'b>> {
+        let ends = self.ends;
+        let (mut senders, receivers) = (self.find(&line.from)?, self.find(&line.to)?);
+        // A deleted sender needs no connection.
+        senders.retain(|it| ends.all[*it].states[1].is_some());
+        let address = line.from.address.or(line.to.address);
+        let families = address.map_or(0..=1, |it| family_of(it)..=family_of(it));
+        let pairs = |from, to| {
+            families
+                .clone()
+                .map(move |family| Pair { from, to, family })
+        };
+        let is_changed = |end: &usize| ends.all[*end].is_changed;
+        let changed = Vec::from_iter(receivers.iter().copied().filter(is_changed));
+        let is_affected = !changed.is_empty() || senders.iter().any(is_changed);
+        let is_local = line.from.is_own_node() || line.to.is_own_node();
+        let is_partial = senders.len() * receivers.len() > PAIRS_MAX && !is_local;
+        let mut direct = Vec::new();
+        for from in senders.iter().copied().filter(|_| is_affected) {
+            let is_all = !is_partial || is_changed(&from);
+            for to in (if is_all { &receivers } else { &changed }).iter().copied() {
+                let has_pod = ends.all[from].is_pods() || ends.all[to].is_pods();
+                let to = match ends.all[to].kind {
+                    _ if !has_pod || ends.are_local(from, to) != is_local => continue,
+                    _ if from != to => to,
+                    Kind::Pods(_, Some(twin)) => twin,
+                    _ => continue,
+                };
+                direct.extend(pairs(from, Receiver::End(to)));
+            }
+        }
+        let mut through_services = Vec::new();
+        for front in self.fronts(line).filter(|_| !is_local && !is_partial) {
+            if is_affected || ends.fronts[front].is_changed() {
+                let is_remote =
+                    |from: &usize| !receivers.iter().any(|to| ends.are_local(*from, *to));
+                let senders = senders.iter().copied().filter(is_remote);
+                through_services.extend(senders.flat_map(|it| pairs(it, Receiver::Front(front))));
+            }
+        }
+        Some(Candidate {
+            line,
+            direct,
+            through_services,
+            is_partial,
+        })
+    }
+
+    /// Returns the fronts that the sender of a line may have used.
+    fn fronts(&self, line: &Connection) -> impl Iterator<Item = usize> {
+        let all = &self.ends.fronts;
+        let named = line.services.iter().filter_map(|it| it.rsplit_once(':'));
+        named.flat_map(move |(service, port)| {
+            let first = all.partition_point(|it| it.id.service.as_str() < service);
+            let own = (first..all.len()).take_while(move |it| all[*it].id.service == service);
+            own.filter(move |it| {
+                let (id, vips) = (&all[*it].id, &all[*it].vips[0]);
+                let mut endpoints = vips.iter().flatten().flat_map(|it| &it.endpoints);
+                let is_for_sender = match id.way {
+                    Way::ClusterAddress => {
+                        line.from.kind != EndKind::Outside && port.parse() == Ok(id.port)
+                    }
+                    // A node masquerades most clients outside the cluster.
+                    _ => matches!(line.from.kind, EndKind::Outside | EndKind::Node),
+                };
+                is_for_sender
+                    && line.protocol == Some(id.protocol)
+                    && endpoints.any(|it| Some(it.port()) == line.port)
+            })
+        })
+    }
+
+    fn find(&self, end: &connections::End) -> Option<Vec<usize>> {
+        let ends = self.ends;
+        let outside = end.address.filter(|it| ends.ranges.is_outside(*it));
+        let found = match (end.kind, outside) {
+            (EndKind::Workload, _) => self.pods(end),
+            (EndKind::Node, _) if end.is_own_node() => self.nodes.clone(),
+            // Manifests have no addresses of nodes, so these count as outside.
+            (EndKind::Node | EndKind::Outside, Some(address)) => {
+                let range = ends.ranges.of(address);
+                let has = |it: &usize| matches!(ends.all[*it].kind, Kind::Outside(n) if n == range);
+                self.outside.iter().copied().filter(has).collect()
+            }
+            (EndKind::Node, None) => self.nodes.clone(),
+            (EndKind::Outside, None) if end.address.is_none() => self.outside.clone(),
+            // The record knows only the tunnel address of a node.
+            (EndKind::Outside, None) => {
+                let has = |it: &usize| match ends.all[*it].kind {
+                    Kind::Node(_, own) => own.contains(&end.address),
+                    _ => false,
+                };
+                self.nodes.iter().copied().filter(has).collect()
+            }
+            (EndKind::Any, _) => {
+                let pods = self.workloads.values().flatten();
+                pods.chain(&self.nodes)
+                    .chain(&self.outside)
+                    .copied()
+                    .collect()
+            }
+            (EndKind::Port, _) => Vec::new(),
+        };
+        Some(found).filter(|it| !it.is_empty())
+    }
+
+    fn pods(&self, end: &connections::End) -> Vec<usize> {
+        let (namespace, name) = (end.namespace.as_str(), end.name.as_str());
+        let workloads = self.workloads.range((namespace, name)..);
+        let workloads =
+            workloads.take_while(|(it, _)| it.0 == namespace && [it.1, ""].contains(&name));
+        let mut found = Vec::from_iter(workloads.flat_map(|it| it.1).copied());
+        let class = |end: &usize| match self.ends.all[*end].kind {
+            Kind::Pods(class, _) => Some(&self.ends.classes[class]),
+            _ => None,
+        };
+        let is_owner = |it: &usize| class(it).is_some_and(|it| it.workload.kind == end.owner);
+        let is_member =
+            |it: &usize| class(it).is_some_and(|it| it.pods.iter().any(|pod| **pod == *end.member));
+        for fits in [&is_owner as &dyn Fn(&usize) -> bool, &is_member] {
+            if found.len() > 1 && found.iter().any(fits) {
+                found.retain(fits);
+            }
+        }
+        found
+    }
+}
+
+/// Returns the name of an end, without that of a single pod or node.
+pub(crate) fn name(end: &connections::End) -> String {
+    let end = connections::End {
+        member: String::new(),
+        ..end.clone()
+    };
+    end.to_string()
+}
+
+/// Most pairs for which a line is compared completely.
+const PAIRS_MAX: usize = 10_000;

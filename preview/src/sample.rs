@@ -1,0 +1,298 @@
+//! A small cluster that behaves like the real one, and its rows in both worlds.
+//!
+//! A *class* is a set of pods of one workload that no rule can distinguish in either world. The
+//! sample has one pod of each class. A workload without pods gets some from its template.
+//!
+//! In the namespaces that the change can affect, the sample also has the Services, and a second pod
+//! of each class: its *twin*, which receives the connections within the class.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::{Namespace, Node};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use weft_northd::index::{ConfigError, Object, Pod};
+use weft_northd::internal::{Input, Row, Trial, Workload};
+use weft_northd::{Diagnostic, ObjectRef};
+
+use crate::addresses::Ranges;
+use crate::change::Edits;
+use crate::cluster::{Cluster, Group, WorkloadId};
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Sample {
+    pub(crate) classes: Vec<Class>,
+    pub(crate) nodes: BTreeSet<Arc<str>>,
+    pub(crate) rows: [Vec<Row>; 2],
+    /// The problems of objects that the change causes.
+    pub(crate) problems: Vec<Diagnostic>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Class {
+    pub(crate) workload: WorkloadId,
+    /// The names of its pods. The first one is in the sample.
+    pub(crate) pods: Vec<Arc<str>>,
+    pub(crate) has_twin: bool,
+}
+
+/// A pod in both worlds. `None` in one that lacks it.
+type Versions = [Option<Pod>; 2];
+
+struct Sampling<'a> {
+    edits: &'a Edits,
+    ranges: &'a Ranges,
+    namespaces: Option<BTreeSet<String>>,
+    deleted_nodes: BTreeSet<&'a str>,
+    classes: Vec<Class>,
+    pods: Vec<Versions>,
+}
+
+impl Sample {
+    pub(crate) fn new(
+        cluster: &Cluster,
+        edits: &Edits,
+        ranges: &Ranges,
+    ) -> Result<Sample, ConfigError> {
+        let (gone, kept): (Vec<_>, Vec<_>) = cluster
+            .nodes()
+            .map(|it| it.0)
+            .partition(|it| edits.deletes_node(it));
+        let mut sampling = Sampling {
+            edits,
+            ranges,
+            namespaces: edits.namespaces(),
+            deleted_nodes: gone.into_iter().collect(),
+            classes: Vec::new(),
+            pods: Vec::new(),
+        };
+        sampling.add_all(cluster);
+        // Connections with another node than a pod's own need two nodes.
+        let nodes = kept.iter().chain(&SPARE_NODES).take(kept.len().max(2));
+        let mut nodes = BTreeSet::from_iter(nodes.map(|it| Arc::<str>::from(*it)));
+        let default = Arc::<str>::from(*kept.first().unwrap_or(&SPARE_NODES[0]));
+        for pod in sampling.pods.iter_mut().flatten().flatten() {
+            pod.uid.get_or_insert_with(|| Arc::clone(&pod.name));
+            nodes.insert(Arc::clone(
+                pod.node.get_or_insert_with(|| Arc::clone(&default)),
+            ));
+        }
+        let mut trial = Trial::new(cluster.config.clone(), cluster.features.clone())?;
+        sampling.add_objects(&mut trial, cluster, &nodes);
+        let mut changed = Vec::new();
+        for [before, after] in sampling.pods {
+            if before != after {
+                let id = before
+                    .as_ref()
+                    .map(|it| ObjectRef::pod(&it.namespace, &it.name));
+                changed.push((id.unwrap_or_default(), after.map(input)));
+            }
+            before.into_iter().for_each(|pod| trial.apply(input(pod)));
+        }
+        let (before, known) = trial.settle();
+        for (id, object) in edits.objects.clone().into_iter().chain(changed) {
+            match object.and_then(adapted) {
+                Some(object) => trial.apply(object),
+                None => trial.delete(&id),
+            }
+        }
+        let (after, problems) = trial.settle();
+        Ok(Sample {
+            classes: sampling.classes,
+            nodes,
+            rows: [before, after],
+            problems: problems.difference(&known).cloned().collect(),
+        })
+    }
+}
+
+impl Sampling<'_> {
+    fn is_affected(&self, namespace: &str) -> bool {
+        let namespaces = self.namespaces.as_ref();
+        namespaces.is_none_or(|it| it.contains(namespace))
+    }
+
+    fn add_all(&mut self, cluster: &Cluster) {
+        let edits = self.edits;
+        for (id, group) in &cluster.groups {
+            self.add_group(id, group);
+        }
+        for id in edits.workloads.keys() {
+            if !cluster.groups.contains_key(id) {
+                self.add_group(id, &Group::default());
+            }
+        }
+        for pod in edits.pods.values().flatten() {
+            if cluster.pod(&pod.namespace, &pod.name).is_none() {
+                self.add_class(
+                    &WorkloadId::of_pod(pod),
+                    vec![Arc::clone(&pod.name)],
+                    |_| [None, Some(pod.clone())],
+                );
+            }
+        }
+    }
+
+    fn add_group(&mut self, id: &WorkloadId, group: &Group) {
+        let (edits, before) = (self.edits, group.declared.as_ref());
+        let edit = edits.workloads.get(id).map(Option::as_ref);
+        if group.pods.is_empty() {
+            return self.add_templates(id, [before, edit.unwrap_or(before)]);
+        }
+        let own_edit = |pod: &Pod| {
+            let name = (Arc::clone(&pod.namespace), Arc::clone(&pod.name));
+            edits.pods.get_key_value(&name)
+        };
+        let mut classes = BTreeMap::<_, Vec<&Pod>>::new();
+        for pod in &group.pods {
+            let ports = pod
+                .ports
+                .iter()
+                .map(|it| (&it.name, it.protocol, it.number));
+            let node = pod.node.as_deref();
+            let key = (
+                (&pod.labels, Vec::from_iter(ports), pod.is_on_host),
+                self.ranges_of(pod),
+                own_edit(pod).map(|it| it.0),
+                node.is_some_and(|it| self.deleted_nodes.contains(it)),
+            );
+            classes.entry(key).or_default().push(pod);
+        }
+        for mut pods in classes.into_values() {
+            // Only a ready pod is an endpoint.
+            pods.sort_by_key(|it| (!it.is_ready || it.is_terminating, &it.name));
+            let names = pods.iter().map(|it| Arc::clone(&it.name)).collect();
+            self.add_class(id, names, |number| {
+                let pod = pods[number];
+                let after = match (own_edit(pod), edit) {
+                    (Some((_, new)), _) => new.clone(),
+                    (None, Some(new)) => new.map(|new| rolled_out(pod, before, new)),
+                    (None, None) => Some(pod.clone()),
+                };
+                [Some(pod.clone()), after]
+            });
+        }
+    }
+
+    fn add_templates(&mut self, id: &WorkloadId, versions: [Option<&Workload>; 2]) {
+        let has_several = versions.iter().flatten().any(|it| it.has_several);
+        // No real pod has a capital letter in its name.
+        let name = |number| Arc::from(format!("{}.{}{number}", id.name, id.kind));
+        let names = Vec::from_iter((0..=u8::from(has_several)).map(name));
+        self.add_class(id, names.clone(), |number| {
+            let pod = |workload: &Workload| Pod {
+                name: Arc::clone(&names[number]),
+                ..workload.template.clone()
+            };
+            versions.map(|it| it.filter(|it| number == 0 || it.has_several).map(pod))
+        });
+    }
+
+    /// `versions` returns the pod with a position in `pods`.
+    fn add_class(
+        &mut self,
+        workload: &WorkloadId,
+        pods: Vec<Arc<str>>,
+        versions: impl Fn(usize) -> Versions,
+    ) {
+        let has_twin = pods.len() > 1 && self.is_affected(&workload.namespace);
+        self.pods.extend((0..=usize::from(has_twin)).map(versions));
+        self.classes.push(Class {
+            workload: workload.clone(),
+            pods,
+            has_twin,
+        });
+    }
+
+    /// Returns the ranges of a pod's addresses. Those on a tenant's network are only in its
+    /// annotations.
+    fn ranges_of(&self, pod: &Pod) -> BTreeSet<usize> {
+        if !self.ranges.are_divided() {
+            return BTreeSet::new();
+        }
+        let words = pod.annotations.values();
+        let words = words.flat_map(|it| it.split(['"', ',', '/', ' ']));
+        let annotated = words.filter_map(|it| it.parse::<IpAddr>().ok());
+        let addresses = pod.addresses.iter().copied().chain(annotated);
+        addresses.map(|it| self.ranges.of(it)).collect()
+    }
+
+    /// Adds everything but the pods. A repository may leave nodes and namespaces to others.
+    fn add_objects(&self, trial: &mut Trial, cluster: &Cluster, nodes: &BTreeSet<Arc<str>>) {
+        let named = |name: &str| ObjectMeta {
+            name: Some(name.to_owned()),
+            ..ObjectMeta::default()
+        };
+        for node in nodes {
+            if !cluster.objects.contains_key(&ObjectRef::node(node)) {
+                trial.apply(Input::Typed(Object::Node(Box::new(Node {
+                    metadata: named(node),
+                    ..Node::default()
+                }))));
+            }
+        }
+        let objects = cluster.objects.keys().chain(self.edits.objects.keys());
+        let of_pods = self.classes.iter().map(|it| &*it.workload.namespace);
+        for name in BTreeSet::from_iter(objects.map(|it| &*it.namespace).chain(of_pods)) {
+            if !name.is_empty() && !cluster.objects.contains_key(&ObjectRef::namespace(name)) {
+                trial.apply(Input::Typed(Object::Namespace(Box::new(Namespace {
+                    metadata: named(name),
+                    ..Namespace::default()
+                }))));
+            }
+        }
+        let is_needed = |id: &ObjectRef| {
+            !matches!(id.kind.as_str(), "Service" | "EndpointSlice")
+                || id.namespace == DNS.0
+                || self.is_affected(&id.namespace)
+        };
+        for (_, object) in cluster.objects.iter().filter(|it| is_needed(it.0)) {
+            adapted(object.clone())
+                .into_iter()
+                .for_each(|it| trial.apply(it));
+        }
+    }
+}
+
+/// Returns a pod as a changed template would recreate it. It keeps its address, and the labels that
+/// controllers have added.
+fn rolled_out(pod: &Pod, before: Option<&Workload>, after: &Workload) -> Pod {
+    let (mut pod, template) = (pod.clone(), &after.template);
+    if let Some(before) = before.map(|it| &it.template) {
+        pod.labels.retain(|key, _| !before.labels.contains_key(key));
+    }
+    pod.labels.extend(template.labels.clone());
+    pod.ports.clone_from(&template.ports);
+    pod.is_on_host = template.is_on_host;
+    pod
+}
+
+/// Makes a Service independent of the nodes that its pods are on, because the sample lacks most
+/// pods. `None` for an EndpointSlice that lists the pods of a selector.
+fn adapted(mut object: Input) -> Option<Input> {
+    match &mut object {
+        Input::Typed(Object::Service(service)) => {
+            if let Some(spec) = &mut service.spec {
+                (spec.internal_traffic_policy, spec.traffic_distribution) = (None, None);
+            }
+        }
+        Input::Typed(Object::EndpointSlice(slice)) => {
+            let mut labels = slice.metadata.labels.iter().flatten();
+            if labels.any(|it| it.1 == "endpointslice-controller.k8s.io") {
+                return None;
+            }
+        }
+        _ => {}
+    }
+    Some(object)
+}
+
+fn input(pod: Pod) -> Input {
+    Input::Typed(Object::Pod(Box::new(pod)))
+}
+
+/// Namespace and name of the Service that the pods of tenants may use.
+pub(crate) const DNS: (&str, &str) = ("kube-system", "kube-dns");
+const SPARE_NODES: [&str; 2] = ["a-node", "another-node"];

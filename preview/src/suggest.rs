@@ -1,0 +1,234 @@
+//! `weft suggest`: a NetworkPolicy for each workload of a namespace, from its allowed connections.
+//!
+//! A connection that no narrow rule can allow becomes a comment.
+//!
+//! Must not: allow more than the record shows, except for the cluster's DNS.
+
+mod selector;
+mod sweeps;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ipnet::IpNet;
+use weft_inspect::internal::connections::{
+    Connection, Connections, End, EndKind, Transport, Verdict,
+};
+use weft_inspect::internal::list;
+use weft_inspect::internal::policy::{Peer, Policy, Rule, Selector, comment};
+
+use self::sweeps::Sweeps;
+use crate::cluster::{Cluster, WorkloadId};
+use crate::recorded::name;
+use crate::sample::DNS;
+
+/// Returns the policies as YAML.
+///
+/// # Errors
+/// A sentence for the user, if the namespace has no workloads.
+pub fn suggest(cluster: &Cluster, namespace: &str, record: &Connections) -> Result<String, String> {
+    let lines = &record.connections;
+    let suggesting = Suggesting {
+        cluster,
+        sweeps: Sweeps::new(cluster, lines),
+    };
+    let mut text = String::from_iter(record.coverage.sentences().iter().map(|it| comment(it)));
+    let (mut names, mut documents) = (BTreeSet::new(), Vec::new());
+    let groups = cluster.groups_in(namespace);
+    for (id, group) in groups.filter(|it| it.1.examples().any(|pod| !pod.is_on_host)) {
+        let mut notes = BTreeSet::new();
+        let Some(selector) = selector::of(cluster, id, group, &mut notes) else {
+            text += &comment(&format!(
+                "No policy for {id}, because its pods have no labels."
+            ));
+            continue;
+        };
+        let [ingress, mut egress] =
+            [false, true].map(|is_egress| suggesting.rules(id, lines, is_egress, &mut notes));
+        egress.push(dns());
+        let name = match names.insert(&id.name) {
+            true => format!("recorded-{}", id.name),
+            false => format!("recorded-{}-{}", id.name, id.kind.to_lowercase()),
+        };
+        let policy = Policy {
+            namespace: namespace.to_owned(),
+            name,
+            selector,
+            ingress: Some(ingress),
+            egress: Some(egress),
+        };
+        let notes = String::from_iter(notes.iter().take(NOTES_MAX).map(|it| comment(it)));
+        documents.push((policy.name.clone(), format!("---\n{notes}{policy}")));
+    }
+    if documents.is_empty() {
+        return Err(format!("Namespace {namespace} has no pods with labels."));
+    }
+    let others = cluster.objects.keys().filter(|it| {
+        let is_replaced = documents.iter().any(|own| own.0 == it.name);
+        it.kind == "NetworkPolicy" && it.namespace == namespace && !is_replaced
+    });
+    if let others @ [_, ..] = &Vec::from_iter(others.map(|it| &it.name))[..] {
+        let others = list(others);
+        text += &comment(&format!(
+            "These policies may allow more until you delete them: {others}."
+        ));
+    }
+    text.extend(documents.into_iter().map(|it| it.1));
+    Ok(text)
+}
+
+struct Suggesting<'a> {
+    cluster: &'a Cluster,
+    sweeps: Sweeps,
+}
+
+impl Suggesting<'_> {
+    /// Returns the rules of one direction. Peers with the same ports share a rule.
+    fn rules(
+        &self,
+        id: &WorkloadId,
+        lines: &[Connection],
+        is_egress: bool,
+        notes: &mut BTreeSet<String>,
+    ) -> Vec<Rule> {
+        let mut ports = BTreeMap::<(String, Vec<Peer>), BTreeSet<_>>::new();
+        let mut refused = BTreeMap::<_, BTreeSet<_>>::new();
+        let mut allowed = BTreeSet::new();
+        for line in lines.iter().filter(|it| it.verdict == Verdict::Allowed) {
+            let (own, other) = match is_egress {
+                true => (&line.from, &line.to),
+                false => (&line.to, &line.from),
+            };
+            // NetworkPolicies do not apply between a pod and its own node.
+            if !names(own, id) || other.is_own_node() {
+                continue;
+            }
+            let port = self.port(line);
+            match port.and_then(|port| Ok((port, self.peers(other, is_egress, notes)?))) {
+                Ok(((_, 53), _)) if is_egress && self.is_dns(other) => {}
+                Ok((port, peers)) => {
+                    allowed.insert((name(other), line.port_text()));
+                    ports.entry((name(other), peers)).or_default().insert(port);
+                }
+                Err(reason) => {
+                    let ports = refused.entry((name(other), reason)).or_default();
+                    ports.insert(line.port_text());
+                }
+            }
+        }
+        // The line of another pod of the same workload may have earned the rule.
+        refused.retain(|(other, _), ports| {
+            ports.retain(|port| !allowed.contains(&(other.clone(), port.clone())));
+            !ports.is_empty()
+        });
+        let side = if is_egress { "to" } else { "from" };
+        notes.extend(refused.into_iter().map(|((other, reason), ports)| {
+            format!(
+                "Not allowed: {} {side} {other}, because {reason}.",
+                list(ports)
+            )
+        }));
+        let mut rules = BTreeMap::<_, (BTreeSet<String>, BTreeSet<Peer>)>::new();
+        for ((name, peers), ports) in ports {
+            let rule = rules.entry(ports).or_default();
+            rule.0.insert(name);
+            rule.1.extend(peers);
+        }
+        let rules = rules.into_iter().map(|(ports, (names, peers))| Rule {
+            comment: list(names),
+            peers: peers.into_iter().collect(),
+            ports,
+        });
+        rules.collect()
+    }
+
+    /// Returns the port of a line, or why no rule may allow it.
+    fn port(&self, line: &Connection) -> Result<(Transport, u16), &'static str> {
+        match (line.protocol, line.port) {
+            (Some(Transport::Icmp), _) => Err("only a rule for all ports allows ICMP"),
+            (Some(protocol), Some(port)) if !line.is_folded() => match self.sweeps.includes(line) {
+                true => Err("it may be part of a sweep"),
+                false => Ok((protocol, port)),
+            },
+            _ => Err("the record has folded many connections into one line"),
+        }
+    }
+
+    /// Returns the peers that stand for an end, or why there are none.
+    fn peers(
+        &self,
+        end: &End,
+        is_receiver: bool,
+        notes: &mut BTreeSet<String>,
+    ) -> Result<Vec<Peer>, &'static str> {
+        let config = &self.cluster.config;
+        let join = config.hosts.iter().flat_map(|it| &it.join_cidrs);
+        let whole = |network: IpNet| Peer::Network(network, Vec::new());
+        let peers = match (end.kind, end.address) {
+            (EndKind::Workload, _) => {
+                let mut groups = self.cluster.groups_in(&end.namespace);
+                let (id, group) = groups
+                    .find(|it| names(end, it.0))
+                    .ok_or("that workload is gone")?;
+                let selector = selector::of(self.cluster, id, group, notes);
+                vec![Peer::Pods(
+                    end.namespace.clone(),
+                    selector.ok_or("its pods have no labels")?,
+                )]
+            }
+            // Clients reach any node, and nodes come and go.
+            (EndKind::Node, _) if !is_receiver => join.copied().map(whole).collect(),
+            (EndKind::Node | EndKind::Outside, Some(address)) => vec![whole(address.into())],
+            (EndKind::Node, None) => {
+                let addresses = self.cluster.nodes().flat_map(|it| it.1).map(IpNet::from);
+                let networks = IpNet::aggregate(&addresses.collect());
+                networks
+                    .into_iter()
+                    .chain(join.copied())
+                    .map(whole)
+                    .collect()
+            }
+            (EndKind::Outside, None) => {
+                let pods = config.cluster_cidrs.iter().chain(&config.namespace_cidrs);
+                let inside = Vec::from_iter(pods.chain(join).copied());
+                let outside = |family: &IpNet| {
+                    let all = IpNet::new_assert(family.addr(), 0).trunc();
+                    let except = inside.iter().copied().filter(|it| all.contains(it));
+                    Peer::Network(all, except.collect())
+                };
+                config.cluster_cidrs.iter().map(outside).collect()
+            }
+            (EndKind::Port | EndKind::Any, _) => Vec::new(),
+        };
+        Some(peers)
+            .filter(|it| !it.is_empty())
+            .ok_or("no policy can name that end")
+    }
+
+    fn is_dns(&self, end: &End) -> bool {
+        let groups = self.cluster.groups_in(DNS.0).filter(|it| names(end, it.0));
+        let mut pods = groups.flat_map(|it| it.1.examples());
+        pods.any(|pod| dns_selector().matches(&pod.labels))
+    }
+}
+
+/// Returns whether an end of the record is this workload.
+fn names(end: &End, id: &WorkloadId) -> bool {
+    end.kind == EndKind::Workload
+        && (&*end.namespace, &end.name) == (&*id.namespace, &id.name)
+        && (end.owner.is_empty() || end.owner == id.kind)
+}
+
+fn dns() -> Rule {
+    Rule {
+        comment: "the cluster's DNS".to_owned(),
+        peers: vec![Peer::Pods(DNS.0.to_owned(), dns_selector())],
+        ports: [(Transport::Tcp, 53), (Transport::Udp, 53)].into(),
+    }
+}
+
+fn dns_selector() -> Selector {
+    Selector::like(&[("k8s-app".to_owned(), DNS.1.to_owned())].into())
+}
+
+/// Most comments before one policy.
+const NOTES_MAX: usize = 100;

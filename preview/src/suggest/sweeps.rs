@@ -1,0 +1,88 @@
+//! Finds the lines of a record that may be part of a sweep over ports or addresses.
+//!
+//! A switch folds the entries of a sweep, but the first ones are lines of their own, and look like
+//! real connections. So once a sender sweeps, none of the lines that it starts from then on counts.
+//!
+//! A line is *stray* if it is folded, or if its receiver neither declares the port nor was reached
+//! through a Service. A sender *sweeps* if its ports or receivers were folded, or if it has more
+//! stray lines than a switch keeps unfolded. The sweep starts with its first stray line.
+//!
+//! A slow sweep may try a declared port long before that. So an earlier line of the sender counts
+//! only if it was repeated, or went through a Service.
+
+use std::collections::BTreeMap;
+
+use weft_inspect::internal::connections::{Connection, End, EndKind, Transport};
+use weft_northd::index::Protocol;
+
+use super::names;
+use crate::cluster::Cluster;
+use crate::recorded::name;
+
+/// The start of each sender's sweep, in milliseconds since the Unix epoch.
+pub(super) struct Sweeps(BTreeMap<String, u64>);
+
+/// The stray lines of a sender.
+#[derive(Default)]
+struct Strays {
+    /// The time of the first connection, by receiver and port.
+    lines: BTreeMap<(String, String), u64>,
+    is_folded: bool,
+}
+
+impl Sweeps {
+    pub(super) fn new(cluster: &Cluster, lines: &[Connection]) -> Sweeps {
+        let mut senders = BTreeMap::<String, Strays>::new();
+        for line in lines.iter().filter(|it| is_stray(cluster, it)) {
+            let strays = senders.entry(sender(line)).or_default();
+            let first = strays.lines.entry((name(&line.to), line.port_text()));
+            let first = first.or_insert(line.first_ms);
+            *first = line.first_ms.min(*first);
+            let mut known = line.clone();
+            // Many senders to one port are no sweep.
+            (known.from.kind, known.from.name) = (EndKind::Node, String::new());
+            strays.is_folded |= known.is_folded();
+        }
+        let starts = senders.into_iter().filter_map(|(key, strays)| {
+            let start = strays.lines.values().min()?.saturating_sub(DISORDER_MS);
+            (strays.is_folded || strays.lines.len() > STRAYS_MAX).then_some((key, start))
+        });
+        Sweeps(starts.collect())
+    }
+
+    pub(super) fn includes(&self, line: &Connection) -> bool {
+        let is_established = line.count > 1 || !line.services.is_empty();
+        let start = self.0.get(&sender(line));
+        start.is_some_and(|start| line.first_ms >= *start || !is_established)
+    }
+}
+
+/// Returns the name of a line's sender. All clients outside the cluster count as one, because the
+/// record keeps the addresses of only a few.
+fn sender(line: &Connection) -> String {
+    name(&End {
+        address: None,
+        ..line.from.clone()
+    })
+}
+
+fn is_stray(cluster: &Cluster, line: &Connection) -> bool {
+    let protocol = match line.protocol {
+        Some(Transport::Tcp) => Some(Protocol::Tcp),
+        Some(Transport::Udp) => Some(Protocol::Udp),
+        Some(Transport::Sctp) => Some(Protocol::Sctp),
+        Some(Transport::Icmp) | None => None,
+    };
+    let groups = cluster.groups_in(&line.to.namespace);
+    let pods = groups
+        .filter(|it| names(&line.to, it.0))
+        .flat_map(|it| it.1.examples());
+    let mut ports = pods.flat_map(|it| &it.ports);
+    let is_declared = ports.any(|it| (Some(it.protocol), Some(it.number)) == (protocol, line.port));
+    line.is_folded() || !is_declared && line.services.is_empty()
+}
+
+/// The number of entries above which a switch folds.
+const STRAYS_MAX: usize = 16;
+/// Nodes report once a second, so the times of two lines may be out of order by this much.
+const DISORDER_MS: u64 = 2_000;

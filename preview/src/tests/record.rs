@@ -1,0 +1,149 @@
+//! Recorded connections that break.
+
+use weft_inspect::internal::connections::{
+    Connection, Connections, Coverage, End, EndKind, Transport,
+};
+
+use super::*;
+
+/// Reads `FROM TO PORT [SERVICE] [@SECONDS]`. The port `*` is a folded one. A line with a time has
+/// one connection, and the others have several.
+pub(super) fn record(lines: &[&str]) -> Connections {
+    let end = |text: &str| {
+        let (kind, namespace, name) = match (text, text.split_once('/')) {
+            (_, Some((namespace, name))) => (EndKind::Workload, namespace, name),
+            ("nodes", _) => (EndKind::Node, "", ""),
+            ("own", _) => (EndKind::Node, "", "own"),
+            _ => (EndKind::Outside, "", ""),
+        };
+        End {
+            kind,
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            address: text.parse().ok(),
+            ..End::default()
+        }
+    };
+    let line = |text: &&str| {
+        let (text, seconds) = text.split_once(" @").unwrap_or((text, "0"));
+        let words = Vec::from_iter(text.split(' '));
+        let port = words[2].parse().ok();
+        Connection {
+            from: end(words[0]),
+            to: end(words[1]),
+            protocol: port.map(|_| Transport::Tcp),
+            port,
+            count: if seconds == "0" { 9 } else { 1 },
+            first_ms: seconds.parse::<u64>().unwrap() * 1000,
+            services: words[3..].iter().map(ToString::to_string).collect(),
+            ..Connection::default()
+        }
+    };
+    Connections {
+        connections: lines.iter().map(line).collect(),
+        coverage: Coverage {
+            since_ms: Some(0),
+            ..Coverage::default()
+        },
+        ..Connections::default()
+    }
+}
+
+fn broken(change: Change, recorded: &[&str]) -> Vec<String> {
+    lines(
+        &shop(""),
+        change,
+        &Record::Read(record(recorded)),
+        &["breaks", "may_break"],
+    )
+}
+
+#[test]
+fn only_the_recorded_connections_that_a_policy_denies_break() {
+    let recorded = [
+        "shop/web shop/db 5432 shop/db:5432",
+        "shop/backup shop/db 5432",
+        "office/desk shop/web 80",
+        "own shop/db 8080",
+        "nodes shop/db 9100",
+        "shop/web shop/db *",
+        "shop/gone shop/db 1",
+    ];
+    let denied = "denied by NetworkPolicy shop/db, ingress";
+    assert_eq!(
+        broken(apply(DB), &recorded),
+        [
+            format!("breaks nodes > shop/db tcp:9100: {denied}"),
+            format!("breaks shop/backup > shop/db tcp:5432: {denied}"),
+            format!("may_break shop/web > shop/db *: {denied}"),
+        ]
+    );
+    for (lines, exit) in [
+        (&recorded[..1], 0),
+        (&recorded[..2], 1),
+        (&recorded[5..], 3),
+    ] {
+        let record = Record::Read(record(lines));
+        let answer = Preview::new(&shop(""), apply(DB)).answer(&record, Guard::default(), &[]);
+        assert_eq!(answer.exit as u8, exit, "{lines:?}");
+    }
+}
+
+#[test]
+fn unknown_clients_may_break_if_a_rule_allows_only_some_addresses() {
+    let web = policy(
+        "web",
+        "podSelector: {}, ingress: [{from: [{ipBlock: {cidr: 192.0.2.0/24}}]}]",
+    );
+    let recorded = [
+        "outside shop/web 80",
+        "192.0.2.7 shop/web 80",
+        "198.51.100.7 shop/web 80",
+    ];
+    let denied = "shop/web tcp:80: denied by NetworkPolicy shop/web, ingress";
+    assert_eq!(
+        broken(apply(&web), &recorded),
+        [
+            format!("breaks 198.51.100.7 > {denied}"),
+            format!("may_break outside > {denied}")
+        ]
+    );
+}
+
+#[test]
+fn a_deleted_service_or_receiver_breaks_its_clients_and_a_deleted_sender_nothing() {
+    let recorded = [
+        "shop/web shop/db 5432 shop/db:5432",
+        "office/desk shop/web 80",
+    ];
+    assert_eq!(
+        broken(delete("{kind: Service, metadata: {name: db}}"), &recorded),
+        ["breaks shop/web > shop/db tcp:5432: the Service or its port is gone"]
+    );
+    assert_eq!(
+        broken(
+            delete("{kind: Deployment, metadata: {name: web}}"),
+            &recorded
+        ),
+        ["breaks office/desk > shop/web tcp:80: the receiver is gone"]
+    );
+    let replaced = Change {
+        applied: read(&workload("StatefulSet", "db2", "app: db")),
+        ..delete("{kind: StatefulSet, metadata: {name: db}}")
+    };
+    assert_eq!(broken(replaced, &recorded), [""; 0]);
+}
+
+#[test]
+fn a_record_that_is_missing_or_incomplete_is_no_good_news() {
+    let mut incomplete = record(&[]);
+    incomplete.coverage.absent_nodes.insert("n1".to_owned());
+    let records = [Connections::default(), incomplete].map(Record::Read);
+    for record in records
+        .into_iter()
+        .chain([Record::Unreadable("no reply".to_owned())])
+    {
+        let answer = Preview::new(&shop(""), apply(DB)).answer(&record, Guard::default(), &[]);
+        assert_eq!(answer.exit as u8, 3, "{record:?}");
+    }
+}
