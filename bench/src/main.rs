@@ -32,6 +32,7 @@ mod picture;
 mod policies;
 #[cfg(test)]
 mod policy_page;
+mod preview;
 mod process;
 mod record;
 mod report;
@@ -138,6 +139,8 @@ enum Measurement {
     Changes,
     /// Commands such as weft trace, the page and a scrape, in a very large cluster
     Inspect,
+    /// weft preview of one policy, in a very large cluster
+    Preview,
     /// Connections per second between two pods: directly, through a Service and through a policy;
     /// needs root
     Connections,
@@ -266,6 +269,9 @@ async fn measure(arguments: &Arguments) -> Result<()> {
     }
     if wanted(Measurement::Inspect) {
         inspect::measure(&arguments.weft, arguments.inspected, &mut report).await?;
+    }
+    if wanted(Measurement::Preview) {
+        preview::measure(&arguments.weft, arguments.inspected, &mut report).await?;
     }
     if wanted(Measurement::AddedPod) {
         added::measure(&arguments.weft, arguments.rounds, &mut report).await?;
