@@ -51,6 +51,7 @@ mod policy_changes;
 mod policy_connections;
 mod policy_model;
 mod preference;
+mod preview;
 mod probing;
 mod problems;
 mod programs;
@@ -277,6 +278,8 @@ cases! {
     large_policies::huge_sets_and_lists_of_acls_lose_no_denial,
     policy_model::random_policies_have_the_effect_that_a_simple_model_predicts,
     policy_model::random_policies_have_the_same_effect_without_identities,
+    preview::a_preview_of_random_changes_agrees_with_real_packets,
+    preview::the_policies_that_a_trace_prints_allow_only_its_connection,
     identities::an_identity_travels_with_every_packet_and_no_pod_can_forge_it on both,
     identities::known_labels_change_no_other_node_and_no_change_opens_or_closes_a_pod,
     overlay::packets_from_a_tunnel_are_forwarded_to_no_other_node,

@@ -43,13 +43,13 @@ pub(super) async fn random_policies_have_the_same_effect_without_identities() ->
 
 /// How nodes recognize the senders of packets.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Senders {
+pub(super) enum Senders {
     ByIdentity,
     ByAddress,
 }
 
 /// The pods as the model knows them, by `NAMESPACE/NAME`.
-type Subjects = BTreeMap<&'static str, Subject>;
+pub(super) type Subjects = BTreeMap<&'static str, Subject>;
 
 async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
     let seed: u64 = std::env::var("WEFT_SEED").map_or(Ok(0), |seed| seed.parse())?;
@@ -129,7 +129,7 @@ pub(super) async fn forget_cached_flows(lab: &Lab) -> anyhow::Result<()> {
 }
 
 /// Changes or adds a label of one pod, and one of a namespace.
-fn relabel(subjects: &mut Subjects, random: &mut StdRng) {
+pub(super) fn relabel(subjects: &mut Subjects, random: &mut StdRng) {
     let mut pick = |all: &[&str]| all[random.random_range(..all.len())].to_owned();
     let (pod, namespace) = (pick(&PODS), pick(&["shop", "office"]));
     let [of_pod, of_namespace] =
@@ -145,7 +145,7 @@ fn relabel(subjects: &mut Subjects, random: &mut StdRng) {
     }
 }
 
-fn subject(name: &str) -> Subject {
+pub(super) fn subject(name: &str) -> Subject {
     let (namespace, app) = name.split_once('/').unwrap_or_default();
     let team = if namespace == "shop" { "x" } else { "y" };
     let http = (app != "y").then(|| ("http".to_owned(), Transport::Tcp, 80));
@@ -159,7 +159,7 @@ fn subject(name: &str) -> Subject {
 }
 
 /// The Namespaces and Pods.
-fn objects(subjects: &Subjects, nodes: &[&str], senders: Senders) -> Vec<Value> {
+pub(super) fn objects(subjects: &Subjects, nodes: &[&str], senders: Senders) -> Vec<Value> {
     let mut objects = Vec::new();
     for (number, (name, subject)) in subjects.iter().enumerate() {
         let (namespace, name) = name.split_once('/').unwrap_or_default();
@@ -183,7 +183,7 @@ fn objects(subjects: &Subjects, nodes: &[&str], senders: Senders) -> Vec<Value> 
     objects
 }
 
-fn text(objects: &[Value]) -> String {
+pub(super) fn text(objects: &[Value]) -> String {
     let documents: Vec<String> = objects.iter().map(ToString::to_string).collect();
     documents.join("\n---\n")
 }
@@ -322,7 +322,7 @@ fn traced(
         .any(|delivery| *delivery.port == *to.port()))
 }
 
-const PODS: [&str; 6] = [
+pub(super) const PODS: [&str; 6] = [
     "shop/x", "shop/y", "shop/z", "office/x", "office/y", "office/z",
 ];
 /// Limit for the rounds that wait for a rule with an identity.
