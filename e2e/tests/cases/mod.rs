@@ -64,6 +64,7 @@ mod selections;
 mod services;
 mod spoofing;
 mod standalone;
+mod suggestions;
 mod switch_pod;
 mod tenants;
 mod tls;
@@ -280,6 +281,7 @@ cases! {
     policy_model::random_policies_have_the_same_effect_without_identities,
     preview::a_preview_of_random_changes_agrees_with_real_packets,
     preview::the_policies_that_a_trace_prints_allow_only_its_connection,
+    suggestions::suggested_policies_keep_the_recorded_connections_and_deny_all_others,
     identities::an_identity_travels_with_every_packet_and_no_pod_can_forge_it on both,
     identities::known_labels_change_no_other_node_and_no_change_opens_or_closes_a_pod,
     overlay::packets_from_a_tunnel_are_forwarded_to_no_other_node,
