@@ -12,6 +12,7 @@ use weft_inspect::internal::{Report, count, duration, list};
 use crate::addresses::Ranges;
 use crate::change::{Change, Edits};
 use crate::cluster::Cluster;
+use crate::domains::Domains;
 use crate::ends::Ends;
 use crate::names::Names;
 use crate::ports;
@@ -70,14 +71,15 @@ impl<'a> Preview<'a> {
             Err(error) => return Answer::usage(&error.to_string()),
         };
         let problems = std::mem::take(&mut sample.problems);
-        let ends = Ends::new(self.cluster, sample, ranges);
-        let mut situations = Situations::new(&ends);
+        let mut ends = Ends::new(self.cluster, sample, ranges);
         let lines = match record {
             Record::Read(record) => &record.connections[..],
             Record::None | Record::Unreadable(_) => &[],
         };
+        let domains = Domains::new(&mut ends, lines);
+        let mut situations = Situations::new(&ends);
         // The record comes first, because the number of traces is limited.
-        let recorded = Recorded::new(&ends, lines, &mut situations);
+        let recorded = Recorded::new(&ends, &domains, lines, &mut situations);
         let possible = Possible::new(&ends);
         possible.request(&mut situations);
         situations.trace();

@@ -1,10 +1,12 @@
-//! The ends of connections: classes of pods, nodes, and ranges of addresses outside the cluster.
+//! The ends of connections: classes of pods, nodes, ranges of addresses outside the cluster, and
+//! the domain names of rules.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
+use weft_schema::internal::domain_name::Pattern;
 use weft_schema::keys;
 use weft_schema::service::host_port;
 
@@ -46,6 +48,10 @@ pub(crate) enum Kind {
     Node(Arc<str>, [Option<IpAddr>; 2]),
     /// The number of a range.
     Outside(usize),
+    /// Any outside address that a sender has resolved this name to. It only receives.
+    Domain(Pattern),
+    /// An outside address of the record, with the names that its sender has resolved to it.
+    Resolved,
 }
 
 #[derive(Clone, Debug)]
@@ -123,7 +129,7 @@ impl Ends {
         self.add(kind, states)
     }
 
-    fn add(&mut self, kind: Kind, states: [Option<State>; 2]) -> usize {
+    pub(crate) fn add(&mut self, kind: Kind, states: [Option<State>; 2]) -> usize {
         let is_changed = match &states {
             _ if !matches!(kind, Kind::Pods(..) | Kind::Twin) => false,
             [Some(before), Some(after)] => {
@@ -183,6 +189,10 @@ impl End {
 
     pub(crate) fn is_outside(&self) -> bool {
         matches!(self.kind, Kind::Outside(_))
+    }
+
+    pub(crate) fn is_domain(&self) -> bool {
+        matches!(self.kind, Kind::Domain(_))
     }
 
     /// Returns the number of its node; 0 outside the cluster.

@@ -18,6 +18,7 @@ mod addresses;
 mod answer;
 mod change;
 mod cluster;
+mod domains;
 mod ends;
 mod excerpt;
 mod names;

@@ -35,7 +35,7 @@ impl<'a> Names<'a> {
     /// Returns `shop/web`, `pod/shop/db-0`, `node/n1`, `nodes`, `192.0.2.0/24` or `outside`.
     pub(crate) fn complete(&self, set: &[usize]) -> Vec<String> {
         let (mut workloads, mut nodes) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
-        let mut ranges = Vec::new();
+        let (mut ranges, mut names) = (Vec::new(), Vec::new());
         for end in set {
             match &self.ends.all[*end].kind {
                 Kind::Pods(class, _) => {
@@ -44,10 +44,10 @@ impl<'a> Names<'a> {
                 }
                 Kind::Node(name, _) => nodes.push(format!("node/{name}")),
                 Kind::Outside(range) => ranges.push(*range),
-                Kind::Twin => {}
+                Kind::Domain(name) => names.push(name.to_string()),
+                Kind::Twin | Kind::Resolved => {}
             }
         }
-        let mut names = Vec::new();
         for (id, classes) in workloads {
             let pods = classes.iter().flat_map(|it| &it.pods);
             match self.classes.get(id) == Some(&classes.len()) {

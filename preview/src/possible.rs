@@ -8,7 +8,8 @@ use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
-use crate::ends::{Ends, Kind};
+use crate::domains::is_named_by;
+use crate::ends::{End, Ends, Kind};
 use crate::ports::Ports;
 use crate::services::Way;
 use crate::situations::{Pair, Reason, Receiver, Shift, Situations};
@@ -35,6 +36,7 @@ pub(crate) struct Possible<'a> {
     ends: &'a Ends,
     /// All ends that can send.
     peers: Vec<usize>,
+    domains: Vec<usize>,
     changed: BTreeSet<Receiver>,
     /// Number of changed ends and fronts that are left out, because there are too many.
     pub(crate) omitted: usize,
@@ -53,6 +55,7 @@ impl<'a> Possible<'a> {
         Possible {
             ends,
             peers,
+            domains: ends.those(End::is_domain),
             changed: changed.by_ref().take(most).collect(),
             omitted: changed.count(),
         }
@@ -126,6 +129,13 @@ impl<'a> Possible<'a> {
     fn each_pair(&self, mut visit: impl FnMut(usize, Receiver, Receiver)) {
         let ends = self.ends;
         for changed in self.changed.iter().copied() {
+            for domain in self.domains.iter().copied() {
+                if let Receiver::End(end) = changed
+                    && is_named_by(ends, &ends.all[end], &ends.all[domain])
+                {
+                    visit(end, Receiver::End(domain), Receiver::End(domain));
+                }
+            }
             for peer in self.peers.iter().copied() {
                 let other = Receiver::End(peer);
                 match changed {
@@ -158,6 +168,7 @@ impl<'a> Possible<'a> {
         match end {
             Receiver::End(end) if self.ends.all[end].is_node() => 1,
             Receiver::End(end) if self.ends.all[end].is_outside() => 2,
+            Receiver::End(end) if self.ends.all[end].is_domain() => 4,
             Receiver::End(_) => 0,
             Receiver::Front(_) => 3,
         }

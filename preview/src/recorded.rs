@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use weft_inspect::internal::connections::{self, Connection, EndKind, Verdict};
 
+use crate::domains::{Domains, is_named_by};
 use crate::ends::{End, Ends, Kind};
 use crate::services::Way;
 use crate::situations::{Pair, Reason, Receiver, Shift, Situations};
@@ -46,10 +47,12 @@ struct Candidate<'a> {
 /// Finds the ends that the record names.
 struct Finder<'a> {
     ends: &'a Ends,
+    domains: &'a Domains,
     /// By namespace and name.
     workloads: BTreeMap<(&'a str, &'a str), Vec<usize>>,
     nodes: Vec<usize>,
     outside: Vec<usize>,
+    named: Vec<usize>,
 }
 
 /// The effect on the pairs of a line that were open.
@@ -63,10 +66,11 @@ impl<'a> Recorded<'a> {
     /// Selects the lines, and has their situations traced.
     pub(crate) fn new(
         ends: &'a Ends,
+        domains: &Domains,
         lines: &'a [Connection],
         situations: &mut Situations<'_>,
     ) -> Self {
-        let finder = Finder::new(ends);
+        let finder = Finder::new(ends, domains);
         let (mut candidates, mut unmatched) = (Vec::new(), 0);
         for line in lines.iter().filter(|it| it.verdict == Verdict::Allowed) {
             let Some(candidate) = finder.candidate(line) else {
@@ -169,7 +173,7 @@ fn tally(pairs: &[Pair], line: Option<&Connection>, situations: &mut Situations<
 }
 
 impl<'a> Finder<'a> {
-    fn new(ends: &'a Ends) -> Self {
+    fn new(ends: &'a Ends, domains: &'a Domains) -> Self {
         let mut workloads = BTreeMap::<_, Vec<usize>>::new();
         for (number, end) in ends.all.iter().enumerate() {
             if let (Kind::Pods(class, _), Some(_)) = (&end.kind, &end.states[0]) {
@@ -180,7 +184,9 @@ impl<'a> Finder<'a> {
         }
         Finder {
             ends,
+            domains,
             workloads,
+            named: ends.those(End::is_domain),
             nodes: ends.those(End::is_node),
             outside: ends.those(End::is_outside),
         }
@@ -189,7 +195,8 @@ impl<'a> Finder<'a> {
     /// Returns the pairs of a line that matter. `None` if the cluster lacks one of its ends.
     fn candidate<'b>(&self, line: &'b Connection) -> Option<Candidate<'b>> {
         let ends = self.ends;
-        let (mut senders, receivers) = (self.find(&line.from)?, self.find(&line.to)?);
+        let mut senders = self.find(&line.from)?;
+        let receivers = self.receivers(&line.to, &senders)?;
         // A deleted sender needs no connection.
         senders.retain(|it| ends.all[*it].states[1].is_some());
         let address = line.from.address.or(line.to.address);
@@ -257,6 +264,22 @@ impl<'a> Finder<'a> {
                     && endpoints.any(|it| Some(it.port()) == line.port)
             })
         })
+    }
+
+    /// Like [`Finder::find`], with domain names. If the record has none for an outside address, it
+    /// may belong to any name that a sender's rules have.
+    fn receivers(&self, end: &connections::End, senders: &[usize]) -> Option<Vec<usize>> {
+        let ends = self.ends;
+        if let Some(resolved) = self.domains.find(ends, end) {
+            return Some(vec![resolved]);
+        }
+        let mut found = self.find(end)?;
+        if end.kind == EndKind::Outside && end.domains.is_empty() {
+            found.extend(self.named.iter().filter(|name| {
+                (senders.iter()).any(|it| is_named_by(ends, &ends.all[*it], &ends.all[**name]))
+            }));
+        }
+        Some(found)
     }
 
     fn find(&self, end: &connections::End) -> Option<Vec<usize>> {

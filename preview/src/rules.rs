@@ -11,6 +11,7 @@ use uuid::Uuid;
 use weft_expr::{Constant, Expr, Operand, Relation, Symbol, parse_match};
 use weft_inspect::internal::connections::Transport;
 use weft_inspect::internal::policy_of;
+use weft_schema::internal::domain_name::{self, Pattern};
 use weft_schema::nb::Acl;
 use weft_schema::tier;
 
@@ -52,6 +53,8 @@ pub(crate) struct Rule {
     pub(crate) bounds: Vec<(Transport, u16)>,
     /// The groups that it names as peers.
     pub(crate) groups: Vec<u32>,
+    /// The domain name that it allows. Its peers are the members of a group with that name.
+    pub(crate) domain: Option<Pattern>,
     peers: Peers,
 }
 
@@ -60,6 +63,8 @@ pub(crate) struct Rule {
 enum Peers {
     All(Vec<Peers>),
     Any(Vec<Peers>),
+    /// The number of a domain name.
+    Resolved(u32),
     Listed {
         is_ipv4: bool,
         is_negated: bool,
@@ -97,12 +102,17 @@ impl Rules {
                 }
             }
         }
+        let name = row.external_ids.get(domain_name::NAME);
+        let domain = name.and_then(|it| Pattern::parse(it));
+        let group = domain.as_ref().map(|it| self.texts.number(&it.to_string()));
+        peers.extend(group.map(Peers::Resolved));
         self.latest.insert(row.uuid, self.all.len());
         self.all.push(Rule {
             row: Arc::clone(row),
             shape: self.texts.number(&shape),
             bounds,
             groups,
+            domain,
             peers: Peers::All(peers),
         });
         self.all.len() - 1
@@ -212,6 +222,7 @@ impl Peers {
         match self {
             Peers::All(members) => members.iter().all(|it| it.include(address, own)),
             Peers::Any(members) => members.iter().any(|it| it.include(address, own)),
+            Peers::Resolved(name) => own.binary_search(name).is_ok(),
             Peers::Listed { is_ipv4, .. } if *is_ipv4 != address.is_ipv4() => false,
             Peers::Listed {
                 is_negated,

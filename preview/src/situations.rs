@@ -234,7 +234,7 @@ impl<'a> Situations<'a> {
         ]);
         match (pair.to, route.receiver) {
             (Receiver::End(to), Some(receiver)) => {
-                let is_leaving = ends.all[to].is_outside();
+                let is_leaving = receiver.port.is_none();
                 self.key.extend([
                     class(&ends.all[to]),
                     receiver.is_restricted.into(),
@@ -310,6 +310,7 @@ impl<'a> Situations<'a> {
                 target: route.destination,
                 protocol: ports.protocol,
                 port: ports.first,
+                resolved: (route.receiver).map_or_else(Vec::new, |it| it.domains.clone()),
             }));
         }
         excerpt.trace(&ends.worlds[world], &ends.rules)
@@ -403,7 +404,7 @@ fn class(end: &End) -> u32 {
     match end.kind {
         Kind::Pods(..) | Kind::Twin => POD,
         Kind::Node(..) => 1,
-        Kind::Outside(_) => 2,
+        Kind::Outside(_) | Kind::Domain(_) | Kind::Resolved => 2,
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use rustc_hash::{FxHashMap, FxHashSet};
 use uuid::Uuid;
 use weft_northd::internal::Row;
+use weft_schema::internal::domain_name::Pattern;
 use weft_schema::internal::holder::EGRESS_IP;
 use weft_schema::keys;
 use weft_schema::nb::LogicalSwitchPort;
@@ -35,6 +36,8 @@ pub(crate) struct Interface {
     pub(crate) groups: Vec<u32>,
     /// The rules for the packets that it sends and for those that it receives, ordered by shape.
     pub(crate) rules: [Vec<usize>; 2],
+    /// The domain names that a sender has resolved to it. `groups` has their numbers.
+    pub(crate) domains: Vec<Pattern>,
     /// Its egress addresses; 0 without any.
     pub(crate) egress: u32,
     /// True for the first interface of a tenant's pod.

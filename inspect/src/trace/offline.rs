@@ -3,9 +3,10 @@
 use std::net::IpAddr;
 
 use uuid::Uuid;
-use weft_compiler::internal::{ExtraInput, apply_extra};
+use weft_compiler::internal::{ExtraInput, apply_extra, assume_resolved};
 use weft_compiler::interpret::{Event, Outcome, interpret};
 use weft_compiler::{Compiler, Options};
+use weft_schema::internal::domain_name::Pattern;
 use weft_schema::nb::Change;
 
 use super::verdict::Attempt;
@@ -29,6 +30,8 @@ pub struct Opening {
     pub protocol: Transport,
     /// Its destination port. Ignored for ICMP.
     pub port: u16,
+    /// The domain names that the sender has resolved to its destination.
+    pub resolved: Vec<Pattern>,
 }
 
 /// The result of an [`Opening`].
@@ -61,17 +64,21 @@ pub fn trace_all(rows: Vec<Change>, extra: Vec<ExtraInput>, openings: &[Opening]
     compiler.compile();
     let sendings = Vec::from_iter(openings.iter().map(|it| sending(&directory, &compiler, it)));
     // One excerpt for all packets, so that the flows of a unit are written only once.
-    let excerpt = compiler.excerpt();
-    let fates = sendings.into_iter().map(|sending| match sending {
-        Ok(it) => {
-            let outcome = interpret(&excerpt, &it.node, it.switch, &it.from.name, &it.packet);
-            fate(&directory, &it, &outcome)
-        }
-        Err(Unsent::Impossible(end, _) | Unsent::Open(end, _) | Unsent::Unattached { end, .. }) => {
-            unsent(&end)
-        }
-        Err(Unsent::Failure(failure)) => unsent(&failure.message),
-    });
+    let mut excerpt = compiler.excerpt();
+    let fates = sendings
+        .into_iter()
+        .zip(openings)
+        .map(|(sending, opening)| match sending {
+            Ok(it) => {
+                assume_resolved(&mut excerpt, opening.resolved.iter().cloned());
+                let outcome = interpret(&excerpt, &it.node, it.switch, &it.from.name, &it.packet);
+                fate(&directory, &it, &outcome)
+            }
+            Err(
+                Unsent::Impossible(end, _) | Unsent::Open(end, _) | Unsent::Unattached { end, .. },
+            ) => unsent(&end),
+            Err(Unsent::Failure(failure)) => unsent(&failure.message),
+        });
     fates.collect()
 }
 

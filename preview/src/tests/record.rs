@@ -147,3 +147,39 @@ fn a_record_that_is_missing_or_incomplete_is_no_good_news() {
         assert_eq!(answer.exit as u8, 3, "{record:?}");
     }
 }
+
+#[test]
+fn a_removed_domain_name_closes_and_breaks_only_its_own_connections() {
+    let names = |names: &str| {
+        format!(
+            "{{kind: ClusterNetworkPolicy, metadata: {{name: out}}, spec: {{tier: Admin, priority: 1,
+              subject: {{namespaces: {{matchLabels: {{kubernetes.io/metadata.name: office}}}}}},
+              egress: [{{action: Accept, to: [{{domainNames: [{names}]}}]}},
+                       {{action: Deny, to: [{{networks: [0.0.0.0/0]}}]}}]}}}}"
+        )
+    };
+    let dns = "{kind: Service, metadata: {name: kube-dns, namespace: kube-system}, spec: {ports: [{port: 53}]}}";
+    let cluster = shop(&format!(
+        "{dns}\n---\n{}",
+        names("'*.a.example', b.example")
+    ));
+    let mut recorded = record(&[
+        "office/desk 192.0.2.1 443",
+        "office/desk 192.0.2.2 443",
+        "office/desk 192.0.2.3 443",
+    ]);
+    for (line, name) in (recorded.connections.iter_mut()).zip(["www.a.example", "b.example"]) {
+        line.to.domains.insert(name.to_owned());
+    }
+    let lists = ["breaks", "may_break", "closes", "opens"];
+    let change = apply(&names("b.example"));
+    let denied = "denied by ClusterNetworkPolicy out, egress[1]";
+    assert_eq!(
+        lines(&cluster, change, &Record::Read(recorded), &lists),
+        [
+            format!("breaks office/desk > www.a.example (192.0.2.1) tcp:443: {denied}"),
+            format!("closes office/desk > *.a.example tcp,udp,sctp,icmp: {denied}"),
+            format!("may_break office/desk > 192.0.2.3 tcp:443: {denied}"),
+        ]
+    );
+}
