@@ -22,6 +22,7 @@ const PAGES: &[&str] = &[
     "guide/first-network.md",
     "guide/services.md",
     "guide/policies.md",
+    "guide/connections.md",
     "guide/preview.md",
     "guide/tenants.md",
     "guide/secondary-networks.md",
