@@ -48,7 +48,11 @@ pub(crate) struct NodeDatabase {
     server: Server,
     connection: Connection,
     waiting: Waiting,
+    ofports: Ofports,
 }
+
+/// The OpenFlow port of each interface.
+type Ofports = Arc<Mutex<HashMap<Uuid, i64>>>;
 
 /// The interfaces that are not marked as installed yet.
 type Waiting = Arc<Mutex<HashMap<Uuid, oneshot::Sender<Instant>>>>;
@@ -86,12 +90,18 @@ impl NodeDatabase {
         let connection = Connection::local(&server, DATABASE);
         let interfaces = MonitorTable::new(Interface::NAME);
         let monitor = connection.monitor(vec![interfaces]).await?;
-        let waiting = Waiting::default();
-        runtime.spawn(follow(monitor, connection.clone(), waiting.clone()));
+        let (waiting, ofports) = (Waiting::default(), Ofports::default());
+        runtime.spawn(follow(
+            monitor,
+            connection.clone(),
+            waiting.clone(),
+            ofports.clone(),
+        ));
         Ok(NodeDatabase {
             server,
             connection,
             waiting,
+            ofports,
         })
     }
 
@@ -101,6 +111,11 @@ impl NodeDatabase {
 
     pub(crate) fn waiting(&self) -> usize {
         lock(&self.waiting).len()
+    }
+
+    pub(crate) fn ofport(&self, interface: &str) -> Option<u16> {
+        let row = RowId::<Interface>::derived(interface).uuid();
+        u16::try_from(*lock(&self.ofports).get(&row)?).ok()
     }
 
     pub(crate) async fn attach(
@@ -143,12 +158,15 @@ impl NodeDatabase {
 }
 
 /// Numbers new interfaces, and reports those that a controller has marked as installed.
-async fn follow(mut monitor: Monitor, connection: Connection, waiting: Waiting) {
+async fn follow(mut monitor: Monitor, connection: Connection, waiting: Waiting, ofports: Ofports) {
     let mut last_ofport = 0;
     while let Some(Event::Snapshot(changes) | Event::Changes(changes)) = monitor.next().await {
         let mut numbered = Vec::new();
         for change in changes {
-            let Some(row) = change.row else { continue };
+            let Some(row) = change.row else {
+                lock(&ofports).remove(&change.uuid);
+                continue;
+            };
             let ids = row.get("external_ids").and_then(Datum::as_map);
             if ids.and_then(|ids| ids.get_str(keys::OVN_INSTALLED)) == Some("true")
                 && let Some(sender) = lock(&waiting).remove(&change.uuid)
@@ -156,7 +174,8 @@ async fn follow(mut monitor: Monitor, connection: Connection, waiting: Waiting) 
                 let _not_awaited = sender.send(Instant::now());
             }
             let number = |column| row.get(column).and_then(Datum::as_i64);
-            if number("ofport").is_some() {
+            if let Some(ofport) = number("ofport") {
+                lock(&ofports).insert(change.uuid, ofport);
                 continue;
             }
             let ofport = number("ofport_request").unwrap_or_else(|| {

@@ -10,7 +10,8 @@
 //! delays no database. `tests/main.rs` compares a node with a real Open vSwitch.
 //!
 //! A switch differs from a real one in these ways:
-//! - It forwards no packet, so its counters are 0. It only answers the probes of its host.
+//! - It forwards no packet, so its counters are 0. It only answers the probes of its host, and
+//!   counts [connections](Node::receive_connection).
 //! - It lists flows with the bytes that it has received, and compares matches as bytes.
 //! - It checks no action, apart from the groups and meters that a flow uses.
 //! - No flow and no bundle expires.

@@ -1,11 +1,11 @@
 //! A simulated node: its certificate, its database, its switch, and how it behaves.
 
 use std::fs;
-use std::net::{IpAddr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
@@ -19,7 +19,7 @@ use weft_stream::pki::{Period, Subject};
 use weft_stream::{PeerName, Tls, TlsFiles};
 
 use crate::database::{Attachment, NodeDatabase};
-use crate::switch::{Activity, Switch};
+use crate::switch::{Activity, Switch, record};
 use crate::{CONTROLLERS_CA, Simulator, lock};
 
 /// A node of a [`Simulator`]. It runs until the simulator is dropped.
@@ -121,6 +121,23 @@ impl Node {
     /// If the database refuses the transaction.
     pub async fn detach(&self, interface: &str) -> Result<()> {
         self.database.detach(interface).await
+    }
+
+    /// Reports a first TCP connection to an interface. Once a controller has installed an entry for
+    /// it, that entry counts one more each second.
+    ///
+    /// # Errors
+    /// If the interface has no OpenFlow port.
+    pub fn receive_connection(
+        &self,
+        interface: &str,
+        from: Ipv4Addr,
+        to: SocketAddrV4,
+    ) -> Result<()> {
+        let ofport = self.database.ofport(interface);
+        let ofport = ofport.with_context(|| format!("{interface} has no OpenFlow port"))?;
+        lock(&self.bridge.switch).punt(&record::report(ofport, from, to));
+        Ok(())
     }
 
     /// Returns the number of attached interfaces that no controller has marked as installed.

@@ -6,6 +6,7 @@
 mod groups;
 mod host;
 mod pool;
+pub(crate) mod record;
 mod roles;
 mod statistics;
 mod tables;
@@ -173,6 +174,15 @@ impl Switch {
             && !peer.has_probed
         {
             peer.push(0, &Message::EchoRequest(Bytes::new()));
+        }
+    }
+
+    /// Sends a packet-in to the peers that may write.
+    pub(crate) fn punt(&mut self, packet: &Message) {
+        let peers = self.peers.values_mut();
+        for peer in peers.filter(|it| it.role != ControllerRole::Slave) {
+            peer.push(0, packet);
+            peer.wake.notify_one();
         }
     }
 

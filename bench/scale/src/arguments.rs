@@ -37,7 +37,8 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "NODES", value_delimiter = ',', value_parser = value_parser!(u16).range(2..=20_000))]
     real: Vec<u16>,
 
-    /// Steps to measure. start always runs, because the others need it [default: all]
+    /// Steps to measure. start always runs, because the others need it [default: all but
+    /// record]
     #[arg(long, value_enum, value_name = "STEPS", value_delimiter = ',')]
     steps: Vec<Step>,
 
@@ -113,6 +114,8 @@ pub(crate) enum Step {
     Start,
     /// One process starts again, and the switches have their flows
     Restart,
+    /// One process records connections between all pods
+    Record,
     /// A node joins, with one pod
     Node,
     /// A namespace gets its first pod on a node; a policy gets a peer
@@ -156,8 +159,9 @@ impl Arguments {
         Ok(())
     }
 
+    /// The step `record` runs only on request, because its entries would load all later steps.
     pub(crate) fn wants(&self, step: Step) -> bool {
-        self.steps.is_empty() || self.steps.contains(&step)
+        self.steps.is_empty() && step != Step::Record || self.steps.contains(&step)
     }
 
     /// Returns the clusters in the order of their measurement.

@@ -26,6 +26,7 @@ mod preparation;
 #[allow(dead_code, reason = "`make bench` uses the other functions")]
 #[path = "../../src/process.rs"]
 mod process;
+mod record;
 mod replicas;
 mod steps;
 mod table;

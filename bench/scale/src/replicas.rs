@@ -1,6 +1,6 @@
 //! The processes of `weft run --kubernetes`: start, stop, their use of the machine, their logs.
 //!
-//! Must not: ask weft about itself. All figures come from `/proc`.
+//! Must not: ask weft about its costs. These figures come from `/proc`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -85,6 +85,15 @@ impl Replicas {
         self.running.borrow_mut().retain(|it| it.name != name);
         ensure!(self.count() < before, "no replica has the name {name:?}");
         Ok(())
+    }
+
+    /// Runs a command of weft against the first replica, and returns what it prints.
+    pub(crate) async fn ask(&self, words: &[&str]) -> Result<String> {
+        let socket = self.directory.join(NAMES[0]).join("status.sock");
+        let mut command = tokio::process::Command::new(&self.weft);
+        command.args(words).env("WEFT_SOCKET", socket);
+        let output = command.kill_on_drop(true).output().await?;
+        Ok(String::from_utf8([output.stdout, output.stderr].concat())?)
     }
 
     pub(crate) fn count(&self) -> usize {

@@ -9,9 +9,9 @@ use tokio::time::sleep;
 use crate::arguments::{Arguments, Step};
 use crate::churn::{self, Churn, LONG_REST};
 use crate::cluster::{Cluster, POLL_PERIOD, Sample};
-use crate::objects;
 use crate::table::{Column, Figure, quantile};
 use crate::workload::{APPLICATIONS, peer_of};
+use crate::{objects, record};
 
 pub(crate) async fn measure(
     cluster: &mut Cluster<'_>,
@@ -21,6 +21,9 @@ pub(crate) async fn measure(
     start(cluster, column).await?;
     if arguments.wants(Step::Restart) {
         restart(cluster, column).await?;
+    }
+    if arguments.wants(Step::Record) {
+        record::measure(cluster, column).await?;
     }
     let changes = [
         Step::Node,

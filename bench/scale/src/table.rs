@@ -61,6 +61,10 @@ figures! {
     RestartMemory, Growth, "restart, peak memory, MiB";
     RestartRead, Growth, "restart, OpenFlow read, MB";
     RestartTouched, Count, "restart, nodes touched";
+    RecordEntries, Count, "record, entries on all switches";
+    RecordMemory, Plain, "record, more resident memory, %";
+    RecordProcessor, Plain, "record, % of a core";
+    RecordQuery, Plain, "record, weft connections for a namespace, ms";
     Idle, Growth, "idle, % of a core";
     NodeProcessor, Growth, "one node more, processor ms";
     NodeElapsed, Growth, "one node more, elapsed ms";

@@ -1,8 +1,8 @@
 //! Replies to multipart requests: lists of entries, counts, and reports of the flow monitor
 //! (OpenFlow 1.5 §7.3.5).
 //!
-//! Counters of packets are 0. They have the size that Open vSwitch gives them, so a controller
-//! reads as many bytes.
+//! Counters of packets are 0, except in the [record]. They have the size that Open vSwitch gives
+//! them, so a controller reads as many bytes.
 //!
 //! Must not: hold the bytes of a whole list. Thousands of switches may be read at once.
 
@@ -16,7 +16,7 @@ use openflow_rs::{
 
 use super::pool::{EntryId, Pool};
 use super::tables::{MATCH_AT, PRIORITY_AT, TABLE_AT, TABLES, Tables, match_end};
-use super::{Refusal, decode, groups, long};
+use super::{Refusal, decode, groups, long, record, short};
 
 pub(super) enum Reply {
     Whole(Message),
@@ -164,7 +164,10 @@ fn describe_flow(flow: &[u8], output: &mut Vec<u8>) {
     output.put_slice(&flow[..8]);
     output.put_slice(&flow[MATCH_AT..instructions]);
     output.put_slice(&[0, 0, 0, 52]);
-    put_zero_counters(output, &[DURATION, IDLE_TIME, PACKET_COUNT, BYTE_COUNT]);
+    put_zero_counters(output, &[DURATION, IDLE_TIME]);
+    output.put_slice(&[0x80, 2, PACKET_COUNT << 1, 8]);
+    output.put_u64(record::packets(flow[TABLE_AT], short(flow, PRIORITY_AT)));
+    put_zero_counters(output, &[BYTE_COUNT]);
     output.put_bytes(0, OXS_PADDING);
     output.put_slice(&flow[instructions..]);
     let length = (output.len() - start) as u16;
