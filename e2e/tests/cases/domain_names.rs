@@ -39,6 +39,10 @@ pub(super) async fn a_pod_reaches_the_addresses_of_its_names_from_the_first_pack
             "--cname=a.b.cdn.example,middle.example.net".to_owned(),
             record("many.cdn.example", b),
             record("cdn.example", c),
+            record(
+                "closed.example",
+                [CLOSED.parse()?, "2001:db8:8::1".parse()?],
+            ),
         ];
         let more = |it| {
             [
@@ -72,6 +76,19 @@ pub(super) async fn a_pod_reaches_the_addresses_of_its_names_from_the_first_pack
         let (other_port, denied) = tokio::join!(other_port, must_be_denied(&denied));
         denied?;
         ensure!(other_port.is_none(), "port 80 is open");
+
+        // The record has the name that the pod has asked for, also if no rule allows it.
+        must_resolve(&web, "closed.example", Family::Ipv4).await?;
+        let socket = web
+            .netns()
+            .run(|| std::net::UdpSocket::bind("0.0.0.0:0"))??;
+        socket.send_to(b"who", (CLOSED, PORT))?;
+        let line = [&*format!("closed.example ({CLOSED})"), "udp:8080", "denied"];
+        answers("connections -n shop --to closed.example", 0, &line).await?;
+        for address in outside {
+            let line = [&*format!("api.example.com ({address})"), "allowed by"];
+            answers("connections -n shop --to api.example.com", 0, &line).await?;
+        }
 
         let trace = |to: String| format!("trace shop/web {to}");
         let depends = [
@@ -434,6 +451,8 @@ const PODS: [&str; 6] = [
     "far/b",
     "far/c",
 ];
+/// An outside address whose name no rule has.
+const CLOSED: &str = "198.19.0.1";
 const OTHER_DNS: &str = "10.96.0.11:53";
 const PORT: u16 = 8080;
 /// Time after which a packet counts as denied. The controller holds one for half a second.

@@ -101,7 +101,10 @@ impl Record {
         line.traced = Some(self.rules.revision);
         line.verdict_now = None;
         let example = example(key, line.pairs.iter(), &self.peers, directory);
-        let Some((verdict, rules)) = example.and_then(|it| it.judge(directory, compiler)) else {
+        // A denied connection had no name that a rule allows, or that name had expired.
+        let resolved = (key.verdict == Verdict::Allowed).then_some(&line.domains[..]);
+        let judged = example.and_then(|it| it.judge(directory, compiler, resolved));
+        let Some((verdict, rules)) = judged else {
             return;
         };
         // One port does not show the verdict for all that a folded line stands for.

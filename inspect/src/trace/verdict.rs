@@ -4,11 +4,13 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use weft_compiler::Compiler;
-use weft_compiler::internal::trace_with_holders;
-use weft_compiler::interpret::Event;
+use weft_compiler::internal::{trace_domain_names, trace_with_holders};
+use weft_compiler::interpret::{Event, Outcome};
 use weft_expr::Symbol;
+use weft_schema::internal::domain_name::Pattern;
 use weft_schema::keys;
 use weft_schema::nb::LogicalSwitchPort;
 
@@ -59,36 +61,32 @@ impl<'a> Attempt<'a> {
     }
 
     /// Returns the verdict, with the rule that denies or those that allow. `None` if the packet
-    /// ends for another reason.
+    /// ends for another reason, or if the verdict depends on a domain name that is not known.
+    ///
+    /// `resolved` has the names that the sender has resolved to the target. With `None`, rules for
+    /// domain names allow nothing.
     pub(crate) fn judge(
         &self,
         directory: &'a Directory,
         compiler: &mut Compiler,
+        resolved: Option<&[Arc<str>]>,
     ) -> Option<(Verdict, Vec<Rule>)> {
         let sending = self.sending(directory, compiler).ok()?;
         let entrance = (&sending.node, sending.switch, sending.from.name.as_str());
         let outcome = trace_with_holders(compiler, BTreeMap::new(), entrance, &sending.packet, &[]);
-        let mut rules = Vec::new();
-        for event in outcome.trace.iter() {
-            let Event::Matched { flow, .. } = event else {
-                continue;
-            };
-            let Some(acl) = flow.owner.and_then(|it| directory.acls.get(&it.uuid)) else {
-                continue;
-            };
-            let rule = Rule {
-                policy: policy_of(acl),
-                direction: paths::direction(acl).to_owned(),
-                acl: acl.name.clone().unwrap_or_else(|| acl.uuid.to_string()),
-            };
-            match acl.action.as_str() {
-                "drop" | "reject" => return Some((Verdict::Denied, vec![rule])),
-                "pass" => {}
-                _ => rules.push(rule),
+        let plain = verdict_of(&outcome, directory)?;
+        let Some(names) = resolved.filter(|_| plain.0 == Verdict::Denied) else {
+            return Some(plain);
+        };
+        let by_name = trace_domain_names(compiler, BTreeMap::new(), entrance, &sending.packet, &[]);
+        for (pattern, outcome) in by_name {
+            let verdict = verdict_of(&outcome, directory).filter(|it| it.0 == Verdict::Allowed);
+            let mut known = names.iter().flat_map(|it| Pattern::matching(it));
+            if verdict.is_some() && (names.is_empty() || known.any(|it| it == pattern)) {
+                return verdict.filter(|_| !names.is_empty());
             }
         }
-        rules.dedup();
-        (!outcome.deliveries.is_empty()).then_some((Verdict::Allowed, rules))
+        Some(plain)
     }
 
     /// Returns the same connection for `weft trace`. `None` for SCTP, for which it has no probe.
@@ -120,4 +118,28 @@ impl<'a> Attempt<'a> {
             .to_owned(),
         })
     }
+}
+
+fn verdict_of(outcome: &Outcome, directory: &Directory) -> Option<(Verdict, Vec<Rule>)> {
+    let mut rules = Vec::new();
+    for event in outcome.trace.iter() {
+        let Event::Matched { flow, .. } = event else {
+            continue;
+        };
+        let Some(acl) = flow.owner.and_then(|it| directory.acls.get(&it.uuid)) else {
+            continue;
+        };
+        let rule = Rule {
+            policy: policy_of(acl),
+            direction: paths::direction(acl).to_owned(),
+            acl: acl.name.clone().unwrap_or_else(|| acl.uuid.to_string()),
+        };
+        match acl.action.as_str() {
+            "drop" | "reject" => return Some((Verdict::Denied, vec![rule])),
+            "pass" => {}
+            _ => rules.push(rule),
+        }
+    }
+    rules.dedup();
+    (!outcome.deliveries.is_empty()).then_some((Verdict::Allowed, rules))
 }
