@@ -16,6 +16,7 @@ mod migration;
 mod outages;
 mod policies;
 mod pools;
+mod previews;
 mod privileges;
 mod repairs;
 mod shop;
@@ -102,6 +103,7 @@ const USUAL: &[Case] = cases![
     shop::kubectl_weft_traces_a_packet,
     shop::every_replica_reports_which_changes_all_nodes_have,
     shop::names_resolve_and_services_answer,
+    previews::a_preview_names_the_recorded_connection_that_a_policy_would_break,
     policies::a_network_policy_selects_who_reaches_a_pod,
     domain_names::a_pod_reaches_the_addresses_that_coredns_has_given_it,
     hosts::hosts_reach_pods_and_services,

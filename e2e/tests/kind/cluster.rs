@@ -75,6 +75,11 @@ impl Cluster {
 
     /// Runs `kubectl weft` with the program of the images, and returns its output.
     pub(crate) fn kubectl_weft(&self, words: &str) -> Result<String> {
+        run(&mut self.weft_plugin(words)?)
+    }
+
+    /// Returns the command of [`Cluster::kubectl_weft`], for callers that expect a failure.
+    pub(crate) fn weft_plugin(&self, words: &str) -> Result<Command> {
         let plugins = folder().join("plugins");
         let plugin = plugins.join("kubectl-weft");
         if !plugin.exists() {
@@ -87,7 +92,8 @@ impl Cluster {
         let mut kubectl = program("kubectl");
         kubectl.env("PATH", format!("{}:{path}", plugins.display()));
         kubectl.env("KUBECONFIG", self.kubeconfig());
-        run(kubectl.arg("weft").args(words.split(' ')))
+        kubectl.arg("weft").args(words.split(' '));
+        Ok(kubectl)
     }
 
     /// Runs kubectl with these arguments, separated by spaces, and returns its output.

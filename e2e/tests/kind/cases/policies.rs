@@ -6,7 +6,7 @@ use super::shop::{self, Shop};
 use crate::cluster::{Cluster, eventually};
 
 /// Sends one request to each target, and returns which of them answer.
-fn answer(cluster: &Cluster, from: &str, targets: &[String]) -> Result<Vec<bool>> {
+pub(super) fn answer(cluster: &Cluster, from: &str, targets: &[String]) -> Result<Vec<bool>> {
     let asks = targets.iter().map(|target| {
         format!("{{ printf 'GET /cgi-bin/name HTTP/1.0\\r\\n\\r\\n' | nc -w 3 {target} | grep -q . && echo yes || echo no; }}\n")
     });
