@@ -191,7 +191,9 @@ impl<'a> Excerpt<'a> {
         self.states = states;
         send(self, known)
     }
+}
 
+impl Excerpt<'_> {
     /// Returns the number of units that were written again.
     #[must_use]
     pub fn units_written(&self) -> usize {
