@@ -11,14 +11,14 @@ use weft_inspect::internal::{Report, count, duration, list};
 
 use crate::addresses::Ranges;
 use crate::change::{Change, Edits};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Group, Origin};
 use crate::domains::Domains;
-use crate::ends::Ends;
+use crate::ends::{Ends, Kind};
 use crate::names::Names;
 use crate::ports;
 use crate::possible::{Line, Possible};
 use crate::recorded::{Broken, Recorded};
-use crate::sample::Sample;
+use crate::sample::{STAND_IN, Sample};
 use crate::situations::{Receiver, Situations};
 
 /// A change of a cluster.
@@ -66,7 +66,9 @@ impl<'a> Preview<'a> {
     #[must_use]
     pub fn answer(&self, record: &Record, guard: Guard, gaps: &[String]) -> Answer {
         let ranges = Ranges::new(self.cluster, &self.edits);
-        let mut sample = match Sample::new(self.cluster, &self.edits, &ranges) {
+        let is_partial = self.cluster.origin == Origin::Manifests;
+        let has_stand_ins = is_partial && guard.opening;
+        let mut sample = match Sample::new(self.cluster, &self.edits, &ranges, has_stand_ins) {
             Ok(sample) => sample,
             Err(error) => return Answer::usage(&error.to_string()),
         };
@@ -88,8 +90,15 @@ impl<'a> Preview<'a> {
         let mut report = Report::default();
         add_mistakes(&mut report, &self.edits, &ends);
         let mut facts = json!({"objects": self.edits.len()});
-        let broken = recorded.broken(&mut situations);
+        let mut broken = recorded.broken(&mut situations);
+        // In a cluster, an end that is absent has gone.
+        if is_partial {
+            broken.extend(recorded.with_absent_ends());
+        }
         add_recorded(&mut report, &mut facts, record, broken, recorded.unmatched);
+        if matches!(record, Record::Read(_)) {
+            add_unrecorded(&mut report, self.cluster, &ends);
+        }
         let names = Names::new(&ends);
         for (opens, is_guarded) in [(false, guard.closing), (true, guard.opening)] {
             let own = Vec::from_iter(lines.iter().filter(|it| it.effect.opens == opens));
@@ -123,7 +132,11 @@ fn add_mistakes(report: &mut Report, edits: &Edits, ends: &Ends) {
     } else if edits.len() == 0 {
         report.warning("The change alters no object that weft reads.", &[]);
     }
-    let used = BTreeSet::from_iter(ends.classes.iter().map(|it| &*it.workload.namespace));
+    let real = ends
+        .classes
+        .iter()
+        .filter(|it| it.workload.kind != STAND_IN);
+    let used = BTreeSet::from_iter(real.map(|it| &*it.workload.namespace));
     let idle = edits.objects.iter().filter(|(id, object)| {
         object.is_some() && id.kind == "NetworkPolicy" && !used.contains(&*id.namespace)
     });
@@ -134,6 +147,26 @@ fn add_mistakes(report: &mut Report, edits: &Edits, ends: &Ends) {
             &summary,
             &["If the file names no namespace, add -n NAMESPACE."],
         );
+    }
+}
+
+/// Warns if a changed workload has ports whose connections the record may lack.
+fn add_unrecorded(report: &mut Report, cluster: &Cluster, ends: &Ends) {
+    let changed = ends.all.iter().filter_map(|end| match end.kind {
+        Kind::Pods(class, _) if end.is_changed => Some(&ends.classes[class].workload),
+        _ => None,
+    });
+    let ports = changed.flat_map(|id| {
+        let ports = cluster.groups.get(id).map(Group::unrecorded_ports);
+        ports
+            .into_iter()
+            .flatten()
+            .map(move |it| format!("{id} {it}"))
+    });
+    let ports = BTreeSet::from_iter(ports);
+    if !ports.is_empty() {
+        let summary = format!("The record may lack connections to {}.", list(ports));
+        report.warning(&summary, &["Check the possible connections that close."]);
     }
 }
 

@@ -1,13 +1,13 @@
 //! The objects of a cluster before a change, with its pods by workload.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Node;
 use weft_northd::ObjectRef;
-use weft_northd::index::{Config, Object, Pod};
+use weft_northd::index::{Config, Object, Pod, Protocol};
 use weft_northd::internal::{Input, Inventory, Workload, workload_of};
 use weft_schema::internal::settings::Features;
 
@@ -142,4 +142,19 @@ impl Group {
         let declared = self.declared.iter().filter(|_| self.pods.is_empty());
         self.pods.iter().chain(declared.map(|it| &it.template))
     }
+
+    /// Returns its declared ports that a switch records only if the pod has a policy: `udp:51820`.
+    pub(crate) fn unrecorded_ports(&self) -> BTreeSet<String> {
+        let ports = self.examples().flat_map(|it| &it.ports);
+        let high = ports.filter(|it| it.number >= FIRST_UNRECORDED);
+        let names = high.filter_map(|it| match it.protocol {
+            Protocol::Tcp => None,
+            Protocol::Udp => Some(format!("udp:{}", it.number)),
+            Protocol::Sctp => Some(format!("sctp:{}", it.number)),
+        });
+        names.collect()
+    }
 }
+
+/// Without connection tracking, a datagram to a port from here on looks like a reply.
+const FIRST_UNRECORDED: u16 = 32_768;

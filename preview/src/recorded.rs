@@ -34,6 +34,8 @@ pub(crate) struct Recorded<'a> {
     candidates: Vec<Candidate<'a>>,
     /// Number of lines with an end that the cluster lacks.
     pub(crate) unmatched: usize,
+    /// Those of them whose other end changes.
+    exposed: Vec<&'a Connection>,
 }
 
 struct Candidate<'a> {
@@ -71,10 +73,19 @@ impl<'a> Recorded<'a> {
         situations: &mut Situations<'_>,
     ) -> Self {
         let finder = Finder::new(ends, domains);
-        let (mut candidates, mut unmatched) = (Vec::new(), 0);
+        let (mut candidates, mut unmatched, mut exposed) = (Vec::new(), 0, Vec::new());
         for line in lines.iter().filter(|it| it.verdict == Verdict::Allowed) {
             let Some(candidate) = finder.candidate(line) else {
                 unmatched += 1;
+                let known = [&line.from, &line.to].map(|it| finder.find(it));
+                if known
+                    .iter()
+                    .flatten()
+                    .flatten()
+                    .any(|it| ends.all[*it].is_changed)
+                {
+                    exposed.push(line);
+                }
                 continue;
             };
             let pairs = candidate.direct.iter().chain(&candidate.through_services);
@@ -90,7 +101,28 @@ impl<'a> Recorded<'a> {
             ends,
             candidates,
             unmatched,
+            exposed,
         }
+    }
+
+    /// Returns the lines between a changed end and one that the cluster lacks, by workload.
+    pub(crate) fn with_absent_ends(&self) -> Vec<Broken> {
+        let mut lines = BTreeMap::new();
+        for line in &self.exposed {
+            let names = (name(&line.from), name(&line.to), line.port_text());
+            let sum = lines.entry(names.clone()).or_insert_with(|| Broken {
+                from: names.0,
+                to: names.1,
+                port: names.2,
+                rule: "not compared: the manifests lack one end".to_owned(),
+                count: 0,
+                last_ms: 0,
+                is_certain: false,
+            });
+            sum.count = sum.count.saturating_add(line.count);
+            sum.last_ms = sum.last_ms.max(line.last_ms);
+        }
+        lines.into_values().collect()
     }
 
     /// Returns the lines that break or may break, by workload.

@@ -6,6 +6,8 @@
 //! In the namespaces that the change can affect, the sample also has the Services, and a second pod
 //! of each class: its *twin*, which receives the connections within the class.
 
+mod stand_ins;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -16,6 +18,7 @@ use weft_northd::index::{ConfigError, Object, Pod};
 use weft_northd::internal::{Input, Row, Trial, Workload};
 use weft_northd::{Diagnostic, ObjectRef};
 
+use self::stand_ins::{Labels, Population};
 use crate::addresses::Ranges;
 use crate::change::Edits;
 use crate::cluster::{Cluster, Group, WorkloadId};
@@ -48,13 +51,17 @@ struct Sampling<'a> {
     deleted_nodes: BTreeSet<&'a str>,
     classes: Vec<Class>,
     pods: Vec<Versions>,
+    /// The labels of the namespaces that only stand-ins have.
+    invented: BTreeMap<String, Labels>,
 }
 
 impl Sample {
+    /// `has_stand_ins`: the cluster may have more pods than are known.
     pub(crate) fn new(
         cluster: &Cluster,
         edits: &Edits,
         ranges: &Ranges,
+        has_stand_ins: bool,
     ) -> Result<Sample, ConfigError> {
         let (gone, kept): (Vec<_>, Vec<_>) = cluster
             .nodes()
@@ -67,8 +74,12 @@ impl Sample {
             deleted_nodes: gone.into_iter().collect(),
             classes: Vec::new(),
             pods: Vec::new(),
+            invented: BTreeMap::new(),
         };
         sampling.add_all(cluster);
+        if has_stand_ins {
+            sampling.add_stand_ins(cluster);
+        }
         // Connections with another node than a pod's own need two nodes.
         let nodes = kept.iter().chain(&SPARE_NODES).take(kept.len().max(2));
         let mut nodes = BTreeSet::from_iter(nodes.map(|it| Arc::<str>::from(*it)));
@@ -135,6 +146,43 @@ impl Sampling<'_> {
         }
     }
 
+    fn add_stand_ins(&mut self, cluster: &Cluster) {
+        let (edits, mut known) = (self.edits, Population::default());
+        for pod in self.pods.iter().flat_map(|it| &it[1]) {
+            let pods = known.pods.entry(pod.namespace.to_string()).or_default();
+            pods.push(pod.labels.clone());
+            known
+                .namespaces
+                .entry(pod.namespace.to_string())
+                .or_default();
+        }
+        let applied = || {
+            edits
+                .objects
+                .iter()
+                .filter_map(|it| Some((it.0, it.1.as_ref()?)))
+        };
+        for (id, object) in cluster.objects.iter().chain(applied()) {
+            if let Input::Typed(Object::Namespace(it)) = object {
+                let labels = it.metadata.labels.clone().unwrap_or_default();
+                known.namespaces.insert(id.name.clone(), labels);
+            }
+        }
+        for (id, object) in applied() {
+            if let Input::Typed(Object::NetworkPolicy(policy)) = object {
+                known.complete(&id.namespace, policy);
+            }
+        }
+        let invented = known.invented.iter();
+        let invented = invented.filter_map(|it| known.namespaces.remove_entry(it));
+        self.invented = invented.collect();
+        for pod in known.stand_ins {
+            let id = WorkloadId::new(&pod.namespace, &stand_ins::title(&pod), STAND_IN);
+            let names = vec![Arc::clone(&pod.name)];
+            self.add_class(&id, names, |_| [Some(pod.clone()), Some(pod.clone())]);
+        }
+    }
+
     fn add_group(&mut self, id: &WorkloadId, group: &Group) {
         let (edits, before) = (self.edits, group.declared.as_ref());
         let edit = edits.workloads.get(id).map(Option::as_ref);
@@ -184,6 +232,7 @@ impl Sampling<'_> {
         self.add_class(id, names.clone(), |number| {
             let pod = |workload: &Workload| Pod {
                 name: Arc::clone(&names[number]),
+                labels: with_added_labels(workload, number),
                 ..workload.template.clone()
             };
             versions.map(|it| it.filter(|it| number == 0 || it.has_several).map(pod))
@@ -238,7 +287,10 @@ impl Sampling<'_> {
         for name in BTreeSet::from_iter(objects.map(|it| &*it.namespace).chain(of_pods)) {
             if !name.is_empty() && !cluster.objects.contains_key(&ObjectRef::namespace(name)) {
                 trial.apply(Input::Typed(Object::Namespace(Box::new(Namespace {
-                    metadata: named(name),
+                    metadata: ObjectMeta {
+                        labels: self.invented.get(name).cloned(),
+                        ..named(name)
+                    },
                     ..Namespace::default()
                 }))));
             }
@@ -254,6 +306,31 @@ impl Sampling<'_> {
                 .for_each(|it| trial.apply(it));
         }
     }
+}
+
+/// Returns the labels of a template, and those that its controller gives the pod with a number.
+fn with_added_labels(workload: &Workload, number: usize) -> Labels {
+    let name = &workload.reference.name;
+    let added = match workload.reference.kind.as_str() {
+        "StatefulSet" => vec![
+            (
+                "statefulset.kubernetes.io/pod-name",
+                format!("{name}-{number}"),
+            ),
+            ("apps.kubernetes.io/pod-index", number.to_string()),
+        ],
+        "Job" => {
+            Vec::from(["job-name", "batch.kubernetes.io/job-name"].map(|it| (it, name.clone())))
+        }
+        _ => Vec::new(),
+    };
+    let mut labels = workload.template.labels.clone();
+    labels.extend(
+        added
+            .into_iter()
+            .map(|(key, value)| (key.to_owned(), value)),
+    );
+    labels
 }
 
 /// Returns a pod as a changed template would recreate it. It keeps its address, and the labels that
@@ -295,4 +372,6 @@ fn input(pod: Pod) -> Input {
 
 /// Namespace and name of the Service that the pods of tenants may use.
 pub(crate) const DNS: (&str, &str) = ("kube-system", "kube-dns");
+/// The kind of a stand-in's workload.
+pub(crate) const STAND_IN: &str = "StandIn";
 const SPARE_NODES: [&str; 2] = ["a-node", "another-node"];

@@ -45,10 +45,22 @@ pub fn suggest(cluster: &Cluster, namespace: &str, record: &Connections) -> Resu
         let [ingress, mut egress] =
             [false, true].map(|is_egress| suggesting.rules(id, lines, is_egress, &mut notes));
         egress.push(dns());
-        let name = match names.insert(&id.name) {
-            true => format!("recorded-{}", id.name),
-            false => format!("recorded-{}-{}", id.name, id.kind.to_lowercase()),
-        };
+        let unrecorded = group.unrecorded_ports();
+        if !unrecorded.is_empty() {
+            let ports = list(unrecorded);
+            notes.insert(format!(
+                "The record may lack connections to {ports}; add their rules."
+            ));
+        }
+        // The name of a policy has no dots.
+        let plain = format!("recorded-{}", id.name.replace('.', "-"));
+        let mut name = plain.clone();
+        for number in 2.. {
+            if names.insert(name.clone()) {
+                break;
+            }
+            name = format!("{plain}-{number}");
+        }
         let policy = Policy {
             namespace: namespace.to_owned(),
             name,

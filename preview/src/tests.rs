@@ -303,6 +303,51 @@ fn a_guard_and_an_unreadable_object_change_the_exit_status() {
 }
 
 #[test]
+fn a_guard_notices_what_opens_for_pods_that_the_manifests_lack() {
+    let closed = policy("closed", "podSelector: {}");
+    let alone = format!(
+        "{}\n---\n{closed}",
+        workload("StatefulSet", "db", "app: db")
+    );
+    let cluster = cluster_with(&alone, IPV4, Origin::Manifests);
+    let from = |peer: &str| format!("podSelector: {{}}, ingress: [{{from: [{{{peer}}}]}}]");
+    let subject =
+        |labels: &str| format!("podSelector: {{matchLabels: {{{labels}}}}}, ingress: [{{}}]");
+    let guard = Guard {
+        closing: false,
+        opening: true,
+    };
+    for (spec, end) in [
+        (from("namespaceSelector: {}"), "other-namespace-1/(any pod)"),
+        (
+            from("namespaceSelector: {matchLabels: {team: a}}"),
+            "other-namespace-1/",
+        ),
+        (
+            from("namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: watch}}"),
+            "watch/",
+        ),
+        (
+            from("podSelector: {matchExpressions: [{key: a, operator: In, values: [b]}]}"),
+            "shop/(a=b)",
+        ),
+        (subject("app: rollout"), "shop/(app=rollout)"),
+        (
+            subject("statefulset.kubernetes.io/pod-name: db-0"),
+            "shop/db ",
+        ),
+    ] {
+        let change = apply(&policy("wide", &spec));
+        let answer = Preview::new(&cluster, change).answer(&Record::None, guard, &[]);
+        let text = answer.text(Layout::default());
+        assert!(
+            answer.exit as u8 == 1 && text.contains(end),
+            "{spec}: {text}"
+        );
+    }
+}
+
+#[test]
 fn a_new_problem_of_an_object_is_reported() {
     let wrong = policy(
         "db",

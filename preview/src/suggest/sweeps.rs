@@ -5,12 +5,14 @@
 //!
 //! A line is *stray* if it is folded, or if its receiver neither declares the port nor was reached
 //! through a Service. A sender *sweeps* if its ports or receivers were folded, or if it has more
-//! stray lines than a switch keeps unfolded. The sweep starts with its first stray line.
+//! stray lines than a switch keeps unfolded. Unused addresses leave no line, so it also sweeps if
+//! it has tried one stray port once on several workloads. The sweep starts with its first stray
+//! line.
 //!
 //! A slow sweep may try a declared port long before that. So an earlier line of the sender counts
 //! only if it was repeated, or went through a Service.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use weft_inspect::internal::connections::{Connection, End, EndKind, Transport};
 use weft_northd::index::Protocol;
@@ -28,6 +30,8 @@ struct Strays {
     /// The time of the first connection, by receiver and port.
     lines: BTreeMap<(String, String), u64>,
     is_folded: bool,
+    /// By port, the workloads with a line of a single connection.
+    tried: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Sweeps {
@@ -38,6 +42,10 @@ impl Sweeps {
             let first = strays.lines.entry((name(&line.to), line.port_text()));
             let first = first.or_insert(line.first_ms);
             *first = line.first_ms.min(*first);
+            if line.count == 1 && line.to.kind == EndKind::Workload {
+                let tried = strays.tried.entry(line.port_text()).or_default();
+                tried.insert(name(&line.to));
+            }
             let mut known = line.clone();
             // Many senders to one port are no sweep.
             (known.from.kind, known.from.name) = (EndKind::Node, String::new());
@@ -45,7 +53,8 @@ impl Sweeps {
         }
         let starts = senders.into_iter().filter_map(|(key, strays)| {
             let start = strays.lines.values().min()?.saturating_sub(DISORDER_MS);
-            (strays.is_folded || strays.lines.len() > STRAYS_MAX).then_some((key, start))
+            let is_wide = strays.tried.values().any(|it| it.len() > TRIED_MAX);
+            (strays.is_folded || is_wide || strays.lines.len() > STRAYS_MAX).then_some((key, start))
         });
         Sweeps(starts.collect())
     }
@@ -84,5 +93,7 @@ fn is_stray(cluster: &Cluster, line: &Connection) -> bool {
 
 /// The number of entries above which a switch folds.
 const STRAYS_MAX: usize = 16;
+/// Most workloads on which a sender may try a port that they do not declare.
+const TRIED_MAX: usize = 2;
 /// Nodes report once a second, so the times of two lines may be out of order by this much.
 const DISORDER_MS: u64 = 2_000;

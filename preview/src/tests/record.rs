@@ -75,13 +75,16 @@ fn only_the_recorded_connections_that_a_policy_denies_break() {
         [
             format!("breaks nodes > shop/db tcp:9100: {denied}"),
             format!("breaks shop/backup > shop/db tcp:5432: {denied}"),
+            "may_break shop/gone > shop/db tcp:1: not compared: the manifests lack one end"
+                .to_owned(),
             format!("may_break shop/web > shop/db *: {denied}"),
         ]
     );
     for (lines, exit) in [
         (&recorded[..1], 0),
         (&recorded[..2], 1),
-        (&recorded[5..], 3),
+        (&recorded[5..6], 3),
+        (&recorded[6..], 3),
     ] {
         let record = Record::Read(record(lines));
         let answer = Preview::new(&shop(""), apply(DB)).answer(&record, Guard::default(), &[]);

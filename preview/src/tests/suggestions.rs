@@ -92,6 +92,12 @@ fn a_sweep_widens_no_policy() {
             "office/desk office/other * @100",
         ],
         &["192.0.2.9 shop/db 5432 @100", "outside shop/db * @100"],
+        &[
+            "office/desk shop/web 5432 @100",
+            "office/desk shop/db 5432 @100",
+            "office/desk shop/backup 5432 @100",
+            "office/desk office/other 5432 @101",
+        ],
         &ports,
     ] {
         let all = [&USUAL[..], sweep].concat();
@@ -104,6 +110,26 @@ fn a_sweep_widens_no_policy() {
     }
     let few = [&USUAL[..], &ports[..16]].concat();
     assert_ne!(rules(&cluster, &few), rules(&cluster, &USUAL));
+}
+
+#[test]
+fn each_policy_has_a_name_of_its_own() {
+    let both = [("api.v1", "v: a"), ("api-v1", "v: b")].map(|it| workload("Job", it.0, it.1));
+    let text = suggest(&shop(&both.join("\n---\n")), "shop", &record(&[])).unwrap();
+    assert_eq!(read(&text).objects.len(), 5, "{text}");
+}
+
+#[test]
+fn a_port_that_the_record_may_lack_is_named() {
+    let game = "{kind: Pod, metadata: {name: game, labels: {app: game}},
+      spec: {containers: [{name: c, ports: [{containerPort: 51820, protocol: UDP}]}]}}";
+    let (cluster, record) = (shop(game), record(&[]));
+    let text = suggest(&cluster, "shop", &record).unwrap();
+    assert!(text.contains("may lack connections to udp:51820"), "{text}");
+    let answer = Preview::new(&cluster, apply(&text));
+    let answer = answer.answer(&Record::Read(record), Guard::default(), &[]);
+    let text = answer.text(Layout::default());
+    assert!(text.contains("to shop/game udp:51820"), "{text}");
 }
 
 #[test]
