@@ -1,7 +1,7 @@
 //! A rule with `domainNames`, with the cluster's own CoreDNS.
 //!
-//! The cluster may have no internet. So CoreDNS gets a zone in which each name leads through two
-//! aliases to a web server of the shop, with the TTL 0. The zone stays, and no other case uses it.
+//! The cluster may have no internet. So CoreDNS gets zones in which each name leads through two
+//! aliases with the TTL 0 to a web server of the shop. The zones stay, and no other case uses them.
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -21,6 +21,7 @@ pub(crate) fn a_pod_reaches_the_addresses_that_coredns_has_given_it(
         "wait --for=condition=Established crd/clusternetworkpolicies.policy.networking.k8s.io",
     )?;
     cluster.apply(POLICY)?;
+    cluster.apply(ALIASES)?;
     add_zone(cluster, server)?;
     // Asks for a name, and at once connects to both addresses of the server.
     let expect = |name: &str, expected: &[&str]| {
@@ -31,12 +32,15 @@ pub(crate) fn a_pod_reaches_the_addresses_that_coredns_has_given_it(
         Ok(())
     };
     let (closed, open) = (["A", "AAAA"], ["A", "AAAA", "IPv4", "IPv6"]);
-    eventually(|| expect("closed.weft.example", &closed))?;
-    eventually(|| expect("a.b.open.weft.example", &open))?;
-    // The addresses expire. A wildcard does not match its parent.
-    eventually(|| expect("open.weft.example", &closed))?;
+    eventually(|| expect("closed.default.svc.weft.example", &closed))?;
+    eventually(|| expect("open.shop.svc.weft.example", &open))?;
+    // The addresses expire.
+    eventually(|| expect("closed.default.svc.weft.example", &closed))?;
     cluster.kubectl("delete clusternetworkpolicy names")?;
-    eventually(|| expect("closed.weft.example", &open))
+    eventually(|| expect("closed.default.svc.weft.example", &open))?;
+    cluster
+        .kubectl("delete services -A -l role=alias")
+        .map(drop)
 }
 
 /// Returns the commands that ask for the A record over UDP and for the AAAA record over TCP, and
@@ -78,22 +82,38 @@ fn add_zone(cluster: &Cluster, server: &Place) -> Result<()> {
     cluster.wait("rollout status -n kube-system deployment/coredns")
 }
 
-/// The first template that matches answers, and CoreDNS follows an alias by itself.
-const ZONE: &str = r#"weft.example:53 {
-    template IN A edge.weft.example {
-        answer "{{ .Name }} 0 IN A IPV4"
-    }
-    template IN AAAA edge.weft.example {
-        answer "{{ .Name }} 0 IN AAAA IPV6"
-    }
-    template IN ANY middle.weft.example {
-        answer "{{ .Name }} 0 IN CNAME edge.weft.example."
-    }
-    template IN ANY weft.example {
-        answer "{{ .Name }} 0 IN CNAME middle.weft.example."
+/// It needs only plugins that the smallest builds of CoreDNS have.
+const ZONE: &str = "weft.example:53 {
+    kubernetes weft.example {
+        ttl 0
     }
 }
-"#;
+edge.example:53 {
+    hosts /dev/null {
+        IPV4 edge.example
+        IPV6 edge.example
+        ttl 1
+    }
+}
+";
+
+/// CoreDNS answers for each with an alias, which it follows by itself.
+const ALIASES: &str = "
+apiVersion: v1
+kind: Service
+metadata: {name: open, namespace: shop, labels: {role: alias}}
+spec: {type: ExternalName, externalName: middle.default.svc.weft.example}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: closed, namespace: default, labels: {role: alias}}
+spec: {type: ExternalName, externalName: middle.default.svc.weft.example}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: middle, namespace: default, labels: {role: alias}}
+spec: {type: ExternalName, externalName: edge.example}
+";
 
 /// The kind without its schema, which only `make conformance` downloads.
 const KIND: &str = "
@@ -125,7 +145,7 @@ spec:
     - action: Accept
       to: [{namespaces: {matchLabels: {kubernetes.io/metadata.name: kube-system}}}]
     - action: Accept
-      to: [{domainNames: ['*.open.weft.example']}]
+      to: [{domainNames: ['*.shop.svc.weft.example']}]
       protocols: [{tcp: {destinationPort: {number: 8080}}}]
     - action: Deny
       to: [{networks: [0.0.0.0/0, '::/0']}]
