@@ -35,8 +35,8 @@ pub(super) async fn a_pod_reaches_the_addresses_of_its_names_from_the_first_pack
         let mut options = vec![
             record("api.example.com", outside),
             record("edge.example.net", a),
-            "--cname=middle.example.net,edge.example.net".to_owned(),
-            "--cname=a.b.cdn.example,middle.example.net".to_owned(),
+            "--cname=middle.example.net,edge.example.net,600".to_owned(),
+            "--cname=a.b.cdn.example,middle.example.net,600".to_owned(),
             record("many.cdn.example", b),
             record("cdn.example", c),
             record(
