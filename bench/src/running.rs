@@ -67,7 +67,8 @@ impl Running {
     /// Waits until this many pods run, and returns them.
     pub(crate) async fn pods(&self, count: usize) -> Result<Vec<Arc<Pod>>> {
         let are_all = |pods: &_| running(pods).len() == count;
-        self.kubelet.wait(PATIENCE, are_all).await
+        let patience = PATIENCE * u32::try_from(1 + count / 50)?;
+        self.kubelet.wait(patience, are_all).await
     }
 
     /// Removes the pods.
