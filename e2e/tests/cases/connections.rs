@@ -1,7 +1,6 @@
 //! Connection tracking: address translations must not outlive their port or their endpoint.
 
 use std::{
-    fs,
     net::SocketAddr,
     time::{Duration, Instant},
 };
@@ -13,7 +12,6 @@ use tokio::{
     time::timeout,
 };
 use weft_fabric::{
-    node::{Datapath, Node},
     patience::scaled,
     pod::Pod,
     probe::{Probe, ask, who_answers},
@@ -56,7 +54,6 @@ pub(super) async fn a_port_does_not_inherit_the_connections_of_the_previous_port
         lab.nbctl(&(tenants() + &pod("left", "old", "n1", CLIENT)))
             .await?;
         let [old, ..] = &lab.pods(["hand/old", "hand/one", "hand/two"]).await?;
-        remember(old.node())?;
         asks(old, "hand/one").await?;
         let number = ofport(old).await?;
         ensure!(is_known(old, &number).await?, "nothing is tracked");
@@ -273,23 +270,6 @@ async fn ofport(pod: &Pod) -> anyhow::Result<String> {
     let question = ["get", "Interface", interface, "ofport"];
     let number = pod.node().vsctl(&question).await?;
     Ok(number.trim().to_owned())
-}
-
-/// Extends the kernel's timeouts for UDP connections. The default of half a minute is too short on
-/// a slow machine.
-fn remember(node: &Node) -> anyhow::Result<()> {
-    if node.datapath() == Datapath::Userspace {
-        return Ok(());
-    }
-    node.netns().run(|| {
-        for name in ["udp_timeout", "udp_timeout_stream"] {
-            fs::write(
-                format!("/proc/sys/net/netfilter/nf_conntrack_{name}"),
-                "900",
-            )?;
-        }
-        anyhow::Ok(())
-    })?
 }
 
 /// Returns whether a conntrack zone on the pod's node has a connection to the service.

@@ -99,6 +99,21 @@ async fn run_all(
     }
 }
 
+/// Extends the kernel's timeouts for connections without a handshake. On an emulated processor, one
+/// change of policies can outlast the default of half a minute.
+fn keep_idle_connections(node: &Node) -> anyhow::Result<()> {
+    if node.datapath() == Datapath::Userspace {
+        return Ok(());
+    }
+    node.netns().run(|| {
+        for name in ["udp_timeout", "udp_timeout_stream"] {
+            let path = format!("/proc/sys/net/netfilter/nf_conntrack_{name}");
+            fs::write(&path, "900").context(path)?;
+        }
+        anyhow::Ok(())
+    })?
+}
+
 impl Lab {
     async fn start(
         setting: Setting,
@@ -107,6 +122,9 @@ impl Lab {
     ) -> anyhow::Result<Lab> {
         let (fabric, auditor) = try_join(Fabric::start(config, |_| {}), Auditor::start()).await?;
         let fabric = Arc::new(fabric);
+        for node in fabric.nodes() {
+            keep_idle_connections(node)?;
+        }
         fs::create_dir_all(DIRECTORY)?;
         fs::write(format!("{DIRECTORY}/case.yaml"), manifests)?;
         let programs = Programs::start(setting, &fabric).await?;
