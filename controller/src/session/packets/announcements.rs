@@ -6,11 +6,12 @@
 //! | of a port on a physical network | when the switch has its flow | 1, 2, 4, 8 |
 //! | held, on the first candidate | when the switch has its flow | 1, 1, then 60 for ever |
 //! | held, on another candidate | [`SETTLING`] later | the same |
-//! | held, after a preferred candidate has gone or returned | at once | the same |
+//! | held, after a preferred candidate has gone or returned | at once | 0.1, 0.2, 0.7, 1, then 60 for ever |
 //!
 //! The switch drops the announcement of a held address unless it is the holder. Only the first ones
 //! after a change are passed on to the holder, so that it takes its clients back after a false
-//! alarm, of which it knows nothing.
+//! alarm, of which it knows nothing. A switch reports a watch before its groups follow it, so the
+//! very first one may still go to the dead holder.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -115,7 +116,7 @@ impl Sender for Announcements {
             }
             let (actions, frame, pause) = pending.next();
             messages.extend(packet_out(actions, frame));
-            pending.due = pause.map(|seconds| now + Duration::from_secs(seconds));
+            pending.due = pause.map(|it| now + Duration::from_millis(it));
             pending.sent = pending.sent.saturating_add(1);
             pending.due.is_some()
         });
@@ -131,27 +132,32 @@ impl Pending {
         }
     }
 
-    /// Returns the next packet with its actions, and the seconds until another one follows.
+    /// Returns the next packet with its actions, and the milliseconds until another one follows.
     fn next(&self) -> (Vec<Action>, Vec<u8>, Option<u64>) {
         match &self.address {
             Address::OfPort(it) => (it.actions(), it.frame(), PAUSES.get(self.sent).copied()),
             Address::Held(held) => {
-                let actions = match self.is_after_change && self.sent <= HELD_PAUSES.len() {
+                let pauses = match self.is_after_change {
+                    true => &PAUSES_AFTER_CHANGE[..],
+                    false => &HELD_PAUSES,
+                };
+                let actions = match self.is_after_change && self.sent <= pauses.len() {
                     true => HeldAddress::by_holder(),
                     false => HeldAddress::if_held(),
                 };
-                let pause = HELD_PAUSES.get(self.sent).copied();
+                let pause = pauses.get(self.sent).copied();
                 (actions, held.frame(), pause.or(Some(REPETITION)))
             }
         }
     }
 }
 
-/// Pauses in seconds.
-const PAUSES: [u64; 4] = [1, 2, 4, 8];
-const HELD_PAUSES: [u64; 2] = [1, 1];
+/// Pauses in milliseconds.
+const PAUSES: [u64; 4] = [1_000, 2_000, 4_000, 8_000];
+const HELD_PAUSES: [u64; 2] = [1_000, 1_000];
+const PAUSES_AFTER_CHANGE: [u64; 4] = [100, 200, 700, 1_000];
 /// Physical switches forget a MAC after five minutes.
-const REPETITION: u64 = 60;
+const REPETITION: u64 = 60_000;
 /// A new watch needs about two seconds to come up. Until then its node takes itself for the holder.
 const SETTLING: Duration = Duration::from_secs(5);
 /// `OFPPS_LIVE`

@@ -21,9 +21,9 @@ fn with(text: &str) -> Announcements {
     announcements
 }
 
-/// Returns the seconds after `start` of up to six packets, each with whether it is passed on to
+/// Returns the milliseconds after `start` of up to six packets, each with whether it is passed on to
 /// the holder.
-fn schedule(announcements: &mut Announcements, start: Instant) -> Vec<(u64, bool)> {
+fn schedule(announcements: &mut Announcements, start: Instant) -> Vec<(u128, bool)> {
     let next = || {
         let (due, mut effects) = (announcements.deadline()?, Vec::new());
         announcements.run(due, &mut effects);
@@ -34,7 +34,7 @@ fn schedule(announcements: &mut Announcements, start: Instant) -> Vec<(u64, bool
             panic!("{bytes:?}");
         };
         let is_passed = packet.actions == HeldAddress::by_holder();
-        Some(((due - start).as_secs(), is_passed))
+        Some(((due - start).as_millis(), is_passed))
     };
     std::iter::from_fn(next).take(6).collect()
 }
@@ -56,7 +56,7 @@ fn the_address_of_a_port_is_announced_five_times_unless_its_flow_is_removed() {
     let (mut announcements, start) = (with(OF_PORT), Instant::now());
     assert_eq!(announcements.deadline(), None, "the switch lacks the flow");
     announcements.start(start);
-    let expected = [0, 1, 3, 7, 15].map(|second| (second, false));
+    let expected = [0, 1, 3, 7, 15].map(|second| (second * 1_000, false));
     assert_eq!(schedule(&mut announcements, start), expected);
     let mut announcements = with(OF_PORT);
     announcements.start(start);
@@ -71,7 +71,7 @@ fn the_first_candidate_announces_at_once_and_a_standby_after_its_watch_has_settl
         let mut announcements = with(text);
         for _connection in 0..2 {
             announcements.start(start);
-            let expected = [0, 1, 2, 62, 122, 182].map(|second| (first + second, false));
+            let expected = [0, 1, 2, 62, 122, 182].map(|second| ((first + second) * 1_000, false));
             assert_eq!(schedule(&mut announcements, start), expected);
             announcements.stop();
         }
@@ -92,7 +92,7 @@ fn only_a_change_of_a_preferred_candidate_makes_the_holder_announce_again() {
     }
     for is_live in [true, false] {
         announcements.port_changed(&status(PortReason::Modify, WATCH_PORT, is_live), start);
-        let expected = [0, 1, 2, 62, 122, 182].map(|second| (second, second < 3));
+        let expected = [0, 100, 300, 1_000, 2_000, 62_000].map(|time| (time, time <= 2_000));
         assert_eq!(schedule(&mut announcements, start), expected);
     }
 }
