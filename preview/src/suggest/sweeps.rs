@@ -5,12 +5,12 @@
 //!
 //! A line is *stray* if it is folded, or if its receiver neither declares the port nor was reached
 //! through a Service. A sender *sweeps* if its ports or receivers were folded, or if it has more
-//! stray lines than a switch keeps unfolded. Unused addresses leave no line, so it also sweeps if
-//! it has tried one stray port once on several workloads. The sweep starts with its first stray
-//! line.
+//! stray lines than a switch keeps unfolded. A small sweep is not folded, so a sender also sweeps if
+//! it has *tried* one stray port on several workloads, or several on one workload: it has connected
+//! no more often than a scanner retries. The sweep starts with its first stray line.
 //!
 //! A slow sweep may try a declared port long before that. So an earlier line of the sender counts
-//! only if it was repeated, or went through a Service.
+//! only if it is more than an attempt, or went through a Service.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,8 +30,10 @@ struct Strays {
     /// The time of the first connection, by receiver and port.
     lines: BTreeMap<(String, String), u64>,
     is_folded: bool,
-    /// By port, the workloads with a line of a single connection.
-    tried: BTreeMap<String, BTreeSet<String>>,
+    /// By port, the workloads on which it was tried.
+    tried_workloads: BTreeMap<String, BTreeSet<String>>,
+    /// By workload, the ports that were tried.
+    tried_ports: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Sweeps {
@@ -42,9 +44,11 @@ impl Sweeps {
             let first = strays.lines.entry((name(&line.to), line.port_text()));
             let first = first.or_insert(line.first_ms);
             *first = line.first_ms.min(*first);
-            if line.count == 1 && line.to.kind == EndKind::Workload {
-                let tried = strays.tried.entry(line.port_text()).or_default();
-                tried.insert(name(&line.to));
+            if line.count <= ATTEMPTS_MAX && line.to.kind == EndKind::Workload {
+                let workloads = strays.tried_workloads.entry(line.port_text());
+                workloads.or_default().insert(name(&line.to));
+                let ports = strays.tried_ports.entry(name(&line.to));
+                ports.or_default().insert(line.port_text());
             }
             let mut known = line.clone();
             // Many senders to one port are no sweep.
@@ -53,14 +57,18 @@ impl Sweeps {
         }
         let starts = senders.into_iter().filter_map(|(key, strays)| {
             let start = strays.lines.values().min()?.saturating_sub(DISORDER_MS);
-            let is_wide = strays.tried.values().any(|it| it.len() > TRIED_MAX);
+            let is_wide = strays
+                .tried_workloads
+                .values()
+                .any(|it| it.len() > WORKLOADS_MAX)
+                || strays.tried_ports.values().any(|it| it.len() > PORTS_MAX);
             (strays.is_folded || is_wide || strays.lines.len() > STRAYS_MAX).then_some((key, start))
         });
         Sweeps(starts.collect())
     }
 
     pub(super) fn includes(&self, line: &Connection) -> bool {
-        let is_established = line.count > 1 || !line.services.is_empty();
+        let is_established = line.count > ATTEMPTS_MAX || !line.services.is_empty();
         let start = self.0.get(&sender(line));
         start.is_some_and(|start| line.first_ms >= *start || !is_established)
     }
@@ -93,7 +101,11 @@ fn is_stray(cluster: &Cluster, line: &Connection) -> bool {
 
 /// The number of entries above which a switch folds.
 const STRAYS_MAX: usize = 16;
-/// Most workloads on which a sender may try a port that they do not declare.
-const TRIED_MAX: usize = 2;
+/// Most workloads on which a sender may try one stray port.
+const WORKLOADS_MAX: usize = 2;
+/// Most stray ports that a sender may try on one workload.
+const PORTS_MAX: usize = 4;
+/// Most connections of a line that still count as an attempt. Scanners retry an unanswered port.
+const ATTEMPTS_MAX: u64 = 3;
 /// Nodes report once a second, so the times of two lines may be out of order by this much.
 const DISORDER_MS: u64 = 2_000;

@@ -7,7 +7,7 @@ use weft_inspect::internal::connections::{
 use super::*;
 
 /// Reads `FROM TO PORT [SERVICE] [@SECONDS]`. The port `*` is a folded one. A line with a time has
-/// one connection, and the others have several.
+/// two connections, as from a scanner that retries, and the others have several.
 pub(super) fn record(lines: &[&str]) -> Connections {
     let end = |text: &str| {
         let (kind, namespace, name) = match (text, text.split_once('/')) {
@@ -33,7 +33,7 @@ pub(super) fn record(lines: &[&str]) -> Connections {
             to: end(words[1]),
             protocol: port.map(|_| Transport::Tcp),
             port,
-            count: if seconds == "0" { 9 } else { 1 },
+            count: if seconds == "0" { 9 } else { 2 },
             first_ms: seconds.parse::<u64>().unwrap() * 1000,
             services: words[3..].iter().map(ToString::to_string).collect(),
             ..Connection::default()

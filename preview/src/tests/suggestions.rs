@@ -99,6 +99,7 @@ fn a_sweep_widens_no_policy() {
             "office/desk office/other 5432 @101",
         ],
         &ports,
+        &ports[..5],
     ] {
         let all = [&USUAL[..], sweep].concat();
         assert_eq!(rules(&cluster, &all), rules(&cluster, &USUAL), "{sweep:?}");
@@ -108,7 +109,7 @@ fn a_sweep_widens_no_policy() {
             "{text}"
         );
     }
-    let few = [&USUAL[..], &ports[..16]].concat();
+    let few = [&USUAL[..], &ports[..4]].concat();
     assert_ne!(rules(&cluster, &few), rules(&cluster, &USUAL));
 }
 
