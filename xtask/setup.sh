@@ -156,6 +156,7 @@ case $jobs in *" test "*)
     want bird bird2
     want /usr/lib/frr/bgpd frr
     want dnsmasq dnsmasq-base
+    want dhclient isc-dhcp-client
     ;;
 esac
 case $jobs in *" browser "*)

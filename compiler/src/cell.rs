@@ -52,6 +52,7 @@ use weft_schema::nb::{self, support::Setting};
 use crate::acl::model::{self as acl, PortSet};
 use crate::balancer::model as balancer;
 use crate::compilation::unit;
+use crate::dhcp::model as dhcp;
 use crate::direct::model as direct;
 use crate::engine::Kind;
 use crate::holder::model as holder;
@@ -233,6 +234,8 @@ macro_rules! table {
     computed CheckedSet(set: Uuid) -> () = named_sets::check;
     /// An address translation.
     computed Nat(nat: Uuid) -> Arc<nat::Nat> = nat::row::parse;
+    /// A row of `DHCP_Options`.
+    computed DhcpSubnet(row: Uuid) -> Arc<dhcp::Subnet> = dhcp::row::parse;
     /// A policy of a router.
     computed RouterPolicy(policy: Uuid) -> Arc<router_policy::Policy> = router_policy::row::parse;
     /// A load balancer.

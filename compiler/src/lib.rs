@@ -26,6 +26,7 @@ mod balancer;
 mod cell;
 pub mod compilation;
 mod compiler;
+mod dhcp;
 pub mod diagnostic;
 mod direct;
 mod domain_name;
@@ -85,6 +86,7 @@ pub mod internal {
     pub use crate::compiler::{
         apply_extra, compile_layered, layered, take_holder_changes, take_inherited, take_reused,
     };
+    pub use crate::dhcp::dhcp_reply;
     pub use crate::direct::flow::sends_directly;
     pub use crate::domain_name::address::{AddressFlow, is_address_flow};
     pub use crate::domain_name::answer::DnsAnswer;
@@ -103,5 +105,6 @@ pub mod internal {
     };
     pub use crate::tap::tunnel_probe::encrypted_probe;
     pub use crate::trace::excerpt::{assume_resolved, trace_domain_names, trace_with_holders};
+    pub use crate::unit::responder::back_to_asker;
     pub use crate::vxlan::tunnel_fault;
 }

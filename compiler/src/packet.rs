@@ -30,7 +30,7 @@ use etherparse::{
     ArpEthIpv4Packet, ArpOperation, ArpPacket, EtherType, Ethernet2Header, Icmpv4Slice,
     Icmpv6Slice, IpDscp, IpHeaders, IpNumber, Ipv4Header, Ipv4HeaderSlice, Ipv6ExtensionSlice,
     Ipv6ExtensionsSlice, Ipv6Header, Ipv6HeaderSlice, PacketBuilder, PacketBuilderStep,
-    SingleVlanHeader, TcpHeader, TcpHeaderSlice,
+    SingleVlanHeader, TcpHeader, TcpHeaderSlice, UdpSlice,
 };
 use weft_expr::Mac;
 
@@ -176,6 +176,13 @@ impl<'a> Ip<'a> {
     /// Returns source and destination port of a UDP datagram.
     pub(crate) fn udp(&self) -> Option<(u16, u16)> {
         self.ports().filter(|_| self.protocol == IpNumber::UDP)
+    }
+
+    /// Returns the payload of a UDP datagram. `None` unless the packet has all of it.
+    pub(crate) fn datagram(&self) -> Option<&'a [u8]> {
+        let has_header = self.protocol == IpNumber::UDP && !self.is_later_fragment;
+        let udp = UdpSlice::from_slice(has_header.then_some(self.transport)?).ok()?;
+        Some(udp.payload())
     }
 
     /// Returns the header of a TCP segment.

@@ -142,6 +142,7 @@ impl Compiler {
             Unit::Port(uuid)
             | Unit::PolicedPort(uuid)
             | Unit::Localnet(uuid)
+            | Unit::Dhcp(uuid)
             | Unit::Rerouted(uuid) => {
                 let port = engine.get(cell::SwitchPortRow(*uuid));
                 row(

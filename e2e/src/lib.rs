@@ -10,6 +10,7 @@
 
 pub mod audit;
 pub mod browser;
+mod dhclient;
 mod dns;
 pub mod ginkgo;
 mod manual;
@@ -21,6 +22,7 @@ mod switch_state;
 /// Items for weft's tests and benches. They may change in any version.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::dhclient::Dhclient;
     pub use crate::dns::{
         DNS_ADDRESSES, DNS_MANIFESTS, Dnsmasq, dns_query, resolve, resolve_over_tcp,
     };

@@ -123,6 +123,18 @@ pub(crate) fn tokens(text: &str) -> Result<Vec<Spanned>, ParseError> {
     }
 }
 
+/// Returns the value of a string in quotes. `None` if the text is anything else.
+#[must_use]
+pub fn unquote(text: &str) -> Option<String> {
+    let mut lexer = Lexer {
+        text,
+        rest: text,
+        column: 0,
+    };
+    let value = text.starts_with('"').then(|| lexer.string())?.ok()?;
+    lexer.rest.is_empty().then_some(value)
+}
+
 struct Lexer<'a> {
     text: &'a str,
     rest: &'a str,

@@ -59,3 +59,9 @@ pub use normal::{NormalForm, NormalizeError, Product, factor, factor_both, norma
 pub use parser::{ParseError, parse_actions, parse_match};
 pub use symbol::{Field, Part, PortSymbol, Predicate, Symbol};
 pub use type_check::TypeError;
+
+/// Items that only weft's other crates use. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::lexer::unquote;
+}

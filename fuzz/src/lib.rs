@@ -16,6 +16,7 @@
 
 mod bfd;
 mod bgp;
+mod dhcp;
 mod dns;
 pub mod expr_match;
 pub mod frame;
@@ -34,6 +35,7 @@ mod zoo;
 pub mod internal {
     pub use crate::bfd::check as check_bfd;
     pub use crate::bgp::check as check_bgp;
+    pub use crate::dhcp::check as check_dhcp;
     pub use crate::dns::check as check_dns;
 }
 
@@ -62,6 +64,7 @@ macro_rules! targets {
 targets! {
     bfd,
     bgp,
+    dhcp,
     dns,
     expr_match,
     frame,

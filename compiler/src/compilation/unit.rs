@@ -68,6 +68,8 @@ pub(crate) enum Unit {
     Rerouting(Uuid),
     /// The flows that send the packets of a switch port to the holder of its egress address.
     Rerouted(Uuid),
+    /// The flows that send the DHCP requests of a switch port to the controller.
+    Dhcp(Uuid),
 }
 
 impl Unit {

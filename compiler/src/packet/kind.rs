@@ -63,6 +63,8 @@ kinds! {
     /// ACLs deny the first packet of such a port, and the switch has paused it. Each port has its
     /// own meter.
     Held = 13, None, Own;
+    /// The packet is a DHCP request. Each port has its own meter.
+    Dhcp = 14, None, Ports;
 }
 
 /// A tenth of a Linux host's own limit (`icmp_msgs_per_sec`), because one controller answers for
@@ -110,7 +112,13 @@ pub(crate) const HELD_PACKETS: PortMeters = PortMeters {
     rate: 200,
     meaning: "denied first packets of one such port",
 };
-pub(crate) const PORT_METERS: [PortMeters; 2] = [DNS_ANSWERS, HELD_PACKETS];
+/// A machine that boots sends a few. Nested ports share the meter of their parent.
+pub(crate) const REQUESTS: PortMeters = PortMeters {
+    base: 0x3_0000,
+    rate: 20,
+    meaning: "[DHCP](../reference/dhcp.md) requests of one port",
+};
+pub(crate) const PORT_METERS: [PortMeters; 3] = [DNS_ANSWERS, HELD_PACKETS, REQUESTS];
 
 /// Meters of which each port has its own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -127,6 +135,16 @@ impl PortMeters {
     /// Returns the number of the meter of an OpenFlow port.
     pub(crate) fn of(self, ofport: u16) -> u32 {
         self.base | u32::from(ofport)
+    }
+
+    /// Returns the action that sends a packet through the meter of an OpenFlow port to the
+    /// controller.
+    pub(crate) fn action(self, ofport: u16, userdata: Vec<u8>) -> Action {
+        Action::Controller(Controller {
+            userdata,
+            meter: Some(self.of(ofport)),
+            ..Controller::default()
+        })
     }
 
     /// Returns the meters that the one with this number belongs to.
@@ -153,6 +171,8 @@ pub enum Limit {
     Shared,
     /// First an allowance that follows the node's meters for ACLs, then the shared one.
     Logs,
+    /// One allowance of [`Limit::PORTS_RATE`] for the requests of all ports.
+    Ports,
     /// No allowance. The responder bounds its own work, and must see every reply to its probes.
     Own,
 }
@@ -160,6 +180,9 @@ pub enum Limit {
 impl Limit {
     /// Packets per second of one node. Twice the rate of the meters of [`Limit::Shared`] together.
     pub const SHARED_RATE: usize = 800;
+    /// Packets per second of one node. Enough for 100 ports that use their whole meter and its
+    /// burst.
+    pub const PORTS_RATE: usize = 100 * 2 * REQUESTS.rate as usize;
 }
 
 impl Kind {

@@ -287,6 +287,9 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                     all.push(Emission::demand(cell::PlacedUnit(Unit::Port(row.uuid))));
                 }
             }
+            if row.kind.is_empty() && row.dhcpv4_options.is_some() {
+                all.push(Emission::demand(cell::PlacedUnit(Unit::Dhcp(row.uuid))));
+            }
             if row.external_ids.contains_key(keys::IDENTITY) {
                 all.push(Emission::demand(cell::Identified(row.uuid)));
             }

@@ -72,6 +72,8 @@ pub(crate) enum Target {
     FoundOn(NodeName),
     /// The last action is `ct_lb_mark(backends=…)`, which chooses from this group.
     Group(GroupId),
+    /// The actions only describe a reply that the controller builds. The switch runs these instead.
+    Controller(Vec<OfAction>),
     /// The flow is not lowered: see [`Draft::stand_in`].
     Nothing,
 }
@@ -273,7 +275,7 @@ impl Finish<'_> {
         let is_shown = reader.options().keeps_logical_flows;
         let stays_in_scope = match target {
             Target::Nothing => return self.unit.logical.extend(is_shown.then_some(flow)),
-            Target::Any | Target::Group(_) => true,
+            Target::Any | Target::Group(_) | Target::Controller(_) => true,
             Target::OutputTo(node) | Target::ForwardTo(node) | Target::FoundOn(node) => {
                 matches!(&flow.scope, Scope::At(only) if only == node)
             }
@@ -296,6 +298,10 @@ impl Finish<'_> {
             match target {
                 Target::Any | Target::Group(_) | Target::Nothing => {
                     self.flow(reader, flow.scope.clone(), lowered);
+                }
+                Target::Controller(actions) => {
+                    let actions = actions.clone();
+                    self.flow(reader, flow.scope.clone(), Flow { actions, ..lowered });
                 }
                 Target::OutputTo(node) | Target::FoundOn(node) => {
                     if let Some(scope) = far(&flow.scope, node)

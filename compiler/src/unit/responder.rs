@@ -1,13 +1,15 @@
 //! The ARP and ND responder. A switch replies to requests for the addresses of its ports and load
 //! balancers on the sender's node, so that these requests need not be flooded.
+//! The controller's replies to DHCP return to their port in the same way.
 //!
 //! Must not: answer for a port with `unknown`. A host behind it may have the address with another
 //! MAC, so the request is flooded.
 
 use std::net::IpAddr;
 
+use openflow_rs::{Action as OfAction, Field, Subfield};
 use uuid::Uuid;
-use weft_expr::{Action, Mac, inport, reply};
+use weft_expr::{Action, Mac, Symbol, inport, reply};
 use weft_schema::keys;
 
 use super::draft::Draft;
@@ -15,8 +17,9 @@ use super::gateway;
 use crate::balancer::model::{Balancer, Responder};
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::lowering::resubmit;
 use crate::model::{Link, SwitchPort};
-use crate::pipeline::{Stage, priority};
+use crate::pipeline::{Stage, priority, register};
 use crate::topology::connected_to;
 
 /// Adds the reply for one address of a port, on the nodes of `askers`. `here` is the port's node,
@@ -103,6 +106,25 @@ pub(crate) fn virtual_addresses(
             }
         }
     }
+}
+
+/// Returns the actions that send the controller's reply out of the port that has asked for it. The
+/// reply skips the port's ACLs, and passes its port security.
+pub(crate) fn to_asker() -> [Action; 3] {
+    let stage = Stage::LsOutCheckPortSec;
+    let deliver = Action::next_stage(stage.pipeline(), stage.number());
+    [Action::turn_back(), Symbol::FlagsLoopback.set(1), deliver]
+}
+
+/// Returns the OpenFlow actions that send a reply out of the port that has asked for it, past its
+/// ACLs. The reply needs the registers of the request.
+#[must_use]
+pub fn back_to_asker() -> Vec<OfAction> {
+    let port = |register| Subfield::whole(Field::Reg(register));
+    vec![
+        OfAction::copy(port(register::INPORT), port(register::OUTPORT)),
+        resubmit(Stage::LsOutCheckPortSec.table()),
+    ]
 }
 
 /// Returns true if no port of the switch has the address, and no unlisted host could have it.

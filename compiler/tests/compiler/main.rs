@@ -6,6 +6,7 @@ mod bad_rows;
 mod balancers;
 mod client_acls;
 mod derived;
+mod dhcp;
 mod direct;
 mod domain_names;
 mod egress;

@@ -17,6 +17,7 @@
 
 mod acl_logs;
 mod announcements;
+mod dhcp;
 mod domain_names;
 mod health_checks;
 mod host_probes;
@@ -67,6 +68,7 @@ pub(super) trait Sender {
 pub(super) struct Packets {
     replies: replies::Replies,
     acl_logs: acl_logs::AclLogs,
+    dhcp: dhcp::Dhcp,
     health_checks: health_checks::HealthChecks,
     host_probes: host_probes::HostProbes,
     announcements: announcements::Announcements,
@@ -75,6 +77,8 @@ pub(super) struct Packets {
     shared: Allowance,
     /// The allowance of [`Limit::Logs`].
     logs: Allowance,
+    /// The allowance of [`Limit::Ports`].
+    ports: Allowance,
     /// Rates of the node's meters for ACL logs, by meter.
     log_rates: BTreeMap<u32, u32>,
     /// The earliest deadline of the senders after the last [`Packets::run`].
@@ -87,12 +91,14 @@ impl Packets {
         Packets {
             replies: replies::Replies,
             acl_logs: acl_logs::AclLogs,
+            dhcp: dhcp::Dhcp,
             health_checks: health_checks::HealthChecks::new(),
             host_probes: host_probes::HostProbes::new(probe),
             announcements: announcements::Announcements::default(),
             domain_names: domain_names::DomainNames::default(),
             shared: Allowance::new(Limit::SHARED_RATE, SECOND),
             logs: Allowance::new(0, SECOND),
+            ports: Allowance::new(Limit::PORTS_RATE, SECOND),
             log_rates: BTreeMap::new(),
             deadline: None,
         }
@@ -106,6 +112,7 @@ impl Packets {
             Kind::HealthCheck => &mut self.health_checks,
             Kind::HostProbe => &mut self.host_probes,
             Kind::AclLog => &mut self.acl_logs,
+            Kind::Dhcp => &mut self.dhcp,
             // `taps.rs` takes them before the session, so that no recording contains a capture.
             Kind::Tap => return None,
             // `session/record.rs` takes them, because it also exchanges flows with the switch.
@@ -128,6 +135,7 @@ impl Packets {
         let kind = Kind::of(&packet.userdata).filter(|kind| match kind.limit() {
             Limit::Shared => self.shared.take(1, now),
             Limit::Logs => self.logs.take(1, now) && self.shared.take(1, now),
+            Limit::Ports => self.ports.take(1, now),
             Limit::Own => true,
         });
         if let Some(responder) = kind.and_then(|kind| self.responder(kind)) {

@@ -294,9 +294,14 @@ pub(super) async fn metrics_count_what_happens_on_the_switches() -> Result<()> {
 
 /// Waits until a command has this exit status, and prints these texts in this order.
 pub(super) async fn answers(command: &str, status: i32, parts: &[&str]) -> Result<()> {
+    answers_to(&Vec::from_iter(command.split(' ')), status, parts).await
+}
+
+/// Like [`answers`], for a command with spaces in an argument.
+pub(super) async fn answers_to(words: &[&str], status: i32, parts: &[&str]) -> Result<()> {
+    let command = words.join(" ");
     eventually(async || {
-        let words = Vec::from_iter(command.split(' '));
-        let output = Command::from(weft(&words))
+        let output = Command::from(weft(words))
             .env_remove("COLUMNS")
             .output()
             .await?;

@@ -15,6 +15,7 @@ mod cni;
 mod connection_lines;
 mod connections;
 mod demo;
+mod dhcp;
 mod domain_names;
 mod egress;
 mod encapsulation;
@@ -292,6 +293,8 @@ cases! {
     localnet::a_physical_network_connects_its_nodes_with_and_without_a_vlan on both,
     nat::pods_leave_through_one_node_and_are_reached_at_a_floating_address on both,
     nat::a_router_resolves_neighbours_in_both_families_and_follows_a_changed_mac,
+    dhcp::dhclient_gets_renews_and_changes_its_lease_through_port_security_and_acls,
+    dhcp::a_flood_of_requests_and_a_bad_row_harm_no_other_port,
     neighbours::a_router_finds_hosts_that_no_port_lists,
     neighbours::each_kind_of_unlisted_host_is_reached_as_an_endpoint,
     neighbours::a_pod_that_returns_with_another_mac_announces_it,

@@ -13,7 +13,7 @@ use weft_compiler::pipeline::{DatapathKind, Stage};
 use weft_compiler::tap::SynProbe;
 use weft_expr::{Action, Backend, Field, Packet, Pipeline, Replacement, Symbol};
 use weft_schema::internal::SOURCE_RANGES;
-use weft_schema::nb::{Acl, LoadBalancer, LogicalRouterPolicy};
+use weft_schema::nb::{Acl, DhcpOptions, LoadBalancer, LogicalRouterPolicy};
 use weft_schema::{Table as _, keys, tier};
 
 use super::Sending;
@@ -75,6 +75,8 @@ struct Position<'a> {
     lacks_holder: bool,
     /// True if the packet reaches the next node on the direct path.
     is_direct: bool,
+    /// The reply that the controller sends to the sender, if a flow asks for one.
+    reply: Option<&'static str>,
 }
 
 impl<'a> Walk<'a> {
@@ -162,6 +164,10 @@ impl<'a> Walk<'a> {
             at.path.hops.push(format!("router {}", at.datapath));
         }
         let Some(owner) = flow.owner else { return };
+        if owner.table == DhcpOptions::NAME {
+            at.reply = Some("DHCP");
+            at.path.rules.push(format!("DHCP_Options {}", owner.uuid));
+        }
         if owner.table == LogicalRouterPolicy::NAME {
             at.lacks_holder = flow.actions == [Action::Drop];
             at.path.hops.extend(self.egress_address(flow));
@@ -205,10 +211,9 @@ impl<'a> Walk<'a> {
         let mut path = at.path.clone();
         let row = self.directory.port(port);
         let name = row.map_or_else(|| port.to_owned(), name_of);
-        let (missed, is_sender) = (
-            self.missed_receiver(at, port),
-            port == self.sending.from.name,
-        );
+        let is_sender = port == self.sending.from.name;
+        let reply = at.reply.filter(|_| is_sender);
+        let missed = self.missed_receiver(at, port).filter(|_| reply.is_none());
         if let Some(wanted) = missed {
             path.end = format!("Not reached: {wanted} is in another network.");
             path.notes.push(format!(
@@ -222,7 +227,9 @@ impl<'a> Walk<'a> {
             .or(destination(&self.sending.packet));
         let is_own = destination.is_some_and(|it| row.is_some_and(|row| ips_of(row).contains(&it)));
         let host = row.and_then(host_of);
-        path.end = if !is_own && (host.is_some() || row.is_some_and(|it| it.kind == "localnet")) {
+        path.end = if let Some(reply) = reply {
+            format!("Answered by the controller with {reply}, on {node}.")
+        } else if !is_own && (host.is_some() || row.is_some_and(|it| it.kind == "localnet")) {
             path.notes
                 .push("weft does not know the routes and firewalls beyond.".to_owned());
             format!("Leaves weft's network by {name} on {node}.")

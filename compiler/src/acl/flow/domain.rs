@@ -98,11 +98,7 @@ fn copy_answers(port: SendingPort, ofport: Ofport, server: IpAddr) -> [Flow; 2] 
             .exact(Field::IpProto, protocol)
             .exact(source, DNS_PORT);
         // As an argument of the action, the meter drops only copies.
-        let copy = OfAction::Controller(Controller {
-            userdata: Kind::DnsAnswer.userdata(&[]),
-            meter: Some(DNS_ANSWERS.of(ofport.get())),
-            ..Controller::default()
-        });
+        let copy = DNS_ANSWERS.action(ofport.get(), Kind::DnsAnswer.userdata(&[]));
         let actions = vec![copy, set_mode(mode::COPIED, 0), resubmit(table)];
         physical_flow(table, priority::DNS_ANSWER, matches, actions)
     })

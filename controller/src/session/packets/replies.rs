@@ -31,7 +31,7 @@ fn reply(packet: &PacketIn2) -> Option<Bytes> {
 }
 
 /// Returns the actions that restore the registers and the metadata of a packet-in.
-fn restored(metadata: &Match) -> Vec<Action> {
+pub(super) fn restored(metadata: &Match) -> Vec<Action> {
     let is_ours = |field| matches!(field, Field::Reg(_) | Field::Metadata | Field::PktMark);
     let fields = metadata.iter().filter(|entry| is_ours(entry.field));
     let set = |entry: &openflow_rs::MatchField| Action::SetField {

@@ -70,7 +70,11 @@ tables! {
     "Chassis_Template_Var": "templates are not served: `Load_Balancer.options:template` is refused";
     "Connection": "`NB_Global.connections` is refused";
     "Copp": "the columns `copp` are refused";
-    "DHCP_Options": "weft answers no DHCP: `Logical_Switch_Port.dhcpv4_options` and `dhcpv6_options` are refused";
+    "DHCP_Options" {
+        "cidr"          Served "";
+        "options"       Served "[all that ovn-nb(5) lists](dhcp.md#options)";
+        "external_ids"  Idle   "free for clients";
+    }
     "DHCP_Relay": "`Logical_Router_Port.dhcp_relay` is refused";
     "DNS": "weft answers no DNS: `Logical_Switch.dns_records` is refused";
     "Forwarding_Group": "`Logical_Switch.forwarding_groups` is refused";
@@ -249,8 +253,8 @@ tables! {
         "addresses"                                 Served  "with `unknown`, ARP requests for the port's addresses are flooded";
         "dynamic_addresses"                         Served  "";
         "port_security"                             Served  "";
-        "dhcpv4_options"                            Refused "weft answers no DHCP; configure the address on the host, or run a DHCP server";
-        "dhcpv6_options"                            Refused "weft answers no DHCP; configure the address on the host, or run a DHCP server";
+        "dhcpv4_options"                            Served  "[by the controller](dhcp.md)";
+        "dhcpv6_options"                            Refused "weft answers no DHCPv6; configure the address on the host, or run a DHCP server";
         "mirror_rules"                              Refused "ports are not mirrored; create a Mirror in the node's Open vSwitch";
         "ha_chassis_group"                          Idle    "for ports of type `external`";
         "peer"                                      Idle    "for ports of type `switch`";
@@ -275,7 +279,7 @@ tables! {
         "options"["disable_garp_rarp"]              Served  "a pod still announces itself when it starts";
         "options"["force_fdb_lookup"]               Idle    "switches learn no MAC addresses";
         "options"["localnet_learn_fdb"]             Idle    "switches learn no MAC addresses";
-        "options"["hostname"]                       Idle    "for DHCP";
+        "options"["hostname"]                       Served  "for DHCPv4";
         "options"["vif-plug-type"]                  Refused "weft creates no interfaces but those of pods";
         "options"["vif-plug-mtu-request"]           Idle    "for vif-plug-type";
         "options"["mcast_flood"]                    Idle    "multicast goes to every port of the switch";

@@ -1,0 +1,116 @@
+//! The flows that send a port's DHCP requests to the controller. Only the port's node has them.
+//!
+//! They are in `ls_in_arp_rsp`, so a request has passed port security and the port's `from-lport`
+//! ACLs, as in OVN. It reaches no other port. Their logical form describes the reply, for traces.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+
+use uuid::Uuid;
+use weft_expr::{Action, Expr, Mac, Symbol, inport};
+use weft_schema::{Table as _, nb};
+
+use super::model::{Lease, Subnet};
+use super::{row, v4, value};
+use crate::cell::{self, Reader};
+use crate::logical_flow::{Datapath, DatapathRef, Scope};
+use crate::model::SwitchPort;
+use crate::packet::kind::REQUESTS;
+use crate::pipeline::{Stage, priority};
+use crate::topology::switch_port::diagnostic;
+use crate::unit::draft::{Draft, NewFlow, Target};
+use crate::unit::responder::to_asker;
+
+/// Adds the flows of a port with `dhcpv4_options`.
+pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
+    let row = reader.read(cell::SwitchPortRow(uuid)).cloned();
+    let port = reader.read(cell::SwitchPort(uuid)).cloned();
+    let (Some(row), Some(port)) = (row, port) else {
+        return;
+    };
+    let Some(options) = row.dhcpv4_options else {
+        return;
+    };
+    let Some(subnet) = reader.read(cell::DhcpSubnet(options)).cloned() else {
+        return;
+    };
+    let leases = leases(reader, (&row, &port), "dhcpv4_options", &subnet);
+    let Some(place) = reader.read(cell::Place(uuid)).cloned() else {
+        return;
+    };
+    draft.own(nb::DhcpOptions::NAME, options, "");
+    for (mac, lease) in leases {
+        let (request, reply) = exchange(&lease);
+        let flow = NewFlow {
+            datapath: Datapath::One(DatapathRef::switch(port.switch)),
+            stage: Stage::LsInArpRsp,
+            priority: priority::ANSWER_DHCP,
+            matches: inport(port.name.clone()) & Symbol::EthSrc.is(mac) & request,
+            actions: reply,
+            scope: &Scope::At(place.node.clone()),
+        };
+        let punt = REQUESTS.action(place.ofport.get(), lease.encode());
+        draft.add_to(flow, Target::Controller(vec![punt]));
+    }
+}
+
+/// Returns a lease for each MAC of a port that has an address in the subnet.
+fn leases(
+    reader: &mut Reader<'_>,
+    (row, port): (&nb::LogicalSwitchPort, &SwitchPort),
+    column: &'static str,
+    subnet: &Subnet,
+) -> Vec<(Mac, Lease)> {
+    let mut options = subnet.options.clone();
+    if let Some(text) = row.options.get("hostname")
+        && let Err(remedy) = row::add(&mut options, v4::HOSTNAME, value::string(text))
+    {
+        let message = value::ignored("hostname", text, &remedy);
+        reader.diagnose(diagnostic(row, "options", message));
+    }
+    let mut leases = Vec::new();
+    // The row has the addresses in the user's order. As in OVN, the first one is offered.
+    let texts = row.addresses.iter().chain(&row.dynamic_addresses);
+    let words = texts.flat_map(|text| text.split([' ', '/']));
+    let listed = words.filter_map(|word| word.parse::<IpAddr>().ok());
+    let positions = BTreeMap::from_iter(listed.zip(0usize..));
+    for (mac, ips) in &port.addresses {
+        let within = ips.iter().filter(|ip| subnet.cidr.contains(*ip));
+        let first = within.min_by_key(|ip| positions.get(*ip));
+        let lease = |address: &IpAddr| Lease {
+            server: subnet.server,
+            address: *address,
+            options: options.clone(),
+        };
+        leases.extend(first.map(|address| (*mac, lease(address))));
+    }
+    // A port with `dynamic` gets its address a moment after its row is written.
+    let is_waiting =
+        port.addresses.is_empty() && row.addresses.iter().any(|it| it.contains("dynamic"));
+    if leases.is_empty() && !is_waiting {
+        let message = format!(
+            "the port gets no reply: it has no address in {}; add one to addresses, or name another row",
+            subnet.cidr
+        );
+        reader.diagnose(diagnostic(row, column, message));
+    }
+    leases
+}
+
+/// Returns the match of requests, and the actions that stand for the controller's reply.
+fn exchange(lease: &Lease) -> (Expr, Vec<Action>) {
+    let (mac, server) = lease.server;
+    // Any source matches, so that a client with an outdated address gets a NAK.
+    let request = Symbol::Ip4Dst.one_of([server, Ipv4Addr::BROADCAST.into()])
+        & Symbol::UdpSrc.is(68)
+        & Symbol::UdpDst.is(67);
+    let mut reply = vec![
+        Symbol::EthDst.copy_from(Symbol::EthSrc),
+        Symbol::EthSrc.set(mac),
+        Symbol::Ip4Dst.set(lease.address),
+        Symbol::Ip4Src.set(server),
+        Action::exchange(Symbol::UdpSrc, Symbol::UdpDst),
+    ];
+    reply.extend(to_asker());
+    (request, reply)
+}
