@@ -50,6 +50,7 @@ use weft_expr::Mac;
 use weft_schema::nb::{self, support::Setting};
 
 use crate::acl::model::{self as acl, PortSet};
+use crate::advertisement::model as advertisement;
 use crate::balancer::model as balancer;
 use crate::compilation::unit;
 use crate::dhcp::model as dhcp;
@@ -453,6 +454,15 @@ macro_rules! table {
     relation WatchedBy(user: NodeName) -> NodeName;
     /// The watches of a node.
     computed Watches(user: NodeName) -> Arc<holder::Watches> = holder::row::watches;
+
+    // Router advertisements.
+
+    /// The advertisement of a router port.
+    computed Advertisement(port: Uuid) -> Arc<advertisement::Advertisement> = advertisement::row::parse;
+    /// Router ports on a switch that have an advertisement.
+    relation AdvertisersOn(switch: Uuid) -> Uuid;
+    /// Those of them that send it. Demands the flows of all ports of the switch.
+    computed Advertisers(switch: Uuid) -> Arc<[Uuid]> = advertisement::row::of_switch;
 
     // Identities.
 

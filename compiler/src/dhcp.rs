@@ -3,7 +3,7 @@
 //! ```text
 //!   DHCP_Options ──row.rs──▶ Subnet ──flow.rs, for each port──▶ controller(userdata = Lease)
 //!                                                                          │ request
-//!   the port ◀── ls_out_check_port_sec ◀── reply ◀──v4.rs── the node's session
+//!   the port ◀── ls_out_check_port_sec ◀── reply ◀──v4.rs, v6.rs── the node's session
 //! ```
 //!
 //! A flow cannot lengthen a packet, so the controller builds the reply. The flow's userdata has all
@@ -24,11 +24,16 @@ pub(crate) mod flow;
 pub(crate) mod model;
 pub(crate) mod row;
 mod v4;
-mod value;
+mod v6;
+pub(crate) mod value;
 
 /// Returns the frame that replies to a request, which a flow has sent to the controller with this
 /// userdata. `None` if the request is malformed, or needs no reply.
 #[must_use]
 pub fn dhcp_reply(userdata: &[u8], frame: &[u8]) -> Option<Vec<u8>> {
-    v4::reply(&model::Lease::decode(userdata)?, frame)
+    let lease = model::Lease::decode(userdata)?;
+    match lease.address.is_ipv4() {
+        true => v4::reply(&lease, frame),
+        false => v6::reply(&lease, frame),
+    }
 }

@@ -21,6 +21,7 @@
 
 mod acl;
 pub mod acl_log;
+mod advertisement;
 pub mod announcement;
 mod balancer;
 mod cell;
@@ -78,6 +79,8 @@ pub use trace::view::View;
 /// Items that only weft's other crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::advertisement::flow::{advertisements_of, advertises};
+    pub use crate::advertisement::model::Advertisement;
     pub use crate::cell::HolderChanges;
     pub use crate::compilation::layer::{
         FlowLayer, GroupLayer, Layer, LayerId, NodeLayers, uses_groups,

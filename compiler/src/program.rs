@@ -11,7 +11,10 @@ use crate::topology::{
     switch_port, unserved,
 };
 use crate::unit;
-use crate::{acl, balancer, dhcp, direct, holder, host_route, identity, nat, route, router_policy};
+use crate::{
+    acl, advertisement, balancer, dhcp, direct, holder, host_route, identity, nat, route,
+    router_policy,
+};
 
 impl Program for Context {
     type Key = Key;

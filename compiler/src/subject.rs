@@ -143,6 +143,7 @@ impl Compiler {
             | Unit::PolicedPort(uuid)
             | Unit::Localnet(uuid)
             | Unit::Dhcp(uuid)
+            | Unit::Solicitations(uuid)
             | Unit::Rerouted(uuid) => {
                 let port = engine.get(cell::SwitchPortRow(*uuid));
                 row(

@@ -41,8 +41,8 @@ use crate::cell::{self, Reader};
 use crate::compilation::unit::{CompiledUnit, Unit};
 use crate::logical_flow::LogicalFlow;
 use crate::{
-    acl, balancer, dhcp, direct, holder, host_route, identity, nat, record, route, router_policy,
-    vxlan,
+    acl, advertisement, balancer, dhcp, direct, holder, host_route, identity, nat, record, route,
+    router_policy, vxlan,
 };
 
 pub(crate) use placement::{is_on, nodes_of, nodes_of_layer, place};
@@ -126,6 +126,7 @@ fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
         Unit::Rerouted(port) => router_policy::flow::compile_port(reader, &mut draft, *port),
         Unit::Port(port) => port::compile(reader, &mut draft, *port),
         Unit::Dhcp(port) => dhcp::flow::compile(reader, &mut draft, *port),
+        Unit::Solicitations(port) => advertisement::flow::compile(reader, &mut draft, *port),
         Unit::Localnet(port) => localnet::compile(reader, &mut draft, *port),
     };
     draft

@@ -99,6 +99,7 @@ impl Dhclient {
 
 const SCRIPT: &str = r#"#!/bin/sh
 [ -z "$new_ip_address" ] || ip address replace "$new_ip_address/$new_subnet_mask" dev "$interface"
+[ -z "$new_ip6_address" ] || ip address replace "$new_ip6_address/128" dev "$interface" nodad
 env | grep -E '^(reason=|new_)' | tr '\n' ';'
 echo
 "#;

@@ -1,11 +1,11 @@
-//! DHCP requests of ports, and the userdata that a node sends with them: a reply is a valid packet
-//! within the size limit, and goes to the sender of the request.
+//! DHCP requests and router solicitations of ports, and the userdata that a node sends with them: a
+//! reply is a valid packet within the size limit, and goes to the sender or to all nodes.
 //!
 //! An input consists of one byte with the length of the userdata, the userdata, and the frame.
 
 use std::net::Ipv4Addr;
 
-use weft_compiler::internal::dhcp_reply;
+use weft_compiler::internal::{Advertisement, dhcp_reply};
 use weft_compiler::interpret::frame::Frame;
 use weft_expr::Symbol;
 
@@ -15,7 +15,7 @@ pub fn check(data: &[u8]) {
         return;
     };
     assert!(reply.len() <= 14 + 1280, "{} bytes", reply.len());
-    assert_eq!(reply[..6], request[6..12]);
+    assert!(reply[..6] == request[6..12] || reply[..6] == [0x33, 0x33, 0, 0, 0, 1]);
     let parsed = Frame::parse(&reply);
     assert!(parsed.is_ok(), "{parsed:?}: {reply:02x?}");
 }
@@ -23,11 +23,48 @@ pub fn check(data: &[u8]) {
 fn exchange(data: &[u8]) -> Option<(&[u8], Vec<u8>)> {
     let (length, rest) = data.split_first()?;
     let (userdata, request) = rest.split_at_checked((*length).into())?;
-    Some((request, dhcp_reply(userdata, request)?))
+    let advertisement = || Advertisement::decode(userdata)?.reply(request);
+    Some((
+        request,
+        dhcp_reply(userdata, request).or_else(advertisement)?,
+    ))
+}
+
+pub(crate) fn seeds() -> Vec<Vec<u8>> {
+    [seeds4(), seeds6()].concat()
+}
+
+/// Each message of a DHCPv6 client, and a router solicitation.
+fn seeds6() -> Vec<Vec<u8>> {
+    let seed = |userdata: &[u8], protocol: u8, payload: Vec<u8>| {
+        let mut frame = Frame::default();
+        frame.fields.set(Symbol::EthType, 0x86ddu16);
+        frame.fields.set(Symbol::Ip6Src, (0xfe80u128 << 112) | 2);
+        frame.fields.set(Symbol::IpProto, protocol);
+        frame.fields.set(Symbol::Icmp6Type, 133u8);
+        frame.payload = payload;
+        [&[userdata.len() as u8], userdata, &frame.build()].concat()
+    };
+    let names = [0, 39, 0, 3, 1, b'a', 0, 0xff, 0, 0, 1, b'b'];
+    let lease = [&[1, 14, 6, 2, 0, 0, 0, 0, 1][..], &[0xfd; 32], &names].concat();
+    let options = [
+        &[0, 1, 0, 2, 7, 7, 0, 39, 0, 1, 1, 0, 15, 0, 6, 0, 4][..],
+        b"iPXE",
+        &[0, 3, 0, 40],
+        &[0; 12],
+        &[0, 5, 0, 24],
+        &[0xfc; 24],
+    ]
+    .concat();
+    let message = |kind| seed(&lease, 17, [&[kind, 1, 2, 3], &options[..]].concat());
+    let mut seeds = [1, 3, 4, 5, 6, 8, 9, 11].map(message).to_vec();
+    let router = [1, 15, 2, 0, 0, 0, 0, 1, 0, 3, 0, 4, 255, 0, 255, 255];
+    seeds.push(seed(&router, 58, vec![0; 4]));
+    seeds
 }
 
 /// A DISCOVER, a REQUEST and an INFORM, with a lease for network boot.
-pub(crate) fn seeds() -> Vec<Vec<u8>> {
+fn seeds4() -> Vec<Vec<u8>> {
     let lease = [
         &[1, 14, 4, 2, 0, 0, 0, 0, 1, 10, 0, 0, 1, 10, 0, 0, 2][..],
         &[0, 54, 0, 4, 10, 0, 0, 1, 0, 67, 0, 1, b'a'],

@@ -70,6 +70,8 @@ pub(crate) enum Unit {
     Rerouted(Uuid),
     /// The flows that send the DHCP requests of a switch port to the controller.
     Dhcp(Uuid),
+    /// The flow that copies the router solicitations of a switch port to the controller.
+    Solicitations(Uuid),
 }
 
 impl Unit {

@@ -4,14 +4,14 @@
 //! ACLs, as in OVN. It reaches no other port. Their logical form describes the reply, for traces.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use uuid::Uuid;
 use weft_expr::{Action, Expr, Mac, Symbol, inport};
 use weft_schema::{Table as _, nb};
 
 use super::model::{Lease, Subnet};
-use super::{row, v4, value};
+use super::{row, v4, v6, value};
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::model::SwitchPort;
@@ -21,36 +21,43 @@ use crate::topology::switch_port::diagnostic;
 use crate::unit::draft::{Draft, NewFlow, Target};
 use crate::unit::responder::to_asker;
 
-/// Adds the flows of a port with `dhcpv4_options`.
+/// Adds the flows of a port with `dhcpv4_options` or `dhcpv6_options`.
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let row = reader.read(cell::SwitchPortRow(uuid)).cloned();
     let port = reader.read(cell::SwitchPort(uuid)).cloned();
     let (Some(row), Some(port)) = (row, port) else {
         return;
     };
-    let Some(options) = row.dhcpv4_options else {
-        return;
-    };
-    let Some(subnet) = reader.read(cell::DhcpSubnet(options)).cloned() else {
-        return;
-    };
-    let leases = leases(reader, (&row, &port), "dhcpv4_options", &subnet);
-    let Some(place) = reader.read(cell::Place(uuid)).cloned() else {
-        return;
-    };
-    draft.own(nb::DhcpOptions::NAME, options, "");
-    for (mac, lease) in leases {
-        let (request, reply) = exchange(&lease);
-        let flow = NewFlow {
-            datapath: Datapath::One(DatapathRef::switch(port.switch)),
-            stage: Stage::LsInArpRsp,
-            priority: priority::ANSWER_DHCP,
-            matches: inport(port.name.clone()) & Symbol::EthSrc.is(mac) & request,
-            actions: reply,
-            scope: &Scope::At(place.node.clone()),
+    let place = reader.read(cell::Place(uuid)).cloned();
+    for (column, options) in [(COLUMN4, row.dhcpv4_options), (COLUMN6, row.dhcpv6_options)] {
+        let Some(options) = options else { continue };
+        let Some(subnet) = reader.read(cell::DhcpSubnet(options)).cloned() else {
+            continue;
         };
-        let punt = REQUESTS.action(place.ofport.get(), lease.encode());
-        draft.add_to(flow, Target::Controller(vec![punt]));
+        if subnet.cidr.addr().is_ipv4() != (column == COLUMN4) {
+            let message = format!(
+                "the port gets no reply: {} is of the other family; name another row",
+                subnet.cidr
+            );
+            reader.diagnose(diagnostic(&row, column, message));
+            continue;
+        }
+        let leases = leases(reader, (&row, &port), column, &subnet);
+        let Some(place) = &place else { continue };
+        draft.own(nb::DhcpOptions::NAME, options, "");
+        for (mac, lease) in leases {
+            let (request, reply) = exchange(&lease);
+            let flow = NewFlow {
+                datapath: Datapath::One(DatapathRef::switch(port.switch)),
+                stage: Stage::LsInArpRsp,
+                priority: priority::ANSWER_DHCP,
+                matches: inport(port.name.clone()) & Symbol::EthSrc.is(mac) & request,
+                actions: reply,
+                scope: &Scope::At(place.node.clone()),
+            };
+            let punt = REQUESTS.action(place.ofport.get(), lease.encode());
+            draft.add_to(flow, Target::Controller(vec![punt]));
+        }
     }
 }
 
@@ -62,7 +69,7 @@ fn leases(
     subnet: &Subnet,
 ) -> Vec<(Mac, Lease)> {
     let mut options = subnet.options.clone();
-    if let Some(text) = row.options.get("hostname")
+    if let Some(text) = row.options.get("hostname").filter(|_| column == COLUMN4)
         && let Err(remedy) = row::add(&mut options, v4::HOSTNAME, value::string(text))
     {
         let message = value::ignored("hostname", text, &remedy);
@@ -79,7 +86,10 @@ fn leases(
         let first = within.min_by_key(|ip| positions.get(*ip));
         let lease = |address: &IpAddr| Lease {
             server: subnet.server,
-            address: *address,
+            address: match subnet.is_stateless {
+                true => Ipv6Addr::UNSPECIFIED.into(),
+                false => *address,
+            },
             options: options.clone(),
         };
         leases.extend(first.map(|address| (*mac, lease(address))));
@@ -100,17 +110,25 @@ fn leases(
 /// Returns the match of requests, and the actions that stand for the controller's reply.
 fn exchange(lease: &Lease) -> (Expr, Vec<Action>) {
     let (mac, server) = lease.server;
-    // Any source matches, so that a client with an outdated address gets a NAK.
-    let request = Symbol::Ip4Dst.one_of([server, Ipv4Addr::BROADCAST.into()])
-        & Symbol::UdpSrc.is(68)
-        & Symbol::UdpDst.is(67);
     let mut reply = vec![
         Symbol::EthDst.copy_from(Symbol::EthSrc),
         Symbol::EthSrc.set(mac),
-        Symbol::Ip4Dst.set(lease.address),
-        Symbol::Ip4Src.set(server),
         Action::exchange(Symbol::UdpSrc, Symbol::UdpDst),
     ];
+    let between = |from: u16, to: u16| Symbol::UdpSrc.is(from) & Symbol::UdpDst.is(to);
+    let request = if server.is_ipv4() {
+        reply.push(Symbol::Ip4Dst.set(lease.address));
+        reply.push(Symbol::Ip4Src.set(server));
+        // Any source matches, so that a client with an outdated address gets a NAK.
+        Symbol::Ip4Dst.one_of([server, Ipv4Addr::BROADCAST.into()]) & between(68, 67)
+    } else {
+        reply.push(Symbol::Ip6Dst.copy_from(Symbol::Ip6Src));
+        reply.push(Symbol::Ip6Src.set(server));
+        Symbol::Ip6Dst.is(v6::SERVERS) & between(v6::CLIENT_PORT, v6::SERVER_PORT)
+    };
     reply.extend(to_asker());
     (request, reply)
 }
+
+const COLUMN4: &str = "dhcpv4_options";
+const COLUMN6: &str = "dhcpv6_options";

@@ -21,6 +21,8 @@ pub(crate) struct Subnet {
     pub(crate) cidr: IpNet,
     /// The source of replies.
     pub(crate) server: (Mac, IpAddr),
+    /// True if DHCPv6 gives no addresses.
+    pub(crate) is_stateless: bool,
     pub(crate) options: Options,
 }
 
@@ -28,7 +30,7 @@ pub(crate) struct Subnet {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Lease {
     pub(super) server: (Mac, IpAddr),
-    /// The client's address, of the same family as the server's.
+    /// The client's address, of the same family as the server's. `::` if the server is stateless.
     pub(super) address: IpAddr,
     pub(super) options: Options,
 }
@@ -107,8 +109,8 @@ impl Options {
     }
 }
 
-/// Appends an option with 2 bytes of code and 2 bytes of length.
-fn put_option(bytes: &mut Vec<u8>, code: u16, value: &[u8]) {
+/// Appends an option with 2 bytes of code and 2 bytes of length, as in DHCPv6.
+pub(super) fn put_option(bytes: &mut Vec<u8>, code: u16, value: &[u8]) {
     if let Ok(length) = u16::try_from(value.len()) {
         bytes.extend(code.to_be_bytes());
         bytes.extend(length.to_be_bytes());
@@ -117,7 +119,7 @@ fn put_option(bytes: &mut Vec<u8>, code: u16, value: &[u8]) {
 }
 
 /// Takes such an option from the front of `rest`. `None` if it is truncated.
-fn take_option<'a>(rest: &mut &'a [u8]) -> Option<(u16, &'a [u8])> {
+pub(super) fn take_option<'a>(rest: &mut &'a [u8]) -> Option<(u16, &'a [u8])> {
     let (code, length) = (take_u16(rest)?, take_u16(rest)?);
     Some((code, rest.split_off(..usize::from(length))?))
 }

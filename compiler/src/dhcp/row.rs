@@ -1,4 +1,4 @@
-//! Parses a row of `DHCP_Options`. The table below has the options of ovn-nb(5).
+//! Parses a row of `DHCP_Options`. The tables below have the options of ovn-nb(5).
 //!
 //! A malformed option is reported and left out. Only a row that lacks a mandatory one serves no
 //! port. A row is parsed, and so reported, only while a port refers to it.
@@ -8,14 +8,16 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use uuid::Uuid;
-use weft_schema::{Table as _, nb};
+use weft_schema::{Table as _, keys, nb};
 
 use super::model::{FIRMWARE_BOOT_FILE, NEXT_SERVER, Options, Subnet};
-use super::v4;
-use super::value::{self, Convert, address4, addresses4, domains, host, number, routes, string};
+use super::value::{
+    self, Convert, address4, addresses4, addresses6, domains, host, number, routes, string,
+};
+use super::{v4, v6};
 use crate::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
-use crate::model::address::{parse_mac, parse_prefix};
+use crate::model::address::{link_local, parse_mac, parse_prefix};
 
 /// Name, code and kind of value of each option of DHCPv4 (RFC 2132).
 const OPTIONS4: &[(&str, u16, Convert)] = &[
@@ -58,6 +60,14 @@ const OPTIONS4: &[(&str, u16, Convert)] = &[
     ("classless_static_route", 121, routes),
     ("ms_classless_static_route", 249, routes),
 ];
+/// The same for DHCPv6.
+const OPTIONS6: &[(&str, u16, Convert)] = &[
+    ("dns_server", 23, addresses6),
+    ("domain_search", 24, domains),
+    ("fqdn", v6::FQDN, domains),
+    ("bootfile_name", v6::BOOT_FILE, string),
+    ("bootfile_name_alt", FIRMWARE_BOOT_FILE, string),
+];
 const FLAG: Convert = number::<0, 1>;
 const BYTE: Convert = number::<0, 0xff>;
 const SECONDS: Convert = number::<0, { u32::MAX }>;
@@ -74,12 +84,17 @@ pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Subnet>> 
             message,
         });
     };
-    let Some(cidr @ IpNet::V4(_)) = parse_prefix(&row.cidr) else {
+    let Some(cidr) = parse_prefix(&row.cidr) else {
         let remedy = "write a network such as 10.0.0.0/24, or its ports get no reply";
         report("cidr", value::ignored("cidr", &row.cidr, remedy));
         return None;
     };
-    let subnet = subnet4(&row, cidr, &mut |message| report("options", message));
+    let subnet = if cidr.addr().is_ipv4() {
+        subnet4
+    } else {
+        subnet6
+    };
+    let subnet = subnet(&row, cidr, &mut |message| report("options", message));
     let lacks = |what| format!("the ports of {cidr} get no reply; set {what}");
     let subnet = subnet.map_err(|what| report("options", lacks(what)));
     subnet.ok().map(Arc::new)
@@ -109,6 +124,26 @@ fn subnet4(
     Ok(Subnet {
         cidr,
         server: (mac, address.into()),
+        is_stateless: false,
+        options,
+    })
+}
+
+/// Like [`subnet4`], for DHCPv6.
+fn subnet6(
+    row: &nb::DhcpOptions,
+    cidr: IpNet,
+    report: &mut dyn FnMut(String),
+) -> Result<Subnet, &'static str> {
+    let (mut options, others) = (Options::default(), ["server_id", "dhcpv6_stateless"]);
+    convert(row, (OPTIONS6, &others), &mut options, report);
+    let mac = row.options.get("server_id");
+    let mac = mac.and_then(|text| parse_mac(text).ok());
+    let mac = mac.ok_or("server_id to the unicast MAC that replies come from")?;
+    Ok(Subnet {
+        cidr,
+        server: (mac, link_local(mac).into()),
+        is_stateless: keys::is_true(&row.options, "dhcpv6_stateless"),
         options,
     })
 }

@@ -3,7 +3,7 @@
 //! The syntax is OVN's: `10.0.0.1`, `{10.0.0.1, 10.0.0.2}`, `1400` and `"text"`. Text may also lack
 //! the quotes. Each function returns the remedy as its error.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
 use domain::base::Name;
@@ -21,6 +21,11 @@ pub(super) fn address4(text: &str) -> Result<Vec<u8>, String> {
 pub(super) fn addresses4(text: &str) -> Result<Vec<u8>, String> {
     let all = list::<Ipv4Addr>(text).ok_or("write IPv4 addresses, such as {10.0.0.1, 10.0.0.2}")?;
     Ok(all.iter().flat_map(Ipv4Addr::octets).collect())
+}
+
+pub(crate) fn addresses6(text: &str) -> Result<Vec<u8>, String> {
+    let all = list::<Ipv6Addr>(text).ok_or("write IPv6 addresses, such as {fd00::1, fd00::2}")?;
+    Ok(all.iter().flat_map(Ipv6Addr::octets).collect())
 }
 
 /// Converts pairs of a prefix and a next hop (RFC 3442).
@@ -41,7 +46,7 @@ pub(super) fn routes(text: &str) -> Result<Vec<u8>, String> {
 }
 
 /// Converts a number from `MIN` to `MAX` to as many bytes as `MAX` needs.
-pub(super) fn number<const MIN: u32, const MAX: u32>(text: &str) -> Result<Vec<u8>, String> {
+pub(crate) fn number<const MIN: u32, const MAX: u32>(text: &str) -> Result<Vec<u8>, String> {
     let number = match text.trim().strip_prefix("0x") {
         Some(digits) => u32::from_str_radix(digits, 16),
         None => text.trim().parse(),
@@ -69,7 +74,7 @@ pub(super) fn host(text: &str) -> Result<Vec<u8>, String> {
 }
 
 /// Converts domain names to their form in DNS, without compression (RFC 1035 §3.1).
-pub(super) fn domains(text: &str) -> Result<Vec<u8>, String> {
+pub(crate) fn domains(text: &str) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     for word in words(&unquoted(text)?) {
         let name = Name::<Array<255>>::from_str(word);
@@ -91,7 +96,7 @@ fn list<T: FromStr>(text: &str) -> Option<Vec<T>> {
 }
 
 /// Splits a list, with or without braces, at commas and spaces.
-fn words(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
     let text = text.trim();
     let inner = text.strip_prefix('{').and_then(|it| it.strip_suffix('}'));
     let words = inner.unwrap_or(text).split([',', ' ']);
@@ -99,7 +104,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Returns the message about a value that cannot be converted. It quotes only the value's start.
-pub(super) fn ignored(key: &str, text: &str, remedy: &str) -> String {
+pub(crate) fn ignored(key: &str, text: &str, remedy: &str) -> String {
     let start = |text: &str| String::from_iter(text.chars().take(QUOTED));
     format!(
         "{}={:?} is ignored; {remedy}",

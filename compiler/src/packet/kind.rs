@@ -65,6 +65,8 @@ kinds! {
     Held = 13, None, Own;
     /// The packet is a DHCP request. Each port has its own meter.
     Dhcp = 14, None, Ports;
+    /// The packet is a copy of a router solicitation. It uses the same meter.
+    RouterSolicitation = 15, None, Ports;
 }
 
 /// A tenth of a Linux host's own limit (`icmp_msgs_per_sec`), because one controller answers for
@@ -116,7 +118,7 @@ pub(crate) const HELD_PACKETS: PortMeters = PortMeters {
 pub(crate) const REQUESTS: PortMeters = PortMeters {
     base: 0x3_0000,
     rate: 20,
-    meaning: "[DHCP](../reference/dhcp.md) requests of one port",
+    meaning: "[DHCP](../reference/dhcp.md) requests and router solicitations of one port",
 };
 pub(crate) const PORT_METERS: [PortMeters; 3] = [DNS_ANSWERS, HELD_PACKETS, REQUESTS];
 

@@ -152,6 +152,7 @@ priorities! {
         ANSWER_NETWORK      105 "answers a physical network, for a router on this node";
         UNANSWERED          100 "passes requests from a physical network, or for the sender itself";
         ANSWER_DHCP          70 "sends a port's DHCP requests to the controller";
+        ADVERTISE            70 "copies its router solicitations to the controller";
         ND_COMPLETE          60 "completes an advertisement";
         ANSWER               50 "answers for a port or a router";
         ANSWER_DERIVED       40 "looks the target up among the derived ports";

@@ -287,7 +287,7 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                     all.push(Emission::demand(cell::PlacedUnit(Unit::Port(row.uuid))));
                 }
             }
-            if row.kind.is_empty() && row.dhcpv4_options.is_some() {
+            if row.kind.is_empty() && row.dhcpv4_options.or(row.dhcpv6_options).is_some() {
                 all.push(Emission::demand(cell::PlacedUnit(Unit::Dhcp(row.uuid))));
             }
             if row.external_ids.contains_key(keys::IDENTITY) {
@@ -329,6 +329,9 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                 Emission::demand(cell::Connected(row.uuid)),
                 Emission::demand(cell::PlacedUnit(Unit::RouterPort(row.uuid))),
             ];
+            if !row.ipv6_ra_configs.is_empty() {
+                all.push(Emission::demand(cell::Advertisement(row.uuid)));
+            }
             if keys::is_true(&row.options, vxlan::OPTION) {
                 all.push(Emission::member(cell::VxlanPorts, row.uuid));
             }

@@ -1,6 +1,6 @@
 //! The ARP and ND responder. A switch replies to requests for the addresses of its ports and load
 //! balancers on the sender's node, so that these requests need not be flooded.
-//! The controller's replies to DHCP return to their port in the same way.
+//! The controller's replies to DHCP and router solicitations return in the same way.
 //!
 //! Must not: answer for a port with `unknown`. A host behind it may have the address with another
 //! MAC, so the request is flooded.

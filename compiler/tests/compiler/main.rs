@@ -1,12 +1,14 @@
 //! The compiler through its public API: rows, nodes and bindings in; flows, groups and diagnostics
 //! out.
 
+mod advertisements;
 mod as_in_ovn;
 mod bad_rows;
 mod balancers;
 mod client_acls;
 mod derived;
 mod dhcp;
+mod dhcpv6;
 mod direct;
 mod domain_names;
 mod egress;

@@ -6,9 +6,10 @@
 //! ```
 //!
 //! A [`Responder`] handles the packets of one [`Kind`]. A [`Sender`] sends packets on a schedule.
-//! Health checks, probes of the host and domain names are both. Each learns all that it needs from
-//! userdata or from flows. A new protocol is a row in `compiler/src/packet/kind.rs`, a file beside
-//! the ones below, and an entry in [`Packets::responder`] or [`Packets::senders`].
+//! Health checks, probes of the host, router advertisements and domain names are both. Each learns
+//! all that it needs from userdata or from flows. A new protocol is a row in
+//! `compiler/src/packet/kind.rs`, a file beside the ones below, and an entry in
+//! [`Packets::responder`] or [`Packets::senders`].
 //!
 //! Invariants: packets go only to the session's own switch, so a node that forges packet-ins harms
 //! only itself. The time is an argument, so a replayed recording has the same packets.
@@ -16,6 +17,7 @@
 //! Must not: depend on the logical network, or queue a packet that exceeds its allowance.
 
 mod acl_logs;
+mod advertisements;
 mod announcements;
 mod dhcp;
 mod domain_names;
@@ -69,6 +71,7 @@ pub(super) struct Packets {
     replies: replies::Replies,
     acl_logs: acl_logs::AclLogs,
     dhcp: dhcp::Dhcp,
+    advertisements: advertisements::Advertisements,
     health_checks: health_checks::HealthChecks,
     host_probes: host_probes::HostProbes,
     announcements: announcements::Announcements,
@@ -92,6 +95,7 @@ impl Packets {
             replies: replies::Replies,
             acl_logs: acl_logs::AclLogs,
             dhcp: dhcp::Dhcp,
+            advertisements: advertisements::Advertisements::default(),
             health_checks: health_checks::HealthChecks::new(),
             host_probes: host_probes::HostProbes::new(probe),
             announcements: announcements::Announcements::default(),
@@ -113,6 +117,7 @@ impl Packets {
             Kind::HostProbe => &mut self.host_probes,
             Kind::AclLog => &mut self.acl_logs,
             Kind::Dhcp => &mut self.dhcp,
+            Kind::RouterSolicitation => &mut self.advertisements,
             // `taps.rs` takes them before the session, so that no recording contains a capture.
             Kind::Tap => return None,
             // `session/record.rs` takes them, because it also exchanges flows with the switch.
@@ -125,6 +130,7 @@ impl Packets {
             &mut self.health_checks,
             &mut self.host_probes,
             &mut self.announcements,
+            &mut self.advertisements,
             &mut self.domain_names,
         ];
         all.into_iter()

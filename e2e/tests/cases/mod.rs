@@ -5,6 +5,7 @@ use std::pin::Pin;
 mod acl_stages;
 mod affinity;
 mod attach;
+mod autoconfiguration;
 mod bad_input;
 mod basic;
 mod bgp;
@@ -295,6 +296,7 @@ cases! {
     nat::a_router_resolves_neighbours_in_both_families_and_follows_a_changed_mac,
     dhcp::dhclient_gets_renews_and_changes_its_lease_through_port_security_and_acls,
     dhcp::a_flood_of_requests_and_a_bad_row_harm_no_other_port,
+    autoconfiguration::hosts_configure_ipv6_by_advertisements_and_dhclient,
     neighbours::a_router_finds_hosts_that_no_port_lists,
     neighbours::each_kind_of_unlisted_host_is_reached_as_an_endpoint,
     neighbours::a_pod_that_returns_with_another_mac_announces_it,

@@ -20,7 +20,7 @@ async fn ip(pod: &Pod, arguments: &str) -> anyhow::Result<()> {
 }
 
 /// Pings until an answer arrives. The router drops packets while it asks for a MAC.
-async fn must_answer(from: &Pod, target: &str) -> anyhow::Result<()> {
+pub(super) async fn must_answer(from: &Pod, target: &str) -> anyhow::Result<()> {
     let wait = scaled(PATIENCE).as_secs();
     let text = output_of(from, "ping", &format!("-c 1 -i 0.05 -w {wait} {target}")).await?;
     ensure!(text.contains("bytes from"), "{text}");

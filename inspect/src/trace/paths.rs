@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::IpNet;
 use weft_compiler::LogicalFlow;
-use weft_compiler::internal::sends_directly;
+use weft_compiler::internal::{advertises, sends_directly};
 use weft_compiler::interpret::{Event, Outcome, Trace};
 use weft_compiler::pipeline::{DatapathKind, Stage};
 use weft_compiler::tap::SynProbe;
@@ -162,6 +162,9 @@ impl<'a> Walk<'a> {
         at.is_direct |= sends_directly(flow);
         if at.stage == Stage::first(DatapathKind::Router, Pipeline::Ingress) {
             at.path.hops.push(format!("router {}", at.datapath));
+        }
+        if advertises(flow) {
+            at.reply = Some("a router advertisement");
         }
         let Some(owner) = flow.owner else { return };
         if owner.table == DhcpOptions::NAME {

@@ -5,19 +5,17 @@
 use std::time::Instant;
 
 use openflow_rs::PacketIn2;
-use weft_compiler::internal::{back_to_asker, dhcp_reply};
+use weft_compiler::internal::dhcp_reply;
 
-use super::replies::restored;
-use super::{Effect, Responder, packet_out};
+use super::replies::to_asker;
+use super::{Effect, Responder};
 
 #[derive(Debug)]
 pub(super) struct Dhcp;
 
 impl Responder for Dhcp {
     fn respond(&mut self, packet: &PacketIn2, _: Instant, effects: &mut Vec<Effect>) {
-        if let Some(reply) = dhcp_reply(&packet.userdata, &packet.packet) {
-            let actions = [restored(&packet.metadata), back_to_asker()].concat();
-            effects.extend(packet_out(actions, reply).map(Effect::Answer));
-        }
+        let reply = dhcp_reply(&packet.userdata, &packet.packet);
+        effects.extend(reply.and_then(|reply| to_asker(packet, reply)));
     }
 }

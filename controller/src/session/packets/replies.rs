@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use openflow_rs::{Action, Field, Match, PacketIn2};
+use weft_compiler::internal::back_to_asker;
 use weft_compiler::punt::{Request, packet};
 
 use super::{Effect, Responder, packet_out};
@@ -30,8 +31,14 @@ fn reply(packet: &PacketIn2) -> Option<Bytes> {
     packet_out(actions, reply)
 }
 
+/// Sends a reply out of the port that the request came from.
+pub(super) fn to_asker(request: &PacketIn2, reply: Vec<u8>) -> Option<Effect> {
+    let actions = [restored(&request.metadata), back_to_asker()].concat();
+    packet_out(actions, reply).map(Effect::Answer)
+}
+
 /// Returns the actions that restore the registers and the metadata of a packet-in.
-pub(super) fn restored(metadata: &Match) -> Vec<Action> {
+fn restored(metadata: &Match) -> Vec<Action> {
     let is_ours = |field| matches!(field, Field::Reg(_) | Field::Metadata | Field::PktMark);
     let fields = metadata.iter().filter(|entry| is_ours(entry.field));
     let set = |entry: &openflow_rs::MatchField| Action::SetField {

@@ -175,7 +175,7 @@ tables! {
         "mac"                                         Served  "";
         "peer"                                        Served  "";
         "enabled"                                     Served  "";
-        "ipv6_ra_configs"                             Refused "routers send no router advertisements; configure the addresses and routes of IPv6 on the hosts";
+        "ipv6_ra_configs"                             Served  "[to the ports of its switch](dhcp.md#router-advertisements), and not to physical networks";
         "ipv6_prefix"                                 Idle    "the result of a prefix delegation, which weft does not request";
         "dhcp_relay"                                  Refused "DHCP is not relayed";
         "status"                                      Idle    "weft does not write it";
@@ -254,7 +254,7 @@ tables! {
         "dynamic_addresses"                         Served  "";
         "port_security"                             Served  "";
         "dhcpv4_options"                            Served  "[by the controller](dhcp.md)";
-        "dhcpv6_options"                            Refused "weft answers no DHCPv6; configure the address on the host, or run a DHCP server";
+        "dhcpv6_options"                            Served  "[by the controller](dhcp.md)";
         "mirror_rules"                              Refused "ports are not mirrored; create a Mirror in the node's Open vSwitch";
         "ha_chassis_group"                          Idle    "for ports of type `external`";
         "peer"                                      Idle    "for ports of type `switch`";
