@@ -145,6 +145,7 @@ esac
 case $jobs in *" test "*)
     want ovn-nbctl ovn-common
     want ovn-northd ovn-central
+    want ovn-controller ovn-host
     want tcpdump tcpdump
     want nfcapd nfdump
     want zsh zsh

@@ -207,13 +207,8 @@ impl Lab {
         nbctl
             .arg(format!("--db=unix:{NB}"))
             .arg(format!("--timeout={timeout}"))
-            .args(options);
-        for line in commands.lines().filter(|line| !line.trim().is_empty()) {
-            let words = line.split(' ').filter(|word| !word.is_empty());
-            nbctl
-                .arg("--")
-                .args(words.map(|word| word.replace('\u{a0}', " ")));
-        }
+            .args(options)
+            .args(nbctl_words(commands));
         let output = nbctl.output().await.context("ovn-nbctl")?;
         if !output.status.success() {
             bail!(
@@ -363,6 +358,14 @@ impl Lab {
         }
         format!("{text}=== weft\n{}\n===", self.weft_log())
     }
+}
+
+/// Splits the commands of [`Lab::nbctl`] into arguments.
+pub(super) fn nbctl_words(commands: &str) -> impl Iterator<Item = String> {
+    let lines = commands.lines().filter(|line| !line.trim().is_empty());
+    let words = lines.flat_map(|line| std::iter::once("--").chain(line.split(' ')));
+    let words = words.filter(|word| !word.is_empty());
+    words.map(|word| word.replace('\u{a0}', " "))
 }
 
 fn warnings(log: &str) -> String {

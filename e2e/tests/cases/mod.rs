@@ -17,6 +17,7 @@ mod connection_lines;
 mod connections;
 mod demo;
 mod dhcp;
+mod dhcp_as_ovn;
 mod domain_names;
 mod egress;
 mod encapsulation;
@@ -297,6 +298,7 @@ cases! {
     dhcp::dhclient_gets_renews_and_changes_its_lease_through_port_security_and_acls,
     dhcp::a_flood_of_requests_and_a_bad_row_harm_no_other_port,
     autoconfiguration::hosts_configure_ipv6_by_advertisements_and_dhclient,
+    dhcp_as_ovn::replies_and_advertisements_equal_those_of_ovn,
     neighbours::a_router_finds_hosts_that_no_port_lists,
     neighbours::each_kind_of_unlisted_host_is_reached_as_an_endpoint,
     neighbours::a_pod_that_returns_with_another_mac_announces_it,
