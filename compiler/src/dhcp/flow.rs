@@ -12,6 +12,7 @@ use weft_schema::{Table as _, nb};
 
 use super::model::{Lease, Subnet};
 use super::{row, v4, v6, value};
+use crate::acl::step::Step;
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::model::SwitchPort;
@@ -47,18 +48,30 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
         draft.own(nb::DhcpOptions::NAME, options, "");
         for (mac, lease) in leases {
             let (request, reply) = exchange(&lease);
+            let request = inport(port.name.clone()) & Symbol::EthSrc.is(mac) & request;
+            let datapath = Datapath::One(DatapathRef::switch(port.switch));
+            let here = Scope::At(place.node.clone());
+            skip_receivers_acls(draft, (datapath, &here), request.clone());
             let flow = NewFlow {
-                datapath: Datapath::One(DatapathRef::switch(port.switch)),
+                datapath,
                 stage: Stage::LsInArpRsp,
                 priority: priority::ANSWER_DHCP,
-                matches: inport(port.name.clone()) & Symbol::EthSrc.is(mac) & request,
+                matches: request,
                 actions: reply,
-                scope: &Scope::At(place.node.clone()),
+                scope: &here,
             };
             let punt = REQUESTS.action(place.ofport.get(), lease.encode());
             draft.add_to(flow, Target::Controller(vec![punt]));
         }
     }
+}
+
+/// Lets requests skip the `to-lport` ACLs that are evaluated at the sender. A renewal has the
+/// router's MAC, but neither the router nor a port receives it.
+fn skip_receivers_acls(draft: &mut Draft, (datapath, here): (Datapath, &Scope), request: Expr) {
+    let (stage, matches) = (Stage::LsInAclAfterLb, Step::Connection.matches() & request);
+    let own_acls = Step::FIRST_TIER.enter(stage);
+    draft.flows(datapath, here)(stage, priority::DHCP_TIERS, matches, own_acls);
 }
 
 /// Returns a lease for each MAC of a port that has an address in the subnet.

@@ -119,6 +119,7 @@ priorities! {
         CT_REPLY          65533 "passes replies and ICMP errors of an allowed connection";
         ACL_FRAGMENT      65532 "reassembles fragments, so that ACLs see their ports";
         ACL_NEIGHBOURS    65531 "passes ND and multicast listener messages";
+        DHCP_TIERS            5 "starts at tier 0, for a port's DHCP requests";
         HAIRPIN_TIERS         4 "starts at the admin tier, for a port's packets to itself";
         HOST_TIERS            3 "starts at the admin tier, for a port's packets to its host";
         SENDER_TIERS          2 "starts with the `to-lport` ACLs that apply to the sender";

@@ -304,7 +304,7 @@ fn a_row_that_cannot_serve_its_port_is_reported_and_has_no_flows() {
 }
 
 #[test]
-fn only_the_node_of_a_port_has_its_two_flows_and_they_leave_with_the_reference() {
+fn only_the_node_of_a_port_has_its_four_flows_and_they_leave_with_the_reference() {
     let (served, mut plain) = (lan(), lan());
     vm(&mut plain).dhcpv4_options = None;
     let dumps = |compiler: &Compiler| [1, 2].map(|node| dump(compiler, &node_name(node)));
@@ -313,7 +313,10 @@ fn only_the_node_of_a_port_has_its_two_flows_and_they_leave_with_the_reference()
     assert_eq!(before, dumps(&plain.compile()));
     follow(&mut compiler, &plain, &served);
     let after = dumps(&compiler);
-    assert_eq!(after[0].lines().count() - before[0].lines().count(), 2);
+    assert_eq!(
+        after[0].matches("tp_dst=67").count(),
+        before[0].matches("tp_dst=67").count() + 4
+    );
     assert_eq!(after[1], before[1]);
     follow(&mut compiler, &served, &plain);
     assert_eq!(dumps(&compiler), before);
@@ -330,7 +333,7 @@ fn in_a_trace_acls_apply_to_the_request_and_not_to_the_reply() {
         ("from-lport", request(1, &[]), &[]),
     ] {
         let mut network = lan();
-        let rule = network.rule(direction, "ip", "drop");
+        let rule = network.rule(direction, "ip || inport == \"vm\"", "drop");
         let switch = network.switches.values_mut().next().expect("a switch");
         switch.acls.push(rule);
         for derived_ports in [true, false] {

@@ -20,7 +20,8 @@ pub(super) async fn hosts_configure_ipv6_by_advertisements_and_dhclient() -> Res
         let mut text = String::from("ls-add lan\nls-add far\nlr-add r\n");
         text += &joined("r", "lan", "0a:00:00:00:81:01", "fd81::1/64");
         text += &joined("r", "far", "0a:00:00:00:82:01", "fd82::1/64");
-        text += &(pod("lan", "a", "n1", A) + &pod("far", "b", "n2", B) + SENDS_ONLY);
+        text += &(pod("lan", "a", "n1", A) + &pod("far", "b", "n2", B));
+        text += &SENDS_ONLY.replacen("ip drop", "outport==\"hand_a\" drop", 1);
         let set = |port, key| format!("set Logical_Router_Port {port} ipv6_ra_configs:{key}\n");
         text += &set("r-lan", "address_mode=dhcpv6_stateless");
         text += &set("r-far", "address_mode=dhcpv6_stateful");
