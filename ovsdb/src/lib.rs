@@ -86,3 +86,10 @@ pub use uuid::Uuid;
 pub use value::{Atom, AtomType, Datum, Map, Real, Set};
 #[cfg(feature = "io")]
 pub use weft_stream::{OVSDB_PORT as DEFAULT_PORT, Passive, Remote, RemoteError, Tls, TlsClient};
+
+/// Items for weft's other crates, which may change in any version.
+#[cfg(feature = "io")]
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::server::restrict;
+}

@@ -40,7 +40,7 @@ use crate::error::Error;
 use crate::framing::{Framer, Limits};
 use crate::jsonrpc::{self, Message};
 use crate::row::Row;
-use crate::server::core::{Core, SessionId};
+use crate::server::core::{Core, Permission, SessionId};
 use crate::server::saving::Writer;
 use crate::server::session::Session;
 use crate::storage::Stored;
@@ -185,6 +185,12 @@ impl Server {
         // single steps.
         self.core.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Limits the operations of clients over the wire. If `permission` returns an error for one, its
+/// transaction fails with `not allowed` and that text.
+pub fn restrict(server: &Server, permission: Permission) {
+    server.lock().permission = Some(permission);
 }
 
 impl Listening {

@@ -46,7 +46,12 @@ pub(crate) struct Core {
     /// Transactions that are not on disk yet, if a database is kept in a file.
     pub(super) saving: Option<Saving>,
     pub(super) rules: Vec<Rule>,
+    /// `None` allows all operations.
+    pub(super) permission: Option<Permission>,
 }
+
+/// Returns the reason for which a client over the wire may not use an operation.
+pub(super) type Permission = fn(&Operation) -> Result<(), String>;
 
 /// Pending messages of a session.
 #[derive(Debug, Default)]
@@ -141,6 +146,7 @@ impl Core {
             last_session: 0,
             saving: None,
             rules: Vec::new(),
+            permission: None,
         }
     }
 

@@ -233,7 +233,15 @@ impl Session {
         if core.is_waiting(self.id, &id) {
             return self.refuse(core, &id, &json!("duplicate request ID"));
         }
-        let (decoded, bad) = transaction_from_json(operations, core.database(database).schema());
+        let (mut decoded, mut bad) =
+            transaction_from_json(operations, core.database(database).schema());
+        if let Some(permission) = core.permission {
+            let mut verdicts = decoded.iter().map(permission).enumerate();
+            if let Some((index, reason)) = verdicts.find_map(|(at, it)| Some((at, it.err()?))) {
+                decoded.truncate(index);
+                bad = Some(Refusal::new("not allowed", reason));
+            }
+        }
         let request = Request {
             session: self.id,
             database,

@@ -669,3 +669,20 @@ fn updates_are_written_without_the_core_and_once_for_all_equal_monitors() {
     }
     assert_eq!(WRITTEN.get() - before, 2 * 1000);
 }
+
+#[test]
+fn an_operation_without_permission_fails_its_whole_transaction() {
+    let mut served = Served::new();
+    served.core.permission = Some(|operation| match operation.name() {
+        "delete" => Err("rows stay".to_owned()),
+        _ => Ok(()),
+    });
+    let insert = json!({"op": "insert", "table": "Zoo", "row": {"name": "a"}});
+    let delete = json!({"op": "delete", "table": "Zoo", "where": []});
+    let results = served.transact(json!([insert, delete, insert]));
+    let refusal = json!({"error": "not allowed", "details": "rows stay"});
+    assert_eq!((&results[1], &results[2]), (&refusal, &Value::Null));
+    assert_eq!(served.dump("Zoo", &["name"]), [] as [Value; 0]);
+    served.transact(json!([insert]));
+    assert_eq!(served.dump("Zoo", &["name"]), [json!(["a"])]);
+}
