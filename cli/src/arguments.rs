@@ -158,6 +158,11 @@ pub(crate) struct Sessions {
     #[arg(long, value_name = "PATH")]
     pub(crate) status_socket: Option<PathBuf>,
 
+    /// Address that serves a view of OVN_Southbound to Neutron and ovn-sbctl, such as punix:PATH
+    /// or pssl:PORT:HOST; can be repeated [default: none]
+    #[arg(long, value_name = "REMOTE")]
+    pub(crate) sb_listen: Vec<Passive>,
+
     /// Address that serves Prometheus metrics at /metrics, without authentication
     #[arg(long, value_name = "ADDRESS:PORT", value_parser = inspect::listen_address)]
     pub(crate) metrics_listen: Option<SocketAddr>,

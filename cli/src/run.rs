@@ -3,19 +3,21 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Error, Result, ensure};
+use anyhow::{Context as _, Error, Result, ensure};
 use weft_northd::{
     index::{self, HostConfig},
     kubernetes,
 };
 use weft_ovsdb::{Passive, Remote};
-use weft_replica::internal::{run_alone, run_northd_alone};
+use weft_replica::internal::{
+    SouthboundConfig, run_alone, run_controller_alone, run_northd_alone, run_replica,
+};
 use weft_replica::{ClusterConfig, Config, NorthboundConfig};
 use weft_schema::host_ports;
 use weft_schema::internal::settings::{Announce, Features, PodBlocks, Values, port_range};
 
 use crate::{
-    arguments::{Controller, Network, Northd, Run, Sessions, Source},
+    arguments::{Certificates, Controller, Network, Northd, Run, Sessions, Source},
     certificates, nb, shutdown, status,
 };
 
@@ -28,10 +30,11 @@ pub(crate) async fn run(mut arguments: Run) -> Result<()> {
     });
     serve_status(&mut arguments.sessions, database);
     let certificates = &arguments.certificates;
+    let view = southbound(&arguments.sessions, certificates)?;
     // Without a private key, this process is a replica in the cluster that it serves. The CAs in
     // its Secrets sign the certificate.
     if arguments.source.kubernetes && certificates.private_key.is_none() {
-        return Ok(weft_replica::run_in_cluster(cluster_config(arguments)?, cancel).await?);
+        return Ok(run_replica(cluster_config(arguments)?, view, cancel).await?);
     }
     let (index, features) = northd_config(&arguments.network, &arguments.source)?;
     let config = Config {
@@ -45,7 +48,7 @@ pub(crate) async fn run(mut arguments: Run) -> Result<()> {
         source: source(arguments.source),
         sessions: sessions(arguments.sessions),
     };
-    Ok(run_alone(config, features, cancel).await?)
+    Ok(run_alone(config, features, view, cancel).await?)
 }
 
 /// `weft northd`.
@@ -68,9 +71,16 @@ pub(crate) async fn controller(mut arguments: Controller) -> Result<()> {
     let northbound = nb::connect(arguments.nb, &arguments.certificates)?;
     let certificates = &arguments.sessions.nodes_certificates;
     let nodes_tls = certificates::nodes(&arguments.certificates, certificates)?;
+    let view = southbound(&arguments.sessions, &arguments.certificates)?;
     let sessions = sessions(arguments.sessions);
-    let controller =
-        weft_replica::run_controller(arguments.nodes, sessions, nodes_tls, northbound, cancel);
+    let controller = run_controller_alone(
+        arguments.nodes,
+        sessions,
+        nodes_tls,
+        northbound,
+        view,
+        cancel,
+    );
     Ok(controller.await?)
 }
 
@@ -80,6 +90,21 @@ fn serve_status(sessions: &mut Sessions, database: Option<&Path>) {
     if sessions.status_socket.is_none() {
         sessions.status_socket = status::default_socket(database);
     }
+}
+
+/// Returns the configuration of the southbound view. Its clients have the same CA as those of the
+/// northbound database.
+fn southbound(sessions: &Sessions, certificates: &Certificates) -> Result<SouthboundConfig> {
+    let listen = sessions.sb_listen.clone();
+    let tls =
+        match listen.iter().any(|it| matches!(it, Passive::Ssl { .. })) {
+            // The view listens late, so a missing option is reported here.
+            true => Some(certificates::northbound(certificates)?.context(
+                "--sb-listen with pssl: needs --private-key, --certificate and --ca-cert",
+            )?),
+            false => None,
+        };
+    Ok(SouthboundConfig { listen, tls })
 }
 
 fn cluster_config(arguments: Run) -> Result<ClusterConfig> {

@@ -66,7 +66,7 @@ use crate::route::model as route;
 use crate::router_policy::model as router_policy;
 use define::{define_cells, implement, kind_of, value_of};
 
-pub use context::HolderChanges;
+pub use context::{Assignments, HolderChanges};
 pub(crate) use context::{Context, Contribution, Replaced};
 pub(crate) use define::{Holding, Relation};
 pub(crate) use member::{Claim, ConnectedNetwork, Entry, Holder, Joined, Member, Obstacle};

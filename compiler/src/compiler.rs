@@ -12,7 +12,7 @@ use weft_schema::internal::RECORD;
 use weft_schema::internal::encryption::Step;
 use weft_schema::nb::{self, support::Unserved};
 
-use crate::cell::{self, Context, Emission, Engine, HolderChanges, Holding, Value};
+use crate::cell::{self, Assignments, Context, Emission, Engine, HolderChanges, Holding, Value};
 use crate::compilation::change::NodeChange;
 use crate::compilation::layer::NodeLayers;
 use crate::compilation::nodes::Nodes;
@@ -224,6 +224,13 @@ pub fn apply_extra(compiler: &mut Compiler, input: ExtraInput) {
 /// Returns the groups of candidates and the watches that have changed since the last call.
 pub fn take_holder_changes(compiler: &mut Compiler) -> HolderChanges {
     std::mem::take(&mut compiler.engine.program_mut().holders)
+}
+
+/// Returns the assignments that have changed since the last call. The compiler records none before
+/// the first call.
+pub fn take_assignments(compiler: &mut Compiler) -> Assignments {
+    let assignments = &mut compiler.engine.program_mut().assignments;
+    std::mem::take(assignments.get_or_insert_default())
 }
 
 /// Returns the tracked connections that each node has to flush after the last compilation, because

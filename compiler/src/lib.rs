@@ -81,13 +81,14 @@ pub use trace::view::View;
 pub mod internal {
     pub use crate::advertisement::flow::{advertisements_of, advertises};
     pub use crate::advertisement::model::Advertisement;
-    pub use crate::cell::HolderChanges;
+    pub use crate::cell::{Assignments, HolderChanges};
     pub use crate::compilation::layer::{
         FlowLayer, GroupLayer, Layer, LayerId, NodeLayers, uses_groups,
     };
     pub use crate::compilation::shared_map::{Difference, Packed, SHARDS, SharedMap};
     pub use crate::compiler::{
-        apply_extra, compile_layered, layered, take_holder_changes, take_inherited, take_reused,
+        apply_extra, compile_layered, layered, take_assignments, take_holder_changes,
+        take_inherited, take_reused,
     };
     pub use crate::dhcp::dhcp_reply;
     pub use crate::direct::flow::sends_directly;

@@ -49,6 +49,7 @@ use rows::Rows;
 
 pub use answer::Answer;
 pub(crate) use encryption::Readiness;
+pub(crate) use offer::{CMS_OPTIONS, Offer};
 pub use patch::Localnets;
 
 mod answer;
@@ -57,6 +58,7 @@ mod claims;
 mod encryption;
 mod fence;
 mod host;
+mod offer;
 mod patch;
 mod rows;
 mod watch;
@@ -344,6 +346,11 @@ impl Chassis {
     /// Returns what the node's database shows about encryption.
     pub(crate) fn readiness(&self) -> Readiness {
         encryption::read(&self.rows)
+    }
+
+    /// Returns what the node offers to a cloud management system.
+    pub(crate) fn offer(&self) -> Offer {
+        offer::read(&self.rows)
     }
 
     /// Returns for each other node that the switch watches whether it is alive.

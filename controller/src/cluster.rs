@@ -58,6 +58,7 @@ use up::Unclaimed;
 use zones::Zones;
 
 pub(crate) use pending::Attempt;
+pub(crate) use presence::Presence;
 
 mod answers;
 mod binding;
@@ -70,6 +71,7 @@ mod localnets;
 mod member;
 mod nested;
 mod pending;
+mod presence;
 mod problems;
 mod silent;
 mod tally;

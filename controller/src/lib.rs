@@ -59,6 +59,7 @@ mod record;
 pub mod recording;
 mod refusals;
 pub mod session;
+mod southbound;
 pub mod status;
 mod taps;
 mod turn;
@@ -73,6 +74,7 @@ use nodes::Nodes;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::health::{Health, Reach};
+    pub use crate::southbound::Southbound;
 }
 
 /// Configuration of a controller.
@@ -103,6 +105,9 @@ pub struct Config {
     /// on.
     #[doc(hidden)]
     pub next_hops: Option<watch::Sender<Option<weft_inspect::internal::NextHops>>>,
+    /// Receives the changes for a southbound view.
+    #[doc(hidden)]
+    pub southbound: Option<southbound::Southbound>,
     /// Idle time after which a node is probed. The session ends after a silence of twice this time
     /// over OVSDB, and of five times this time over OpenFlow.
     pub probe: Duration,
@@ -130,6 +135,7 @@ impl Config {
             others: None,
             paused: None,
             next_hops: None,
+            southbound: None,
             probe: PROBE,
             tls: None,
             record: None,

@@ -39,6 +39,7 @@ use crate::node::{NodeReport, NodeTasks, SessionSettings, Shared};
 use crate::nodes::{NodeSpec, Nodes};
 use crate::recording::Recorder;
 use crate::refusals::Refusals;
+use crate::southbound::Feed;
 use crate::status::{NodeStatus, Status};
 use crate::{Config, Error, northbound, status};
 
@@ -216,6 +217,8 @@ struct Main {
     is_paused: bool,
     /// [`Config::next_hops`].
     next_hops: Option<watch::Sender<Option<NextHops>>>,
+    /// [`Config::southbound`].
+    southbound: Option<Feed>,
 }
 
 impl Main {
@@ -231,10 +234,13 @@ impl Main {
         if config.northbound_ready.is_some() {
             cluster.hold();
         }
+        let mut compiler = Box::new(Compiler::new(config.compiler));
+        let southbound = config.southbound.clone();
         Main {
+            southbound: southbound.map(|link| Feed::new(link, &mut compiler)),
             cluster,
             northbound,
-            compiler: Some(Box::new(Compiler::new(config.compiler))),
+            compiler: Some(compiler),
             compiling: None,
             writing: None,
             written: None,
@@ -365,6 +371,9 @@ impl Main {
                 .set_source_trouble(Some(format!("northbound database: {reason}")));
         } else {
             self.observer.set_source_trouble(None);
+        }
+        if let Some(southbound) = &self.southbound {
+            southbound.follow_up(&event);
         }
         self.handle(Event::Northbound(event));
     }
@@ -510,6 +519,7 @@ impl Main {
                 probe: self.probe,
                 tls: self.tls.as_ref(),
                 shared: &self.shared,
+                reports_offers: self.southbound.is_some(),
             },
         );
         self.nodes.insert(node.clone(), tasks);
@@ -548,6 +558,9 @@ impl Main {
             .expect("there is one compilation at a time");
         let extra = self.cluster.take_extra_inputs();
         compiling_with(&mut self.observer, &inputs, &extra, now().epoch_ms);
+        if let Some(southbound) = &mut self.southbound {
+            southbound.compiling(&inputs);
+        }
         let span = tracing::Span::current();
         self.compiling = Some(tokio::task::spawn_blocking(move || {
             let _entered = span.entered();
@@ -584,6 +597,9 @@ impl Main {
             }
         }
         self.take_watches(&mut compiler);
+        if let Some(southbound) = &mut self.southbound {
+            southbound.compiled(&mut compiler);
+        }
         self.compiler = Some(Box::new(compiler));
         self.observer.compiled(&compilation, took);
         self.answer_waiting().await?;
@@ -648,6 +664,9 @@ impl Main {
             others.send_if_modified(|last| std::mem::replace(last, own) != own);
         }
         let touched = std::mem::take(&mut self.touched);
+        if let Some(southbound) = &mut self.southbound {
+            southbound.publish(&self.cluster, &touched, now());
+        }
         for node in &touched {
             if let Some(status) = self.current.nodes.get_mut(node.as_str()) {
                 status.explain_switch(self.cluster.is_pending(node));

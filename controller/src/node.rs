@@ -25,7 +25,7 @@ use weft_schema::internal::encryption::Step;
 use weft_stream::internal::sleep_until;
 use weft_stream::{PeerName, Tls, TlsClient};
 
-use crate::chassis::{Configuration, Facts, Readiness};
+use crate::chassis::{Configuration, Facts, Offer, Readiness};
 use crate::cluster::Link;
 use crate::examination::{Hearing, Peers, Prober};
 use crate::mailbox::{Delivery, Instructions, Mailbox};
@@ -69,6 +69,9 @@ pub(crate) enum Report {
     Verdicts(BTreeMap<NodeName, bool>),
     /// What the node's database shows about encryption. Sent before the facts of the same rows.
     Readiness(Readiness),
+    /// The node's offer to a cloud management system. Sent before the facts of the same rows,
+    /// and only for the southbound view.
+    Offer(Offer),
     /// What the encrypted probes of other nodes have shown.
     Hearing(Hearing),
     Link(Link),
@@ -116,6 +119,8 @@ pub(crate) struct SessionSettings<'a> {
     /// its name.
     pub(crate) tls: Option<&'a Tls>,
     pub(crate) shared: &'a Shared,
+    /// True if the tasks send [`Report::Offer`].
+    pub(crate) reports_offers: bool,
 }
 
 /// OpenFlow ports, each with the receiver of its counters.
@@ -156,6 +161,7 @@ impl NodeTasks {
             probe,
             tls,
             shared,
+            reports_offers,
         } = *settings;
         // With TLS, the name is always valid: otherwise the nodes file would have been refused.
         let name = PeerName::new(node.as_str()).ok();
@@ -179,12 +185,13 @@ impl NodeTasks {
         };
         let mut tasks = JoinSet::new();
         let span = tracing::info_span!("ovsdb", %node);
-        let chassis = ovsdb::Task::new(
+        let mut chassis = ovsdb::Task::new(
             spec.ovsdb.clone(),
             configuration,
             instructions.clone(),
             settings(Side::Ovsdb),
         );
+        chassis.reports_offers = reports_offers;
         tasks.spawn(chassis.run().instrument(span));
         if spec.charge.is_ours() {
             let span = tracing::info_span!("openflow", %node);

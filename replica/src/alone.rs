@@ -1,31 +1,37 @@
-//! weft without other replicas and without its ConfigMap: everything in one process, or northd
-//! alone.
+//! weft without other replicas and without its ConfigMap: everything in one process, or northd or
+//! the controller alone.
+
+use std::path::PathBuf;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use weft_controller::internal::Southbound;
 use weft_northd::{index, kubernetes};
 use weft_ovsdb::{Access, Connection};
 use weft_schema::internal::settings::Features;
+use weft_stream::Tls;
 
 use crate::bgp::{self, Bgp};
 use crate::inspection::{Inspection, Parts};
 use crate::parts::{self, Northd};
+use crate::southbound::SouthboundConfig;
 use crate::tasks::Tasks;
-use crate::{Config, Error, Northbound, Source};
+use crate::{Config, Error, Northbound, Sessions, Source};
 
-/// Like [`run`](crate::run), with these features.
+/// Like [`run`](crate::run), with these features and a southbound view.
 ///
 /// # Errors
 /// A part cannot start, or failed.
 pub async fn run_alone(
     config: Config,
     features: Features,
+    view: SouthboundConfig,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
     let has_rows_by_hand = matches!(config.source, Source::Files { .. });
-    let access = match has_rows_by_hand {
-        true => Access::ReadWrite,
-        false => Access::ReadOnly,
+    let (access, link) = match has_rows_by_hand {
+        true => (Access::ReadWrite, Southbound::with_progress()),
+        false => (Access::ReadOnly, Southbound::without_progress()),
     };
     let database = Northbound::start(config.northbound, access).await?;
     let mut tasks = Tasks::new(cancel);
@@ -58,6 +64,7 @@ pub async fn run_alone(
     let mut controller = config.sessions.controller(nodes, config.nodes_tls);
     controller.problems = Some(known_problems);
     controller.next_hops = Some(bgp.next_hops);
+    controller.southbound = view.start(&mut tasks, link);
     controller.northbound_ready = Some(is_synchronized);
     parts::start_controller(&mut tasks, controller, database.connect(), &mut inspected);
     inspection.attach(inspected);
@@ -92,5 +99,28 @@ pub async fn run_northd_alone(
         routes,
     };
     northd.start(&mut tasks, source, features).await?;
+    tasks.join().await
+}
+
+/// Like [`run_controller`](crate::run_controller), with a southbound view.
+///
+/// # Errors
+/// The nodes file or a database cannot be used.
+pub async fn run_controller_alone(
+    nodes: PathBuf,
+    sessions: Sessions,
+    nodes_tls: Option<Tls>,
+    northbound: Connection,
+    view: SouthboundConfig,
+    cancel: CancellationToken,
+) -> Result<(), Error> {
+    let mut tasks = Tasks::new(cancel);
+    let nodes = weft_controller::nodes::watch(&nodes)?;
+    parts::start_allocation(&mut tasks, northbound.clone());
+    let (inspection, mut inspected) = (Inspection::start(&sessions).await?, Parts::default());
+    let mut controller = sessions.controller(nodes, nodes_tls);
+    controller.southbound = view.start(&mut tasks, Southbound::with_progress());
+    parts::start_controller(&mut tasks, controller, northbound, &mut inspected);
+    inspection.attach(inspected);
     tasks.join().await
 }

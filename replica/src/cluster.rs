@@ -17,6 +17,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use ipnet::IpNet;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use weft_controller::internal::Southbound;
 use weft_controller::{Others, nodes::Nodes};
 use weft_northd::internal::{Replica, connect_with_limits};
 use weft_northd::kubernetes;
@@ -35,6 +36,7 @@ use crate::{
     membership::Membership,
     networks,
     parts::{self, Northd},
+    southbound::SouthboundConfig,
     tasks::{Tasks, publish},
     unattached, unreachable,
 };
@@ -70,10 +72,22 @@ pub struct ClusterConfig {
 /// # Errors
 /// A part cannot start or failed. A new process may succeed.
 pub async fn run_in_cluster(config: ClusterConfig, cancel: CancellationToken) -> Result<(), Error> {
+    run_replica(config, SouthboundConfig::default(), cancel).await
+}
+
+/// Like [`run_in_cluster`], with a southbound view.
+///
+/// # Errors
+/// A part cannot start or failed.
+pub async fn run_replica(
+    config: ClusterConfig,
+    view: SouthboundConfig,
+    cancel: CancellationToken,
+) -> Result<(), Error> {
     let inspection = Inspection::start(&config.sessions).await?;
     let mut is_first = true;
     loop {
-        match run_once(&config, &inspection, is_first, cancel.child_token()).await {
+        match run_once(&config, &view, &inspection, is_first, cancel.child_token()).await {
             Ok(Next::Exit) => return Ok(()),
             Ok(Next::Restart) => tracing::info!("restarting"),
             Err(error) if error.is_of_api_server() => {
@@ -103,6 +117,7 @@ enum Next {
 
 async fn run_once(
     config: &ClusterConfig,
+    view: &SouthboundConfig,
     inspection: &Inspection,
     is_first: bool,
     cancel: CancellationToken,
@@ -122,7 +137,7 @@ async fn run_once(
         ..NorthboundConfig::default()
     };
     let database = Northbound::start(listen, Access::ReadOnly).await?;
-    let outcome = run_parts(&cluster, in_force, &database, inspection, cancel).await;
+    let outcome = run_parts(&cluster, in_force, &database, view, inspection, cancel).await;
     // Also after an error, because the next start listens on the same addresses.
     database.stop().await;
     outcome.map(|()| Next::Restart)
@@ -133,6 +148,7 @@ async fn run_parts(
     cluster: &Cluster<'_>,
     in_force: InForce,
     database: &Northbound,
+    view: &SouthboundConfig,
     inspection: &Inspection,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
@@ -199,6 +215,7 @@ async fn run_parts(
     controller.problems = Some(known_problems);
     controller.next_hops = Some(bgp.next_hops);
     controller.paused = Some(paused);
+    controller.southbound = (view.clone()).start(&mut tasks, Southbound::without_progress());
     controller.others = Some(Others {
         own: own_sender,
         theirs,

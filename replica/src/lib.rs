@@ -21,6 +21,7 @@
 //! - `unattached`: pods that run without a network, which the leader restarts or reports.
 //! - `bgp`: the speaker, with the routes of northd to the nodes that the controller knows alive.
 //! - `inspection`: queries of commands such as `weft trace`, and metrics.
+//! - `southbound`: the server of the view for Neutron and `ovn-sbctl`.
 //! - `northbound`: the database server. `parts` starts northd and the controller. `tasks` runs
 //!   them.
 
@@ -45,6 +46,7 @@ mod membership;
 mod networks;
 mod northbound;
 mod parts;
+mod southbound;
 mod tasks;
 mod unattached;
 mod unreachable;
@@ -63,14 +65,15 @@ pub use inspection::{ask, query_socket};
 pub use northbound::{Northbound, NorthboundConfig};
 pub use parts::Sessions;
 
-use inspection::{Inspection, Parts};
-use tasks::Tasks;
+use southbound::SouthboundConfig;
 
 /// Items for weft's other crates. They may change in any version.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::alone::{run_alone, run_northd_alone};
+    pub use crate::alone::{run_alone, run_controller_alone, run_northd_alone};
+    pub use crate::cluster::run_replica;
     pub use crate::networks::{check as check_configuration, index_config};
+    pub use crate::southbound::SouthboundConfig;
 }
 
 /// Source of Kubernetes objects and of the list of nodes.
@@ -108,7 +111,13 @@ pub struct Config {
 /// # Errors
 /// A part cannot start, or failed.
 pub async fn run(config: Config, cancel: CancellationToken) -> Result<(), Error> {
-    alone::run_alone(config, Features::default(), cancel).await
+    alone::run_alone(
+        config,
+        Features::default(),
+        SouthboundConfig::default(),
+        cancel,
+    )
+    .await
 }
 
 /// Runs northd alone until cancelled: it writes the rows of `source` to a northbound database.
@@ -136,12 +145,6 @@ pub async fn run_controller(
     northbound: Connection,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
-    let mut tasks = Tasks::new(cancel);
-    let nodes = weft_controller::nodes::watch(&nodes)?;
-    parts::start_allocation(&mut tasks, northbound.clone());
-    let (inspection, mut inspected) = (Inspection::start(&sessions).await?, Parts::default());
-    let controller = sessions.controller(nodes, nodes_tls);
-    parts::start_controller(&mut tasks, controller, northbound, &mut inspected);
-    inspection.attach(inspected);
-    tasks.join().await
+    let view = SouthboundConfig::default();
+    alone::run_controller_alone(nodes, sessions, nodes_tls, northbound, view, cancel).await
 }

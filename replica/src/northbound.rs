@@ -39,27 +39,17 @@ impl Northbound {
     /// # Errors
     /// The file cannot be used, or an address cannot be listened on.
     pub async fn start(config: NorthboundConfig, access: Access) -> Result<Northbound, Error> {
-        let mut database = Northbound {
-            server: open(config.file).await?,
-            listeners: Vec::with_capacity(config.listen.len()),
-            cancel: CancellationToken::new(),
+        let (server, cancel) = (open(config.file).await?, CancellationToken::new());
+        refuse_other_settings(&server, &config.listen, config.tls.as_ref());
+        let options = ListenOptions {
+            tls: config.tls,
+            access,
         };
-        refuse_other_settings(&database.server, &config.listen, config.tls.as_ref());
-        for passive in config.listen {
-            if let Passive::Unix(path) = &passive
-                && let Some(folder) = path.parent()
-            {
-                create_folder(folder, &passive.to_string()).await?;
-            }
-            let options = ListenOptions {
-                tls: config.tls.clone(),
-                access,
-            };
-            let cancel = database.cancel.clone();
-            let listening = database.server.listen_with(passive, options, cancel);
-            database.listeners.push(listening.await?);
-        }
-        Ok(database)
+        Ok(Northbound {
+            listeners: listen(&server, config.listen, &options, &cancel).await?,
+            server,
+            cancel,
+        })
     }
 
     /// A connection within this process, which may read and write.
@@ -76,6 +66,26 @@ impl Northbound {
         }
         self.server.close().await;
     }
+}
+
+/// Opens listeners, and creates the folders of unix sockets.
+pub(crate) async fn listen(
+    server: &Server,
+    addresses: Vec<Passive>,
+    options: &ListenOptions,
+    cancel: &CancellationToken,
+) -> Result<Vec<Listening>, Error> {
+    let mut listeners = Vec::with_capacity(addresses.len());
+    for passive in addresses {
+        if let Passive::Unix(path) = &passive
+            && let Some(folder) = path.parent()
+        {
+            create_folder(folder, &passive.to_string()).await?;
+        }
+        let listening = server.listen_with(passive, options.clone(), cancel.clone());
+        listeners.push(listening.await?);
+    }
+    Ok(listeners)
 }
 
 /// Makes `set-connection` and `set-ssl` fail, unless they repeat the configuration. If the server

@@ -13,6 +13,7 @@ pub mod migration;
 pub mod node;
 mod protocol;
 pub mod settings;
+pub mod southbound;
 pub mod vxlan;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

@@ -50,6 +50,8 @@ pub(crate) struct Context {
     pub(crate) layer_nodes: BTreeMap<Arc<NodeSet>, Option<Arc<[NodeName]>>>,
     /// Changed since this was last taken.
     pub(crate) holders: HolderChanges,
+    /// Changed since this was last taken. `None` unless the caller follows them.
+    pub(crate) assignments: Option<Assignments>,
     /// Number of units that were compiled since this was last taken.
     pub(crate) units_compiled: usize,
     /// Number of flows that were encoded since this was last taken.
@@ -71,6 +73,17 @@ pub struct HolderChanges {
     pub groups: BTreeMap<Uuid, Option<Arc<HolderGroup>>>,
     /// The watches of nodes.
     pub watches: BTreeMap<NodeName, Option<Arc<Watches>>>,
+}
+
+/// Changes of the keys and nodes that the compiler assigns. `None` stands for a removal.
+#[derive(Debug, Default)]
+pub struct Assignments {
+    /// Keys of switches and routers.
+    pub datapaths: BTreeMap<Uuid, Option<u32>>,
+    /// Keys of ports, by the port and the datapath that lists it.
+    pub ports: BTreeMap<(Uuid, Uuid), Option<u32>>,
+    /// Nodes of routers that are on one node alone.
+    pub residences: BTreeMap<Uuid, Option<NodeName>>,
 }
 
 /// A contribution of a cell to the [`Context`].
@@ -112,6 +125,7 @@ impl Context {
             holder_numbers: KeyTable::new(GroupId::HOLDERS),
             gateway_numbers: KeyTable::new(Watch::COUNT.into()),
             holders: HolderChanges::default(),
+            assignments: None,
             locations: FxHashMap::default(),
             units: UnitIndex::default(),
             replaced: Vec::new(),
@@ -129,16 +143,23 @@ impl Context {
     ) -> Vec<Consequence<Context>> {
         let number = |table: &mut KeyTable, row| table.change(row, is_added);
         match contribution {
-            Contribution::Datapath(datapath) => assign(
-                number(&mut self.datapath_keys, *datapath),
-                cell::DatapathNumber,
-            ),
+            Contribution::Datapath(datapath) => {
+                let numbers = number(&mut self.datapath_keys, *datapath);
+                if let Some(assignments) = &mut self.assignments {
+                    assignments.datapaths.extend(&numbers);
+                }
+                assign(numbers, cell::DatapathNumber)
+            }
             Contribution::Port(datapath, port) => {
                 let new = || KeyTable::new(u32::from(PortKey::COUNT));
                 let table = self.port_keys.entry(*datapath).or_insert_with(new);
                 let numbers = number(table, *port);
                 if table.is_empty() {
                     self.port_keys.remove(datapath);
+                }
+                if let Some(assignments) = &mut self.assignments {
+                    let keys = numbers.iter().map(|(port, key)| ((*port, *datapath), *key));
+                    assignments.ports.extend(keys);
                 }
                 assign(numbers, |port| cell::PortNumber(*datapath, port))
             }
@@ -179,6 +200,10 @@ impl Context {
 
     /// Records the changes of cells that the compiler or its caller has to act on.
     pub(crate) fn replace(&mut self, key: &Key, old: Option<&Value>, new: Option<&Value>) {
+        if let (Key::Residence(router), Some(assignments)) = (key, &mut self.assignments) {
+            let node = new.and_then(cell::Residence::held).cloned();
+            assignments.residences.insert(*router, node);
+        }
         if let Key::CompiledUnit(unit) = key {
             let [old, new] = [old, new].map(|it| {
                 it.and_then(cell::CompiledUnit::held)

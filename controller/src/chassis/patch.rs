@@ -196,7 +196,7 @@ fn removals(
 
 /// Returns the physical networks of the node, each with its bridge. Reports all invalid mappings as
 /// one problem.
-fn networks<'a>(
+pub(super) fn networks<'a>(
     rows: &'a Rows,
     integration: &str,
     problems: &mut BTreeSet<String>,

@@ -89,6 +89,11 @@ impl Main {
                 self.cluster.set_readiness(&node, readiness);
                 self.handle(Event::Tick);
             }
+            Report::Offer(offer) => {
+                if let Some(southbound) = &mut self.southbound {
+                    southbound.set_offer(&node, offer);
+                }
+            }
             Report::Hearing(hearing) => {
                 self.cluster.set_hearing(&node, hearing);
                 self.handle(Event::Tick);

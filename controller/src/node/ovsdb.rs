@@ -15,7 +15,7 @@ use weft_untrusted::{Allowance, printable};
 
 use super::{Report, Reporter, TaskSettings, sleep_until};
 use crate::backoff::Backoff;
-use crate::chassis::{Chassis, Configuration, Effect, Event, Readiness};
+use crate::chassis::{Chassis, Configuration, Effect, Event, Offer, Readiness};
 use crate::mailbox::{Instructions, Mailbox};
 use crate::ports::ClaimChanges;
 use crate::recording::{self, Track};
@@ -39,6 +39,9 @@ pub(super) struct Task {
     uplinks: Option<Option<Uplinks>>,
     verdicts: Option<BTreeMap<NodeName, bool>>,
     readiness: Option<Readiness>,
+    offer: Option<Offer>,
+    /// True if the task sends [`Report::Offer`].
+    pub(super) reports_offers: bool,
 }
 
 impl Task {
@@ -67,6 +70,8 @@ impl Task {
             uplinks: None,
             verdicts: None,
             readiness: None,
+            offer: None,
+            reports_offers: false,
             lines: Allowance::of_log_lines(),
         }
     }
@@ -193,6 +198,12 @@ impl Task {
             let readiness = self.chassis.readiness();
             if self.readiness.replace(readiness) != Some(readiness) {
                 self.reporter.report(Report::Readiness(readiness)).await;
+            }
+            if let Some(offer) = self.reports_offers.then(|| self.chassis.offer())
+                && self.offer.as_ref() != Some(&offer)
+            {
+                self.offer = Some(offer.clone());
+                self.reporter.report(Report::Offer(offer)).await;
             }
         }
         if self.chassis.connections() != connections {

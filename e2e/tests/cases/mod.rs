@@ -65,6 +65,7 @@ mod runtime;
 mod samples;
 mod selections;
 mod services;
+mod southbound;
 mod spoofing;
 mod standalone;
 mod suggestions;
@@ -306,6 +307,8 @@ cases! {
     nat::answers_keep_their_source_address_despite_other_nat_rules,
     localnet::localnet_ports_follow_mappings_and_rows_and_bad_mappings_are_reported_once,
     model::static_routes_select_by_prefix_source_and_hash_across_connected_routers,
+    southbound::ovn_sbctl_shows_the_nodes_and_their_ports,
+    southbound::the_southbound_view_accepts_neutrons_writes_and_no_others,
     tls::a_nodes_certificate_gives_no_access_to_other_nodes,
     tls::replacing_certificates_and_their_ca_loses_no_packet,
     tls::nodes_that_connect_to_the_controller_work_like_all_others,

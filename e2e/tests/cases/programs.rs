@@ -170,6 +170,11 @@ impl Programs {
         self.options = options.iter().map(|&option| option.to_owned()).collect();
     }
 
+    /// Adds an option of the controller. It applies from its next start.
+    pub(super) fn add_controller_option(&mut self, option: &str) {
+        self.options.push(option.to_owned());
+    }
+
     /// Runs the controller in this network namespace, from its next start.
     pub(super) fn set_controller_host(&mut self, host: Netns) {
         self.host = Some(host);

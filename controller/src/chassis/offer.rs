@@ -1,0 +1,47 @@
+//! The offer of a node to a cloud management system: physical networks, options, and its kinds of
+//! datapath and tunnel. The southbound view shows it.
+//!
+//! Must not: pass on a mapping that Neutron cannot parse. Neutron reads the mappings of all nodes
+//! in one loop, so one bad entry would stop it from placing any gateway.
+
+use std::collections::BTreeSet;
+
+use super::{Rows, host, patch};
+
+/// See the [module](self).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Offer {
+    /// The usable entries of `ovn-bridge-mappings`.
+    pub(crate) mappings: Box<str>,
+    /// `ovn-cms-options`, such as `enable-chassis-as-gw`.
+    pub(crate) options: Box<str>,
+    /// True if the integration bridge has the datapath in userspace.
+    pub(crate) is_userspace: bool,
+    /// `geneve` or `vxlan`.
+    pub(crate) tunnel: &'static str,
+}
+
+pub(super) fn read(rows: &Rows) -> Offer {
+    let root = rows.open_vswitch.values().next();
+    let id = |key| root?.external_ids.get(key).map(String::as_str);
+    let integration = rows.integration_name();
+    let mut bridges = BTreeSet::new();
+    let networks = patch::networks(rows, integration, &mut BTreeSet::new()).into_iter();
+    let mappings: Vec<String> = networks
+        .filter(|(_, bridge)| !bridge.contains(':') && bridges.insert(*bridge))
+        .map(|(network, bridge)| format!("{network}:{bridge}"))
+        .collect();
+    let bounded = |text: &str| Box::from(if text.len() <= TEXT_MAX { text } else { "" });
+    let bridge = rows.bridge(integration);
+    Offer {
+        mappings: bounded(&mappings.join(",")),
+        options: bounded(id(CMS_OPTIONS).unwrap_or_default()),
+        is_userspace: bridge.is_some_and(|bridge| bridge.datapath_type == "netdev"),
+        tunnel: host::tunnel_kind(rows),
+    }
+}
+
+/// Key of `Open_vSwitch.external_ids`, and of `Chassis.other_config`.
+pub(crate) const CMS_OPTIONS: &str = "ovn-cms-options";
+/// Longest value, in bytes. A longer one is left out.
+const TEXT_MAX: usize = 8192;

@@ -1,0 +1,50 @@
+//! The state of the nodes, for the southbound view.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use weft_compiler::NodeName;
+
+use super::{Cluster, Link};
+
+/// A node that has reported, is trusted and has a tunnel.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Presence {
+    pub(crate) system_id: Option<Arc<str>>,
+    pub(crate) encap_ip: IpAddr,
+    /// True while the controller has a session with its switch.
+    pub(crate) is_connected: bool,
+}
+
+impl Cluster {
+    /// Returns `None` for a node that is only assumed, or takes no part in the network.
+    pub(crate) fn presence(&self, node: &NodeName) -> Option<Presence> {
+        let member = self.members.get(node)?;
+        Some(Presence {
+            system_id: member.facts.as_ref()?.system_id.clone(),
+            encap_ip: member.compiled.as_ref()?.encap_ip,
+            is_connected: member.link == Link::Up,
+        })
+    }
+
+    /// Returns whether a node is in the list of nodes.
+    pub(crate) fn has_member(&self, node: &NodeName) -> bool {
+        self.members.get(node).is_some()
+    }
+
+    /// Returns whether a node has yet to acknowledge its last generation.
+    pub(crate) fn is_behind(&self, node: &NodeName) -> bool {
+        self.behind.contains(node)
+    }
+
+    /// Returns whether the start is over: all nodes have reported or failed, and the rows are
+    /// compiled unless they have no network.
+    pub(crate) fn has_started(&self, now: Instant) -> bool {
+        if self.is_filled {
+            return self.generation > 0;
+        }
+        let mut silent = self.unreported.iter().filter_map(|it| self.members.get(it));
+        self.nb_known && !self.held && !silent.any(|member| member.is_expected(now))
+    }
+}

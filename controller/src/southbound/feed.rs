@@ -1,0 +1,172 @@
+//! Collects the news for the view in the main loop.
+//!
+//! Invariant: rows and bindings arrive together with the keys of their compilation.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use weft_compiler::internal::take_assignments;
+use weft_compiler::{Compiler, Input, NodeName};
+use weft_ovsdb::{Datum, Event};
+use weft_schema::Table as _;
+use weft_schema::nb::{Change, LogicalSwitchPort};
+
+use super::Southbound;
+use super::news::{Global, News, Node};
+use crate::chassis::Offer;
+use crate::cluster::{Cluster, Now};
+use crate::northbound::Stamp;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Feed {
+    link: Southbound,
+    /// Rows and bindings of the running compilation.
+    compiling: News,
+    offers: BTreeMap<NodeName, Offer>,
+    /// The nodes as they were last sent.
+    nodes: BTreeMap<NodeName, Node>,
+    /// Nodes that may have changed without a report of their own.
+    dirty: BTreeSet<NodeName>,
+    /// The last `nb_cfg` that all connected nodes have acknowledged.
+    reached: Option<i64>,
+    ipsec: bool,
+    /// As it was last sent. `None` during the start.
+    global: Option<Global>,
+}
+
+impl Feed {
+    /// Creates a feed. The compiler must not have compiled yet.
+    pub(crate) fn new(link: Southbound, compiler: &mut Compiler) -> Feed {
+        take_assignments(compiler);
+        Feed {
+            link,
+            compiling: News::default(),
+            offers: BTreeMap::new(),
+            nodes: BTreeMap::new(),
+            dirty: BTreeSet::new(),
+            reached: None,
+            ipsec: false,
+            global: None,
+        }
+    }
+
+    /// Sends `up` of changed switch ports. A change of only this column is not compiled.
+    pub(crate) fn follow_up(&self, event: &Event) {
+        let (Event::Snapshot(rows) | Event::Changes(rows)) = event else {
+            return;
+        };
+        let ports = rows.iter();
+        let ports = ports.filter(|change| *change.table == *LogicalSwitchPort::NAME);
+        let up = ports.map(|change| {
+            let up = change.row.as_ref().and_then(|row| row.get("up"));
+            (change.uuid, up.and_then(Datum::as_bool) == Some(true))
+        });
+        self.link.news.leave(|news| news.up.extend(up));
+    }
+
+    pub(crate) fn set_offer(&mut self, node: &NodeName, offer: Offer) {
+        self.offers.insert(node.clone(), offer);
+    }
+
+    /// Notes the inputs of a compilation that starts.
+    pub(crate) fn compiling(&mut self, inputs: &[Input]) {
+        for input in inputs {
+            match input {
+                Input::Nb(
+                    change @ (Change::LogicalSwitch(..)
+                    | Change::LogicalRouter(..)
+                    | Change::LogicalSwitchPort(..)
+                    | Change::LogicalRouterPort(..)),
+                ) => {
+                    self.compiling.rows.insert(change.uuid(), change.clone());
+                }
+                Input::Nb(Change::NbGlobal(_, row)) => {
+                    self.ipsec = row.as_ref().is_some_and(|row| row.ipsec);
+                }
+                Input::Binding(port, binding) => {
+                    let node = binding.as_ref().map(|binding| binding.node.clone());
+                    self.compiling.bindings.insert(Arc::clone(port), node);
+                }
+                Input::Node(node, _) => {
+                    self.dirty.insert(node.clone());
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Sends the changes of the compilation that has ended.
+    pub(crate) fn compiled(&mut self, compiler: &mut Compiler) {
+        let News { rows, bindings, .. } = std::mem::take(&mut self.compiling);
+        let assignments = take_assignments(compiler);
+        self.link.news.leave(|news| {
+            news.rows.extend(rows);
+            news.bindings.extend(bindings);
+            news.assignments.datapaths.extend(assignments.datapaths);
+            news.assignments.ports.extend(assignments.ports);
+            news.assignments.residences.extend(assignments.residences);
+        });
+    }
+
+    /// Sends the changes of nodes and of the progress. `touched` are the nodes that have reported,
+    /// come or gone.
+    pub(crate) fn publish(&mut self, cluster: &Cluster, touched: &BTreeSet<NodeName>, now: Now) {
+        let progress = cluster.progress();
+        let [compiled, reached, _] = progress.map(|cfg| cfg.filter(|_| self.link.follows_nb_cfg));
+        let is_new = std::mem::replace(&mut self.reached, reached) != reached;
+        let mut dirty = std::mem::take(&mut self.dirty);
+        dirty.extend(touched.iter().cloned());
+        if is_new {
+            dirty.extend(self.nodes.keys().cloned());
+        }
+        let mut nodes = Vec::new();
+        for name in dirty {
+            // A new `nb_cfg` has waited for every connected node, but an old one has not waited for
+            // a node that returns.
+            let reached = reached.filter(|_| is_new || !cluster.is_behind(&name));
+            let node = self.node(cluster, &name, reached, now);
+            if !cluster.has_member(&name) {
+                self.offers.remove(&name);
+            }
+            let before = match node.clone() {
+                Some(node) => self.nodes.insert(name.clone(), node),
+                None => self.nodes.remove(&name),
+            };
+            if before != node {
+                nodes.push((name, node));
+            }
+        }
+        let has_started = self.global.is_some() || cluster.has_started(now.instant);
+        let global = has_started.then_some(Global {
+            nb_cfg: compiled.unwrap_or_default(),
+            ipsec: self.ipsec,
+        });
+        if std::mem::replace(&mut self.global, global) != global || !nodes.is_empty() {
+            self.link.news.leave(|news| {
+                news.nodes.extend(nodes);
+                news.global = global;
+            });
+        }
+    }
+
+    /// Returns a node as it is now. If it is connected, it has acknowledged `reached`.
+    fn node(
+        &self,
+        cluster: &Cluster,
+        name: &NodeName,
+        reached: Option<i64>,
+        now: Now,
+    ) -> Option<Node> {
+        let presence = cluster.presence(name)?;
+        let before = self.nodes.get(name).and_then(|node| node.progress);
+        let is_further = |cfg: &i64| before.is_none_or(|before| before.cfg != *cfg);
+        let reached = reached.filter(|cfg| presence.is_connected && is_further(cfg));
+        let at_ms = i64::try_from(now.epoch_ms).unwrap_or(i64::MAX);
+        Some(Node {
+            progress: reached.map(|cfg| Stamp { cfg, at_ms }).or(before),
+            offer: self.offers.get(name)?.clone(),
+            presence,
+        })
+    }
+}

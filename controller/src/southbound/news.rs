@@ -1,0 +1,47 @@
+//! The changes that the main loop has left for the view.
+//!
+//! Invariant: a later change replaces an earlier one of the same key. `None` stands for a removal.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use uuid::Uuid;
+use weft_compiler::NodeName;
+use weft_compiler::internal::Assignments;
+use weft_schema::nb::Change;
+
+use crate::chassis::Offer;
+use crate::cluster::Presence;
+use crate::northbound::Stamp;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct News {
+    /// Rows of switches, routers and their ports.
+    pub(super) rows: BTreeMap<Uuid, Change>,
+    /// Nodes of switch ports, by the port's name.
+    pub(super) bindings: BTreeMap<Arc<str>, Option<NodeName>>,
+    pub(super) assignments: Assignments,
+    /// `up` of switch ports.
+    pub(super) up: BTreeMap<Uuid, bool>,
+    pub(super) nodes: BTreeMap<NodeName, Option<Node>>,
+    /// `None` if it is unchanged.
+    pub(super) global: Option<Global>,
+}
+
+/// A node that has a chassis.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Node {
+    pub(super) presence: Presence,
+    pub(super) offer: Offer,
+    /// The last `nb_cfg` that it has acknowledged.
+    pub(super) progress: Option<Stamp>,
+}
+
+/// Values of the whole network. The controller sends the first ones once its start is over.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Global {
+    /// The last compiled `nb_cfg`.
+    pub(super) nb_cfg: i64,
+    pub(super) ipsec: bool,
+}

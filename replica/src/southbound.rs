@@ -1,0 +1,62 @@
+//! The server of the southbound view, which has its rows in memory only.
+//!
+//! Invariant: it listens only once the view is filled. Neutron would take the missing rows of a
+//! controller that starts for removed nodes, and move their gateways.
+
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+use weft_controller::internal::Southbound;
+use weft_ovsdb::{Connection, Database, ListenOptions, Passive, Server};
+use weft_schema::internal::southbound;
+use weft_stream::Tls;
+
+use crate::tasks::Tasks;
+use crate::{Error, northbound};
+
+/// Configuration of the southbound view.
+#[derive(Clone, Debug, Default)]
+pub struct SouthboundConfig {
+    /// Addresses to listen on. Without any, there is no view.
+    pub listen: Vec<Passive>,
+    /// Certificates for `pssl:` addresses.
+    pub tls: Option<Tls>,
+}
+
+impl SouthboundConfig {
+    /// Starts the view, if it has an address. Returns `link` for the controller in that case.
+    pub(crate) fn start(self, tasks: &mut Tasks, link: Southbound) -> Option<Southbound> {
+        if self.listen.is_empty() {
+            return None;
+        }
+        let server = Server::new(vec![Database::new(southbound::database_schema())]);
+        weft_ovsdb::internal::restrict(&server, southbound::permit);
+        let (filled, is_filled) = oneshot::channel();
+        let database = Connection::local(&server, southbound::DATABASE);
+        let (view, cancel) = (link.clone().run(database, filled), tasks.cancel());
+        tasks.spawn_on_thread(async move {
+            Ok(cancel.run_until_cancelled(view).await.unwrap_or(Ok(()))?)
+        });
+        tasks.spawn(self.serve(server, is_filled, tasks.cancel()));
+        Some(link)
+    }
+
+    async fn serve(
+        self,
+        server: Server,
+        is_filled: oneshot::Receiver<()>,
+        cancel: CancellationToken,
+    ) -> Result<(), Error> {
+        // An error means that the view has ended.
+        if is_filled.await.is_err() {
+            return Ok(());
+        }
+        let options = ListenOptions {
+            tls: self.tls,
+            ..ListenOptions::default()
+        };
+        for listening in northbound::listen(&server, self.listen, &options, &cancel).await? {
+            listening.join().await;
+        }
+        Ok(())
+    }
+}
