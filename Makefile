@@ -6,7 +6,7 @@ SETUP := xtask/setup.sh
 SOURCES := $(shell find Cargo.toml Cargo.lock */Cargo.toml */src examples/quickstart manifests/chart/profiles.yaml -type f -not -path 'bench/*' -not -path 'e2e/*' -not -path 'lab/*' -not -path 'simulator/*' -not -path 'xtask/*')
 
 .DEFAULT_GOAL := help
-.PHONY: help demo build plugin test cases e2e e2e-faults e2e-upgrade e2e-migration e2e-kernel e2e-machines conformance images kind install render manifests release bench bench-scale bench-ovn fuzz fmt lint api docs nightly clean
+.PHONY: help demo build plugin test cases e2e e2e-faults e2e-upgrade e2e-migration e2e-kernel e2e-machines e2e-neutron conformance images kind install render manifests release bench bench-scale bench-ovn fuzz fmt lint api docs nightly clean
 
 help: ## list the verbs
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -48,6 +48,9 @@ e2e-migration: ## the same cluster, moved from a routed network with kube-proxy 
 
 e2e-machines: ## tests on Kubernetes clusters of virtual machines, with the released manifest and the kernel datapath (CASES=word selects some)
 	@$(SETUP) build kind vm machines -- cargo xtask e2e-machines $(CASES)
+
+e2e-neutron: ## OpenStack's Neutron drives weft on three nodes, and packets check what it has created
+	@$(SETUP) build fabric test neutron -- xtask/root-runner.sh cargo test --package weft-e2e --test cases --locked -- neutron_drives
 
 conformance: ## the same cluster, with the suites of the Kubernetes project for networks and their policies (docs/design/tooling.md)
 	@$(SETUP) build kind -- cargo xtask e2e --conformance $(CASES)
@@ -110,7 +113,7 @@ api: ## write the lists of the public API into compat/api; refuses a change that
 docs: ## write the generated documents, and the API documentation into target/doc
 	@$(SETUP) build -- cargo xtask docs
 
-nightly: ## checks that are too slow for every change: each crate alone, old programs, advisories, fuzzing, the page in a browser, huge policies, all cases on the kernel datapath, e2e-faults, e2e-migration, conformance, e2e-machines, a release, the newest Open vSwitch
+nightly: ## checks that are too slow for every change: each crate alone, old programs, advisories, fuzzing, the page in a browser, huge policies, e2e-neutron, all cases on the kernel datapath, e2e-faults, e2e-migration, conformance, e2e-machines, a release, the newest Open vSwitch
 	@$(SETUP) build fabric fuzz lint test browser vm kind machines -- cargo xtask nightly
 
 clean: ## remove everything that was built

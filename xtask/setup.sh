@@ -8,6 +8,7 @@
 # images: the tools that build images.     kind: the same, and the tools for a cluster.
 # vm: qemu, and tools to unpack a kernel.  fuzz: a C++ compiler.
 # browser: a headless Chromium.            machines: the tools for a cluster of virtual machines.
+# neutron: OpenStack's Neutron, in a virtual environment of Python below target.
 # ovn: the daemons that measurements compare weft with.
 # apiserver: etcd and kube-apiserver.      debian: the tools that install a newer Debian into a folder.
 #
@@ -122,12 +123,24 @@ install_api_server() {
     die "etcd or kube-apiserver is missing: put both on PATH (https://etcd.io, https://kubernetes.io/releases/download), or measure without them: SCALE=\"--nodes 125,250,500,1000,5000\" make bench-scale"
 }
 
+# Debian's Neutron is years old. The copy of the requirements marks a complete installation.
+install_neutron() {
+    WEFT_NEUTRON=$PWD/target/tools/neutron
+    export WEFT_NEUTRON
+    requirements=e2e/tests/neutron/requirements.txt
+    cmp -s $requirements "$WEFT_NEUTRON/requirements.txt" && return
+    say "installing Neutron from PyPI into $WEFT_NEUTRON"
+    /usr/bin/python3 -m venv --clear "$WEFT_NEUTRON" >&2 && "$WEFT_NEUTRON/bin/pip" install -q -r $requirements >&2 ||
+        die "pip could not install Neutron, which needs Python 3.11 or newer; see the messages above"
+    cp $requirements "$WEFT_NEUTRON"
+}
+
 jobs=
 while [ $# -gt 0 ]; do
     case $1 in
     --) shift; break ;;
-    build | lint | fabric | test | browser | images | kind | vm | machines | fuzz | ovn | apiserver | debian) jobs="$jobs $1 " ;;
-    *) die "unknown job '$1'; use build, lint, fabric, test, browser, images, kind, vm, machines, fuzz, ovn, apiserver or debian, then -- and a command" ;;
+    build | lint | fabric | test | browser | images | kind | vm | machines | fuzz | neutron | ovn | apiserver | debian) jobs="$jobs $1 " ;;
+    *) die "unknown job '$1'; use build, lint, fabric, test, browser, images, kind, vm, machines, fuzz, neutron, ovn, apiserver or debian, then -- and a command" ;;
     esac
     shift
 done
@@ -167,6 +180,11 @@ case $jobs in *" browser "*)
         *) want chromium chromium-browser ;;
         esac
     fi
+    ;;
+esac
+case $jobs in *" neutron "*)
+    /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || packages="$packages python3-venv"
+    want curl curl
     ;;
 esac
 case $jobs in *" ovn "*)
@@ -219,6 +237,7 @@ case $jobs in *" machines "*)
 esac
 case $jobs in *" apiserver "*) install_api_server ;; esac
 install_packages
+case $jobs in *" neutron "*) install_neutron ;; esac
 case $jobs in *" build "* | *" lint "*) install_rust ;; esac
 case $jobs in *" lint "*) install_components ;; esac
 

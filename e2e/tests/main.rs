@@ -56,12 +56,15 @@ fn main() -> ExitCode {
             .any(|one| one == case.module || one == case.name),
     };
     let has_kernel = Datapath::of_this_machine() != Datapath::Userspace;
+    let has_neutron = env::var_os(cases::NEUTRON).is_some();
+    let cannot_run = |case: &cases::Case| {
+        case.on == cases::On::Kernel && !has_kernel || case.module == "neutron" && !has_neutron
+    };
     let trials = cases::ALL
         .iter()
         .filter(|case| is_meant(case))
         .map(|case| {
-            Trial::test(case.name, move || run_in_sandbox(case))
-                .with_ignored_flag(case.on == cases::On::Kernel && !has_kernel)
+            Trial::test(case.name, move || run_in_sandbox(case)).with_ignored_flag(cannot_run(case))
         })
         .collect();
     let conclusion = libtest_mimic::run(&arguments, trials);
@@ -83,6 +86,8 @@ fn run_in_sandbox(case: &cases::Case) -> Result<(), Failed> {
         time += cases::more_time();
     } else if case.name.starts_with("huge_") || case.module == "encryption" {
         time *= 3;
+    } else if case.module == "neutron" {
+        time *= 6;
     }
     let captured = Runtime::new()?.block_on(sandbox::run_captured(
         Vec::new(),

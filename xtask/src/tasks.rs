@@ -78,8 +78,8 @@ pub(crate) fn write_generated(root: &Path) -> Result<()> {
 
 /// Runs the slow checks: each crate alone, because features of one crate can hide a missing feature
 /// of another; the programs of an earlier commit; advisories; a release; `cargo install`; fuzzing;
-/// a thousand random changes; all cases on the kernel datapath; faults in a cluster; clusters of
-/// virtual machines; the newest Open vSwitch and schema.
+/// a thousand random changes; Neutron; all cases on the kernel datapath; faults in a cluster;
+/// clusters of virtual machines; the newest Open vSwitch and schema.
 pub(crate) fn nightly(root: &Path) -> Result<()> {
     for package in tidy::workspace_packages(root)? {
         cargo(
@@ -112,6 +112,8 @@ pub(crate) fn nightly(root: &Path) -> Result<()> {
     run(cases("random_policies").env("WEFT_SEED", seed.to_string()))?;
     run(&mut cases("in_a_browser"))?;
     run(cases("huge_").env("WEFT_TIME_SCALE", "4"))?;
+    // Through make, so that only this step has Neutron. The later ones would run its case again.
+    run(Command::new("make").arg("e2e-neutron").current_dir(root))?;
     vm::packet_tests(root, &vm::Settings::of_minutes(90), vm::Cases::All, &[])?;
     e2e::run(root, &e2e::Suite::Faults, &[])?;
     e2e::run(root, &e2e::Suite::Migration, &[])?;

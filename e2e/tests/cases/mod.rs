@@ -45,6 +45,7 @@ mod many;
 mod model;
 mod nat;
 mod neighbours;
+mod neutron;
 mod node_health;
 mod overlay;
 mod packet;
@@ -79,6 +80,7 @@ pub(crate) use churn::more_time;
 pub(crate) use harness::{HOLD, hold};
 pub(crate) use host::AS_WEFT_CNI;
 pub(crate) use lab::AS_WEFT;
+pub(crate) use neutron::NEUTRON;
 
 /// A running case.
 pub(crate) type Running = Pin<Box<dyn Future<Output = anyhow::Result<()>>>>;
@@ -307,6 +309,7 @@ cases! {
     nat::answers_keep_their_source_address_despite_other_nat_rules,
     localnet::localnet_ports_follow_mappings_and_rows_and_bad_mappings_are_reported_once,
     model::static_routes_select_by_prefix_source_and_hash_across_connected_routers,
+    neutron::neutron_drives_weft_with_its_ovn_driver,
     southbound::ovn_sbctl_shows_the_nodes_and_their_ports,
     southbound::the_southbound_view_accepts_neutrons_writes_and_no_others,
     tls::a_nodes_certificate_gives_no_access_to_other_nodes,

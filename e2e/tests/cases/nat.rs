@@ -264,7 +264,7 @@ async fn in_and_out(a: &Pod, b: &Pod, host: &Host) -> anyhow::Result<()> {
 
 /// Connects from the host to an address and port. Returns the pod that answers, or the error of the
 /// connection.
-async fn connect_from_host(
+pub(super) async fn connect_from_host(
     lab: &Lab,
     target: (impl Into<IpAddr>, u16),
 ) -> anyhow::Result<std::io::Result<String>> {

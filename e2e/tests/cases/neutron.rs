@@ -1,0 +1,86 @@
+//! OpenStack's Neutron with its OVN driver, on `weft nb` and `weft controller`. `make e2e-neutron`
+//! runs this case.
+//!
+//! ```text
+//!  case ─REST─▶ Neutron ─▶ northbound database ─▶ controller ─▶ n1, n2, n3 ─▶ machines
+//!                  ▲────────── southbound view ◀──────┘
+//! ```
+//!
+//! Neutron is slow to start, so this is one case with several steps.
+
+mod machine;
+mod routing;
+mod security;
+mod server;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+
+use super::{
+    inspect::eventually,
+    lab::{self, Lab},
+    programs::{Database, Reach, Role, Setting},
+    southbound,
+};
+use machine::Machine;
+use server::Neutron;
+
+pub(crate) use server::NEUTRON;
+
+pub(super) async fn neutron_drives_weft_with_its_ovn_driver() -> Result<()> {
+    let setting = Setting::Apart(Database::Weft, Reach::Sockets);
+    lab::run_as(setting, 3, "", async |lab| {
+        lab.programs.kill(Role::Northd)?;
+        lab.nbctl("init").await?;
+        routing::prepare_gateways(lab).await?;
+        southbound::serve(lab)?;
+        let neutron = Neutron::start().await?;
+        let outcome = steps(lab, &neutron).await;
+        let log = neutron.log();
+        let errors = Vec::from_iter(log.lines().filter(|line| is_error(line))).join("\n");
+        outcome.map_err(|error| anyhow::anyhow!("{log}\n{error:#}"))?;
+        ensure!(errors.is_empty(), "Neutron has logged errors:\n{errors}");
+        Ok(())
+    })
+    .await
+}
+
+async fn steps(lab: &mut Lab, neutron: &Neutron) -> Result<()> {
+    agents_are_alive(neutron).await.context("agents")?;
+    let blue = neutron.create_network("10.83.0").await?;
+    let port = |name| json!({"name": name, "network_id": blue["id"]});
+    let a = Machine::create(lab, neutron, "n1", port("a")).await?;
+    let b = Machine::create(lab, neutron, "n2", port("b")).await?;
+    a.reaches(b.address, 80, "b").await?;
+    b.reaches(a.address, 80, "a").await?;
+
+    // A machine starts again on another node, after a restart of the controller.
+    lab.restart_weft()?;
+    agents_are_alive(neutron).await.context("after a restart")?;
+    let port = b.stop(neutron).await?;
+    let b = Machine::start(lab, neutron, "n3", &port).await?;
+    a.reaches(b.address, 80, "b").await?;
+
+    security::groups(lab, neutron, &a).await?;
+    security::address_pairs(neutron, &a, &b).await?;
+    routing::router(lab, neutron, &a).await.context("router")?;
+    a.remove(neutron).await?;
+    b.remove(neutron).await
+}
+
+async fn agents_are_alive(neutron: &Neutron) -> Result<()> {
+    eventually(async || {
+        let agents = neutron.list("agents").await?;
+        let alive = agents.iter().filter(|agent| agent["alive"] == true);
+        let mut hosts = Vec::from_iter(alive.filter_map(|agent| agent["host"].as_str()));
+        hosts.sort_unstable();
+        ensure!(hosts == ["n1", "n2", "n3"], "{agents:?}");
+        Ok(())
+    })
+    .await
+}
+
+/// Returns whether a line of Neutron's log is an error. The missing driver for memcached is not.
+fn is_error(line: &str) -> bool {
+    line.contains(" ERROR ") && !line.contains("oslo_cache.memcache_pool")
+}
