@@ -221,6 +221,7 @@ case $jobs in *" vm "*)
     want qemu-system-x86_64 qemu-system-x86
     [ -e /usr/lib/ipsec/plugins/libstrongswan-addrblock.so ] && command -v swanctl >/dev/null 2>&1 ||
         packages="$packages strongswan-charon strongswan-swanctl libstrongswan-standard-plugins libcharon-extra-plugins"
+    command -v openssl >/dev/null 2>&1 || packages="$packages openssl"
     want depmod kmod
     want xz xz-utils
     want zstd zstd

@@ -28,6 +28,7 @@ mod inspect;
 mod machine;
 mod network;
 mod ovn;
+mod peers;
 mod picture;
 mod policies;
 #[cfg(test)]
@@ -155,6 +156,8 @@ enum Measurement {
     Routes,
     /// A gateway with 1,000 egress addresses that 199 real switches watch; needs root and 6 GB
     Watchers,
+    /// strongSwan on a node with 1,000 peers: processor time and memory; needs root
+    Peers,
     /// Throughput in Geneve, in VXLAN, without encapsulation and with encryption; needs root
     Underlay,
     /// Packets through a Service on weft and on OVN, beside a plain switch; needs root
@@ -188,6 +191,7 @@ fn main() -> Result<ExitCode> {
                 None if arguments.only == [Measurement::Watchers] => {
                     watchers::measure(weft, &mut report).await
                 }
+                None if arguments.only == [Measurement::Peers] => peers::measure(&mut report).await,
                 None if arguments.only == [Measurement::Record] => {
                     record::measure(weft, arguments.rounds.min(RECORD_TURNS), &mut report).await
                 }
@@ -207,6 +211,7 @@ fn main() -> Result<ExitCode> {
         (Measurement::Failover, "failover"),
         (Measurement::Routes, "routes"),
         (Measurement::Watchers, "watchers"),
+        (Measurement::Peers, "peers"),
     ];
     for (measurement, name) in with_packets {
         if arguments.only.is_empty() || arguments.only.contains(&measurement) {
