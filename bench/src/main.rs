@@ -154,7 +154,7 @@ enum Measurement {
     Failover,
     /// Time until a BGP router has or lacks a route; needs root
     Routes,
-    /// A gateway with 1,000 egress addresses that 199 real switches watch; needs root and 6 GB
+    /// A gateway with 1,000 egress addresses that up to 1,000 nodes watch; needs root
     Watchers,
     /// strongSwan on a node with 1,000 peers: processor time and memory; needs root
     Peers,

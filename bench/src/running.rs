@@ -32,9 +32,21 @@ impl Running {
         options: &[&str],
         host: Option<&Netns>,
     ) -> Result<Running> {
+        Running::with_nodes(weft, fabric, &fabric.nodes_yaml(), manifests, options, host)
+    }
+
+    /// Like [`Running::start`], with this text as the nodes file.
+    pub(crate) fn with_nodes(
+        weft: &Path,
+        fabric: &Arc<Fabric>,
+        nodes: &str,
+        manifests: &str,
+        options: &[&str],
+        host: Option<&Netns>,
+    ) -> Result<Running> {
         fs::create_dir_all(format!("{DIRECTORY}/manifests"))?;
         write_manifests("all", manifests)?;
-        fs::write(format!("{DIRECTORY}/nodes.yaml"), fabric.nodes_yaml())?;
+        fs::write(format!("{DIRECTORY}/nodes.yaml"), nodes)?;
         let mut command = Command::new(weft);
         command
             .args(["--log", "error", "run"])
@@ -67,8 +79,7 @@ impl Running {
     /// Waits until this many pods run, and returns them.
     pub(crate) async fn pods(&self, count: usize) -> Result<Vec<Arc<Pod>>> {
         let are_all = |pods: &_| running(pods).len() == count;
-        let patience = PATIENCE * u32::try_from(1 + count / 50)?;
-        self.kubelet.wait(patience, are_all).await
+        self.kubelet.wait(PATIENCE, are_all).await
     }
 
     /// Removes the pods.

@@ -1,78 +1,181 @@
-//! The cost of one gateway that holds 1,000 egress addresses, while all other nodes watch it.
+//! The cost of one gateway that holds 1,000 egress addresses, while many nodes watch it.
 //!
-//! Every node has a real switch, and a pod with an egress address of its own. Must run in a
-//! sandbox.
+//! Two cores cannot run 200 idle switches. So two watchers are real, and one host plays the others:
+//! it repeats a real watcher's packet from each of their addresses. The gateway keeps no state for
+//! a watcher, and cannot tell the difference. Must run in a sandbox.
 
-use std::net::Ipv4Addr;
+use std::convert::Infallible;
+use std::io::IoSlice;
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
+use nix::libc::{in_addr, in_pktinfo};
+use nix::sys::socket::{ControlMessage, MsgFlags, SockaddrIn, sendmsg};
+use tokio::net::UdpSocket;
 use weft_fabric::fabric::{Fabric, FabricConfig};
-use weft_fabric::internal::{await_alive, set_up_host, watches};
-use weft_fabric::node::Node;
-use weft_fabric::switch::{flows, tunnel_counters};
+use weft_fabric::internal::{Client, await_watches, set_up_host, watches};
+use weft_fabric::node::{Node, underlay_ipv4};
+use weft_fabric::switch::flows;
+use weft_fabric::tap::Tap;
 
 use crate::process;
 use crate::report::Report;
-use crate::running::{Running, write_manifests};
+use crate::running::{PATIENCE, Running, write_manifests};
 
 /// Measures the gateway's switch before and after the addresses are added.
 pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
-    let config = FabricConfig {
-        nodes: NODES,
-        ..FabricConfig::default()
-    };
-    let fabric = Arc::new(Fabric::start(&config, |_| {}).await?);
-    let (gateway, watchers) = fabric.nodes().split_first().context("no node")?;
+    let fabric = Arc::new(Fabric::start(&FabricConfig::default(), |_| {}).await?);
+    let (gateway, real) = fabric.nodes().split_first().context("no node")?;
     report.title(&format!(
-        "A gateway with {ADDRESSES} egress addresses and {} watchers ({:?} datapath)",
-        watchers.len(),
+        "A gateway with {ADDRESSES} egress addresses ({:?} datapath)",
         fabric.datapath()
     ))?;
-    let manifests = GATEWAY.to_owned() + &String::from_iter((2..=NODES).map(pod));
-    let running = Running::start(weft, &fabric, &manifests, &["--hosts"], None)?;
-    running.pods(watchers.len()).await?;
-    set_up_host(gateway, NETWORK).await?;
-    for node in watchers {
+    let manifests = GATEWAY.to_owned() + &pod(2) + &pod(3);
+    let nodes = fabric.nodes_yaml() + &String::from_iter((0..PLAYED_MAX).map(played_node));
+    let running = Running::with_nodes(weft, &fabric, &nodes, &manifests, &["--hosts"], None)?;
+    running.pods(real.len()).await?;
+    for node in fabric.nodes() {
         set_up_host(node, NETWORK).await?;
     }
     report.line("without addresses", load(gateway).await?)?;
 
     write_manifests("egress", &String::from_iter((1..=ADDRESSES).map(egress_ip)))?;
-    for node in watchers {
-        await_alive(node, 1).await?;
+    await_watches(&fabric).await?;
+    let played = Played::start(&fabric, gateway).await?;
+    played.await_answer(PLAYED_MAX - 1).await?;
+    report.line("with them, and two watchers", load(gateway).await?)?;
+    for count in [200, PLAYED_MAX] {
+        let before = state_changes(real).await?;
+        let [sent, returned] = [0, 0].map(AtomicU32::new);
+        let load = tokio::select! {
+            load = load(gateway) => load?,
+            Err(error) = played.send(count, &sent) => return Err(error),
+            Err(error) = played.receive(&returned) => return Err(error),
+        };
+        let alarms = state_changes(real).await?.saturating_sub(before);
+        let [sent, returned] = [sent, returned].map(AtomicU32::into_inner);
+        report.line(
+            &format!("{count} watchers more"),
+            format_args!("{load}, {returned} of {sent} packets returned, {alarms} false alarms"),
+        )?;
     }
-    let before = state_changes(watchers).await?;
-    report.line("with them", load(gateway).await?)?;
-    let alarms = state_changes(watchers).await?.saturating_sub(before);
-    report.line("changes of a watch's verdict meanwhile", alarms)?;
     running.stop().await;
     Ok(())
+}
+
+/// The watchers without a switch.
+struct Played {
+    socket: UdpSocket,
+    /// The payload of a tunnel packet.
+    packet: Vec<u8>,
+    _host: Client,
+}
+
+impl Played {
+    async fn start(fabric: &Fabric, gateway: &Node) -> Result<Played> {
+        let host = Client::start(fabric).await?;
+        let script = format!("ip link set lo up; ip route add local {FIRST}/22 dev lo");
+        let run = || {
+            std::process::Command::new("sh")
+                .args(["-ec", &script])
+                .status()
+        };
+        ensure!(host.netns.run(run)??.success(), "{script}");
+        let route = format!("ip route add {FIRST}/22 via {}", underlay_ipv4(CLIENT));
+        gateway.run("sh", &["-c", &route]).await?;
+        // Without traffic of pods, each tunnel packet belongs to a watch.
+        let tap = Tap::open(gateway.netns(), "eth0")?;
+        let is_geneve = |frame: &[u8]| frame.get(36..38) == Some(&GENEVE.to_be_bytes());
+        let frame = tap.receive(PATIENCE, is_geneve).await;
+        let socket = host
+            .netns
+            .run(|| std::net::UdpSocket::bind(("0.0.0.0", GENEVE)))??;
+        socket.set_nonblocking(true)?;
+        Ok(Played {
+            socket: UdpSocket::from_std(socket)?,
+            packet: frame.context("no packet of a watch")?.split_off(HEADERS),
+            _host: host,
+        })
+    }
+
+    /// Waits until the gateway knows a watcher.
+    async fn await_answer(&self, watcher: u32) -> Result<()> {
+        let answer = async {
+            loop {
+                self.send_as(watcher)?;
+                if (tokio::time::timeout(INTERVAL, self.socket.recv(&mut [0])).await).is_ok() {
+                    return Ok(());
+                }
+            }
+        };
+        let answer = tokio::time::timeout(PATIENCE, answer).await;
+        answer.context("the gateway returns no packet")?
+    }
+
+    /// Sends the packets of this many watchers, spread evenly over the interval.
+    async fn send(&self, count: u32, sent: &AtomicU32) -> Result<Infallible> {
+        let mut ticks = tokio::time::interval(INTERVAL / count);
+        loop {
+            ticks.tick().await;
+            self.send_as(sent.fetch_add(1, Ordering::Relaxed) % count)?;
+        }
+    }
+
+    async fn receive(&self, returned: &AtomicU32) -> Result<Infallible> {
+        loop {
+            self.socket.recv(&mut [0]).await?;
+            returned.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    fn send_as(&self, watcher: u32) -> Result<()> {
+        let [s_addr, none] = [address(watcher).to_bits().to_be(), 0];
+        let source = in_pktinfo {
+            ipi_ifindex: 0,
+            ipi_spec_dst: in_addr { s_addr },
+            ipi_addr: in_addr { s_addr: none },
+        };
+        sendmsg(
+            self.socket.as_raw_fd(),
+            &[IoSlice::new(&self.packet)],
+            &[ControlMessage::Ipv4PacketInfo(&source)],
+            MsgFlags::empty(),
+            Some(&SockaddrIn::from(SocketAddrV4::new(
+                underlay_ipv4(1),
+                GENEVE,
+            ))),
+        )?;
+        Ok(())
+    }
 }
 
 /// Describes the work of a switch during [`PERIOD`].
 async fn load(node: &Node) -> Result<String> {
     let socket = tokio::net::UnixStream::connect(node.openflow()).await?;
-    let pid = socket
-        .peer_cred()?
-        .pid()
-        .context("no process")?
-        .try_into()?;
+    let pid = socket.peer_cred()?.pid().context("no process")?;
     drop(socket);
-    let (packets, cpu) = (tunnel_counters(node).await?, process::cpu(pid)?);
-    let begin = Instant::now();
+    let (flows, before) = (flows(node).await?.len(), process::cpu(pid.try_into()?)?);
     tokio::time::sleep(PERIOD).await;
-    let cpu = process::cpu(pid)?.saturating_sub(cpu);
-    let packets = tunnel_counters(node).await?.since(packets).rx_packets;
-    let seconds = begin.elapsed().as_secs_f64();
+    let cpu = process::cpu(pid.try_into()?)?.saturating_sub(before);
     Ok(format!(
-        "{} flows, {:.0} packets a second from tunnels, {:.3} cores",
-        flows(node).await?.len(),
-        packets as f64 / seconds,
-        cpu.as_secs_f64() / seconds
+        "{flows} flows, {:.3} cores",
+        cpu.div_duration_f64(PERIOD)
     ))
+}
+
+/// Returns the entry of the nodes file for a watcher without a switch.
+fn played_node(number: u32) -> String {
+    let address = address(number);
+    format!("- {{name: w{number}, ovsdb: 'unix:/run/none-{number}', encapIp: {address}}}\n")
+}
+
+fn address(watcher: u32) -> Ipv4Addr {
+    Ipv4Addr::from_bits(FIRST.to_bits() + 1 + watcher)
 }
 
 /// Returns how often the watches of these nodes have come up or gone down.
@@ -118,6 +221,14 @@ metadata: {name: n1, labels: {k8s.ovn.org/egress-assignable: ''}}
 ";
 const NETWORK: &str = "198.18.0.0/22";
 const ADDRESSES: u32 = 1_000;
-/// The most that a fabric has.
-const NODES: u8 = 200;
+const PLAYED_MAX: u32 = 1_000;
+/// The network of the played watchers.
+const FIRST: Ipv4Addr = Ipv4Addr::new(198, 19, 0, 0);
+/// BFD shortens the default of 200 ms by up to a quarter, at random.
+const INTERVAL: Duration = Duration::from_millis(175);
+/// The number of the [`Client`] on the underlay.
+const CLIENT: u8 = 210;
+const GENEVE: u16 = 6081;
+/// Bytes of Ethernet, IPv4 and UDP.
+const HEADERS: usize = 42;
 const PERIOD: Duration = Duration::from_secs(20);
