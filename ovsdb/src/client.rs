@@ -5,11 +5,14 @@
 //!                                                                                     └── answers ──▶ oneshot
 //! ```
 //!
-//! The task ends when the last handle is dropped.
+//! With several servers, the task tries one after the other until it finds their leader. It ends
+//! when the last handle is dropped.
 //!
 //! Must not: stop retrying before that.
 
 mod end;
+mod leader;
+mod members;
 mod replica;
 mod session;
 
@@ -20,11 +23,12 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{Instrument, debug, info, info_span, warn};
-use weft_stream::internal::{PeerClock, wait_for_peer};
-use weft_stream::{Remote, Stream, Trouble};
+use weft_stream::internal::{PeerClock, Remotes, wait_for_peer};
+use weft_stream::{Stream, Trouble};
 use weft_untrusted::Allowance;
 use weft_untrusted::internal::Backoff;
 
+use crate::client::members::Members;
 use crate::client::session::{Command, Session};
 use crate::connection::ConnectOptions;
 use crate::error::Error;
@@ -50,19 +54,22 @@ pub(crate) struct Handle {
 
 impl Handle {
     /// Starts the task.
-    pub(crate) fn spawn(remote: Remote, database: &str, options: ConnectOptions) -> Handle {
+    pub(crate) fn spawn(remotes: Remotes, database: &str, options: ConnectOptions) -> Handle {
         // When the channel is full the caller waits, within its request's time.
         let (sender, commands) = mpsc::channel(64);
         let (trouble_sender, trouble) = watch::channel("not connected yet".to_owned());
-        let name: Arc<str> = remote.to_string().into();
+        let name: Arc<str> = remotes.to_string().into();
         let request_timeout = options.request_timeout;
         let span = info_span!("ovsdb", remote = %name, %database);
         let mut session = Session::new(name.clone(), database, options.inactivity_probe);
         session.bound_replicas(options.replica_bytes_max);
         session.bound_messages(options.request_timeout);
+        if remotes.is_cluster() {
+            session.follow_leader();
+        }
         let task = Task {
             clock: PeerClock::new(options.inactivity_probe.checked_div(2).unwrap_or_default()),
-            remote,
+            members: Members::new(remotes),
             options,
             session,
             commands,
@@ -168,7 +175,7 @@ impl Handle {
 }
 
 struct Task {
-    remote: Remote,
+    members: Members,
     options: ConnectOptions,
     session: Session,
     /// The session's time.
@@ -199,21 +206,28 @@ impl Task {
                 End::Lost(reason) => reason,
             };
             self.session.disconnected(&reason);
-            // If `before` is empty, this attempt had connected. Log the loss even if an earlier one
-            // had the same reason.
-            let before = self.trouble.send_replace(reason.clone());
-            if before.is_empty() {
+            // Log the loss of a connection even if an earlier one had the same reason.
+            let had_connected = self.trouble.borrow().is_empty();
+            if had_connected {
+                self.trouble.send_replace(reason.clone());
                 reported.end();
             }
+            if started.elapsed() >= STABLE {
+                backoff.reset();
+                if had_connected {
+                    self.members.begin_round();
+                }
+            }
+            let Some(reason) = self.members.fail(reason) else {
+                continue;
+            };
+            self.trouble.send_replace(reason.clone());
             let now = Instant::now();
             if reported.is_news(&reason, now) && lines.take(1, now) {
                 warn!(%reason, "not connected");
                 self.is_loss_logged = true;
             } else {
                 debug!(%reason, "still not connected");
-            }
-            if started.elapsed() >= STABLE {
-                backoff.reset();
             }
             let pause = backoff.fail_with_jitter(rand::random());
             if self.pause(pause).await.is_none() {
@@ -237,7 +251,10 @@ impl Task {
     async fn connect_and_run(&mut self) -> End {
         let mut stream = {
             let (tls, limit) = (self.options.tls.as_ref(), self.options.connect_timeout);
-            let connecting = weft_stream::dial(&self.remote, tls, limit);
+            let Some(remote) = self.members.current() else {
+                return End::Closed;
+            };
+            let connecting = weft_stream::dial(remote, tls, limit);
             tokio::pin!(connecting);
             loop {
                 tokio::select! {

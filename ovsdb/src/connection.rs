@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
+use weft_stream::internal::Remotes;
 use weft_stream::{Remote, TlsClient};
 
 use crate::client;
@@ -67,7 +68,7 @@ impl Connection {
     /// Connects over the wire, and reconnects after every loss until the last clone is dropped.
     /// Needs a tokio runtime.
     pub fn connect(remote: Remote, database: &str, options: ConnectOptions) -> Connection {
-        Connection(Way::Wire(client::Handle::spawn(remote, database, options)))
+        connect_to_leader(remote.into(), database, options)
     }
 
     /// Connects to a server in this process: no JSON, rows are shared with the database.
@@ -157,6 +158,11 @@ impl Connection {
         };
         Ok(Lock { held })
     }
+}
+
+/// Like [`Connection::connect`]. Of several servers, it uses the leader of their cluster.
+pub fn connect_to_leader(remotes: Remotes, database: &str, options: ConnectOptions) -> Connection {
+    Connection(Way::Wire(client::Handle::spawn(remotes, database, options)))
 }
 
 impl Monitor {

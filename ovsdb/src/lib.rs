@@ -91,5 +91,6 @@ pub use weft_stream::{OVSDB_PORT as DEFAULT_PORT, Passive, Remote, RemoteError, 
 #[cfg(feature = "io")]
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::connection::connect_to_leader;
     pub use crate::server::restrict;
 }

@@ -19,7 +19,7 @@ pub(crate) mod core;
 mod end;
 pub(crate) mod lock;
 pub(crate) mod outbox;
-mod own;
+pub(crate) mod own;
 mod saving;
 pub(crate) mod session;
 mod update;

@@ -37,6 +37,7 @@ mod peer_clock;
 pub mod pki;
 mod places;
 mod remote;
+mod remotes;
 mod tls;
 mod trouble;
 
@@ -54,4 +55,5 @@ pub mod internal {
     pub use crate::deadline::sleep_until;
     pub use crate::lasting::{LastingProblems, forget_retries, lasting_problems, note_retry};
     pub use crate::peer_clock::{PeerClock, wait_for_peer};
+    pub use crate::remotes::Remotes;
 }

@@ -5,6 +5,8 @@
 //! connected ─▶ get_schema ─▶ ready: requests locks and monitors again, sends the commands that waited
 //! ```
 //!
+//! A session with a cluster first asks the member whether it is the leader.
+//!
 //! After a reconnect a monitor requests only the changes since the last transaction it knows. Its
 //! reader gets a snapshot if the server no longer has them. With an older server, which has no
 //! `monitor_cond_since`, the session uses `monitor_cond` or, if that is missing too, `monitor`. A
@@ -22,6 +24,7 @@ use tracing::debug;
 use uuid::Uuid;
 use weft_untrusted::Allowance;
 
+use crate::client::leader::{self, Leader};
 use crate::client::replica::Replica;
 use crate::error::Error;
 use crate::jsonrpc::{self, Message};
@@ -66,6 +69,8 @@ pub(super) struct Session {
     database: String,
     probe: Duration,
     replica_bytes_max: Option<usize>,
+    /// `None` unless the session follows the leader of a cluster.
+    leader: Option<Leader>,
     state: State,
     schema: Option<Arc<DatabaseSchema>>,
     /// Commands that wait until the session is ready.
@@ -107,6 +112,8 @@ enum Method {
 /// A request sent and not answered.
 #[derive(Debug)]
 enum Pending {
+    /// The member's role in its cluster.
+    Role,
     Schema,
     /// The names of the server's databases, for the error message: the wanted one is not among
     /// them.
@@ -154,6 +161,7 @@ impl Session {
             database: database.to_owned(),
             probe,
             replica_bytes_max: None,
+            leader: None,
             state: State::Down,
             schema: None,
             waiting: VecDeque::new(),
@@ -181,6 +189,11 @@ impl Session {
     /// closed.
     pub(super) fn bound_replicas(&mut self, bytes_max: Option<usize>) {
         self.replica_bytes_max = bytes_max;
+    }
+
+    /// Makes the session refuse every member of a cluster except its leader.
+    pub(super) fn follow_leader(&mut self) {
+        self.leader = Some(Leader::default());
     }
 
     pub(super) fn take_output(&mut self) -> Vec<u8> {
@@ -218,8 +231,23 @@ impl Session {
         self.is_probed = false;
         self.message_began = None;
         self.connected_at = now;
-        let database = self.database.clone();
-        self.send("get_schema", &json!([database]), Pending::Schema);
+        match self.leader {
+            Some(_) => self.send("monitor", &Leader::request(), Pending::Role),
+            None => self.ask_for_schema(),
+        }
+    }
+
+    fn ask_for_schema(&mut self) {
+        self.send("get_schema", &json!([self.database]), Pending::Schema);
+    }
+
+    /// # Errors
+    /// If these rows of `_Server` show that the member must not be used.
+    fn check_role(&mut self, updates: &Value) -> Result<(), String> {
+        let Some(leader) = &mut self.leader else {
+            return Ok(());
+        };
+        Ok(leader.check(&self.database, updates, self.last_heard)?)
     }
 
     /// Ends the session on a lost connection.
@@ -244,7 +272,8 @@ impl Session {
                     self.locks.remove(&name);
                     self.waiting.push_back(Command::Lock { name, mode, reply });
                 }
-                Pending::Schema
+                Pending::Role
+                | Pending::Schema
                 | Pending::Databases
                 | Pending::Monitor { .. }
                 | Pending::Lock { .. }
@@ -422,6 +451,7 @@ impl Session {
 
     fn notified(&mut self, method: &str, params: &[Value]) -> Result<(), String> {
         match (method, params) {
+            ("update", [id, updates]) if id == leader::MONITOR => self.check_role(updates),
             ("update" | "update2", [id, updates]) => self.updated(id, None, updates),
             ("update3", [id, last_id, updates]) => self.updated(id, Some(last_id), updates),
             ("locked" | "stolen", [Value::String(name)]) => {

@@ -19,6 +19,12 @@ impl Session {
     pub(super) fn answered(&mut self, pending: Pending, answer: Answer) -> Result<(), String> {
         match pending {
             Pending::Nothing => Ok(()),
+            Pending::Role => {
+                // A server without `_Server` has no clusters.
+                self.check_role(&answer.unwrap_or_default())?;
+                self.ask_for_schema();
+                Ok(())
+            }
             Pending::Schema => self.got_schema(answer),
             Pending::Databases => self.got_databases(answer),
             Pending::Monitor { id, method } => self.got_monitor(id, method, answer),
