@@ -16,7 +16,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use weft_compiler::interpret::Probe;
-use weft_ovsdb::{Passive, Remote};
+use weft_ovsdb::Passive;
+use weft_stream::internal::Remotes;
 
 use crate::api_server::{self, HostIp};
 pub(crate) use certificates::{
@@ -96,9 +97,9 @@ pub(crate) struct Northd {
     #[command(flatten)]
     pub(crate) network: Network,
 
-    /// Northbound database to write to
+    /// Northbound database to write to; for a cluster, all members, separated by commas
     #[arg(long, env = "OVN_NB_DB", value_name = "REMOTE", default_value = DEFAULT_CONNECT)]
-    pub(crate) nb: Remote,
+    pub(crate) nb: Remotes,
 
     #[command(flatten)]
     pub(crate) certificates: Certificates,
@@ -111,6 +112,9 @@ pub(crate) struct Northd {
   weft controller --nb unix:/run/weft/nb.sock --nodes nodes.yaml
   weft controller --nb tcp:192.0.2.1:6641 --nodes nodes.yaml
   weft controller --nodes nodes.yaml -p key.pem -c cert.pem --nodes-ca-cert ca
+  weft controller --nb tcp:db1:6641,tcp:db2:6641,tcp:db3:6641 --nodes nodes.yaml
+
+Of several controllers for one database, one runs and the others stand by.
 
 The nodes file is watched. An invalid version is ignored. A node that is removed from it keeps its flows. nodes.yaml:
   nodes:
@@ -125,9 +129,9 @@ The nodes file is watched. An invalid version is ignored. A node that is removed
       encapIp: 192.0.2.3   # known to other nodes before n3 connects"
 )]
 pub(crate) struct Controller {
-    /// Northbound database to read
+    /// Northbound database to read; for a cluster, all members, separated by commas
     #[arg(long, env = "OVN_NB_DB", value_name = "REMOTE", default_value = DEFAULT_CONNECT)]
-    pub(crate) nb: Remote,
+    pub(crate) nb: Remotes,
 
     /// List of nodes, with the addresses of their Open vSwitch (YAML, watched)
     #[arg(long, value_name = "FILE")]
@@ -265,9 +269,9 @@ pub(crate) struct Cluster {
   OVN_NB_DB=tcp:192.0.2.1:6641 weft ls-list
   weft show --db ssl:192.0.2.1:6641 -p key.pem -c cert.pem -C ca.pem")]
 pub(crate) struct Database {
-    /// Northbound database to read
+    /// Northbound database to read; for a cluster, all members, separated by commas
     #[arg(long, env = "OVN_NB_DB", value_name = "REMOTE", default_value = DEFAULT_CONNECT)]
-    pub(crate) db: Remote,
+    pub(crate) db: Remotes,
 
     #[command(flatten)]
     pub(crate) certificates: Certificates,

@@ -21,7 +21,7 @@ use anyhow::{Context, Result};
 use weft_inspect::document::Layout;
 use weft_inspect::query::{self, Form, Name, Packet};
 use weft_inspect::{Answer, Exit, Query, Snapshot, page};
-use weft_ovsdb::Remote;
+use weft_stream::internal::Remotes;
 
 use crate::arguments::DEFAULT_CONNECT;
 use crate::arguments::inspect::{Family, Inspect, Relay, Trace};
@@ -171,7 +171,7 @@ impl Target {
     /// controller on this machine too.
     fn names_other_database(&self) -> bool {
         let is_named = |text: &str| {
-            text.parse::<Remote>()
+            text.parse::<Remotes>()
                 .is_ok_and(|it| it == self.database.db)
         };
         !is_named(DEFAULT_CONNECT) && !std::env::var("OVN_NB_DB").is_ok_and(|it| is_named(&it))
@@ -191,7 +191,7 @@ impl Target {
 
     fn socket(&self) -> PathBuf {
         // Probes of pods get here, and must not wait for the query socket.
-        if let (None, Remote::Unix(database)) = (&self.socket, &self.database.db)
+        if let (None, Some(database)) = (&self.socket, self.database.db.socket())
             && status::next_to(database) == Path::new(status::DEFAULT_SOCKET)
         {
             return status::DEFAULT_SOCKET.into();
@@ -203,9 +203,12 @@ impl Target {
     /// `--socket`, or the socket of a controller that runs for `--db`.
     fn socket_of_database(&self) -> Option<PathBuf> {
         let is_served = |it: &PathBuf| UnixStream::connect(weft_replica::query_socket(it)).is_ok();
-        self.socket.clone().or_else(|| match &self.database.db {
-            Remote::Unix(database) => Some(status::next_to(database)).filter(is_served),
-            _ => None,
+        self.socket.clone().or_else(|| {
+            self.database
+                .db
+                .socket()
+                .map(status::next_to)
+                .filter(is_served)
         })
     }
 }

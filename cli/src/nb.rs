@@ -4,9 +4,11 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use weft_ovsdb::{Access, ConnectOptions, Connection, Remote};
+use weft_ovsdb::internal::connect_to_leader;
+use weft_ovsdb::{Access, ConnectOptions, Connection};
 use weft_replica::{Northbound, NorthboundConfig};
 use weft_schema::nb;
+use weft_stream::internal::Remotes;
 
 use crate::{
     arguments::{self, Certificates, Nb},
@@ -28,7 +30,7 @@ pub(crate) async fn run(arguments: Nb) -> Result<()> {
 }
 
 /// A connection for a long-running part, which reconnects.
-pub(crate) fn connect(remote: Remote, certificates: &Certificates) -> Result<Connection> {
+pub(crate) fn connect(remote: Remotes, certificates: &Certificates) -> Result<Connection> {
     connect_with(remote, certificates, ConnectOptions::default())
 }
 
@@ -38,23 +40,27 @@ pub(crate) fn connect_now(database: &arguments::Database) -> Result<Connection> 
 }
 
 /// Like [`connect_now`].
-pub(crate) fn connect_now_to(remote: &Remote, certificates: &Certificates) -> Result<Connection> {
-    let options = ConnectOptions {
+pub(crate) fn connect_now_to(remote: &Remotes, certificates: &Certificates) -> Result<Connection> {
+    let mut options = ConnectOptions {
         request_timeout: Duration::from_secs(5),
         ..ConnectOptions::default()
     };
+    // A member that is switched off must leave time for the others.
+    if remote.is_cluster() {
+        options.connect_timeout = Duration::from_secs(2);
+    }
     connect_with(remote.clone(), certificates, options)
 }
 
 /// Adds the database's address to an error.
-pub(crate) fn with_hint<T>(remote: &Remote, outcome: Result<T>) -> Result<T> {
+pub(crate) fn with_hint<T>(remote: &Remotes, outcome: Result<T>) -> Result<T> {
     outcome.with_context(|| {
         format!("cannot read {remote}: start weft run there, or name another database with --db")
     })
 }
 
 fn connect_with(
-    remote: Remote,
+    remote: Remotes,
     certificates: &Certificates,
     options: ConnectOptions,
 ) -> Result<Connection> {
@@ -64,5 +70,5 @@ fn connect_with(
         tls: certificates::northbound(certificates)?.map(|tls| tls.to_anyone()),
         ..options
     };
-    Ok(Connection::connect(remote, nb::DATABASE, options))
+    Ok(connect_to_leader(remote, nb::DATABASE, options))
 }

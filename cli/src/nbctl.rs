@@ -25,7 +25,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::{FromArgMatches as _, Subcommand as _};
-use weft_ovsdb::{Connection, MonitorTable, Remote};
+use weft_ovsdb::{Connection, MonitorTable};
+use weft_stream::internal::Remotes;
 use weft_untrusted::printable;
 
 use crate::{
@@ -53,7 +54,7 @@ pub(crate) async fn run(invocation: Invocation) -> Result<()> {
 }
 
 /// Returns the output of `list` for the tables that weft compiles.
-pub(crate) async fn list(remote: &Remote, certificates: &Certificates) -> Result<String> {
+pub(crate) async fn list(remote: &Remotes, certificates: &Certificates) -> Result<String> {
     let connection = nb::connect_now_to(remote, certificates)?;
     let tables = with_hint(remote, crate::tables::compiled(&connection).await)?;
     let words = tables

@@ -8,9 +8,9 @@ use weft_northd::{
     index::{self, HostConfig},
     kubernetes,
 };
-use weft_ovsdb::{Passive, Remote};
+use weft_ovsdb::Passive;
 use weft_replica::internal::{
-    SouthboundConfig, run_alone, run_controller_alone, run_northd_alone, run_replica,
+    SouthboundConfig, run_alone, run_northd_alone, run_or_stand_by, run_replica,
 };
 use weft_replica::{ClusterConfig, Config, NorthboundConfig};
 use weft_schema::host_ports;
@@ -62,26 +62,26 @@ pub(crate) async fn northd(arguments: Northd) -> Result<()> {
 
 /// `weft controller`.
 pub(crate) async fn controller(mut arguments: Controller) -> Result<()> {
-    let database = match &arguments.nb {
-        Remote::Unix(path) => Some(path.as_path()),
-        _ => None,
-    };
-    serve_status(&mut arguments.sessions, database);
+    serve_status(&mut arguments.sessions, arguments.nb.socket());
     let cancel = shutdown::on_signal()?;
-    let northbound = nb::connect(arguments.nb, &arguments.certificates)?;
+    let is_cluster = arguments.nb.is_cluster();
+    let northbound = (
+        nb::connect(arguments.nb, &arguments.certificates)?,
+        is_cluster,
+    );
     let certificates = &arguments.sessions.nodes_certificates;
     let nodes_tls = certificates::nodes(&arguments.certificates, certificates)?;
     let view = southbound(&arguments.sessions, &arguments.certificates)?;
     let sessions = sessions(arguments.sessions);
-    let controller = run_controller_alone(
+    Ok(run_or_stand_by(
         arguments.nodes,
         sessions,
         nodes_tls,
         northbound,
         view,
         cancel,
-    );
-    Ok(controller.await?)
+    )
+    .await?)
 }
 
 /// Chooses a status socket if none was given. `database` is the unix socket of the northbound

@@ -65,7 +65,9 @@ pub(crate) fn database_beside(socket: &Path) -> PathBuf {
 pub(crate) fn default_socket(database: Option<&Path>) -> Option<PathBuf> {
     let socket = database.map_or_else(|| DEFAULT_SOCKET.into(), next_to);
     let try_out = || {
-        if std::os::unix::net::UnixStream::connect(&socket).is_ok() {
+        // A controller that stands by serves only queries.
+        let sockets = [socket.clone(), weft_replica::query_socket(&socket)];
+        if (sockets.iter()).any(|it| std::os::unix::net::UnixStream::connect(it).is_ok()) {
             return Err(std::io::ErrorKind::AddrInUse.into());
         }
         socket.parent().map_or(Ok(()), std::fs::create_dir_all)?;

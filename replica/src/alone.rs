@@ -1,7 +1,5 @@
-//! weft without other replicas and without its ConfigMap: everything in one process, or northd or
-//! the controller alone.
-
-use std::path::PathBuf;
+//! weft without other replicas and without its ConfigMap: everything in one process, or northd
+//! alone.
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -9,14 +7,13 @@ use weft_controller::internal::Southbound;
 use weft_northd::{index, kubernetes};
 use weft_ovsdb::{Access, Connection};
 use weft_schema::internal::settings::Features;
-use weft_stream::Tls;
 
 use crate::bgp::{self, Bgp};
 use crate::inspection::{Inspection, Parts};
 use crate::parts::{self, Northd};
 use crate::southbound::SouthboundConfig;
 use crate::tasks::Tasks;
-use crate::{Config, Error, Northbound, Sessions, Source};
+use crate::{Config, Error, Northbound, Source};
 
 /// Like [`run`](crate::run), with these features and a southbound view.
 ///
@@ -99,28 +96,5 @@ pub async fn run_northd_alone(
         routes,
     };
     northd.start(&mut tasks, source, features).await?;
-    tasks.join().await
-}
-
-/// Like [`run_controller`](crate::run_controller), with a southbound view.
-///
-/// # Errors
-/// The nodes file or a database cannot be used.
-pub async fn run_controller_alone(
-    nodes: PathBuf,
-    sessions: Sessions,
-    nodes_tls: Option<Tls>,
-    northbound: Connection,
-    view: SouthboundConfig,
-    cancel: CancellationToken,
-) -> Result<(), Error> {
-    let mut tasks = Tasks::new(cancel);
-    let nodes = weft_controller::nodes::watch(&nodes)?;
-    parts::start_allocation(&mut tasks, northbound.clone());
-    let (inspection, mut inspected) = (Inspection::start(&sessions).await?, Parts::default());
-    let mut controller = sessions.controller(nodes, nodes_tls);
-    controller.southbound = view.start(&mut tasks, Southbound::with_progress());
-    parts::start_controller(&mut tasks, controller, northbound, &mut inspected);
-    inspection.attach(inspected);
     tasks.join().await
 }

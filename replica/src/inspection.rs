@@ -40,6 +40,8 @@ pub(crate) struct Inspection {
 #[derive(Clone, Default)]
 pub(crate) struct Parts {
     pub(crate) controller: Option<Inspector>,
+    /// While the controller stands by: why the northbound database is not connected, or nothing.
+    pub(crate) standby: Option<watch::Receiver<String>>,
     pub(crate) northd: Option<mpsc::Sender<Inquiry>>,
     pub(crate) leads: Option<watch::Receiver<bool>>,
     /// Why the API server does not answer.
@@ -116,13 +118,24 @@ impl Parts {
         Some(snapshot)
     }
 
+    fn without_controller(&self) -> Snapshot {
+        let trouble = self.standby.as_ref().map(|it| it.borrow().clone());
+        match trouble.as_deref() {
+            None => Snapshot::blind("the controller is starting, or waits for the API server"),
+            Some("") => Snapshot {
+                gaps: vec![STANDS_BY.to_owned()],
+                ..Snapshot::default()
+            },
+            Some(trouble) => Snapshot::blind(&format!("northbound database: {trouble}")),
+        }
+    }
+
     async fn ask(self, query: Query) -> Snapshot {
         let is_about_replicas = matches!(query, Query::Exam(Exam::Doctor(_, Step::Open)));
         let certificates = self.certificates.clone();
         let certificates = certificates.filter(|_| matches!(query, Query::Status));
         let Some(mut snapshot) = self.ask_controller(query).await else {
-            let mut blind =
-                Snapshot::blind("the controller is starting, or waits for the API server");
+            let mut blind = self.without_controller();
             process::add(&mut blind, None).await;
             return blind;
         };
@@ -176,6 +189,8 @@ where
     }
 }
 
+const STANDS_BY: &str =
+    "This controller stands by. Ask the one that has the lock of the northbound database.";
 const CLIENTS: usize = 32;
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval and time limit of probes of the API server.

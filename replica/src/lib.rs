@@ -16,6 +16,7 @@
 //! - `cluster`: a replica in a Kubernetes cluster: configuration, certificates, leadership,
 //!   restarts.
 //! - `membership` and `assignment`: the group of replicas, and which nodes this replica keeps.
+//! - `standby`: the controller alone, while it has the lock of the northbound database.
 //! - `hosts`: the state of these nodes' hosts, for the operator.
 //! - `unreachable`: Events for nodes that this replica keeps and cannot reach.
 //! - `unattached`: pods that run without a network, which the leader restarts or reports.
@@ -47,6 +48,7 @@ mod networks;
 mod northbound;
 mod parts;
 mod southbound;
+mod standby;
 mod tasks;
 mod unattached;
 mod unreachable;
@@ -70,10 +72,11 @@ use southbound::SouthboundConfig;
 /// Items for weft's other crates. They may change in any version.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::alone::{run_alone, run_controller_alone, run_northd_alone};
+    pub use crate::alone::{run_alone, run_northd_alone};
     pub use crate::cluster::run_replica;
     pub use crate::networks::{check as check_configuration, index_config};
     pub use crate::southbound::SouthboundConfig;
+    pub use crate::standby::run_or_stand_by;
 }
 
 /// Source of Kubernetes objects and of the list of nodes.
@@ -145,6 +148,6 @@ pub async fn run_controller(
     northbound: Connection,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
-    let view = SouthboundConfig::default();
-    alone::run_controller_alone(nodes, sessions, nodes_tls, northbound, view, cancel).await
+    let controller = standby::Controller::new(&nodes, sessions, nodes_tls, northbound).await?;
+    controller.run(SouthboundConfig::default(), cancel).await
 }

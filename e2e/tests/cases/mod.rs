@@ -69,6 +69,7 @@ mod services;
 mod southbound;
 mod spoofing;
 mod standalone;
+mod standby;
 mod suggestions;
 mod switch_pod;
 mod tenants;
@@ -156,6 +157,8 @@ cases! {
     upgrade::a_controller_with_different_flows_takes_over_in_one_bundle_and_loses_no_packet,
     standalone::a_separate_controller_reaches_its_nodes_over_the_underlay_and_follows_the_nodes_file,
     standalone::restarting_an_external_ovsdb_server_disturbs_nothing,
+    standby::a_second_controller_stands_by_and_takes_over_without_changing_a_flow,
+    standby::weft_follows_the_leader_of_a_database_cluster_and_waits_for_its_quorum,
     record::the_record_equals_what_was_sent_across_a_restart_and_a_reused_address on both,
     record::sweeps_are_folded_and_the_record_of_other_pods_stays_exact,
     examine::a_capture_copies_packets_and_leaves_nothing_behind,

@@ -40,6 +40,8 @@ pub(super) enum Database {
     Weft,
     /// `ovsdb-server` of Open vSwitch, with a file.
     OvsdbServer,
+    /// Three of these as a cluster. The lab's own connections go to the last one.
+    Cluster,
 }
 
 /// Connection from the controller to the nodes.
@@ -60,6 +62,10 @@ pub(super) enum Role {
     Controller,
     /// `weft northd`.
     Northd,
+    /// A second `weft controller`, with the status socket [`STANDBY_SOCKET`].
+    Standby,
+    /// A member of the database's cluster, from 0 to 2.
+    Member(u8),
 }
 
 /// See the [module](self).
@@ -91,16 +97,13 @@ impl Programs {
             write_nodes(&fabric.nodes_yaml())?;
         }
         if let Setting::Apart(database, _) = setting {
-            if database == Database::OvsdbServer {
-                let schema = nb::database_schema().to_json();
-                fs::write(format!("{RUN}/nb.ovsschema"), schema.to_string())?;
-                let made = Command::new("ovsdb-tool")
-                    .args(["create", NB_FILE, &format!("{RUN}/nb.ovsschema")])
-                    .status();
-                anyhow::ensure!(made?.success(), "ovsdb-tool rejects the schema");
+            for role in create_files(database)? {
+                programs.start_one(role)?;
             }
-            programs.start_one(Role::Database)?;
             programs.await_database().await?;
+            if database == Database::Cluster {
+                await_members().await?;
+            }
             programs.start_one(Role::Northd)?;
         }
         programs.start_one(Role::Controller)?;
@@ -110,7 +113,10 @@ impl Programs {
     /// Starts one program.
     pub(super) fn start_one(&mut self, role: Role) -> anyhow::Result<()> {
         let listen = format!("punix:{NB}");
-        let remote = format!("unix:{NB}");
+        let remote = match self.setting {
+            Setting::Apart(Database::Cluster, _) => members(),
+            _ => format!("unix:{NB}"),
+        };
         let mut command = match (self.setting, role) {
             (Setting::Whole | Setting::WithHosts, _) => {
                 let mut command = weft(&["run", "--manifests", DIRECTORY, "--nodes", NODES]);
@@ -123,10 +129,11 @@ impl Programs {
             (Setting::Apart(Database::Weft, _), Role::Database) => {
                 weft(&["nb", "--listen", &listen])
             }
-            (Setting::Apart(Database::OvsdbServer, _), Role::Database) => {
-                let mut command = Command::new("ovsdb-server");
-                command.args([NB_FILE, "-vfile:off", "--unixctl=none"]);
-                command.arg(format!("--remote={listen}"));
+            (Setting::Apart(..), Role::Database) => ovsdb_server(NB_FILE, NB),
+            (Setting::Apart(..), Role::Member(number)) => {
+                let mut command = ovsdb_server(&member_file(number), &member_socket(number));
+                // Elections are logged as warnings.
+                command.arg("-vconsole:off");
                 command
             }
             (Setting::Apart(..), Role::Northd) => weft(&[
@@ -138,12 +145,15 @@ impl Programs {
                 "--nb",
                 &remote,
             ]),
-            (Setting::Apart(..), Role::Controller) => {
+            (Setting::Apart(..), Role::Controller | Role::Standby) => {
                 weft(&["controller", "--nb", &remote, "--nodes", NODES])
             }
         };
         if role == Role::Controller {
             command.args(&self.options);
+        } else if role == Role::Standby {
+            command.args(patience_with_nodes());
+            command.args(["--status-socket", STANDBY_SOCKET]);
         }
         let log = fs::File::options().append(true).create(true).open(LOG)?;
         command
@@ -221,7 +231,12 @@ impl Programs {
 
     /// Kills all programs.
     pub(super) fn kill_all(&mut self) -> anyhow::Result<()> {
-        for role in [Role::Northd, Role::Controller, Role::Database] {
+        let clients = [Role::Northd, Role::Standby, Role::Controller];
+        for role in clients
+            .into_iter()
+            .chain(self.running.keys().copied())
+            .collect::<Vec<_>>()
+        {
             self.kill(role)?;
         }
         Ok(())
@@ -249,6 +264,71 @@ impl Programs {
     }
 }
 
+/// Returns the addresses of all members of [`Database::Cluster`], a follower first.
+pub(super) fn members() -> String {
+    [1, 0, 2]
+        .map(|it| format!("unix:{}", member_socket(it)))
+        .join(",")
+}
+
+/// Waits until all members have joined the cluster.
+async fn await_members() -> anyhow::Result<()> {
+    for number in 0..3 {
+        let mut client = tokio::process::Command::new("ovsdb-client");
+        client.arg(format!(
+            "--timeout={}",
+            scaled(super::lab::PATIENCE).as_secs()
+        ));
+        client.args(["wait", &format!("unix:{}", member_socket(number))]);
+        let output = client.args([nb::DATABASE, "connected"]).output().await?;
+        anyhow::ensure!(output.status.success(), "member {number}: {output:?}");
+    }
+    Ok(())
+}
+
+fn member_socket(number: u8) -> String {
+    match number {
+        2 => NB.to_owned(),
+        _ => format!("{RUN}/member-{number}.sock"),
+    }
+}
+
+fn member_file(number: u8) -> String {
+    format!("{RUN}/member-{number}.db")
+}
+
+fn ovsdb_server(file: &str, socket: &str) -> Command {
+    let mut command = Command::new("ovsdb-server");
+    command.args([file, "-vfile:off", "--unixctl=none"]);
+    command.arg(format!("--remote=punix:{socket}"));
+    command
+}
+
+/// Creates the files of a database. Returns its programs.
+fn create_files(database: Database) -> anyhow::Result<Vec<Role>> {
+    let schema = format!("{RUN}/nb.ovsschema");
+    let tool = |words: &[&str]| {
+        fs::write(&schema, nb::database_schema().to_json().to_string())?;
+        let status = Command::new("ovsdb-tool").args(words).status()?;
+        anyhow::ensure!(status.success(), "ovsdb-tool {words:?}: {status}");
+        Ok(())
+    };
+    match database {
+        Database::Weft => {}
+        Database::OvsdbServer => tool(&["create", NB_FILE, &schema])?,
+        Database::Cluster => {
+            let peer = |number| format!("unix:{RUN}/member-{number}.raft");
+            tool(&["create-cluster", &member_file(0), &schema, &peer(0)])?;
+            for number in [1, 2] {
+                let file = member_file(number);
+                tool(&["join-cluster", &file, nb::DATABASE, &peer(number), &peer(0)])?;
+            }
+            return Ok([0, 1, 2].map(Role::Member).into());
+        }
+    }
+    Ok(vec![Role::Database])
+}
+
 /// Replaces the nodes file atomically.
 pub(super) fn write_nodes(text: &str) -> anyhow::Result<()> {
     let next = format!("{RUN}/nodes.next");
@@ -270,6 +350,7 @@ fn patience_with_nodes() -> Vec<String> {
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 const RUN: &str = "/run/weft";
 pub(super) const NB: &str = "/run/weft/nb.sock";
+pub(super) const STANDBY_SOCKET: &str = "/run/weft/standby.sock";
 const NB_FILE: &str = "/run/weft/nb.db";
 pub(super) const NODES: &str = "/run/weft/nodes.yaml";
 const LOG: &str = "/run/weft/weft.log";

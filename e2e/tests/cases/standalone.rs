@@ -114,7 +114,7 @@ pub(super) async fn restarting_an_external_ovsdb_server_disturbs_nothing() -> an
     .await
 }
 
-async fn dump(lab: &Lab) -> anyhow::Result<Vec<BTreeSet<String>>> {
+pub(super) async fn dump(lab: &Lab) -> anyhow::Result<Vec<BTreeSet<String>>> {
     let mut dumps = Vec::new();
     for node in lab.fabric.nodes() {
         dumps.push(switch::flows(node).await?);

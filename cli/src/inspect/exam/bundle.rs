@@ -79,7 +79,7 @@ async fn rows(source: &Source, target: &Target) -> Result<String> {
     };
     // With `--socket` alone, the default database may be that of another controller.
     let remote = match target.socket.is_some() && !target.names_other_database() {
-        true => Remote::Unix(status::database_beside(socket)),
+        true => Remote::Unix(status::database_beside(socket)).into(),
         false => target.database.db.clone(),
     };
     nbctl::list(&remote, &target.database.certificates).await

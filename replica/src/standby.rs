@@ -1,0 +1,153 @@
+//! The controller as a process of its own. Of several, only the holder of an OVSDB lock runs.
+//!
+//! ```text
+//!  stands by ──gets the lock──▶ runs ──another has the lock, or may have──▶ stands by
+//! ```
+//!
+//! A controller that loses its only server keeps running, since that server is probably down and
+//! gives the lock to no other. A cluster may have a new leader that only the others reach.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+use weft_controller::internal::Southbound;
+use weft_controller::nodes::{self, Nodes};
+use weft_ovsdb::{Connection, Lock};
+use weft_stream::Tls;
+
+use crate::inspection::{Inspection, Parts};
+use crate::southbound::SouthboundConfig;
+use crate::tasks::Tasks;
+use crate::{Error, Sessions, parts};
+
+/// Like [`run_controller`](crate::run_controller) with a southbound view, but only while this
+/// process has the lock.
+///
+/// `is_cluster`: the connection follows the leader of several servers.
+///
+/// # Errors
+/// The nodes file or the database cannot be used.
+pub async fn run_or_stand_by(
+    nodes: PathBuf,
+    sessions: Sessions,
+    nodes_tls: Option<Tls>,
+    (northbound, is_cluster): (Connection, bool),
+    view: SouthboundConfig,
+    cancel: CancellationToken,
+) -> Result<(), Error> {
+    let controller = Controller::new(&nodes, sessions, nodes_tls, northbound).await?;
+    let lock = cancel.run_until_cancelled(controller.request_lock()).await;
+    let mut lock = match lock {
+        None => return Ok(()),
+        Some(Ok(lock)) => lock,
+        // The controller reports what is wrong with the database.
+        Some(Err(_)) => return controller.run(view, cancel).await,
+    };
+    loop {
+        if !lock.is_held() {
+            info!("standing by");
+            controller.stand_by();
+        }
+        match cancel.run_until_cancelled(lock.held()).await {
+            None => return Ok(()),
+            Some(false) => return Err(weft_ovsdb::Error::Closed.into()),
+            Some(true) => info!("this controller has the lock"),
+        }
+        let turn = cancel.child_token();
+        let running = controller.run(view.clone(), turn.clone());
+        tokio::pin!(running);
+        tokio::select! {
+            outcome = &mut running => return outcome,
+            () = deposed(&controller.northbound, &mut lock, is_cluster) => turn.cancel(),
+        }
+        running.await?;
+    }
+}
+
+/// A controller that can run several times.
+pub(crate) struct Controller {
+    nodes: watch::Receiver<Nodes>,
+    sessions: Sessions,
+    nodes_tls: Option<Tls>,
+    northbound: Connection,
+    inspection: Inspection,
+}
+
+impl Controller {
+    /// Reads the nodes file, and starts to answer queries.
+    pub(crate) async fn new(
+        nodes: &Path,
+        sessions: Sessions,
+        nodes_tls: Option<Tls>,
+        northbound: Connection,
+    ) -> Result<Controller, Error> {
+        Ok(Controller {
+            nodes: nodes::watch(nodes)?,
+            inspection: Inspection::start(&sessions).await?,
+            sessions,
+            nodes_tls,
+            northbound,
+        })
+    }
+
+    /// Runs until cancelled.
+    pub(crate) async fn run(
+        &self,
+        view: SouthboundConfig,
+        cancel: CancellationToken,
+    ) -> Result<(), Error> {
+        let (mut tasks, mut inspected) = (Tasks::new(cancel), Parts::default());
+        parts::start_allocation(&mut tasks, self.northbound.clone());
+        let (nodes, tls) = (self.nodes.clone(), self.nodes_tls.clone());
+        let mut config = self.sessions.clone().controller(nodes, tls);
+        config.southbound = view.start(&mut tasks, Southbound::with_progress());
+        parts::start_controller(&mut tasks, config, self.northbound.clone(), &mut inspected);
+        self.inspection.attach(inspected);
+        tasks.join().await
+    }
+
+    /// Waits as long as the database is unreachable.
+    async fn request_lock(&self) -> Result<Lock, weft_ovsdb::Error> {
+        self.stand_by();
+        loop {
+            match self.northbound.lock(LOCK).await {
+                Err(error @ weft_ovsdb::Error::Timeout { .. }) => {
+                    warn!(%error, "northbound database is not reachable; trying again");
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// Makes queries report that no controller runs here.
+    fn stand_by(&self) {
+        self.inspection.attach(Parts {
+            standby: Some(self.northbound.trouble()),
+            ..Parts::default()
+        });
+    }
+}
+
+/// Waits until another controller has the lock, or may have it.
+async fn deposed(northbound: &Connection, lock: &mut Lock, is_cluster: bool) {
+    loop {
+        lock.lost().await;
+        if is_cluster {
+            return;
+        }
+        // After a reconnect, this answer follows the one about the lock.
+        match northbound.transact(Vec::new()).await {
+            Ok(_) if !lock.is_held() && northbound.trouble().borrow().is_empty() => return,
+            Ok(_) => {}
+            Err(_) => tokio::time::sleep(PAUSE).await,
+        }
+    }
+}
+
+/// The name of the lock.
+const LOCK: &str = "weft_controller";
+/// Time between two questions to a server that does not answer.
+const PAUSE: Duration = Duration::from_millis(100);
