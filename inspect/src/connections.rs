@@ -222,6 +222,8 @@ pub struct Coverage {
     pub displaced: u64,
     /// Selected lines that the answer leaves out, because it would be too long.
     pub omitted: u64,
+    /// Lines that may have selected connections, but have folded their receivers.
+    pub folded: u64,
     /// Nodes with connections that are missing: they are unreachable, or their replica is.
     pub absent_nodes: BTreeSet<String>,
     /// Number of nodes with counts that may be a minute old, because they were not read for this
@@ -240,6 +242,7 @@ impl Connections {
         own.missed = own.missed.saturating_add(other.missed);
         own.displaced = own.displaced.saturating_add(other.displaced);
         own.omitted = own.omitted.saturating_add(other.omitted);
+        own.folded = own.folded.saturating_add(other.folded);
         own.absent_nodes.extend(other.absent_nodes);
         own.unread_nodes = own.unread_nodes.saturating_add(other.unread_nodes);
     }

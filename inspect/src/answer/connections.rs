@@ -93,6 +93,7 @@ impl Coverage {
             age => format!("in {}", duration(age)),
         };
         let (level, missed) = match (self.absent_nodes.len(), self.missed, self.displaced) {
+            (0, 0, 0) if self.folded > 0 => (Level::Warning, "some folded"),
             (0, 0, 0) => (Level::Fine, "none missed"),
             (0, ..) => (Level::Warning, "some missed"),
             _ => (Level::Unknown, "incomplete"),
@@ -109,6 +110,10 @@ impl Coverage {
             (
                 self.displaced,
                 "Old lines in the cluster that had to make room",
+            ),
+            (
+                self.folded,
+                "Folded lines that may have more, which only a wider selection shows",
             ),
             (
                 self.omitted,

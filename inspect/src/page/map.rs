@@ -53,7 +53,7 @@ pub(super) async fn page(request: &Request<'_, impl Source>) -> Content {
         (title(&verdict))
         @if !lines.is_empty() {
             (drawing::svg(&graph, &layout, &view, now_ms))
-            (legend(&graph))
+            (legend(&graph, &view))
             (table(lines, &view, now_ms))
             (folded(&graph, &view))
         }
@@ -163,7 +163,8 @@ impl View<'_> {
                     @if let Some(namespace) = namespace { a href=(with(namespace)) { (text(namespace)) } }
                     @if !self.of.is_empty() { a href=(self.url()) aria-current="page" { (text(self.of)) } }
                 }
-                @for (number, (_, label)) in SWITCHES.iter().enumerate() {
+                // Lines between namespaces have no ports, so none of them is routine.
+                @for (number, (_, label)) in SWITCHES.iter().enumerate().filter(|it| !self.of.is_empty() || it.1.0 != "routine") {
                     @let other = View { switches: self.switched(number), ..*self };
                     @let is_on = self.switches.get(number) == Some(&true);
                     a.switch.on[is_on] href=(other.url()) { @if is_on { span role="img" aria-label="on" { "✓ " } } (label) }
@@ -193,13 +194,13 @@ fn is_routine(line: &Connection) -> bool {
     line.verdict == Verdict::Allowed && (is_probe || line.port == Some(DNS_PORT))
 }
 
-fn legend(graph: &Graph<'_>) -> Markup {
+fn legend(graph: &Graph<'_>, view: &View<'_>) -> Markup {
     html! {
         .legend {
             @if graph.omitted > 0 { small.note { (count(graph.omitted, "more arrow")) " not drawn: choose a card to see its own." } }
             small.arc { "in the last minute" }
             small.arc.earlier { "earlier" }
-            small.arc.denied { "denied: opens its trace" }
+            small.arc.denied { "denied: opens its " (if view.of.is_empty() { "workloads" } else { "trace" }) }
         }
     }
 }

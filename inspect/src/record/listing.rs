@@ -29,6 +29,8 @@ impl Record {
             coverage: self.coverage(now_ms),
             ..Connections::default()
         };
+        let hiding = self.lines.iter().filter(|it| filter.may_hide(it.0, it.1));
+        all.coverage.folded = hiding.count() as u64;
         if selection.detail == Detail::Namespaces {
             all.connections = by_namespace(&lines);
             return all;

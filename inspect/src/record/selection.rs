@@ -6,6 +6,7 @@
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use weft_schema::internal::domain_name::Pattern;
 
 use super::lines::{Key, Line, Pair, Side};
 use crate::connections::{End, EndKind, Selection, Verdict};
@@ -75,14 +76,35 @@ impl<'a> Filter<'a> {
 
     /// Returns whether any connection of a line is selected.
     pub(super) fn takes(&self, key: &Key, line: &Line) -> bool {
-        line.first_ms.is_some()
-            && line.last_ms >= self.since_ms
-            && (!self.is_denied_only || key.verdict == Verdict::Denied)
+        self.has_time_and_verdict(key, line)
             && match self.extent(key, line) {
                 Extent::Nothing => false,
                 Extent::Pairs => self.pairs(key, line).next().is_some(),
                 Extent::Whole => true,
             }
+    }
+
+    /// Returns whether a line is not selected, but may have folded a selected address or name.
+    pub(super) fn may_hide(&self, key: &Key, line: &Line) -> bool {
+        let is_folded = matches!(key.to.kind, EndKind::Outside | EndKind::Any);
+        let may_meet = |it: &Condition<'_>| {
+            let [from, to] = it.ends;
+            let is_whole = |end| it.name.extent(end, line) == Extent::Whole;
+            let sends = |pair: &Pair| it.name.covers(&key.from, &pair.from, line);
+            from && (is_whole(&key.from) || line.pairs.iter().any(sends))
+                || to && (is_whole(&key.to) || it.name.may_be_outside())
+        };
+        is_folded
+            && key.to.address.is_none()
+            && self.has_time_and_verdict(key, line)
+            && self.conditions.iter().all(may_meet)
+            && !self.takes(key, line)
+    }
+
+    fn has_time_and_verdict(&self, key: &Key, line: &Line) -> bool {
+        line.first_ms.is_some()
+            && line.last_ms >= self.since_ms
+            && (!self.is_denied_only || key.verdict == Verdict::Denied)
     }
 
     /// Returns whether the Services of a line may belong to a selected one, with any verdict and in
@@ -148,6 +170,14 @@ impl<'a> Wanted<'a> {
         }
     }
 
+    /// Returns whether it is an address, a network or a domain name.
+    fn may_be_outside(self) -> bool {
+        match self {
+            Wanted::Named { text, .. } => Pattern::parse(text).is_some(),
+            other => matches!(other, Wanted::Network(_)),
+        }
+    }
+
     fn extent(self, end: &End, line: &Line) -> Extent {
         let (is_whole, has_members) = match (self, end.kind) {
             (Wanted::Namespace(name), EndKind::Workload | EndKind::Port) => {
@@ -164,7 +194,10 @@ impl<'a> Wanted<'a> {
             }
             (Wanted::Named { text, .. }, EndKind::Port) => (end.name == text, false),
             (Wanted::Named { text, .. }, EndKind::Outside) => {
-                let is_resolved = line.domains.iter().any(|it| **it == *text);
+                let pattern = Pattern::parse(text);
+                let is_resolved = line.domains.iter().any(|name| {
+                    **name == *text || Pattern::matching(name).any(|it| Some(it) == pattern)
+                });
                 (end.address.is_some() && is_resolved, false)
             }
             (Wanted::Nodes, EndKind::Node) | (Wanted::Outside, EndKind::Outside) => (true, false),

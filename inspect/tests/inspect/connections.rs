@@ -100,6 +100,18 @@ fn a_folded_entry_names_only_what_it_knows() {
         "* shop/db tcp:3 true",
     ];
     assert_eq!(Vec::from_iter(lines), expected);
+    for (selection, mark) in [
+        (r#"{"to": "example.org"}"#, "!"),
+        (r#"{"from": "shop/web", "to": "192.0.2.7"}"#, "!"),
+        (r#"{"from": "shop/db", "to": "192.0.2.7"}"#, "✓"),
+        (r#"{"to": "shop/web"}"#, "✓"),
+    ] {
+        let lines = printed(
+            &mut [&mut network],
+            serde_json::from_str(selection).unwrap(),
+        );
+        assert!(lines[0].starts_with(mark), "{selection}: {lines:?}");
+    }
 }
 
 #[test]
@@ -303,6 +315,8 @@ fn options_select_workloads_pods_addresses_and_names() {
         ),
         (r#"{"from": "198.51.100.0/24"}"#, &[denied]),
         (r#"{"to": "example.org"}"#, &[named]),
+        (r#"{"to": "Example.org."}"#, &[named]),
+        (r#"{"to": "*.example.org"}"#, &[]),
         (r#"{"to": "outside"}"#, &[desk, named]),
         (r#"{"from": "shop/", "to": "192.0.2.7"}"#, &[named]),
         (r#"{"is_denied_only": true}"#, &[denied]),
