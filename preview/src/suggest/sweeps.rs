@@ -5,9 +5,9 @@
 //!
 //! A line is *stray* if it is folded, or if its receiver neither declares the port nor was reached
 //! through a Service. A sender *sweeps* if its ports or receivers were folded, or if it has more
-//! stray lines than a switch keeps unfolded. A small sweep is not folded, so a sender also sweeps if
-//! it has *tried* one stray port on several workloads, or several on one workload: it has connected
-//! no more often than a scanner retries. The sweep starts with its first stray line.
+//! stray lines than a switch keeps unfolded. A small sweep is not folded, so a sender also sweeps
+//! if it has *tried* one stray port on several workloads, or several on one workload: it has
+//! connected no more often than a scanner retries. The sweep starts with its first stray line.
 //!
 //! A slow sweep may try a declared port long before that. So an earlier line of the sender counts
 //! only if it is more than an attempt, or went through a Service.
@@ -44,7 +44,7 @@ impl Sweeps {
             let first = strays.lines.entry((name(&line.to), line.port_text()));
             let first = first.or_insert(line.first_ms);
             *first = line.first_ms.min(*first);
-            if line.count <= ATTEMPTS_MAX && line.to.kind == EndKind::Workload {
+            if is_attempt(line) && line.to.kind == EndKind::Workload {
                 let workloads = strays.tried_workloads.entry(line.port_text());
                 workloads.or_default().insert(name(&line.to));
                 let ports = strays.tried_ports.entry(name(&line.to));
@@ -68,9 +68,17 @@ impl Sweeps {
     }
 
     pub(super) fn includes(&self, line: &Connection) -> bool {
-        let is_established = line.count > ATTEMPTS_MAX || !line.services.is_empty();
+        let is_established = !is_attempt(line) || !line.services.is_empty();
         let start = self.0.get(&sender(line));
         start.is_some_and(|start| line.first_ms >= *start || !is_established)
+    }
+}
+
+/// Returns whether a scanner may have made all connections of a line. It pings an address once.
+fn is_attempt(line: &Connection) -> bool {
+    match line.protocol {
+        Some(Transport::Icmp) => line.count == 1,
+        _ => line.count <= ATTEMPTS_MAX,
     }
 }
 
