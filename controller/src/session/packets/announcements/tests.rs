@@ -21,8 +21,8 @@ fn with(text: &str) -> Announcements {
     announcements
 }
 
-/// Returns the milliseconds after `start` of up to six packets, each with whether it is passed on to
-/// the holder.
+/// Returns the milliseconds after `start` of up to six packets, each with whether it is passed on
+/// to the holder.
 fn schedule(announcements: &mut Announcements, start: Instant) -> Vec<(u128, bool)> {
     let next = || {
         let (due, mut effects) = (announcements.deadline()?, Vec::new());
