@@ -180,13 +180,14 @@ impl Client {
         self.neighbours(&["flush", "all"]).map(drop)
     }
 
-    /// Begins a TCP connection every 10 ms. Returns the time until the first one is established.
+    /// Begins a TCP connection every 10 ms, or less often on a slow machine. Returns the time until
+    /// the first one is established.
     ///
     /// # Errors
     /// If none is established in time.
     pub async fn await_connection(&self, target: SocketAddr) -> Result<Duration> {
         let (begin, mut attempts) = (Instant::now(), FuturesUnordered::new());
-        let mut ticks = tokio::time::interval(Duration::from_millis(10));
+        let mut ticks = tokio::time::interval(scaled(Duration::from_millis(10)));
         while begin.elapsed() < scaled(PATIENCE) {
             tokio::select! {
                 Some(is_established) = attempts.next() => if is_established {
