@@ -39,7 +39,10 @@ pub(super) async fn neutron_drives_weft_with_its_ovn_driver() -> Result<()> {
         let log = neutron.log();
         let errors = Vec::from_iter(log.lines().filter(|line| is_error(line))).join("\n");
         outcome.map_err(|error| anyhow::anyhow!("{log}\n{error:#}"))?;
-        ensure!(errors.is_empty(), "Neutron has logged errors:\n{errors}");
+        ensure!(
+            errors.is_empty(),
+            "{log}\nNeutron has logged errors:\n{errors}"
+        );
         Ok(())
     })
     .await
@@ -47,6 +50,7 @@ pub(super) async fn neutron_drives_weft_with_its_ovn_driver() -> Result<()> {
 
 async fn steps(lab: &mut Lab, neutron: &Neutron) -> Result<()> {
     agents_are_alive(neutron).await.context("agents")?;
+    neutron.await_synchronization().await?;
     let blue = neutron.create_network("10.83.0").await?;
     let port = |name| json!({"name": name, "network_id": blue["id"]});
     let a = Machine::create(lab, neutron, "n1", port("a")).await?;

@@ -47,6 +47,17 @@ impl Neutron {
         Ok(neutron)
     }
 
+    /// Waits until it has read the southbound view once, some seconds after its start. That fails
+    /// if a gateway is half created, which SQLite without transactions lets it see.
+    pub(super) async fn await_synchronization(&self) -> Result<()> {
+        eventually(async || {
+            let is_done = self.log().contains("Southbound DB sync process completed");
+            ensure!(is_done, "Neutron has not read the southbound view");
+            Ok(())
+        })
+        .await
+    }
+
     /// Creates an object in a collection, such as `ports`. Returns the object.
     pub(super) async fn create(&self, collection: &str, fields: Value) -> Result<Value> {
         let kind = singular(collection);
