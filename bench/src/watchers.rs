@@ -86,7 +86,10 @@ impl Played {
                 .status()
         };
         ensure!(host.netns.run(run)??.success(), "{script}");
-        let route = format!("ip route add {FIRST}/22 via {}", underlay_ipv4(CLIENT));
+        let route = format!(
+            "ip route add {FIRST}/22 via {}",
+            underlay_ipv4(Client::NUMBER)
+        );
         gateway.run("sh", &["-c", &route]).await?;
         // Without traffic of pods, each tunnel packet belongs to a watch.
         let tap = Tap::open(gateway.netns(), "eth0")?;
@@ -226,8 +229,6 @@ const PLAYED_MAX: u32 = 1_000;
 const FIRST: Ipv4Addr = Ipv4Addr::new(198, 19, 0, 0);
 /// BFD shortens the default of 200 ms by up to a quarter, at random.
 const INTERVAL: Duration = Duration::from_millis(175);
-/// The number of the [`Client`] on the underlay.
-const CLIENT: u8 = 210;
 const GENEVE: u16 = 6081;
 /// Bytes of Ethernet, IPv4 and UDP.
 const HEADERS: usize = 42;

@@ -140,13 +140,16 @@ pub struct Client {
 }
 
 impl Client {
+    /// Last byte of its addresses on the underlay.
+    pub const NUMBER: u8 = 210;
+
     /// Adds the client to the underlay. It never doubts a neighbour entry by itself, so only an
     /// announcement moves it to another node.
     ///
     /// # Errors
     /// If the kernel refuses.
     pub async fn start(fabric: &Fabric) -> Result<Client> {
-        let netns = fabric.add_host("client", NUMBER).await?;
+        let netns = fabric.add_host("client", Client::NUMBER).await?;
         netns.run(|| {
             for family in ["ipv4", "ipv6"] {
                 let folder = format!("/proc/sys/net/{family}/neigh/{UPLINK}");
@@ -218,6 +221,4 @@ impl Client {
     }
 }
 
-/// Last byte of the client's addresses.
-const NUMBER: u8 = 210;
 const PATIENCE: Duration = Duration::from_secs(30);
