@@ -351,7 +351,10 @@ fn is_expected(line: &str) -> bool {
     let says = |text| line.contains(text);
     let is_about_the_machine =
         patience::is_longer() && (says("silent for ") || says("no session yet"));
+    // The line after this summary has the repeated message, and is judged by itself.
+    let is_summary = says("|ofproto_dpif_upcall(revalidator") && says("|WARN|Dropped ");
     is_about_the_machine
+        || is_summary
         || is_about_removed_veth(line)
         || EXPECTED.iter().any(|text| line.contains(text))
 }
@@ -487,6 +490,9 @@ const EXPECTED: &[&str] = &[
     "failed to flow_get (No such file or directory)",
     "failed to flow_del (No such file or directory)",
     "Failed to acquire udpif_key corresponding to unexpected flow (No such file or directory)",
+    // Open vSwitch has no record of a flow in that cache, and deletes it. The next packet installs
+    // it again. This happens in bursts of new connections on an emulated processor.
+    "Failed to acquire udpif_key corresponding to unexpected flow (Invalid argument)",
     // Open vSwitch was not scheduled for some time, because the machine is busy.
     "|timeval|WARN|",
     "|timeval(",
