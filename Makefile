@@ -32,7 +32,7 @@ test: ## every test that needs no virtual machine, container engine or browser
 	@$(SETUP) build -- cargo test --package xtask --features api --bin xtask --locked -- api::
 
 cases: ## only the cases that send packets through real switches (CASES=word selects some)
-	@$(SETUP) build fabric test browser -- xtask/root-runner.sh cargo test --package weft-e2e --test cases --locked -- $(CASES)
+	@$(SETUP) build fabric test browser -- xtask/root-runner.sh cargo test --workspace --test cases --locked -- $(CASES)
 
 e2e: ## tests on a Kubernetes cluster of three nodes on this machine, created with kind (CASES=word selects some)
 	@$(SETUP) build kind -- cargo xtask e2e $(CASES)
@@ -50,7 +50,7 @@ e2e-machines: ## tests on Kubernetes clusters of virtual machines, with the rele
 	@$(SETUP) build kind vm machines -- cargo xtask e2e-machines $(CASES)
 
 e2e-neutron: ## OpenStack's Neutron drives weft on three nodes, and packets check what it has created
-	@$(SETUP) build fabric test neutron -- xtask/root-runner.sh cargo test --package weft-e2e --test cases --locked -- neutron_drives
+	@$(SETUP) build fabric test neutron -- xtask/root-runner.sh cargo test --workspace --test cases --locked -- neutron_drives
 
 conformance: ## the same cluster, with the suites of the Kubernetes project for networks and their policies (docs/design/tooling.md)
 	@$(SETUP) build kind -- cargo xtask e2e --conformance $(CASES)

@@ -243,15 +243,8 @@ const MACHINES_MAX: usize = 8;
 /// Builds the packet tests; returns the path of the program.
 pub(crate) fn build_cases(root: &Path) -> Result<PathBuf> {
     let output = cargo::command()
-        .args([
-            "test",
-            "--package",
-            "weft-e2e",
-            "--test",
-            "cases",
-            "--locked",
-            "--no-run",
-        ])
+        // With --workspace, cargo uses the libraries that `make test` has built.
+        .args("test --workspace --test cases --locked --no-run".split(' '))
         .arg("--message-format=json-render-diagnostics")
         .current_dir(root)
         .stderr(Stdio::inherit())
