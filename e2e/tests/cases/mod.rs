@@ -124,8 +124,8 @@ macro_rules! cases {
     };
 }
 
-// `on both` cases also run in the virtual machines, where each takes more than a minute of processor
-// time. Mark one for each feature that the datapaths implement differently.
+// `on both` cases also run in the virtual machines, where each takes more than a minute of
+// processor time. Mark one for each feature that the datapaths implement differently.
 cases! {
     harness::nodes_start_concurrently_and_reach_each_other_on_the_underlay,
     harness::the_audit_finds_changed_flows_logged_warnings_and_leftovers,
