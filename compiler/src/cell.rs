@@ -144,7 +144,7 @@ macro_rules! table {
     /// The interface of a switch port, by the port's name.
     input Binding(port: Arc<str>) -> node::Binding;
     /// The port of a node's bridge that connects the physical network of a localnet port, by the
-    /// localnet port's name.
+    /// localnet port's name. For a localport, its interface on the node.
     input Plug(node: NodeName, port: Arc<str>) -> Ofport;
     /// The networks for which a node's host passes ARP and neighbour discovery to its switch.
     input Uplinks(node: NodeName) -> holder::Uplinks;
@@ -196,7 +196,7 @@ macro_rules! table {
     relation Nodes -> NodeName;
     /// Nodes with a `system-id`.
     relation NodesWithId(id: Arc<str>) -> NodeName;
-    /// Nodes on which a localnet port, by name, is connected to its physical network.
+    /// Nodes with a [`Plug`] of a port, by its name.
     relation PluggedNodes(port: Arc<str>) -> NodeName;
     /// Networks that a subnet of some node contains.
     relation ConnectedUplinks -> IpNet;
@@ -358,6 +358,8 @@ macro_rules! table {
 
     /// Where a switch port is. Adds its node to every set of nodes that it belongs to.
     computed Place(port: Uuid) -> model::Place = place::place;
+    /// The same for a localport, which is on many nodes.
+    computed Localport(port: Uuid) -> Arc<[model::Place]> = localport::interfaces;
     /// Records the prefix of a static route, so that no location prefix overrides the route.
     computed StaticPrefix(route: Uuid) -> () = route::row::static_prefix;
     /// Adds the node of a router that is on one node alone to those of its domain.

@@ -24,7 +24,8 @@ pub enum Input {
     /// longer is.
     Binding(Arc<str>, Option<Binding>),
     /// On this node, the localnet port with this name reaches its physical network through this
-    /// OpenFlow port. `None`: it no longer does.
+    /// OpenFlow port, or the port of type `localport` has this interface. `None`: it no longer
+    /// does.
     Plug(NodeName, Arc<str>, Option<Ofport>),
     /// The node has this `system-id`, by which routers and gateway ports may name it. `None`: it
     /// has none.

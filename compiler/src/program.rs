@@ -7,7 +7,7 @@ use crate::cell::{Context, Contribution, Key, Member, Reader, Value, table};
 use crate::diagnostic::Diagnostic;
 use crate::engine::{Consequence, Kind, Program};
 use crate::topology::{
-    domain, flood, localnet, named_sets, neighbour, place, residence, router_port, row,
+    domain, flood, localnet, localport, named_sets, neighbour, place, residence, router_port, row,
     switch_port, unserved,
 };
 use crate::unit;

@@ -142,6 +142,7 @@ impl Compiler {
             Unit::Port(uuid)
             | Unit::PolicedPort(uuid)
             | Unit::Localnet(uuid)
+            | Unit::Localport(uuid, _)
             | Unit::Dhcp(uuid)
             | Unit::Solicitations(uuid)
             | Unit::Rerouted(uuid) => {

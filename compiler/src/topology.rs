@@ -19,6 +19,7 @@ pub(crate) mod domain;
 pub(crate) mod flood;
 pub(crate) mod listed;
 pub(crate) mod localnet;
+pub(crate) mod localport;
 pub(crate) mod named_sets;
 pub(crate) mod neighbour;
 pub(crate) mod place;

@@ -22,6 +22,7 @@ pub(crate) mod gateway;
 mod groups;
 pub(crate) mod host;
 mod localnet;
+mod localport;
 pub(crate) mod location;
 mod mac_binding;
 mod neighbour;
@@ -128,6 +129,7 @@ fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
         Unit::Dhcp(port) => dhcp::flow::compile(reader, &mut draft, *port),
         Unit::Solicitations(port) => advertisement::flow::compile(reader, &mut draft, *port),
         Unit::Localnet(port) => localnet::compile(reader, &mut draft, *port),
+        Unit::Localport(port, node) => localport::compile(reader, &mut draft, *port, node),
     };
     draft
 }

@@ -51,6 +51,7 @@ use bound_ports::BoundPorts;
 use encryption::Encryption;
 use generation::Goal;
 use identity::Identities;
+use localports::Localports;
 use member::Member;
 use nested::Nested;
 use tally::Tally;
@@ -68,6 +69,7 @@ mod generation;
 pub mod identity;
 mod installing;
 mod localnets;
+mod localports;
 mod member;
 mod nested;
 mod pending;
@@ -181,6 +183,7 @@ pub struct Cluster {
     identities: Identities,
     bound: BoundPorts,
     nested: Nested,
+    localports: Localports,
     zones: Zones,
     encryption: Encryption,
     inputs: Vec<Input>,
@@ -306,6 +309,7 @@ impl Cluster {
     /// Adds the actions that are due after any event.
     fn proceed(&mut self, now: Now, mut effects: Vec<Effect>) -> Vec<Effect> {
         self.stop_waiting(now.instant);
+        self.settle_localports();
         self.settle_ports(now.instant);
         self.install_others(now.epoch_ms);
         self.settle_up();

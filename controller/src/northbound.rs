@@ -244,6 +244,12 @@ impl Northbound {
         &self.localnets
     }
 
+    /// Returns whether a port has the type `localport`.
+    pub(crate) fn is_localport(&self, port: &str) -> bool {
+        let port = self.port_names.get(port).and_then(|it| self.port(it));
+        port.is_some_and(|port| port.kind == "localport")
+    }
+
     /// Returns MAC, addresses and gateways of a logical switch port.
     #[must_use]
     pub fn addressing(&self, port: &str) -> Option<Addressing> {

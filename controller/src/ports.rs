@@ -328,6 +328,23 @@ impl Ports {
         BTreeMap::from_iter(&self.bound).into_iter()
     }
 
+    /// Returns the ports that the next [`Ports::settle`] evaluates.
+    pub(crate) fn changed(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.changed.iter()
+    }
+
+    /// Returns all interfaces that claim a port, sorted by node and row.
+    pub(crate) fn claimants(&self, port: &Arc<str>) -> impl Iterator<Item = Bound> {
+        let claims = self.claims.get(port).into_iter().flatten();
+        claims.map(|((node, row), claim)| Bound {
+            node: node.clone(),
+            row: *row,
+            interface: claim.interface.clone(),
+            ofport: claim.ofport,
+            enforced_mtu: claim.enforced_mtu,
+        })
+    }
+
     /// Returns the refused claims of a port.
     pub(crate) fn refusals(&self, port: &str) -> impl Iterator<Item = &Refusal> {
         self.refused.get(port).into_iter().flatten()

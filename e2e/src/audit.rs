@@ -389,10 +389,16 @@ pub async fn recompute(fabric: &Fabric, nb: &Connection) -> anyhow::Result<Compi
         bail!("the northbound database does not answer")
     };
     let mut is_encrypted = false;
+    let mut localports = BTreeSet::new();
     for row in &rows {
         if let Some(change) = nb::Change::from_row_change(row) {
             let change = change?;
             is_encrypted |= matches!(&change, nb::Change::NbGlobal(_, Some(row)) if row.ipsec);
+            if let nb::Change::LogicalSwitchPort(_, Some(row)) = &change
+                && row.kind == "localport"
+            {
+                localports.insert(row.name.clone());
+            }
             compiler.apply(Input::Nb(change));
         } else if let Some(change) = ExtraChange::from_row_change(row) {
             apply_extra(&mut compiler, ExtraInput::Nb(change?));
@@ -414,7 +420,12 @@ pub async fn recompute(fabric: &Fabric, nb: &Connection) -> anyhow::Result<Compi
         let uplinks = Uplinks::parse(node.vsctl(&uplinks).await?.trim().trim_matches('"'));
         apply_extra(&mut compiler, ExtraInput::Uplinks(name.clone(), uplinks));
         for input in interfaces(node, &name).await? {
-            compiler.apply(input);
+            compiler.apply(match input {
+                Input::Binding(port, Some(it)) if localports.contains(&*port) => {
+                    Input::Plug(it.node, port, Some(it.ofport))
+                }
+                other => other,
+            });
         }
     }
     compiler.compile();

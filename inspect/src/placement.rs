@@ -67,9 +67,10 @@ fn place(ports: &[&LogicalSwitchPort], default_node: Option<&str>) -> Vec<Input>
             }),
         ));
     }
-    // Localnet ports are assumed to be on every node. Only the nodes themselves know which physical
-    // networks they have.
-    let localnets = ports.iter().filter(|port| port.kind == "localnet");
+    // Localnet ports and localports are assumed to be on every node. Only the nodes themselves know
+    // which they have.
+    let is_local = |kind: &str| matches!(kind, "localnet" | "localport");
+    let localnets = ports.iter().filter(|port| is_local(&port.kind));
     let plug = Ofport::new(PLUG_OFPORT).expect("in the range of OpenFlow ports");
     let plugs: Vec<Input> = localnets
         .flat_map(|port| {

@@ -38,6 +38,8 @@ pub(crate) enum Unit {
     Port(Uuid),
     /// A switch port that connects a physical network.
     Localnet(Uuid),
+    /// The interface of a localport on a node.
+    Localport(Uuid, NodeName),
     /// Flows that mark packets of a switch with its set of load balancers.
     BalancedSwitch(Uuid),
     /// Flows that the load balancers of a set share.

@@ -12,6 +12,7 @@ use super::address::Security;
 /// A switch port for an interface or a physical network, with its MACs and IP addresses.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct SwitchPort {
+    pub(crate) kind: PortKind,
     pub(crate) name: Arc<str>,
     pub(crate) switch: Uuid,
     pub(crate) nest: Option<Nest>,
@@ -81,6 +82,8 @@ pub(crate) struct ParsedSwitchPort {
 pub(crate) enum PortKind {
     /// An interface on some node.
     Interface,
+    /// A port of type `localport`, which has an interface on each of many nodes.
+    Localport,
     /// A port of type `router`, which joins the switch to a router port.
     Router,
     /// A port of type `localnet`, which joins the switch to a physical network.

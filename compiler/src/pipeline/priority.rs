@@ -162,6 +162,7 @@ priorities! {
         COPY_TO_LEARNERS     80 "copies ARP and ND to the nodes that learn neighbours";
         MULTICAST            70 "floods multicast frames";
         ROUTER_TO_ITSELF     60 "drops a router's frames to its own MAC";
+        LOCALPORT_ROUTED     55 "drops frames between a router and a localport";
         KNOWN_MAC            50 "finds the port of a MAC";
         DERIVED_MAC          30 "looks the MAC up among the derived ports";
         UNKNOWN_MAC          10 "sends the rest to the ports with `unknown`";

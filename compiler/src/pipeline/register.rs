@@ -33,7 +33,7 @@ pub const LOOPBACK: u32 = 1;
 /// Lowest of six bits of `flags`, one for each stage for which fragments have been reassembled.
 pub const REASSEMBLED: u32 = 1 << 16;
 /// Bit of `flags`: another node sent the packet to a port or group, or the packet came from a
-/// physical network.
+/// physical network or a localport.
 pub const FROM_OUTSIDE: u32 = 1 << 25;
 /// Bits of `flags`: the point at which the record of connections has last counted the packet.
 pub(crate) const POINT: u32 = 3 << 26;
@@ -263,7 +263,7 @@ pub const ALL: &[RegisterField] = &[
         field: "reg10",
         low: 25,
         width: 1,
-        meaning: "another node sent the packet to a port or group, or the packet came from a physical network; it may reach only ports of this node, no router and no localnet port",
+        meaning: "another node sent the packet to a port or group, or the packet came from a physical network or a localport; it may reach only ports of this node, no router and no localnet port",
     },
     RegisterField {
         name: "flags.point",

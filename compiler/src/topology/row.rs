@@ -298,6 +298,7 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                     Emission::demand(cell::Plugs(row.uuid)),
                     Emission::demand(cell::PlacedUnit(Unit::Localnet(row.uuid))),
                 ]),
+                "localport" => all.push(Emission::demand(cell::Localport(row.uuid))),
                 kind if switch_port::is_unserved(kind) => {
                     all.push(Emission::demand(cell::UnservedType(Arc::from(kind))));
                 }

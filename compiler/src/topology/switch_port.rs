@@ -58,7 +58,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
     let kind = kind(reader, &row)?;
     let localnet = match kind {
         PortKind::Localnet => localnet(reader, &row),
-        PortKind::Interface | PortKind::Router => None,
+        _ => None,
     };
     if kind == PortKind::Localnet && localnet.is_none() {
         return None;
@@ -82,6 +82,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
         }
     }
     let mut parsed = SwitchPort {
+        kind,
         name,
         switch,
         nest,
@@ -115,6 +116,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
 fn kind(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<PortKind> {
     match row.kind.as_str() {
         "" => Some(PortKind::Interface),
+        "localport" => Some(PortKind::Localport),
         "router" => {
             check_peer(reader, row);
             Some(PortKind::Router)
@@ -127,7 +129,7 @@ fn kind(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<PortKind
 
 /// Returns true if ports of a type are not supported.
 pub(super) fn is_unserved(kind: &str) -> bool {
-    !["", "router", "localnet"].contains(&kind)
+    !["", "router", "localnet", "localport"].contains(&kind)
 }
 
 /// Adds one warning for all ports of an unsupported type. It names none of them, so it does not
@@ -249,7 +251,7 @@ fn read_addresses(
                 has_bare_mac |= text.split_whitespace().count() == 1;
                 add(&mut parsed.addresses, mac, ips);
             }
-            Ok(Address::Unknown) => parsed.takes_unknown = true,
+            Ok(Address::Unknown) => parsed.takes_unknown = parsed.kind != PortKind::Localport,
             Ok(Address::Dynamic) => {
                 let handed_out = row.dynamic_addresses.as_deref();
                 let handed_out = handed_out.map(|text| address::parse(text, &mut |_| {}));
@@ -384,7 +386,7 @@ pub(crate) fn resolve_claims(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<
     if parsed.localnet.is_some() {
         reader.put(cell::Obstacles(parsed.switch), Obstacle::PhysicalNetwork);
         reader.put(cell::LocalnetsOf(parsed.switch), port);
-    } else {
+    } else if read.kind != PortKind::Localport {
         neighbour::of_port(reader, port, &read);
     }
     let mut owned = read.claimed;
@@ -434,10 +436,9 @@ pub(crate) fn derived_port(reader: &mut Reader<'_>, port: &SwitchPort) -> Option
 }
 
 /// Types of ovn-nb(5) that are not supported yet.
-const TYPES_TO_COME: [&str; 8] = [
+const TYPES_TO_COME: &[&str] = &[
     "external",
     "l2gateway",
-    "localport",
     "remote",
     "switch",
     "virtual",

@@ -322,6 +322,10 @@ impl Network for Excerpt<'_> {
         self.read(|view| view.floods_to_others(datapath))
     }
 
+    fn has_localport(&self, port: &str, node: &NodeName) -> bool {
+        self.read(|view| view.has_localport(port, node))
+    }
+
     fn unknown_ports(&self, datapath: DatapathRef) -> Vec<Arc<str>> {
         self.read(|view| view.unknown_ports(datapath))
     }

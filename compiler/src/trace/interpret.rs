@@ -96,6 +96,14 @@ pub fn interpret_among(
             };
             run.enter(&at, port, bare(packet), &mut root);
         }
+        Some(Outlet::Unbound) if network.has_localport(port, node) => {
+            let at = Place {
+                node: node.clone(),
+                datapath,
+                from_outside: true,
+            };
+            run.enter(&at, port, bare(packet), &mut root);
+        }
         _ => root.leaf(Event::Dropped(format!("port {port:?} is not on {node}"))),
     }
     run.outcome.trace = root;
@@ -107,8 +115,8 @@ pub fn interpret_among(
 struct Place {
     node: NodeName,
     datapath: DatapathRef,
-    /// True if the packet came from a tunnel or a physical network. Only replies that a flow has
-    /// made from it may return there.
+    /// True if the packet came from a tunnel, a physical network or a localport. Only replies that
+    /// a flow has made from it may return there.
     from_outside: bool,
 }
 
@@ -443,6 +451,13 @@ impl Run<'_> {
                 let reason = format!("port {outport:?} is not on {}", at.node);
                 trace.leaf(Event::Dropped(reason));
             }
+            Some(Outlet::Unbound) if self.network.has_localport(&outport, &at.node) => {
+                if at.from_outside && packet.get(Symbol::FlagsLoopback) == 0 {
+                    let reason = "only other ports of its node reach a localport";
+                    return trace.leaf(Event::Dropped(reason.to_owned()));
+                }
+                self.egress(at, packet, trace);
+            }
             Some(Outlet::Unbound) => {
                 trace.leaf(Event::Dropped(format!(
                     "port {outport:?} is not bound to a node"
@@ -514,6 +529,8 @@ impl Run<'_> {
                     continue;
                 }
                 Some(Outlet::Bound(_)) => {}
+                Some(Outlet::Unbound)
+                    if !at.from_outside && self.network.has_localport(&port, &at.node) => {}
                 Some(Outlet::Localnet(_)) if uplink.as_ref() == Some(&port) => {}
                 // A packet from another node has already reached the router on that node.
                 Some(Outlet::Joined { .. }) if !at.from_outside => {}
@@ -675,7 +692,11 @@ impl Run<'_> {
     /// port is joined to.
     fn leave(&mut self, at: &Place, packet: &Packet, trace: &mut Trace) {
         let port = packet.port(PortSymbol::Outport).clone();
-        match self.network.outlet(at.datapath, &port) {
+        let outlet = match self.network.has_localport(&port, &at.node) {
+            true => Some(Outlet::Bound(at.node.clone())),
+            false => self.network.outlet(at.datapath, &port),
+        };
+        match outlet {
             Some(Outlet::Localnet(nodes)) if nodes.contains(&at.node) => {
                 let node = at.node.clone();
                 trace.leaf(Event::Delivered {

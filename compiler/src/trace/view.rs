@@ -150,13 +150,16 @@ impl<'a> View<'a> {
         };
     }
 
-    /// Returns the switch of the port with this name, and the port's node. `None` if there is no
-    /// such port.
+    /// Returns the switch of the port with this name, and the port's node, or the first node of a
+    /// localport. `None` if there is no such port.
     #[must_use]
     pub fn find_port(&self, name: &str) -> Option<(DatapathRef, Outlet)> {
         let port = self.first(cell::SwitchPortsNamed(Arc::from(name)))?;
         let parsed = self.get(cell::ParsedSwitchPort(port))?;
         let switch = DatapathRef::switch(parsed.claimed.switch);
+        if let Some(place) = self.get(cell::Localport(port)).and_then(|it| it.first()) {
+            return Some((switch, Outlet::Bound(place.node.clone())));
+        }
         self.outlet(switch, name).map(|outlet| (switch, outlet))
     }
 
@@ -301,6 +304,12 @@ impl Network for View<'_> {
 
     fn floods_to_others(&self, datapath: DatapathRef) -> bool {
         self.get(cell::FloodReach(datapath.uuid)) != Some(&crate::model::FloodReach::OwnNode)
+    }
+
+    fn has_localport(&self, port: &str, node: &NodeName) -> bool {
+        let port = self.first(cell::SwitchPortsNamed(Arc::from(port)));
+        let places = port.and_then(|port| self.get(cell::Localport(port)));
+        places.is_some_and(|places| places.iter().any(|place| place.node == *node))
     }
 
     fn unknown_ports(&self, datapath: DatapathRef) -> Vec<Arc<str>> {

@@ -34,12 +34,16 @@ use super::draft::{
     Draft, NewFlow, Target, VLAN_MASK, VLAN_PRESENT, datapath_key, datapath_name, from_port,
     port_flow, port_key,
 };
-use super::{announce, derived, gateway, host, localnet, packet_length, port_security, responder};
+use super::{
+    announce, derived, gateway, host, localnet, localport, packet_length, port_security, responder,
+};
 use crate::cell::{self, ConnectedNetwork, Reader};
 use crate::host_probe;
 use crate::host_route::row::{Reach, reach};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
-use crate::model::{Derived, Place, PlainRouter, RouterPort, SubnetPlacement, SwitchPort};
+use crate::model::{
+    Derived, Place, PlainRouter, PortKind, RouterPort, SubnetPlacement, SwitchPort,
+};
 use crate::pipeline::{
     DatapathKey, DatapathKind, PortKey, Stage, UNKNOWN, priority, register, table,
 };
@@ -51,7 +55,10 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
         return;
     };
     let Some(place) = reader.read(cell::Place(port)).cloned() else {
-        return responder::unbound(reader, draft, port, &switch_port);
+        return match switch_port.kind {
+            PortKind::Localport => localport::compile_shared(reader, draft, port, &switch_port),
+            _ => responder::unbound(reader, draft, port, &switch_port),
+        };
     };
     let routed = reader.read(cell::PlainRouter(switch_port.switch)).cloned();
     draft.own("Logical_Switch_Port", port, &switch_port.name);

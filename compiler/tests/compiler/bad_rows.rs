@@ -271,7 +271,6 @@ fn an_unsupported_port_type_gets_one_warning_for_all_its_ports() {
         ("external", "is not supported yet"),
         ("virtual", "is not supported yet"),
         ("remote", "is not supported yet"),
-        ("localport", "is not supported yet"),
         ("patch", "is unknown"),
     ] {
         check(

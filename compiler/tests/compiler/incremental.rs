@@ -305,6 +305,10 @@ fn apply(network: &mut Network, (what, a, b, c): Step) {
                     "0a:58:0a:00:00:0b"
                 }]);
                 row.enabled = (c % 4 == 0).then_some(false);
+                if c % 4 == 1 {
+                    row.kind = "localport".to_owned();
+                    row.addresses = set([&addresses(a)]);
+                }
             }
         }
         (37..=42, switch, ..) => balance(network, what % 52 - 37, switch, (a, b, c)),

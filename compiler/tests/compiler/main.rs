@@ -23,6 +23,7 @@ mod incremental;
 mod kept;
 mod layers;
 mod localnet;
+mod localports;
 mod nat;
 mod nat_limits;
 mod network;

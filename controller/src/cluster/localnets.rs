@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use weft_compiler::{Input, NodeName, Ofport};
+use weft_compiler::{NodeName, Ofport};
 
 use super::{Cluster, Effect};
 
@@ -23,13 +23,12 @@ impl Cluster {
         };
         let known = std::mem::replace(&mut member.plugs, plugs.clone());
         let gone = known.keys().filter(|port| !plugs.contains_key(*port));
-        let gone = gone.map(|port| Input::Plug(name.clone(), port.clone(), None));
-        self.inputs.extend(gone);
         let fresh = plugs
             .iter()
             .filter(|(port, at)| known.get(*port) != Some(at));
-        let fresh = fresh.map(|(port, at)| Input::Plug(name.clone(), port.clone(), Some(*at)));
-        self.inputs.extend(fresh);
+        for port in gone.chain(fresh.map(|(port, _)| port)) {
+            self.send_plug(name, port);
+        }
     }
 
     /// Sends the localnet ports to nodes that do not have the current list. Waits until the whole

@@ -26,6 +26,7 @@ impl Cluster {
                 self.unsettled.insert(port.clone());
             }
             self.ports.set_terms(&port, terms);
+            self.follow_localport(&port);
         }
         for (port, parent) in update.nested {
             if parent.is_some() {

@@ -39,11 +39,12 @@ use crate::cell::{self, Reader};
 use crate::domain_name::rule::SendingPort;
 use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::lowering::condition;
-use crate::model::SwitchPort;
+use crate::model::{Place, SwitchPort};
 use crate::node::NodeName;
 use crate::pipeline::register::access::{EARLY_LABEL, LABEL};
 use crate::pipeline::register::mode;
 use crate::pipeline::{Stage, priority, register};
+use crate::topology::localport::places;
 use crate::topology::residence::node_of;
 use crate::unit::draft::{Draft, datapath_key, from_port, physical_flow, port_key};
 use crate::unit::fragments::{self, Reassembly};
@@ -52,10 +53,18 @@ use crate::unit::location::{destined_to, sent_from};
 /// Adds the flows of the port with this UUID, if it is policed and on a node.
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let port = reader.read(cell::SwitchPort(uuid)).cloned();
-    let place = reader.read(cell::Place(uuid)).cloned();
-    let (Some(port), Some(place)) = (port, place) else {
-        return;
-    };
+    let Some(port) = port else { return };
+    for place in places(reader, uuid) {
+        compile_at(reader, draft, (uuid, Arc::clone(&port)), place);
+    }
+}
+
+fn compile_at(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (uuid, port): (Uuid, Arc<SwitchPort>),
+    place: Place,
+) {
     let terms = terms_of(reader, uuid, &port, &place.node);
     // If unmatched packets are dropped, one ACL on the switch makes all its ports policed.
     let drops_by_default = |reader: &mut Reader<'_>| {

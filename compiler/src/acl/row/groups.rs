@@ -21,6 +21,7 @@ use crate::cell::{self, Reader};
 use crate::compilation::unit::Unit;
 use crate::identity;
 use crate::identity::model::Identity;
+use crate::topology::localport::places;
 
 /// Adds the switch, the node and the identity of a port to each of its groups. If the port is on a
 /// node, this also requests its ACL flows.
@@ -28,7 +29,7 @@ pub(crate) fn grouped_port(reader: &mut Reader<'_>, port: Uuid) {
     let Some(switch) = reader.first(cell::SwitchesOf(port)) else {
         return;
     };
-    let node = reader.read(cell::Place(port)).map(|it| it.node.clone());
+    let places = places(reader, port);
     let identity = reader.read(cell::Identified(port)).map(|it| it.identity);
     reader.demand(cell::SetMember(port));
     for group in reader.members(cell::GroupsOfPort(port)) {
@@ -39,8 +40,8 @@ pub(crate) fn grouped_port(reader: &mut Reader<'_>, port: Uuid) {
             Some(identity) => reader.put(cell::PortsOfGroupWith(group, identity), port),
             None => reader.put(cell::UnidentifiedOf(group), switch),
         }
-        if let Some(node) = &node {
-            reader.put(cell::NodesOfGroup(group), node.clone());
+        for place in &places {
+            reader.put(cell::NodesOfGroup(group), place.node.clone());
             reader.demand(cell::PlacedUnit(Unit::PolicedPort(port)));
         }
     }

@@ -62,6 +62,11 @@ pub trait Network {
     fn floods_to_others(&self, _datapath: DatapathRef) -> bool {
         true
     }
+    /// Returns whether a localport has an interface on a node. Its outlet is [`Outlet::Unbound`].
+    #[doc(hidden)]
+    fn has_localport(&self, _port: &str, _node: &NodeName) -> bool {
+        false
+    }
     /// Ports of a datapath that accept packets to unknown MACs.
     fn unknown_ports(&self, datapath: DatapathRef) -> Vec<Arc<str>>;
     /// Address sets and port groups.

@@ -244,7 +244,7 @@ tables! {
     }
     "Logical_Switch_Port" {
         "name"                                      Served  "";
-        "type"                                      Served  "only interfaces (empty), `router` and `localnet`; a message reports other types";
+        "type"                                      Served  "only interfaces (empty), `router`, `localnet` and [`localport`](switches.md#localports); a message reports other types";
         "parent_name"                               Served  "";
         "tag_request"                               Served  "";
         "tag"                                       Served  "";

@@ -1,0 +1,121 @@
+//! The features of a switch for virtual machines, each with real hosts.
+
+use anyhow::{Context, Result, ensure};
+use weft_cni::{netns::Netns, offload::disable_transmit_checksums};
+use weft_fabric::{
+    node::Node,
+    pod::Pod,
+    probe::ask,
+    responder::{ContainerPort, Responder, Transport},
+    tap::{Direction, Tap},
+};
+
+use super::inspect::{answers_to, eventually};
+use super::lab::{self, Watch, token};
+use super::model::{pod, quoted, without};
+use super::packet::{BROADCAST, IPV4, contains, ethernet, udp};
+
+const A: &str = "0a:58:0a:55:00:0b 10.85.0.11";
+const B: &str = "fa:16:3e:00:00:0c 10.85.0.12";
+const LOCAL_MAC: &str = "fa:16:3e:00:00:02";
+const LOCAL: &str = "10.85.0.2";
+
+pub(super) async fn each_node_has_its_own_server_on_a_localport() -> Result<()> {
+    lab::run(2, "", async |lab| {
+        let ports = pod("lan", "a", "n1", A) + &pod("lan", "b", "n2", B);
+        let addresses = quoted(&format!("{LOCAL_MAC} {LOCAL}"));
+        let local = format!(
+            "lsp-add lan local\nlsp-set-type local localport\nlsp-set-addresses local {addresses}"
+        );
+        lab.nbctl(&format!("ls-add lan\n{ports}{local}")).await?;
+        let [a, b] = &lab.pods(["hand/a", "hand/b"]).await?;
+        let first = Server::start(a.node()).await?;
+        let second = Server::start(b.node()).await?;
+        lab.flows_are_as_computed().await?;
+        reaches(a, LOCAL, "server on n1").await?;
+        reaches(b, LOCAL, "server on n2").await?;
+        answers_to(&["trace", "hand_b", "local"], 0, &["to local on n2"]).await?;
+
+        // The server on n1 sends to b and to all, and b sends to all.
+        let taps = vec![a.tap()?, b.tap()?, first.tap()?, second.tap()?];
+        let (watch, pings) = (Watch::of(taps), [(&**a, &**b)]);
+        let (mac, of_b) = (LOCAL_MAC.parse()?, b.attached().mac);
+        for (sender, from, to, expected) in [
+            (first.tap()?, (mac, LOCAL), of_b, [0, 0, 0, 0]),
+            (first.tap()?, (mac, LOCAL), BROADCAST, [1, 0, 0, 0]),
+            (b.tap()?, (of_b, "10.85.0.12"), BROADCAST, [1, 0, 0, 1]),
+        ] {
+            let token = token();
+            let packet = udp(from.1.parse()?, [255; 4].into(), 64, 9, &token);
+            sender.send(&ethernet(from.0, to, IPV4, &packet)).await?;
+            // These take the same ways through the switch of n1, and so cannot overtake it.
+            reaches(a, LOCAL, "server on n1").await?;
+            let seen = watch.after(&pings, Direction::In, |it| contains(it, &token));
+            let seen = Vec::from_iter(seen.await?.iter().map(Vec::len));
+            ensure!(seen == expected, "{from:?} to {to}: {seen:?}");
+        }
+
+        first.stop().await?;
+        lab.restart_weft()?;
+        lab.nbctl_with(&["--wait=hv"], "sync").await?;
+        lab.flows_are_as_computed().await?;
+        reaches(b, LOCAL, "server on n2").await?;
+        second.stop().await?;
+        without(lab, &["lan"], &[]).await
+    })
+    .await
+}
+
+/// Waits until the host with this name answers a pod at an address.
+async fn reaches(from: &Pod, address: &str, name: &str) -> Result<()> {
+    let target = format!("{address}:80").parse()?;
+    eventually(async || {
+        let found = ask(from, target, Transport::Tcp).await;
+        ensure!(found.as_deref() == Some(name), "{found:?} at {target}");
+        Ok(())
+    })
+    .await
+}
+
+/// A server in a network namespace of its own, with an interface for the port `local`.
+struct Server<'a> {
+    node: &'a Node,
+    netns: Netns,
+    _responder: Responder,
+}
+
+impl<'a> Server<'a> {
+    async fn start(node: &'a Node) -> Result<Server<'a>> {
+        let name = format!("server-{}", node.name());
+        let netns = Netns::create(format!("/run/netns/{name}"))?;
+        for words in [
+            format!("link add local0 type veth peer name eth0 address {LOCAL_MAC} netns {name}"),
+            "link set local0 up".to_owned(),
+            format!("-n {name} address add {LOCAL}/24 dev eth0"),
+            format!("-n {name} link set eth0 up"),
+        ] {
+            node.run("ip", &Vec::from_iter(words.split(' '))).await?;
+        }
+        netns.run(|| disable_transmit_checksums("eth0"))??;
+        let plug = "add-port br-int local0 -- set Interface local0 external_ids:iface-id=local";
+        node.vsctl(&Vec::from_iter(plug.split(' '))).await?;
+        let (transport, port) = (Transport::Tcp, 80);
+        let ports = [ContainerPort { transport, port }];
+        let name = format!("server on {}", node.name());
+        Ok(Server {
+            _responder: Responder::start(&netns, &name, &ports)?,
+            node,
+            netns,
+        })
+    }
+
+    fn tap(&self) -> Result<Tap> {
+        Tap::open(&self.netns, "eth0").context("the server's interface")
+    }
+
+    async fn stop(self) -> Result<()> {
+        self.node.vsctl(&["del-port", "local0"]).await?;
+        self.node.run("ip", &["link", "delete", "local0"]).await?;
+        Ok(Netns::remove(self.netns.path())?)
+    }
+}
