@@ -33,6 +33,7 @@ pub(crate) mod port;
 mod port_security;
 pub(crate) mod responder;
 mod router_port;
+mod virtual_port;
 
 use std::sync::Arc;
 

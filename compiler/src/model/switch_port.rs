@@ -84,10 +84,19 @@ pub(crate) enum PortKind {
     Interface,
     /// A port of type `localport`, which has an interface on each of many nodes.
     Localport,
+    /// A port of type `virtual`, whose address moves between other ports.
+    Virtual,
     /// A port of type `router`, which joins the switch to a router port.
     Router,
     /// A port of type `localnet`, which joins the switch to a physical network.
     Localnet,
+}
+
+impl PortKind {
+    /// Returns true for the kinds that are never bound to one interface, and ignore `unknown`.
+    pub(crate) fn is_placeless(self) -> bool {
+        matches!(self, PortKind::Localport | PortKind::Virtual)
+    }
 }
 
 /// The attachment of a nested port, which shares the interface of a parent port. A VLAN tag

@@ -287,6 +287,8 @@ priorities! {
     }
     "output, deliver and ls_in_pre_lb" {
         LEARN_NOTHING       130 "ignores ARP and ND without a usable MAC";
+        LEARN_PARENT        126 "learns the address of a virtual port from one of its parents";
+        NOT_A_PARENT        125 "ignores all other ports that claim this address";
         LEARN               120 "learns a neighbour from ARP or ND";
         FAR_PORT            120 "sends into the tunnel that an earlier flow chose";
         EGRESS_BY_SENDER    110 "makes an exception to the next two, by the packet's origin";

@@ -17,18 +17,20 @@ use super::domain::nodes_of_domain;
 use super::residence;
 use crate::cell::{self, Obstacle, Reader};
 use crate::compilation::unit::Unit;
-use crate::model::{Link, ParsedSwitchPort};
+use crate::model::{Link, ParsedSwitchPort, PortKind};
 use crate::node::NodeName;
 use crate::route::model::NextHop;
 
-/// Records that the switch has unlisted hosts if this port suggests so. That is the case if it has
-/// `unknown`, a MAC without IP addresses, or port security that allows more than its own addresses.
+/// Records that the switch has unlisted hosts if this port suggests so. That is the case if it is
+/// virtual, or has `unknown`, a MAC without IP addresses, or port security that allows more than
+/// its own addresses.
 pub(super) fn of_port(reader: &mut Reader<'_>, uuid: Uuid, parsed: &ParsedSwitchPort) {
     let port = &parsed.claimed;
     let listed = || port.addresses.iter().flat_map(|(_, ips)| ips);
     let is_listed = |network: &IpNet| listed().any(|ip| IpNet::from(*ip) == *network);
     let mut allowed = port.security.iter().flat_map(|entry| &entry.networks);
-    if port.takes_unknown || parsed.has_bare_mac || !allowed.all(is_listed) {
+    let is_virtual = port.kind == PortKind::Virtual;
+    if is_virtual || port.takes_unknown || parsed.has_bare_mac || !allowed.all(is_listed) {
         reader.put(cell::Obstacles(port.switch), Obstacle::UnknownAddresses);
         record(reader, port.switch, uuid);
     }

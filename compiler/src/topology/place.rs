@@ -20,14 +20,14 @@ use crate::compilation::unit::Unit;
 use crate::diagnostic::Diagnostic;
 use crate::host_route;
 use crate::host_route::row::Reach;
-use crate::model::{Fact, Link, Place, PortKind, SubnetPlacement, derived_mac, encoded_address};
+use crate::model::{Fact, Link, Place, SubnetPlacement, derived_mac, encoded_address};
 
 /// Returns the node and the OpenFlow port of a switch port, or `None` if it is not bound on a known
 /// node. Also adds the node to the sets of nodes, records the location of the port's addresses, and
 /// demands the port's flows.
 pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
     let switch_port = reader.read(cell::SwitchPort(port)).cloned()?;
-    if switch_port.localnet.is_some() || switch_port.kind == PortKind::Localport {
+    if switch_port.localnet.is_some() || switch_port.kind.is_placeless() {
         return None;
     }
     let interface = switch_port.nest.as_ref().map(|nest| &nest.parent);

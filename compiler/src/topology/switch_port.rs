@@ -99,7 +99,9 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
     if kind != PortKind::Router {
         has_bare_mac = read_addresses(reader, &row, &mut parsed);
         read_security(reader, &row, &mut parsed);
-        for (mac, ips) in &parsed.addresses {
+        // A parent may also list the address of a virtual port, which is no conflict.
+        let claimed = parsed.addresses.iter();
+        for (mac, ips) in claimed.filter(|_| kind != PortKind::Virtual) {
             reader.put(cell::MacClaims(switch, *mac), Claim::SwitchPort(port));
             for ip in ips {
                 reader.put(cell::AddressClaims(switch, *ip), Claim::SwitchPort(port));
@@ -117,6 +119,7 @@ fn kind(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<PortKind
     match row.kind.as_str() {
         "" => Some(PortKind::Interface),
         "localport" => Some(PortKind::Localport),
+        "virtual" => Some(PortKind::Virtual),
         "router" => {
             check_peer(reader, row);
             Some(PortKind::Router)
@@ -129,7 +132,7 @@ fn kind(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<PortKind
 
 /// Returns true if ports of a type are not supported.
 pub(super) fn is_unserved(kind: &str) -> bool {
-    !["", "router", "localnet", "localport"].contains(&kind)
+    !["", "router", "localnet", "localport", "virtual"].contains(&kind)
 }
 
 /// Adds one warning for all ports of an unsupported type. It names none of them, so it does not
@@ -251,7 +254,7 @@ fn read_addresses(
                 has_bare_mac |= text.split_whitespace().count() == 1;
                 add(&mut parsed.addresses, mac, ips);
             }
-            Ok(Address::Unknown) => parsed.takes_unknown = parsed.kind != PortKind::Localport,
+            Ok(Address::Unknown) => parsed.takes_unknown = !parsed.kind.is_placeless(),
             Ok(Address::Dynamic) => {
                 let handed_out = row.dynamic_addresses.as_deref();
                 let handed_out = handed_out.map(|text| address::parse(text, &mut |_| {}));
@@ -345,6 +348,10 @@ pub(crate) fn resolve_claims(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<
     let parsed = &read.claimed;
     if read.kind == PortKind::Router {
         return None;
+    }
+    if read.kind == PortKind::Virtual {
+        neighbour::of_port(reader, port, &read);
+        return Some(read.claimed);
     }
     if let Some(nest) = &parsed.nest
         && let claims = cell::TagClaims(Arc::clone(&nest.parent), nest.tag)
@@ -441,7 +448,6 @@ const TYPES_TO_COME: &[&str] = &[
     "l2gateway",
     "remote",
     "switch",
-    "virtual",
     "vtep",
     "l3gateway",
 ];

@@ -287,6 +287,35 @@ pub(super) fn learn_from_ports(
     });
 }
 
+/// Adds the flows that let routers learn an address from these ports of a switch, and from no
+/// others.
+pub(super) fn learn_only_from(
+    draft: &mut Draft,
+    scope: &Scope,
+    (switch, address): (DatapathKey, IpAddr),
+    ports: &[PortKey],
+) {
+    learn(switch, &[address.into()].into(), |_, matches, learn| {
+        let Some(OfAction::Learn(learn)) = learn else {
+            return;
+        };
+        let copy = matches
+            .exact(Field::Metadata, switch.get())
+            .exact(Field::Reg(register::OUTPORT), PortKey::LEARNERS.get());
+        for port in ports {
+            // With a cookie of its own, a learned MAC is deleted when its port leaves the list.
+            let mut learn = learn.clone();
+            learn.cookie = Cookie::of(&[&learn.cookie, port]).get().into();
+            let from = copy.clone().exact(Field::Reg(register::INPORT), port.get());
+            let actions = vec![OfAction::Learn(learn)];
+            let flow = physical_flow(table::OUTPUT, priority::LEARN_PARENT, from, actions);
+            draft.physical(scope, flow);
+        }
+        let others = physical_flow(table::OUTPUT, priority::NOT_A_PARENT, copy, Vec::new());
+        draft.physical(scope, others);
+    });
+}
+
 /// Calls `add` with a priority, a match and a `learn` action for each kind of ARP and ND message
 /// from these networks. For messages that must not be learned from, the action is `None`.
 fn learn(

@@ -37,6 +37,7 @@ use super::draft::{
 use super::{
     announce, derived, gateway, host, localnet, localport, packet_length, port_security, responder,
 };
+use super::virtual_port;
 use crate::cell::{self, ConnectedNetwork, Reader};
 use crate::host_probe;
 use crate::host_route::row::{Reach, reach};
@@ -57,6 +58,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     let Some(place) = reader.read(cell::Place(port)).cloned() else {
         return match switch_port.kind {
             PortKind::Localport => localport::compile_shared(reader, draft, port, &switch_port),
+            PortKind::Virtual => virtual_port::compile(reader, draft, port, &switch_port),
             _ => responder::unbound(reader, draft, port, &switch_port),
         };
     };

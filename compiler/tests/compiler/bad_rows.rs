@@ -269,7 +269,6 @@ fn an_unsupported_port_type_gets_one_warning_for_all_its_ports() {
         ("vtep", "is not supported yet"),
         ("l2gateway", "is not supported yet"),
         ("external", "is not supported yet"),
-        ("virtual", "is not supported yet"),
         ("remote", "is not supported yet"),
         ("patch", "is unknown"),
     ] {

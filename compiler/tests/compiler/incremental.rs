@@ -237,6 +237,13 @@ fn apply(network: &mut Network, (what, a, b, c): Step) {
             if row.kind.is_empty() && !row.addresses.remove("unknown") {
                 row.addresses.insert("unknown".to_owned());
             }
+            if row.kind.is_empty() && a % 4 == 0 {
+                row.kind = "virtual".to_owned();
+                let parents = format!("p{},p{}", b % 14, c % 14);
+                let address = format!("10.{}.0.9", b % 3);
+                row.options.insert("virtual-parents".to_owned(), parents);
+                row.options.insert("virtual-ip".to_owned(), address);
+            }
         }
         (29, _, Some(router), _) => {
             // The next hop is the address of a port, or of one that may be added later.

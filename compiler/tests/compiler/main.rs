@@ -34,4 +34,5 @@ mod route_tables;
 mod router_balancers;
 mod scale;
 mod unserved;
+mod virtual_ports;
 mod vxlan;

@@ -1,5 +1,7 @@
 //! The features of a switch for virtual machines, each with real hosts.
 
+use std::net::IpAddr;
+
 use anyhow::{Context, Result, ensure};
 use weft_cni::{netns::Netns, offload::disable_transmit_checksums};
 use weft_fabric::{
@@ -10,15 +12,19 @@ use weft_fabric::{
     tap::{Direction, Tap},
 };
 
+use super::errors::output_of;
 use super::inspect::{answers_to, eventually};
 use super::lab::{self, Watch, token};
-use super::model::{pod, quoted, without};
-use super::packet::{BROADCAST, IPV4, contains, ethernet, udp};
+use super::model::{joined, pod, quoted, without};
+use super::packet::{ARP, BROADCAST, IPV4, arp, contains, ethernet, udp};
+use super::programs::{Database, Reach, Setting};
 
 const A: &str = "0a:58:0a:55:00:0b 10.85.0.11";
 const B: &str = "fa:16:3e:00:00:0c 10.85.0.12";
+const C: &str = "fa:16:3e:00:00:0d 10.85.0.13";
 const LOCAL_MAC: &str = "fa:16:3e:00:00:02";
 const LOCAL: &str = "10.85.0.2";
+const VIRTUAL: &str = "10.85.0.99";
 
 pub(super) async fn each_node_has_its_own_server_on_a_localport() -> Result<()> {
     lab::run(2, "", async |lab| {
@@ -62,6 +68,82 @@ pub(super) async fn each_node_has_its_own_server_on_a_localport() -> Result<()> 
         reaches(b, LOCAL, "server on n2").await?;
         second.stop().await?;
         without(lab, &["lan"], &[]).await
+    })
+    .await
+}
+
+pub(super) async fn a_virtual_address_follows_its_parents_also_without_a_controller() -> Result<()> {
+    let apart = Setting::Apart(Database::Weft, Reach::Sockets);
+    lab::run_as(apart, 2, "", async |lab| {
+        let mut text = String::from("ls-add lan\nls-add far\nlr-add r\n");
+        text += &joined("r", "lan", "0a:00:00:00:85:01", "10.85.0.1/24");
+        text += &joined("r", "far", "0a:00:00:00:86:01", "10.86.0.1/24");
+        text += &pod("far", "client", "n1", "fa:16:3e:00:00:86 10.86.0.2");
+        for (name, node, own) in [("a", "n1", A), ("b", "n2", B), ("other", "n1", C)] {
+            let pair = quoted(&format!("{own} {VIRTUAL}"));
+            text += &pod("lan", name, node, own);
+            text += &format!("lsp-set-port-security hand_{name} {pair}\n");
+        }
+        let addresses = quoted(&format!("fa:16:3e:00:00:99 {VIRTUAL}"));
+        text += &format!(
+            "lsp-add lan vip\nlsp-set-type vip virtual\nlsp-set-addresses vip {addresses}
+             lsp-set-options vip virtual-ip={VIRTUAL} virtual-parents=hand_a,hand_b"
+        );
+        lab.nbctl(&text).await?;
+        let names = ["hand/client", "hand/a", "hand/b", "hand/other"];
+        let [client, a, b, other] = &lab.pods(names).await?;
+        answers_to(&["trace", "hand_client", VIRTUAL], 2, &["virtual port vip"]).await?;
+        let address = async |pod: &Pod, verb: &str| {
+            output_of(pod, "ip", &format!("address {verb} {VIRTUAL}/32 dev eth0")).await
+        };
+        // The router asks, because the first parent does not announce the address.
+        address(a, "add").await?;
+        reaches(client, VIRTUAL, "hand/a").await?;
+
+        address(other, "add").await?;
+        announce(other, VIRTUAL).await?;
+        // This follows the announcement through the switch of n1.
+        reaches(other, "10.86.0.2", "hand/client").await?;
+        let found = ask(client, (VIRTUAL.parse::<IpAddr>()?, 80).into(), Transport::Tcp).await;
+        ensure!(found.as_deref() != Some("hand/other"), "it is no parent");
+        address(other, "delete").await?;
+
+        lab.kill_weft()?;
+        address(a, "delete").await?;
+        address(b, "add").await?;
+        announced(b, client, VIRTUAL).await?;
+        lab.restart_weft()?;
+
+        // The router forgets a parent that is removed, and translates a floating address.
+        address(a, "add").await?;
+        lab.nbctl(&format!(
+            "set Logical_Switch_Port vip options:virtual-parents=hand_a
+             set Logical_Router r options:chassis=n1
+             lr-nat-add r dnat 10.86.0.99 {VIRTUAL}"
+        ))
+        .await?;
+        reaches(client, "10.86.0.99", "hand/a").await?;
+        without(lab, &["lan", "far"], &["r"]).await
+    })
+    .await
+}
+
+/// Sends one gratuitous ARP request.
+async fn announce(pod: &Pod, address: &str) -> Result<()> {
+    let (mac, address) = (pod.attached().mac, address.parse()?);
+    let request = arp(1, mac, address, BROADCAST, address);
+    let frame = ethernet(mac, BROADCAST, ARP, &request);
+    Ok(pod.tap()?.send(&frame).await?)
+}
+
+/// Lets a pod announce an address, as VRRP programs do, until a client reaches it there.
+pub(super) async fn announced(pod: &Pod, client: &Pod, address: &str) -> Result<()> {
+    let target = format!("{address}:80").parse()?;
+    eventually(async || {
+        announce(pod, address).await?;
+        let found = ask(client, target, Transport::Tcp).await;
+        ensure!(found.as_deref() == Some(pod.name()), "{found:?} answers");
+        Ok(())
     })
     .await
 }

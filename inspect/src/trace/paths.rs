@@ -136,7 +136,8 @@ impl<'a> Walk<'a> {
                     "Not known: no port lists the next hop of router {}.",
                     at.datapath
                 );
-                let notes = vec!["The packet arrives only if the router learns its MAC by ARP or neighbour discovery.".to_owned()];
+                let mut notes = vec!["The packet arrives only if the router learns its MAC by ARP or neighbour discovery.".to_owned()];
+                notes.extend(self.virtual_port());
                 return Some(Path {
                     is_open: true,
                     end,
@@ -192,6 +193,17 @@ impl<'a> Walk<'a> {
                 .push(format!("{} {verb} by {rule}", direction(acl)));
             at.path.rules.dedup();
         }
+    }
+
+    /// Describes a virtual port with the packet's destination address, if there is one.
+    fn virtual_port(&self) -> Option<String> {
+        let address = destination(&self.sending.packet)?;
+        let ports = self.directory.ports.values();
+        let ports = ports.filter(|it| it.kind == "virtual" && ips_of(it).contains(&address));
+        let name = ports.map(|it| &it.name).min()?;
+        Some(format!(
+            "{address} belongs to the virtual port {name}, and is at the parent that has announced it last."
+        ))
     }
 
     /// Describes the egress address that a flow makes the source, if it does.

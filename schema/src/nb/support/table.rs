@@ -244,7 +244,7 @@ tables! {
     }
     "Logical_Switch_Port" {
         "name"                                      Served  "";
-        "type"                                      Served  "only interfaces (empty), `router`, `localnet` and [`localport`](switches.md#localports); a message reports other types";
+        "type"                                      Served  "only interfaces (empty), `router`, `localnet`, [`localport` and `virtual`](switches.md); a message reports other types";
         "parent_name"                               Served  "";
         "tag_request"                               Served  "";
         "tag"                                       Served  "";
@@ -288,8 +288,8 @@ tables! {
         "options"["l2gateway-chassis"]              Idle    "for ports of type `l2gateway`";
         "options"["vtep-physical-switch"]           Idle    "for ports of type `vtep`";
         "options"["vtep-logical-switch"]            Idle    "for ports of type `vtep`";
-        "options"["virtual-ip"]                     Idle    "for ports of type `virtual`";
-        "options"["virtual-parents"]                Idle    "for ports of type `virtual`";
+        "options"["virtual-ip"]                     Served  "for [virtual ports](switches.md#virtual-ports), IPv4 or IPv6";
+        "options"["virtual-parents"]                Served  "";
         "external_ids"                              Idle    "free for clients";
     }
     "Logical_Switch_Port_Health_Check": "`Logical_Switch_Port.health_checks` is refused";
