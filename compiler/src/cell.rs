@@ -55,6 +55,7 @@ use crate::balancer::model as balancer;
 use crate::compilation::unit;
 use crate::dhcp::model as dhcp;
 use crate::direct::model as direct;
+use crate::dns::model as dns;
 use crate::engine::Kind;
 use crate::holder::model as holder;
 use crate::identity::model as identity;
@@ -237,6 +238,10 @@ macro_rules! table {
     computed Nat(nat: Uuid) -> Arc<nat::Nat> = nat::row::parse;
     /// A row of `DHCP_Options`.
     computed DhcpSubnet(row: Uuid) -> Arc<dhcp::Subnet> = dhcp::row::parse;
+    /// The records in a row of `DNS`.
+    computed DnsRecords(row: Uuid) -> Arc<[dns::DnsRecord]> = dns::row::parse;
+    /// The rows of `DNS` that a switch lists. `None` if there are none.
+    computed DnsRowsOf(switch: Uuid) -> Arc<[Uuid]> = dns::row::of_switch;
     /// A policy of a router.
     computed RouterPolicy(policy: Uuid) -> Arc<router_policy::Policy> = router_policy::row::parse;
     /// A load balancer.

@@ -30,6 +30,7 @@ mod compiler;
 mod dhcp;
 pub mod diagnostic;
 mod direct;
+mod dns;
 mod domain_name;
 mod encryption;
 mod engine;
@@ -92,6 +93,9 @@ pub mod internal {
     };
     pub use crate::dhcp::dhcp_reply;
     pub use crate::direct::flow::sends_directly;
+    pub use crate::dns::attendance::Attendance;
+    pub use crate::dns::model::DnsRecord;
+    pub use crate::dns::reply::{dns_reply, to_dns_client};
     pub use crate::domain_name::address::{AddressFlow, is_address_flow};
     pub use crate::domain_name::answer::DnsAnswer;
     pub use crate::domain_name::held::HeldPacket;

@@ -5,6 +5,7 @@
 
 use crate::cell::{Context, Contribution, Key, Member, Reader, Value, table};
 use crate::diagnostic::Diagnostic;
+use crate::dns;
 use crate::engine::{Consequence, Kind, Program};
 use crate::topology::{
     domain, flood, localnet, localport, named_sets, neighbour, place, residence, router_port, row,

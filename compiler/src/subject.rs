@@ -118,7 +118,7 @@ impl Compiler {
                     router.map_or("", |router| &router.name),
                 )
             }
-            Unit::Groups(uuid, _) | Unit::BalancedSwitch(uuid) => {
+            Unit::Groups(uuid, _) | Unit::BalancedSwitch(uuid) | Unit::DnsRecords(uuid) => {
                 let switch = engine.get(cell::SwitchRow(*uuid));
                 row(
                     "Logical_Switch",
@@ -144,6 +144,7 @@ impl Compiler {
             | Unit::Localnet(uuid)
             | Unit::Localport(uuid, _)
             | Unit::Dhcp(uuid)
+            | Unit::DnsQueries(uuid)
             | Unit::Solicitations(uuid)
             | Unit::Rerouted(uuid) => {
                 let port = engine.get(cell::SwitchPortRow(*uuid));

@@ -41,6 +41,7 @@ use uuid::Uuid;
 
 use crate::cell::{self, Reader};
 use crate::compilation::unit::{CompiledUnit, Unit};
+use crate::dns;
 use crate::logical_flow::LogicalFlow;
 use crate::{
     acl, advertisement, balancer, dhcp, direct, holder, host_route, identity, nat, record, route,
@@ -128,6 +129,8 @@ fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
         Unit::Rerouted(port) => router_policy::flow::compile_port(reader, &mut draft, *port),
         Unit::Port(port) => port::compile(reader, &mut draft, *port),
         Unit::Dhcp(port) => dhcp::flow::compile(reader, &mut draft, *port),
+        Unit::DnsRecords(switch) => dns::flow::compile_switch(reader, &mut draft, *switch),
+        Unit::DnsQueries(port) => dns::flow::compile_port(reader, &mut draft, *port),
         Unit::Solicitations(port) => advertisement::flow::compile(reader, &mut draft, *port),
         Unit::Localnet(port) => localnet::compile(reader, &mut draft, *port),
         Unit::Localport(port, node) => localport::compile(reader, &mut draft, *port, node),

@@ -74,7 +74,8 @@ fn parse_counters(text: &str) -> Option<TunnelCounters> {
 /// If the switch does not answer.
 pub async fn flows(node: &Node) -> anyhow::Result<BTreeSet<String>> {
     let mut flows = lines(&node.ofctl(&["--no-stats", "dump-flows", "%"]).await?)?;
-    let learnt = [table::AFFINITY, table::NEIGHBOUR].map(|table| format!("table={table},"));
+    let learnt = (0..=u8::MAX).filter(|number| table::is_learnt(*number));
+    let learnt = Vec::from_iter(learnt.map(|table| format!("table={table},")));
     let is_learnt = |flow: &String| learnt.iter().any(|table| flow.contains(table));
     flows.retain(|flow| !is_learnt(flow) || flow.contains("learn("));
     let seen = format!("table={},", Pattern::TABLE);

@@ -1,6 +1,9 @@
 //! DNS answers: any message gives bounded names and addresses, in one piece or in TCP segments.
+//! DNS queries: a reply is a valid packet within the size limit, with the record's addresses.
 
-use weft_compiler::internal::{DnsAnswer, DnsStreams};
+use weft_compiler::internal::{DnsAnswer, DnsRecord, DnsStreams, dns_reply};
+use weft_compiler::interpret::frame::Frame;
+use weft_expr::Symbol;
 
 /// Reads the bytes as one message, as a TCP stream, and as one frame.
 pub fn check(data: &[u8]) {
@@ -25,6 +28,33 @@ pub fn check(data: &[u8]) {
     }
     streamed(data);
     DnsStreams::default().answers(data);
+    replies(data);
+}
+
+/// Reads the bytes as a frame and as a query, for names of each kind. Counts the replies.
+fn replies(data: &[u8]) -> usize {
+    let mut frame = Frame::default();
+    frame.fields.set(Symbol::EthType, 0x800u16);
+    frame.fields.set(Symbol::IpProto, 17u8);
+    frame.payload = data.iter().copied().take(1400).collect();
+    let many = "10.0.0.1 fd00::1 ".repeat(16);
+    let longest = vec!["a".repeat(62); 4].join(".");
+    let mut count = 0;
+    for (name, value) in [("a", &many), ("1.in-addr.arpa", &longest)] {
+        let record = DnsRecord::parse(name, value, true).expect("it is valid");
+        for query in [data, &frame.build()] {
+            let Some(reply) = dns_reply(query, |_| Some(&record)) else {
+                continue;
+            };
+            let message = Frame::parse(&reply).expect("a valid frame").payload;
+            assert!(message.len() <= 512 && reply[..6] == query[6..12]);
+            let addresses = DnsAnswer::parse(&message).map(|it| it.addresses);
+            let is_listed = |it: std::net::IpAddr| value.contains(&it.to_string());
+            assert!(addresses.into_iter().flatten().all(is_listed));
+            count += 1;
+        }
+    }
+    count
 }
 
 /// Returns the answers in a stream. Its last byte chooses the length of its segments.
@@ -76,7 +106,11 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         .expect("it is short")
         .to_be_bytes();
     let stream = [&length, &answer[..]].concat();
-    vec![segment(1, SYN_ACK, &stream), stream.repeat(2), answer]
+    // A query for all types, with EDNS.
+    let query = b"\0\x07\x01\0\0\x01\0\0\0\0\0\x01\x01a\0\0\xff\0\x01\0\0\x29\x04\0\0\0\0\0\0\0";
+    assert_eq!(replies(query), 2);
+    let in_frame = segment(1, SYN_ACK, &stream);
+    vec![in_frame, stream.repeat(2), answer, query.to_vec()]
 }
 
 const ACK: u8 = 0x10;

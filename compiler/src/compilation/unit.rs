@@ -72,6 +72,10 @@ pub(crate) enum Unit {
     Rerouted(Uuid),
     /// The flows that send the DHCP requests of a switch port to the controller.
     Dhcp(Uuid),
+    /// The DNS records of a switch.
+    DnsRecords(Uuid),
+    /// The flow that sends the DNS queries of a switch port to the controller.
+    DnsQueries(Uuid),
     /// The flow that copies the router solicitations of a switch port to the controller.
     Solicitations(Uuid),
 }

@@ -87,7 +87,7 @@ impl DnsAnswer {
 }
 
 /// Returns a name as text in which a dot only separates labels, and which has no `*`.
-fn text(name: &ParsedName<&[u8]>) -> String {
+pub(crate) fn text(name: &ParsedName<&[u8]>) -> String {
     let mut text = String::new();
     for label in name.iter().filter(|it| !it.is_root()).map(Label::as_slice) {
         text.extend((!text.is_empty()).then_some('.'));

@@ -67,6 +67,9 @@ kinds! {
     Dhcp = 14, None, Ports;
     /// The packet is a copy of a router solicitation. It uses the same meter.
     RouterSolicitation = 15, None, Ports;
+    /// The packet is a DNS query on a switch with records, and the switch has paused it. Each port
+    /// has its own meter.
+    DnsQuery = 20, None, Own;
 }
 
 /// A tenth of a Linux host's own limit (`icmp_msgs_per_sec`), because one controller answers for
@@ -120,7 +123,13 @@ pub(crate) const REQUESTS: PortMeters = PortMeters {
     rate: 20,
     meaning: "[DHCP](../reference/dhcp.md) requests and router solicitations of one port",
 };
-pub(crate) const PORT_METERS: [PortMeters; 3] = [DNS_ANSWERS, HELD_PACKETS, REQUESTS];
+/// The same rate as that of the answers.
+pub(crate) const DNS_QUERIES: PortMeters = PortMeters {
+    base: 0x4_0000,
+    rate: DNS_ANSWERS.rate,
+    meaning: "DNS queries of one port, on a switch with [records](../reference/switches.md#dns-records)",
+};
+pub(crate) const PORT_METERS: [PortMeters; 4] = [DNS_ANSWERS, HELD_PACKETS, REQUESTS, DNS_QUERIES];
 
 /// Meters of which each port has its own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

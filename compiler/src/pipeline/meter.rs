@@ -12,8 +12,8 @@
 //!
 //! The table of [kinds](kind) fixes the rates of the meters up to 1,000. The numbers from 1,001 on
 //! are for the meters that ACLs name: the rest is the rate. So a flow that names a meter is enough
-//! to define it. Only ports with domain names, DHCP or router advertisements have meters of their
-//! own, from 65,537 on.
+//! to define it. Only ports with domain names, DHCP, router advertisements or DNS records have
+//! meters of their own, from 65,537 on.
 //!
 //! Must not: depend on a node.
 

@@ -153,6 +153,7 @@ priorities! {
         ANSWER_NETWORK      105 "answers a physical network, for a router on this node";
         UNANSWERED          100 "passes requests from a physical network, or for the sender itself";
         ANSWER_DHCP          70 "sends a port's DHCP requests to the controller";
+        ASK_DNS              70 "sends DNS queries there, if the switch has records";
         ADVERTISE            70 "copies its router solicitations to the controller";
         ND_COMPLETE          60 "completes an advertisement";
         ANSWER               50 "answers for a port or a router";
@@ -344,7 +345,7 @@ priorities! {
         REST_OF_SOURCE       20 "counts all others of a source, at one port";
         REST_OF_PORT         10 "counts all others of a port";
     }
-    "announce, copy, generation, learn, request, sample, too_long and translated" {
+    "announce, copy, dns_query, generation, learn, request, sample, too_long and translated" {
         ENTRY               100 "is the only kind of flow above the default";
     }
 }

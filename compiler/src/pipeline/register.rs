@@ -392,6 +392,7 @@ uses! {
     "reg0[10..11]" "switch, stages with ACLs"                     "the packet is a reply with the fields of the client's packets, and is at the client's port";
     "reg0[20]"     "switch, ls_in_policed to ls_in_stateful"      "the sender has domain names, and the controller has not held the packet yet";
     "reg0[21]"     "switch, ls_out_policed"                       "the controller has a copy of this DNS answer";
+    "reg0[31]"     "switch, after ls_in_arp_rsp"                  "a controller replies to DNS queries";
     "reg2"         "switch, stages with ACLs"                     "current generation of the node's ACLs";
     "xreg2"        "switch, ls_out_unsnat to ls_out_acl"          "upper half of the IPv6 source, before translation";
     "reg3"         "switch, ls_in_policed to ls_in_stateful"      "label of the ACL that has allowed the packet; also in ls_out_policed to ls_out_stateful";

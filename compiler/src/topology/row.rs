@@ -100,6 +100,8 @@ pub(crate) fn difference(
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Listed {
     SwitchPort(Uuid, Uuid),
+    /// The same, if the switch has DNS records.
+    DnsClient(Uuid, Uuid),
     RouterPort(Uuid, Uuid),
     Route(Uuid, Uuid),
     Nat(Uuid, Uuid),
@@ -122,6 +124,9 @@ impl Listed {
                 Emission::member(cell::SwitchesOf(port), switch),
                 Emission::Contribution(Contribution::Port(switch, port)),
             ],
+            Listed::DnsClient(_, port) => {
+                vec![Emission::demand(cell::PlacedUnit(Unit::DnsQueries(port)))]
+            }
             Listed::RouterPort(router, port) => vec![
                 Emission::member(cell::RoutersOf(port), router),
                 Emission::Contribution(Contribution::Port(router, port)),
@@ -183,6 +188,9 @@ fn listed(row: Option<&Value>) -> Vec<Listed> {
             let acl = |acl: &Uuid| Listed::AclOfSwitch(row.uuid, *acl);
             let acls = row.acls.iter().map(acl);
             let mut all: Vec<Listed> = row.ports.iter().map(port).chain(acls).collect();
+            if !row.dns_records.is_empty() {
+                all.extend(row.ports.iter().map(|it| Listed::DnsClient(row.uuid, *it)));
+            }
             if let Some(set) = set_of_row(row) {
                 let (balancers, groups) = (&row.load_balancer, &row.load_balancer_group);
                 all.extend(held(Holder::Set(set), balancers, groups));
@@ -239,6 +247,9 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
     match row {
         Value::SwitchRow(row) => {
             let mut all = vec![Emission::Contribution(Contribution::Datapath(row.uuid))];
+            if !row.dns_records.is_empty() {
+                all.push(Emission::demand(cell::PlacedUnit(Unit::DnsRecords(row.uuid))));
+            }
             if let Some(set) = set_of_row(row) {
                 all.push(Emission::demand(cell::BalancerSet(set)));
                 all.push(Emission::demand(cell::BalancedNodes(row.uuid)));

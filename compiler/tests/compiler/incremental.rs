@@ -185,7 +185,9 @@ fn apply(network: &mut Network, (what, a, b, c): Step) {
             }
         }
         (20, Some(switch), ..) => {
-            network.switches.get_mut(&switch).expect("picked").name = format!("s{}", b % 5);
+            let row = network.switches.get_mut(&switch).expect("picked");
+            row.name = format!("s{}", b % 5);
+            row.dns_records = Vec::from_iter((c % 2 == 0).then_some(Uuid::nil()));
         }
         (21, ..) => {
             if let Some(route) = pick(network.routes.keys().copied(), a) {

@@ -10,6 +10,7 @@ mod derived;
 mod dhcp;
 mod dhcpv6;
 mod direct;
+mod dns;
 mod domain_names;
 mod egress;
 mod encryption;

@@ -126,7 +126,6 @@ fn every_refused_column_of_a_switch_is_reported() {
             uuid: Uuid::from_u128(1),
             name: "lan".to_owned(),
             qos_rules: rows.clone(),
-            dns_records: rows.clone(),
             forwarding_groups: rows,
             copp: Some(Uuid::from_u128(9)),
             ..LogicalSwitch::default()

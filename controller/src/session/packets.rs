@@ -6,8 +6,8 @@
 //! ```
 //!
 //! A [`Responder`] handles the packets of one [`Kind`]. A [`Sender`] sends packets on a schedule.
-//! Health checks, probes of the host, router advertisements and domain names are both. Each learns
-//! all that it needs from userdata or from flows. A new protocol is a row in
+//! Health checks, probes of the host, router advertisements, DNS and domain names are both. Each
+//! learns all that it needs from userdata or from flows. A new protocol is a row in
 //! `compiler/src/packet/kind.rs`, a file beside the ones below, and an entry in
 //! [`Packets::responder`] or [`Packets::senders`].
 //!
@@ -20,6 +20,7 @@ mod acl_logs;
 mod advertisements;
 mod announcements;
 mod dhcp;
+mod dns;
 mod domain_names;
 mod health_checks;
 mod host_probes;
@@ -72,6 +73,7 @@ pub(super) struct Packets {
     acl_logs: acl_logs::AclLogs,
     dhcp: dhcp::Dhcp,
     advertisements: advertisements::Advertisements,
+    dns: dns::Dns,
     health_checks: health_checks::HealthChecks,
     host_probes: host_probes::HostProbes,
     announcements: announcements::Announcements,
@@ -96,6 +98,7 @@ impl Packets {
             acl_logs: acl_logs::AclLogs,
             dhcp: dhcp::Dhcp,
             advertisements: advertisements::Advertisements::default(),
+            dns: dns::Dns::new(),
             health_checks: health_checks::HealthChecks::new(),
             host_probes: host_probes::HostProbes::new(probe),
             announcements: announcements::Announcements::default(),
@@ -117,6 +120,7 @@ impl Packets {
             Kind::HostProbe => &mut self.host_probes,
             Kind::AclLog => &mut self.acl_logs,
             Kind::Dhcp => &mut self.dhcp,
+            Kind::DnsQuery => &mut self.dns,
             Kind::RouterSolicitation => &mut self.advertisements,
             // `taps.rs` takes them before the session, so that no recording contains a capture.
             Kind::Tap => return None,
@@ -131,6 +135,7 @@ impl Packets {
             &mut self.host_probes,
             &mut self.announcements,
             &mut self.advertisements,
+            &mut self.dns,
             &mut self.domain_names,
         ];
         all.into_iter()

@@ -306,6 +306,7 @@ cases! {
     dhcp::a_flood_of_requests_and_a_bad_row_harm_no_other_port,
     switches::each_node_has_its_own_server_on_a_localport,
     switches::a_virtual_address_follows_its_parents_also_without_a_controller,
+    switches::dns_records_are_answered_and_other_names_need_no_controller,
     autoconfiguration::hosts_configure_ipv6_by_advertisements_and_dhclient,
     dhcp_as_ovn::replies_and_advertisements_equal_those_of_ovn,
     neighbours::a_router_finds_hosts_that_no_port_lists,

@@ -1,17 +1,22 @@
 //! The features of a switch for virtual machines, each with real hosts.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use tokio::{net::UdpSocket, time::timeout};
 use weft_cni::{netns::Netns, offload::disable_transmit_checksums};
+use weft_e2e::internal::dns_query;
 use weft_fabric::{
     node::Node,
     pod::Pod,
-    probe::ask,
+    patience::scaled,
+    probe::{Family, ask},
     responder::{ContainerPort, Responder, Transport},
     tap::{Direction, Tap},
 };
 
+use super::dhcp::SENDS_ONLY;
 use super::errors::output_of;
 use super::inspect::{answers_to, eventually};
 use super::lab::{self, Watch, token};
@@ -126,6 +131,61 @@ pub(super) async fn a_virtual_address_follows_its_parents_also_without_a_control
         without(lab, &["lan", "far"], &["r"]).await
     })
     .await
+}
+
+pub(super) async fn dns_records_are_answered_and_other_names_need_no_controller() -> Result<()> {
+    let apart = Setting::Apart(Database::Weft, Reach::Sockets);
+    lab::run_as(apart, 2, "", async |lab| {
+        let mut text = String::from("ls-add lan\nlr-add r\n");
+        text += &joined("r", "lan", "0a:00:00:00:85:01", "10.85.0.1/24 fd85::1/64");
+        text += &pod("lan", "a", "n1", &format!("{A} fd85::a55:b"));
+        text += &pod("lan", "b", "n2", &format!("{B} fd85::c"));
+        // The server's replies pass only as those of a tracked connection.
+        text += &SENDS_ONLY.replacen("ip drop", "outport==\"hand_a\" drop", 1);
+        text += "lb-add dns 10.96.0.10:53 10.85.0.12:53 udp\nls-lb-add lan dns\n";
+        text += "--id=@row create DNS records:inner.test=\"10.0.0.1,10.0.0.2\"
+                 add Logical_Switch lan dns_records @row";
+        lab.nbctl(&text).await?;
+        let [a, b] = &lab.pods(["hand/a", "hand/b"]).await?;
+        // The pod's responder has port 53, and returns each query behind its own name.
+        let ask = async |server: &str, name: &str, expected: &[u8]| {
+            let (server, query) = (server.parse()?, dns_query(name, Family::Ipv4));
+            eventually(async || {
+                let reply = exchange(a, server, &query).await?;
+                ensure!(contains(&reply, expected), "{name}: {reply:02x?}");
+                Ok(())
+            })
+            .await
+            .with_context(|| format!("{name} at {server}"))
+        };
+        let (inner, of_server) = ([0, 4, 10, 0, 0, 2], b.name().as_bytes());
+        for server in ["10.85.0.12:53", "[fd85::c]:53", "10.96.0.10:53"] {
+            ask(server, "inner.test", &inner).await?;
+            ask(server, "outer.test", of_server).await?;
+        }
+        let trace = ["trace", "hand_a", "10.85.0.12:53/udp"];
+        answers_to(&trace, 0, &["Switch lan has DNS records"]).await?;
+
+        lab.kill_weft()?;
+        ask("10.85.0.12:53", "inner.test", of_server).await?;
+        lab.restart_weft()?;
+        ask("10.85.0.12:53", "inner.test", &inner).await?;
+        lab.nbctl("lb-del dns\n--all destroy DNS").await?;
+        without(lab, &["lan"], &["r"]).await
+    })
+    .await
+}
+
+/// Sends a datagram from a pod, and returns the reply.
+pub(super) async fn exchange(pod: &Pod, server: SocketAddr, query: &[u8]) -> Result<Vec<u8>> {
+    let socket = pod.netns().run(|| std::net::UdpSocket::bind("[::]:0"))??;
+    socket.set_nonblocking(true)?;
+    let (socket, mut reply) = (UdpSocket::from_std(socket)?, [0; 512]);
+    socket.connect(server).await?;
+    socket.send(query).await?;
+    let received = timeout(scaled(Duration::from_millis(500)), socket.recv(&mut reply));
+    let length = received.await.context("no reply")??;
+    Ok(reply[..length].to_vec())
 }
 
 /// Sends one gratuitous ARP request.

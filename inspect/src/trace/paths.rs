@@ -172,6 +172,10 @@ impl<'a> Walk<'a> {
             at.reply = Some("DHCP");
             at.path.rules.push(format!("DHCP_Options {}", owner.uuid));
         }
+        if owner.table == weft_schema::nb::Dns::NAME {
+            let note = "has DNS records. For their names, the controller replies instead.";
+            at.path.notes.push(format!("Switch {} {note}", at.datapath));
+        }
         if owner.table == LogicalRouterPolicy::NAME {
             at.lacks_holder = flow.actions == [Action::Drop];
             at.path.hops.extend(self.egress_address(flow));

@@ -76,7 +76,12 @@ tables! {
         "external_ids"  Idle   "free for clients";
     }
     "DHCP_Relay": "`Logical_Router_Port.dhcp_relay` is refused";
-    "DNS": "weft answers no DNS: `Logical_Switch.dns_records` is refused";
+    "DNS" {
+        "records"               Served "[A, AAAA and PTR](switches.md#dns-records)";
+        "options"               Keys   "";
+        "options"["ovn-owned"]  Served "";
+        "external_ids"          Idle   "free for clients";
+    }
     "Forwarding_Group": "`Logical_Switch.forwarding_groups` is refused";
     "Gateway_Chassis" {
         "name"          Served "";
@@ -214,7 +219,7 @@ tables! {
         "qos_rules"                                     Refused "QoS rules are not served yet";
         "load_balancer"                                 Served  "";
         "load_balancer_group"                           Served  "";
-        "dns_records"                                   Refused "weft answers no DNS; use a DNS server";
+        "dns_records"                                   Served  "[for queries over UDP](switches.md#dns-records)";
         "copp"                                          Refused "fixed meters limit the packets that reach the controller";
         "forwarding_groups"                             Refused "forwarding groups are not served; use a load balancer";
         "other_config"                                  Keys    "";

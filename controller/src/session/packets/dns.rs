@@ -1,0 +1,104 @@
+//! Replies to the DNS queries that the switch has paused, or resumes them. The node's flows list
+//! the records.
+//!
+//! While a flow needs it, the session renews its [`Attendance`]. Without that, the switch pauses no
+//! query.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use bytes::Bytes;
+use openflow_rs::{EncodedKey, Field, Message, PacketIn2};
+use weft_compiler::CompiledFlow;
+use weft_compiler::internal::{Attendance, DnsRecord, dns_reply, to_dns_client};
+use weft_untrusted::Allowance;
+
+use super::{Effect, Responder, SECOND, Sender, packet_out};
+
+#[derive(Debug)]
+pub(super) struct Dns {
+    records: BTreeMap<Name, DnsRecord>,
+    /// The names of the flows with a record.
+    names: BTreeMap<EncodedKey, Name>,
+    /// The flows that decide about queries.
+    deciding: BTreeSet<EncodedKey>,
+    /// Time of the next renewal. `None` while there are none.
+    due: Option<Instant>,
+    queries: Allowance,
+}
+
+/// The key of a switch, and a name on it.
+type Name = (u128, String);
+
+impl Dns {
+    pub(super) fn new() -> Dns {
+        Dns {
+            records: BTreeMap::new(),
+            names: BTreeMap::new(),
+            deciding: BTreeSet::new(),
+            due: None,
+            queries: Allowance::new(QUERIES_MAX, SECOND),
+        }
+    }
+
+    fn reply(&self, query: &PacketIn2) -> Option<Bytes> {
+        let switch = query.metadata.exact_value(Field::Metadata)?;
+        let reply = dns_reply(&query.packet, |name| self.records.get(&(switch, name)))?;
+        packet_out(to_dns_client(&query.metadata)?, reply)
+    }
+}
+
+impl Responder for Dns {
+    fn respond(&mut self, packet: &PacketIn2, now: Instant, effects: &mut Vec<Effect>) {
+        if packet.continuation.is_some() && self.queries.take(1, now) {
+            let resume = || Message::Resume(Box::new(packet.clone())).encode(0).ok();
+            effects.extend(self.reply(packet).or_else(resume).map(Effect::Answer));
+        }
+    }
+}
+
+impl Sender for Dns {
+    fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
+        if Attendance::is_needed_by(key) {
+            match flow {
+                Some(_) => self.deciding.insert(key.clone()),
+                None => self.deciding.remove(key),
+            };
+            self.due = self.due.filter(|_| !self.deciding.is_empty());
+        } else if DnsRecord::is_in(key) {
+            if let Some(name) = self.names.remove(key) {
+                self.records.remove(&name);
+            }
+            if let Some((switch, record)) = flow.and_then(DnsRecord::of) {
+                let name = (switch, record.name.clone());
+                self.names.insert(key.clone(), name.clone());
+                self.records.insert(name, record);
+            }
+        }
+    }
+
+    fn start(&mut self, now: Instant) {
+        self.due = self.due.or((!self.deciding.is_empty()).then_some(now));
+    }
+
+    fn stop(&mut self) {
+        self.due = None;
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.due
+    }
+
+    fn run(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if self.due.is_some_and(|due| due <= now) {
+            self.due = Some(now + Attendance::INTERVAL);
+            // The action needs a packet, which goes nowhere.
+            let renewal = packet_out(vec![Attendance::renewal()], vec![0; ETHERNET_HEADER]);
+            effects.extend(renewal.map(Effect::Send));
+        }
+    }
+}
+
+/// Queries per second of one node. Enough for ten ports that use their whole meter and its burst.
+const QUERIES_MAX: usize = 10_000;
+const ETHERNET_HEADER: usize = 14;
