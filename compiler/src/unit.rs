@@ -31,6 +31,7 @@ pub(crate) mod packet_length;
 mod placement;
 pub(crate) mod port;
 mod port_security;
+mod proxy;
 pub(crate) mod responder;
 mod router_port;
 mod virtual_port;

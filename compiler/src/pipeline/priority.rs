@@ -50,6 +50,7 @@ priorities! {
     }
     "ls_in_own, ls_in_port_lkup and ls_in_port_then" {
         DERIVED_ENTRY        50 "finds a derived port, or uses the port that was found";
+        ANSWER_PROXY         10 "answers for any other address in a network of `arp_proxy`";
     }
     "ls_in_locate" {
         LOCATE_ERROR         10 "gives a router's error its source before the look-up";
@@ -165,6 +166,7 @@ priorities! {
         ROUTER_TO_ITSELF     60 "drops a router's frames to its own MAC";
         LOCALPORT_ROUTED     55 "drops frames between a router and a localport";
         KNOWN_MAC            50 "finds the port of a MAC";
+        PROXY_MAC            40 "finds the router with this MAC in `arp_proxy`";
         DERIVED_MAC          30 "looks the MAC up among the derived ports";
         UNKNOWN_MAC          10 "sends the rest to the ports with `unknown`";
         ROUTED_NOWHERE        5 "drops a router's frames to a MAC that no port has";

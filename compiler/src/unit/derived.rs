@@ -73,6 +73,11 @@ pub(super) fn found_by_ipv6(
     find(draft, datapath, port, kind & ADDRESS.is(address), at);
 }
 
+/// Matches ARP and ND requests in `ls_in_port_lkup`, except those for the sender's own address.
+pub(super) fn is_request() -> Expr {
+    Asker::Responder.asks()
+}
+
 fn find(
     draft: &mut Draft,
     datapath: Datapath,

@@ -36,6 +36,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     }
     host_route::flow::gateways(reader, draft, &router_port);
     super::announce::listed(reader, draft, &router_port);
+    super::proxy::compile(reader, draft, &router_port);
     route::flow::select_table(reader, draft, &router_port);
     match &router_port.link {
         Link::None => {}

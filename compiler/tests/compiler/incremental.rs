@@ -232,6 +232,8 @@ fn apply(network: &mut Network, (what, a, b, c): Step) {
             let row = network.ports.get_mut(&port).expect("picked");
             if let (false, Some(to)) = (row.kind.is_empty(), to) {
                 row.options.insert("router-port".to_owned(), to);
+                let proxy = format!("{} 10.{}.0.0/16", addresses(b), b % 3);
+                row.options.insert("arp_proxy".to_owned(), proxy);
             }
         }
         (28, _, _, Some(port)) => {

@@ -31,6 +31,7 @@ mod network;
 mod packet_length;
 mod plain;
 mod policies;
+mod proxies;
 mod route_tables;
 mod router_balancers;
 mod scale;

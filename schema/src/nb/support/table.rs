@@ -273,7 +273,7 @@ tables! {
         "options"["activation-strategy"]            Refused "a port is on one node at a time";
         "options"["nat-addresses"]                  Served  "`router` announces the addresses that lie in a network of the router port";
         "options"["exclude-lb-vips-from-garp"]      Served  "";
-        "options"["arp_proxy"]                      Refused "the router answers ARP for its own addresses and for those that it translates";
+        "options"["arp_proxy"]                      Served  "[addresses and networks of both families, and a MAC](switches.md#proxy-arp)";
         "options"["enable_router_port_acl" = "false"] Refused "ACLs do not apply to ports of routers";
         "options"["qos_min_rate"]                   Refused "the rate of a port is neither guaranteed nor limited";
         "options"["qos_max_rate"]                   Refused "the rate of a port is neither guaranteed nor limited";
