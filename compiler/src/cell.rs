@@ -224,6 +224,8 @@ macro_rules! table {
     computed DatapathName(datapath: Uuid) -> Arc<str> = row::datapath_name;
     /// True if a router is enabled. Its row changes with every port, this seldom does.
     computed RouterIsOn(router: Uuid) -> bool = row::router_is_on;
+    /// True if a switch carries frames with a VLAN tag (`other_config:vlan-passthru`).
+    computed PassesTags(switch: Uuid) -> bool = row::passes_tags;
     /// The node that a router's row names (`options:chassis`).
     computed RouterChassis(router: Uuid) -> Arc<str> = residence::read_chassis;
     /// Warns that a type of switch ports is not supported.

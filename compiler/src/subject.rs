@@ -118,7 +118,7 @@ impl Compiler {
                     router.map_or("", |router| &router.name),
                 )
             }
-            Unit::Groups(uuid, _) | Unit::BalancedSwitch(uuid) | Unit::DnsRecords(uuid) => {
+            Unit::Groups(uuid, _) | Unit::BalancedSwitch(uuid) | Unit::DnsRecords(uuid) | Unit::TaggedSwitch(uuid) => {
                 let switch = engine.get(cell::SwitchRow(*uuid));
                 row(
                     "Logical_Switch",
@@ -143,6 +143,7 @@ impl Compiler {
             | Unit::PolicedPort(uuid)
             | Unit::Localnet(uuid)
             | Unit::Localport(uuid, _)
+            | Unit::TaggedPort(uuid)
             | Unit::Dhcp(uuid)
             | Unit::DnsQueries(uuid)
             | Unit::Solicitations(uuid)

@@ -34,6 +34,7 @@ mod port_security;
 mod proxy;
 pub(crate) mod responder;
 mod router_port;
+mod tagged;
 mod virtual_port;
 
 use std::sync::Arc;
@@ -135,6 +136,8 @@ fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
         Unit::Solicitations(port) => advertisement::flow::compile(reader, &mut draft, *port),
         Unit::Localnet(port) => localnet::compile(reader, &mut draft, *port),
         Unit::Localport(port, node) => localport::compile(reader, &mut draft, *port, node),
+        Unit::TaggedSwitch(switch) => tagged::compile_switch(reader, &mut draft, *switch),
+        Unit::TaggedPort(port) => tagged::compile_port(reader, &mut draft, *port),
     };
     draft
 }

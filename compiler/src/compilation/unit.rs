@@ -40,6 +40,10 @@ pub(crate) enum Unit {
     Localnet(Uuid),
     /// The interface of a localport on a node.
     Localport(Uuid, NodeName),
+    /// The flows of a switch that carries frames with a VLAN tag.
+    TaggedSwitch(Uuid),
+    /// The flows that accept such frames from one of its ports.
+    TaggedPort(Uuid),
     /// Flows that mark packets of a switch with its set of load balancers.
     BalancedSwitch(Uuid),
     /// Flows that the load balancers of a set share.

@@ -24,6 +24,8 @@ priorities! {
     "ls_in_check_port_sec and lr_in_admission" {
         SENDER_TOO_LONG     120 "reports the MTU to a port that sent more than tunnels carry";
         SENDER_LENGTH       110 "measures the packets of such a port";
+        BAD_TAGGED          106 "with `vlan-passthru`: drops a second tag, and a multicast source";
+        TAGGED              105 "accepts a port's source MAC in a frame with a tag, on such a switch";
         BAD_FRAME           100 "drops frames with a VLAN tag or a misplaced multicast MAC";
         SOURCE_MAC           50 "accepts a port's source MAC";
         DERIVED_NO_SOURCE    20 "checks a derived port that has no address yet";
@@ -150,6 +152,7 @@ priorities! {
     }
     "ls_in_arp_rsp" {
         HAIRPIN_RESUME      200 "returns a packet of a port to itself to load balancing";
+        TAGGED_UNANSWERED   120 "passes all frames with a VLAN tag";
         ND_UNANSWERED       110 "passes a solicitation without a MAC to its target";
         ANSWER_NETWORK      105 "answers a physical network, for a router on this node";
         UNANSWERED          100 "passes requests from a physical network, or for the sender itself";
@@ -161,6 +164,7 @@ priorities! {
         ANSWER_DERIVED       40 "looks the target up among the derived ports";
     }
     "ls_in_l2_lkup" {
+        TAGGED_MULTICAST     85 "floods multicast in a VLAN, without a copy for routers";
         COPY_TO_LEARNERS     80 "copies ARP and ND to the nodes that learn neighbours";
         MULTICAST            70 "floods multicast frames";
         ROUTER_TO_ITSELF     60 "drops a router's frames to its own MAC";

@@ -102,6 +102,8 @@ enum Listed {
     SwitchPort(Uuid, Uuid),
     /// The same, if the switch has DNS records.
     DnsClient(Uuid, Uuid),
+    /// The same, if the switch carries frames with a VLAN tag.
+    TaggedPort(Uuid, Uuid),
     RouterPort(Uuid, Uuid),
     Route(Uuid, Uuid),
     Nat(Uuid, Uuid),
@@ -126,6 +128,10 @@ impl Listed {
             ],
             Listed::DnsClient(_, port) => {
                 vec![Emission::demand(cell::PlacedUnit(Unit::DnsQueries(port)))]
+            }
+            Listed::TaggedPort(switch, port) => {
+                let units = [Unit::TaggedSwitch(switch), Unit::TaggedPort(port)];
+                Vec::from(units.map(|unit| Emission::demand(cell::PlacedUnit(unit))))
             }
             Listed::RouterPort(router, port) => vec![
                 Emission::member(cell::RoutersOf(port), router),
@@ -190,6 +196,9 @@ fn listed(row: Option<&Value>) -> Vec<Listed> {
             let mut all: Vec<Listed> = row.ports.iter().map(port).chain(acls).collect();
             if !row.dns_records.is_empty() {
                 all.extend(row.ports.iter().map(|it| Listed::DnsClient(row.uuid, *it)));
+            }
+            if keys::is_true(&row.other_config, PASSTHRU) {
+                all.extend(row.ports.iter().map(|it| Listed::TaggedPort(row.uuid, *it)));
             }
             if let Some(set) = set_of_row(row) {
                 let (balancers, groups) = (&row.load_balancer, &row.load_balancer_group);
@@ -416,6 +425,14 @@ pub(crate) fn datapath_name(reader: &mut Reader<'_>, datapath: Uuid) -> Option<A
 
 /// Option of `NB_Global`: drops packets that match no ACL, on switches that have ACLs.
 const DEFAULT_DROP: &str = "default_acl_drop";
+
+/// Returns true if a switch carries frames with a VLAN tag.
+pub(crate) fn passes_tags(reader: &mut Reader<'_>, switch: Uuid) -> bool {
+    let row = reader.read(cell::SwitchRow(switch));
+    row.is_some_and(|row| keys::is_true(&row.other_config, PASSTHRU))
+}
+
+const PASSTHRU: &str = "vlan-passthru";
 
 /// Returns true if a router exists and is enabled.
 pub(crate) fn router_is_on(reader: &mut Reader<'_>, router: Uuid) -> bool {

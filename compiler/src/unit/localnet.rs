@@ -54,6 +54,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     let Some(keys) = keys else {
         return;
     };
+    let passes_tags = reader.is(cell::PassesTags(read.switch));
     draft.own("Logical_Switch_Port", port, &read.name);
     let everywhere = Scope::On {
         nodes: NodeSet::Localnet(port),
@@ -62,7 +63,8 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     let (residents, others) = router_sides(reader, read.switch);
     for (node, ofport) in plugs.iter() {
         let networks = residents.get(node);
-        connect(draft, keys, localnet, (node, *ofport), networks.is_some());
+        let encapsulation = (localnet, passes_tags);
+        connect(draft, keys, encapsulation, (node, *ofport), networks.is_some());
         if let Some(networks) = networks {
             neighbour::learn_from_network(draft, keys, node, networks);
         }
@@ -95,7 +97,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
 fn connect(
     draft: &mut Draft,
     (datapath, port): (DatapathKey, PortKey),
-    localnet: Localnet,
+    (localnet, passes_tags): (Localnet, bool),
     (node, ofport): (&NodeName, Ofport),
     answers: bool,
 ) {
@@ -127,6 +129,7 @@ fn connect(
     };
     match localnet.vlan {
         Some(vlan) => classify(in_vlan(vlan), untag),
+        None if passes_tags => classify(from(), enter),
         None => {
             let bare = from().masked(Field::VlanTci, 0u16, VLAN_PRESENT);
             classify(bare, enter);

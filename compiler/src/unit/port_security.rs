@@ -25,23 +25,7 @@ pub(super) fn compile(draft: &mut Draft, datapath: Datapath, port: &SwitchPort, 
         port,
         here,
     };
-    if port.security.is_empty() {
-        let behind = Stage::LsInPreAcl;
-        let past = Action::next_stage(behind.pipeline(), behind.number());
-        let all = inport(port.name.clone()) & flows.to_peers();
-        flows.add(
-            Stage::LsInCheckPortSec,
-            priority::SOURCE_MAC,
-            all,
-            vec![past],
-        );
-    }
-    let mut macs: Vec<Mac> = port.security.iter().map(|entry| entry.mac).collect();
-    macs.dedup();
-    for mac in macs {
-        let matches = flows.sent_by(mac) & flows.to_peers();
-        flows.pass(Stage::LsInCheckPortSec, priority::SOURCE_MAC, matches);
-    }
+    flows.admit(priority::SOURCE_MAC, &Expr::True);
     for entry in &port.security {
         match entry.networks.is_empty() {
             true => flows.any_address_of(entry.mac),
@@ -50,6 +34,17 @@ pub(super) fn compile(draft: &mut Draft, datapath: Datapath, port: &SwitchPort, 
     }
     flows.towards_port();
     flows.limit_senders();
+}
+
+/// Lets the frames of a port with a VLAN tag pass the check of their source MAC, like its others.
+pub(super) fn admit_tagged(draft: &mut Draft, datapath: Datapath, port: &SwitchPort, here: &Scope) {
+    let mut flows = Flows {
+        draft,
+        datapath,
+        port,
+        here,
+    };
+    flows.admit(priority::TAGGED, &Predicate::VlanPresent.into());
 }
 
 struct Flows<'a> {
@@ -66,6 +61,23 @@ impl Flows<'_> {
 
     fn pass(&mut self, stage: Stage, priority: u16, matches: Expr) {
         self.add(stage, priority, matches, vec![Action::next()]);
+    }
+
+    /// Adds the flows that check the source MAC of these frames.
+    fn admit(&mut self, priority: u16, frames: &Expr) {
+        let (port, stage) = (self.port, Stage::LsInCheckPortSec);
+        if port.security.is_empty() {
+            let behind = Stage::LsInPreAcl;
+            let past = Action::next_stage(behind.pipeline(), behind.number());
+            let all = inport(port.name.clone()) & self.to_peers() & frames.clone();
+            self.add(stage, priority, all, vec![past]);
+        }
+        let mut macs: Vec<Mac> = port.security.iter().map(|entry| entry.mac).collect();
+        macs.dedup();
+        for mac in macs {
+            let matches = self.sent_by(mac) & self.to_peers() & frames.clone();
+            self.pass(stage, priority, matches);
+        }
     }
 
     fn sent_by(&self, mac: Mac) -> Expr {

@@ -188,6 +188,8 @@ fn apply(network: &mut Network, (what, a, b, c): Step) {
             let row = network.switches.get_mut(&switch).expect("picked");
             row.name = format!("s{}", b % 5);
             row.dns_records = Vec::from_iter((c % 2 == 0).then_some(Uuid::nil()));
+            let passes_tags = (c % 3 == 0).to_string();
+            row.other_config = [("vlan-passthru".to_owned(), passes_tags)].into();
         }
         (21, ..) => {
             if let Some(route) = pick(network.routes.keys().copied(), a) {

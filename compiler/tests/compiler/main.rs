@@ -35,6 +35,7 @@ mod proxies;
 mod route_tables;
 mod router_balancers;
 mod scale;
+mod tagged;
 mod unserved;
 mod virtual_ports;
 mod vxlan;

@@ -307,6 +307,7 @@ cases! {
     switches::each_node_has_its_own_server_on_a_localport,
     switches::a_virtual_address_follows_its_parents_also_without_a_controller,
     switches::dns_records_are_answered_and_other_names_need_no_controller,
+    switches::a_switch_answers_as_a_proxy_and_carries_vlan_tags,
     autoconfiguration::hosts_configure_ipv6_by_advertisements_and_dhclient,
     dhcp_as_ovn::replies_and_advertisements_equal_those_of_ovn,
     neighbours::a_router_finds_hosts_that_no_port_lists,

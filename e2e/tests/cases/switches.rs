@@ -97,7 +97,7 @@ pub(super) async fn a_virtual_address_follows_its_parents_also_without_a_control
         lab.nbctl(&text).await?;
         let names = ["hand/client", "hand/a", "hand/b", "hand/other"];
         let [client, a, b, other] = &lab.pods(names).await?;
-        answers_to(&["trace", "hand_client", VIRTUAL], 2, &["virtual port vip"]).await?;
+        answers_to(&["trace", "hand_client", VIRTUAL], 3, &["virtual port vip"]).await?;
         let address = async |pod: &Pod, verb: &str| {
             output_of(pod, "ip", &format!("address {verb} {VIRTUAL}/32 dev eth0")).await
         };
@@ -172,6 +172,45 @@ pub(super) async fn dns_records_are_answered_and_other_names_need_no_controller(
         ask("10.85.0.12:53", "inner.test", &inner).await?;
         lab.nbctl("lb-del dns\n--all destroy DNS").await?;
         without(lab, &["lan"], &["r"]).await
+    })
+    .await
+}
+
+pub(super) async fn a_switch_answers_as_a_proxy_and_carries_vlan_tags() -> Result<()> {
+    lab::run(2, "", async |lab| {
+        let mut text = String::from("ls-add lan\nls-add far\nlr-add r\n");
+        text += &joined("r", "lan", "0a:00:00:00:85:01", "10.85.0.1/24 fd85::1/64");
+        text += &joined("r", "far", "0a:00:00:00:86:01", "10.86.0.1/24 fd86::1/64");
+        text += &pod("lan", "a", "n1", &format!("{A} fd85::a55:b"));
+        text += &pod("lan", "b", "n2", B);
+        text += &pod("far", "c", "n2", "fa:16:3e:00:00:86 10.86.0.2 fd86::2");
+        let proxy = quoted("\"0a:00:00:00:00:77 10.86.0.0/16 fd86::/64\"");
+        text += &format!(
+            "set Logical_Switch_Port lan-r options:arp_proxy={proxy}
+             set Logical_Switch lan other_config:vlan-passthru=true"
+        );
+        lab.nbctl(&text).await?;
+        let [a, b, _] = &lab.pods(["hand/a", "hand/b", "hand/c"]).await?;
+        for (address, target) in [("10.86.0.2", "10.86.0.2"), ("fd86::2", "[fd86::2]")] {
+            output_of(a, "ip", &format!("route add {address} dev eth0")).await?;
+            reaches(a, target, "hand/c").await?;
+            let known = output_of(a, "ip", &format!("neighbour show {address}")).await?;
+            ensure!(known.contains("0a:00:00:00:00:77"), "{known}");
+        }
+
+        // A tap does not show the tag of a frame that it receives, so the tunnel has to.
+        let (tap, token) = (b.tap()?, token());
+        let uplink = Tap::open(b.node().netns(), "eth0")?;
+        let packet = udp("10.85.0.11".parse()?, "10.85.0.12".parse()?, 64, 9, &token);
+        let mut frame = ethernet(a.attached().mac, b.attached().mac, IPV4, &packet);
+        frame.splice(12..12, [0x81, 0, 0, 7]);
+        a.tap()?.send(&frame).await?;
+        let received = tap.receive(scaled(lab::PATIENCE), |it| contains(it, &token));
+        received.await.context("no frame with a tag")?;
+        let is_it = |it: &[u8]| contains(it, &frame);
+        let tunnelled = uplink.receive(scaled(lab::PATIENCE), is_it).await;
+        tunnelled.context("the frame has lost its tag")?;
+        without(lab, &["lan", "far"], &["r"]).await
     })
     .await
 }

@@ -237,7 +237,7 @@ tables! {
         "other_config"["mcast_eth_src"]                 Idle    "for mcast_snoop";
         "other_config"["mcast_ip4_src"]                 Idle    "for mcast_snoop";
         "other_config"["mcast_ip6_src"]                 Idle    "for mcast_snoop";
-        "other_config"["vlan-passthru" = "false"]       Refused "frames with a VLAN tag are dropped; use nested ports (parent_name and tag)";
+        "other_config"["vlan-passthru"]                 Served  "[frames with one tag](switches.md#vlan-tags)";
         "other_config"["dhcp_relay_port"]               Refused "DHCP is not relayed";
         "other_config"["ct-zone-limit"]                 Refused "conntrack zones have no limit";
         "other_config"["interconn-ts"]                  Refused "weft does not connect the switches of several deployments";
