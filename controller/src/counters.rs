@@ -89,10 +89,11 @@ impl CounterReader {
             }
             Statistics::Meters(meters) => {
                 for (meter, all, limited) in meters {
-                    let counts = [all.saturating_sub(limited), limited];
-                    round
-                        .metered
-                        .extend(PacketKind::of_meter(meter).map(|kind| (kind, counts)));
+                    if let Some(kind) = PacketKind::of_meter(meter) {
+                        let [sent, dropped] = round.metered.entry(kind).or_default();
+                        *sent = sent.saturating_add(all.saturating_sub(limited));
+                        *dropped = dropped.saturating_add(limited);
+                    }
                 }
                 if let Some(round) = self.round.take_if(|_| !part.more) {
                     return Some(Counted::Round(round));
@@ -137,6 +138,27 @@ mod tests {
     const TABLE_STATS: u16 = 3;
     const PORT_STATS: u16 = 4;
     const METER_STATS: u16 = 9;
+
+    #[test]
+    fn the_meters_of_all_ports_add_up_for_each_kind() {
+        // `ofp_meter_stats`, with one band.
+        let meter = |(id, all, limited): (u32, u64, u64)| {
+            let head = [&id.to_be_bytes()[..], &[0, 56], &[0; 10]].concat();
+            let (all, limited) = (all.to_be_bytes(), limited.to_be_bytes());
+            [&head[..], &all, &[0; 16], &limited, &[0; 8]].concat()
+        };
+        let meters = [(0x3_0001, 30, 10), (0x3_0002, 5, 1), (0x4_0001, 7, 0)];
+        let (kind, body) = (METER_STATS, meters.map(meter).concat().into());
+        let reply = Message::MultipartReply(Part::last(MultipartReply::Unknown { kind, body }));
+        let mut reader = CounterReader::default();
+        reader.begin();
+        let metered = [(PacketKind::Dhcp, [24, 11]), (PacketKind::Dns, [7, 0])].into();
+        let expected = Counters {
+            metered,
+            ..Counters::default()
+        };
+        assert_eq!(reader.take(0, &reply), Some(Counted::Round(expected)));
+    }
 
     #[test]
     fn replies_of_any_length_end_a_round_once_and_only_on_request() {

@@ -294,7 +294,11 @@ impl Observer {
                 let before = before.metered.get(kind).copied().unwrap_or_default();
                 let totals = self.totals.packets.entry(*kind).or_default();
                 for ((total, now), before) in totals.iter_mut().zip(now).zip(before) {
-                    *total = total.saturating_add(rise(*now, before));
+                    // The sum of all ports also falls when one of them leaves.
+                    *total = total.saturating_add(match kind.is_of_ports() {
+                        true => now.saturating_sub(before),
+                        false => rise(*now, before),
+                    });
                 }
             }
         }

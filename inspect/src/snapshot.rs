@@ -172,6 +172,10 @@ labels! {
         HealthCheck "health_check",
         /// The MAC of their next hop is not known.
         Neighbour "neighbour",
+        /// They are DHCP requests or router solicitations.
+        Dhcp "dhcp",
+        /// They are DNS queries on a switch with records.
+        Dns "dns",
     }
     /// The kind of object that has a problem.
     ProblemKind {
@@ -419,9 +423,16 @@ impl PacketKind {
             (Kind::Reject, PacketKind::Reject),
             (Kind::HealthCheck, PacketKind::HealthCheck),
             (Kind::Arp, PacketKind::Neighbour),
+            (Kind::Dhcp, PacketKind::Dhcp),
+            (Kind::DnsQuery, PacketKind::Dns),
         ];
-        let found = kinds.into_iter().find(|(kind, _)| kind.meter() == Some(id));
+        let found = kinds.into_iter().find(|(kind, _)| kind.uses_meter(id));
         found.map(|(_, kind)| kind)
+    }
+
+    /// Returns whether each port has its own meter, which is removed with it.
+    pub(crate) fn is_of_ports(self) -> bool {
+        matches!(self, PacketKind::Dhcp | PacketKind::Dns)
     }
 }
 

@@ -230,6 +230,18 @@ impl Kind {
         self.row().0.map(|meter| meter.id)
     }
 
+    /// Returns whether its packets pass the meter with this number, on some port.
+    #[must_use]
+    pub fn uses_meter(self, id: u32) -> bool {
+        match self {
+            Kind::DnsAnswer => PortMeters::with(id) == Some(DNS_ANSWERS),
+            Kind::Held => PortMeters::with(id) == Some(HELD_PACKETS),
+            Kind::Dhcp | Kind::RouterSolicitation => PortMeters::with(id) == Some(REQUESTS),
+            Kind::DnsQuery => PortMeters::with(id) == Some(DNS_QUERIES),
+            _ => self.meter() == Some(id),
+        }
+    }
+
     /// Returns the allowance that its packets count against.
     #[must_use]
     pub fn limit(self) -> Limit {

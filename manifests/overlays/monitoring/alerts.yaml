@@ -70,7 +70,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "Switches limit packets of the kind {{ $labels.kind }}."
-            description: "Some clients wait instead of getting an error, often at a Service without endpoints. Run: kubectl weft status"
+            description: "Some clients wait instead of getting an error, often at a Service without endpoints. For dhcp and dns, a port sends too many requests. Run: kubectl weft status"
         - alert: WeftChangesSlow
           expr: histogram_quantile(0.99, sum by (le) (rate(weft_change_duration_seconds_bucket[10m]))) > 5
           for: 15m
