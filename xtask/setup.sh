@@ -171,6 +171,7 @@ case $jobs in *" test "*)
     want /usr/lib/frr/bgpd frr
     want dnsmasq dnsmasq-base
     want dhclient isc-dhcp-client
+    want /lib/systemd/systemd-networkd systemd
     ;;
 esac
 case $jobs in *" browser "*)

@@ -14,6 +14,7 @@ mod dhclient;
 mod dns;
 pub mod ginkgo;
 mod manual;
+mod networkd;
 pub mod stand_in;
 pub mod steady;
 mod strongswan;
@@ -27,6 +28,7 @@ pub mod internal {
         DNS_ADDRESSES, DNS_MANIFESTS, Dnsmasq, dns_query, resolve, resolve_over_tcp,
     };
     pub use crate::manual::{blocks, scripts};
+    pub use crate::networkd::Networkd;
     pub use crate::strongswan::Strongswan;
 }
 

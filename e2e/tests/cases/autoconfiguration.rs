@@ -1,7 +1,7 @@
-//! Router advertisements and DHCPv6, with the kernel and dhclient as clients.
+//! Router advertisements and DHCPv6, with the kernel, dhclient and systemd-networkd as clients.
 
 use anyhow::{Context, Result, ensure};
-use weft_e2e::internal::Dhclient;
+use weft_e2e::internal::{Dhclient, Networkd};
 use weft_fabric::{patience::scaled, pod::Pod};
 
 use super::dhcp::{SENDS_ONLY, serve};
@@ -60,6 +60,45 @@ pub(super) async fn hosts_configure_ipv6_by_advertisements_and_dhclient() -> Res
         let verdict = ["Answered by the controller with a router advertisement, on n2"];
         answers_to(&["trace", "far", solicitation], 0, &verdict).await?;
         without(lab, &["lan", "far"], &["r"]).await
+    })
+    .await
+}
+
+pub(super) async fn systemd_networkd_configures_both_families() -> Result<()> {
+    lab::run(1, "", async |lab| {
+        let mut text = String::from("ls-add lan\nlr-add r\n");
+        text += &joined("r", "lan", "0a:00:00:00:82:01", "10.82.0.1/24 fd82::1/64");
+        text += &pod("lan", "b", "n1", &format!("{B} 10.82.0.3"));
+        text += "set Logical_Router_Port r-lan ipv6_ra_configs:address_mode=dhcpv6_stateful";
+        lab.nbctl(&text).await?;
+        let four = "server_id=10.82.0.1 server_mac=0a:00:00:00:82:01 lease_time=3600 mtu=1400 \
+                    router=10.82.0.1 dns_server=10.53.0.1 domain_search_list=four.example";
+        serve(lab, "10.82.0.0/24", four, &["b"]).await?;
+        let six = "server_id=0a:00:00:00:00:53 dns_server=fd53::1 domain_search=six.example";
+        serve(lab, "fd82::/64", six, &["b"]).await?;
+        let [b] = &lab.pods(["hand/b"]).await?;
+        output_of(b, "ip", "-4 address flush dev eth0").await?;
+        output_of(b, "ip", "link set eth0 down").await?;
+
+        let networkd = Networkd::start(b)?;
+        let configured = async {
+            shows(b, "address", "10.82.0.3/24").await?;
+            shows(b, "link", "mtu 1400").await?;
+            shows(b, "route", "default via 10.82.0.1 dev eth0 proto dhcp").await?;
+            shows(b, "-6 address show -tentative", "fd82::3/128").await?;
+            shows(b, "-6 route", "fe80::800:ff:fe00:8201 dev eth0 proto ra").await?;
+            must_answer(b, "fd82::1").await?;
+            eventually(async || {
+                let state = networkd.state();
+                let learned = ["10.53.0.1", "fd53::1", "four.example", "six.example"];
+                ensure!(learned.iter().all(|it| state.contains(it)), "{state}");
+                Ok(())
+            })
+            .await
+        };
+        configured.await.with_context(|| networkd.log())?;
+        drop(networkd);
+        without(lab, &["lan"], &["r"]).await
     })
     .await
 }

@@ -309,6 +309,7 @@ cases! {
     switches::dns_records_are_answered_and_other_names_need_no_controller,
     switches::a_switch_answers_as_a_proxy_and_carries_vlan_tags,
     autoconfiguration::hosts_configure_ipv6_by_advertisements_and_dhclient,
+    autoconfiguration::systemd_networkd_configures_both_families,
     dhcp_as_ovn::replies_and_advertisements_equal_those_of_ovn,
     neighbours::a_router_finds_hosts_that_no_port_lists,
     neighbours::each_kind_of_unlisted_host_is_reached_as_an_endpoint,
