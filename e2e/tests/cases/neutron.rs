@@ -12,6 +12,7 @@ mod machine;
 mod routing;
 mod security;
 mod server;
+mod switching;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
@@ -67,6 +68,8 @@ async fn steps(lab: &mut Lab, neutron: &Neutron) -> Result<()> {
 
     security::groups(lab, neutron, &a).await?;
     security::address_pairs(neutron, &a, &b).await?;
+    switching::names(neutron, &a, &b).await.context("DNS")?;
+    switching::virtual_port(lab, neutron).await?;
     routing::router(lab, neutron, &a).await.context("router")?;
     a.remove(neutron).await?;
     b.remove(neutron).await
