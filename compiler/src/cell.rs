@@ -63,6 +63,7 @@ use crate::logical_flow::NodeSet;
 use crate::model;
 use crate::nat::model as nat;
 use crate::node::{self, NodeName, Ofport};
+use crate::qos::model as qos;
 use crate::route::model as route;
 use crate::router_policy::model as router_policy;
 use define::{define_cells, implement, kind_of, value_of};
@@ -189,6 +190,8 @@ macro_rules! table {
     relation RoutersOfNat(nat: Uuid) -> Uuid;
     /// Routers that list a policy.
     relation RoutersOfPolicy(policy: Uuid) -> Uuid;
+    /// Switches that list a QoS rule.
+    relation SwitchesOfQos(rule: Uuid) -> Uuid;
     /// Switch ports of type `router` that name a router port.
     relation SwitchSides(router_port: Arc<str>) -> Uuid;
     /// Configured MACs that name a router port.
@@ -244,8 +247,6 @@ macro_rules! table {
     computed DnsRecords(row: Uuid) -> Arc<[dns::DnsRecord]> = dns::row::parse;
     /// The rows of `DNS` that a switch lists. `None` if there are none.
     computed DnsRowsOf(switch: Uuid) -> Arc<[Uuid]> = dns::row::of_switch;
-    /// A policy of a router.
-    computed RouterPolicy(policy: Uuid) -> Arc<router_policy::Policy> = router_policy::row::parse;
     /// A load balancer.
     computed Balancer(balancer: Uuid) -> Arc<balancer::Balancer> = balancer::row::parse;
     /// Requests a number for a set: the load balancers of a switch, and of every other switch that
@@ -266,12 +267,6 @@ macro_rules! table {
     relation NatClaims(router: Uuid, side: route::Side, network: IpNet) -> Uuid;
     /// Plain translations of a router that give connections this source.
     relation SnatsTo(router: Uuid, address: IpAddr) -> Uuid;
-    /// Policies that reroute the ports of a group.
-    relation ReroutesOf(group: Uuid) -> Uuid;
-    /// Policies of a router with this egress address.
-    relation ReroutesVia(router: Uuid, address: IpAddr) -> Uuid;
-    /// Port groups that the policies of a router reroute.
-    relation ReroutedGroups(router: Uuid) -> Uuid;
     /// Load balancers of a set, or of a router, that have the same virtual address.
     relation VipClaims(set: Uuid, vip: balancer::Vip) -> Uuid;
     /// Hairpin addresses in a set of load balancers.
@@ -313,6 +308,8 @@ macro_rules! table {
     computed Connected(port: Uuid) -> Arc<Vec<IpNet>> = router_port::connected;
     /// The component that each joined datapath is in, named by its lowest datapath.
     computed Components -> Arc<FxHashMap<Uuid, Uuid>> = domain::components;
+    /// A QoS rule.
+    computed QosRule(rule: Uuid) -> Arc<qos::Rule> = qos::row::parse;
     /// Warns that a setting has no effect. Holds the row that the message names.
     computed UnservedWarning(setting: &'static Setting) -> Uuid = unserved::warn;
 
@@ -344,6 +341,22 @@ macro_rules! table {
     computed PlainShape(router: Uuid) -> bool = domain::plain_shape;
     /// A static route.
     computed Route(route: Uuid) -> Arc<route::Route> = route::row::parse;
+    /// A policy of a router.
+    computed RouterPolicy(policy: Uuid) -> Arc<router_policy::Policy> = router_policy::row::parse;
+    /// Requests a number for a chain of policies, by the UUID that follows from its name.
+    computed PolicyChain(chain: Uuid) -> () = router_policy::row::chain;
+    /// Number of a row with a meter, of a policy with several next hops, or of a chain of policies.
+    number RuleNumber(rule: Uuid) -> u32;
+    /// Policies that reroute the ports of a group.
+    relation ReroutesOf(group: Uuid) -> Uuid;
+    /// Policies of a router with this egress address.
+    relation ReroutesVia(router: Uuid, address: IpAddr) -> Uuid;
+    /// Port groups that the policies of a router reroute.
+    relation ReroutedGroups(router: Uuid) -> Uuid;
+    /// Policies of a router that are neither for egress addresses nor possible exceptions to them.
+    relation OwnPolicies(router: Uuid) -> Uuid;
+    /// True if a router has such a policy.
+    computed HasOwnPolicies(router: Uuid) -> bool = router_policy::row::has_own;
     /// The longest network of a switch that an address is in.
     computed SubnetOf(switch: Uuid, address: IpAddr) -> ConnectedNetwork = domain::subnet_of;
     /// Routes of one table for the same prefix, by the same side of a packet. The router stands for

@@ -35,7 +35,7 @@ pub use node_state::NodeState;
 #[derive(PartialEq, Eq, Debug)]
 pub struct CompiledFlow {
     encoded: EncodedFlow,
-    /// The meter that limits the packets which this flow sends to the controller.
+    /// The meter that limits its packets, or those that it sends to the controller.
     meter: Option<NonZeroU32>,
     translates: bool,
     announces: bool,
@@ -107,10 +107,16 @@ impl CompiledFlow {
     }
 
     /// Returns whether the flow may be in a layer. Each node combines its own conjunctive flows,
-    /// and computes a generation from its own flows of ACLs.
+    /// and finds the generation of ACLs and the meters of QoS in its own flows.
     pub(crate) fn is_shareable(&self) -> bool {
         let fits = BundleAdd::check_length(self.add()).is_ok();
-        fits && !self.is_conjunctive && !generation::counts(self)
+        fits && !self.is_conjunctive && !generation::counts(self) && self.qos_meter().is_none()
+    }
+
+    /// Returns the meter of QoS that the flow uses and defines.
+    pub(crate) fn qos_meter(&self) -> Option<Meter> {
+        let id = self.meter().filter(|id| *id > meter::BANDWIDTHS)?;
+        Some(meter::Bandwidth::of(&self.flow().actions)?.meter(id))
     }
 
     /// Decodes the flow, in the same canonical form as the flows of a dump.
@@ -205,7 +211,10 @@ impl CompiledMeter {
     /// is none.
     #[must_use]
     pub fn numbered(id: u32) -> Option<CompiledMeter> {
-        let meter = meter::meter(id)?;
+        CompiledMeter::new(meter::meter(id)?)
+    }
+
+    pub(crate) fn new(meter: Meter) -> Option<CompiledMeter> {
         let message = |command| {
             let meter = meter.clone();
             Message::MeterMod(MeterMod { command, meter })
@@ -241,7 +250,7 @@ pub enum GroupChange {
 /// A change to one meter of a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum MeterChange {
-    /// The meter is new.
+    /// The meter is new, or its rate has changed.
     Put(Arc<CompiledMeter>),
     /// The meter with this number is removed.
     Remove(u32),

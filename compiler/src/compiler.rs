@@ -268,3 +268,9 @@ pub fn compile_layered(
 pub fn layered(state: &NodeState) -> (NodeDelta, Arc<NodeLayers>) {
     (state.own(), Arc::clone(state.layers()))
 }
+
+/// Encodes a meter of QoS, with a rate in kilobits per second and a burst in kilobits.
+#[must_use]
+pub fn bandwidth_meter(id: u32, rate: u32, burst: u32) -> Option<crate::CompiledMeter> {
+    crate::CompiledMeter::new(crate::pipeline::meter::Bandwidth { rate, burst }.meter(id))
+}

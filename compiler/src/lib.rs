@@ -51,10 +51,12 @@ mod packet;
 pub mod pipeline;
 mod program;
 pub mod punt;
+mod qos;
 mod record;
 mod reuse;
 mod route;
 mod router_policy;
+mod rule_match;
 mod subject;
 pub mod tap;
 mod topology;
@@ -88,7 +90,7 @@ pub mod internal {
     };
     pub use crate::compilation::shared_map::{Difference, Packed, SHARDS, SharedMap};
     pub use crate::compiler::{
-        apply_extra, compile_layered, layered, take_assignments, take_holder_changes,
+        apply_extra, bandwidth_meter, compile_layered, layered, take_assignments, take_holder_changes,
         take_inherited, take_reused,
     };
     pub use crate::dhcp::dhcp_reply;

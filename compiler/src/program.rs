@@ -13,7 +13,7 @@ use crate::topology::{
 };
 use crate::unit;
 use crate::{
-    acl, advertisement, balancer, dhcp, direct, holder, host_route, identity, nat, route,
+    acl, advertisement, balancer, dhcp, direct, holder, host_route, identity, nat, qos, route,
     router_policy,
 };
 

@@ -1,4 +1,4 @@
-//! Policies of routers (`Logical_Router_Policy`), as far as egress addresses need them.
+//! Policies of routers (`Logical_Router_Policy`), and the egress addresses that they can select.
 //! docs/design/edge.md gives the reasons.
 //!
 //! An *egress address* is the fixed source with which the packets of some ports leave the cluster.
@@ -9,7 +9,8 @@
 //! | --- | --- |
 //! | `model.rs` | the values |
 //! | `row.rs` | reads the rows, and chooses the egress address of each port |
-//! | `flow.rs` | writes the flows on the node of a port |
+//! | `rule.rs` | writes the flows of policies without an egress address |
+//! | `flow.rs` | writes the flows on the node of a port with one |
 //! | `translation.rs` | writes the flows on the candidates for an address |
 //!
 //! Must not: give a candidate a flow for each port.
@@ -17,4 +18,5 @@
 pub(crate) mod flow;
 pub(crate) mod model;
 pub(crate) mod row;
+pub(crate) mod rule;
 pub(crate) mod translation;

@@ -12,4 +12,5 @@
 pub(crate) mod excerpt;
 pub(crate) mod index;
 pub mod interpret;
+mod rule;
 pub(crate) mod view;

@@ -46,7 +46,7 @@ use crate::compilation::unit::{CompiledUnit, Unit};
 use crate::dns;
 use crate::logical_flow::LogicalFlow;
 use crate::{
-    acl, advertisement, balancer, dhcp, direct, holder, host_route, identity, nat, record, route,
+    acl, advertisement, balancer, dhcp, direct, holder, host_route, identity, nat, qos, record, route,
     router_policy, vxlan,
 };
 
@@ -126,9 +126,11 @@ fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
         Unit::Watch(user, gateway) => {
             holder::flow::compile_watch(reader, &mut draft, user, gateway)
         }
-        Unit::RouterPolicy(it) => router_policy::flow::compile_policy(reader, &mut draft, *it),
+        Unit::RouterPolicy(it) => router_policy::rule::compile(reader, &mut draft, *it),
         Unit::Rerouting(it) => router_policy::flow::compile_router(reader, &mut draft, *it),
         Unit::Rerouted(port) => router_policy::flow::compile_port(reader, &mut draft, *port),
+        Unit::Qos(rule) => qos::flow::compile(reader, &mut draft, *rule),
+        Unit::PortRate(port) => qos::port::compile(reader, &mut draft, *port),
         Unit::Port(port) => port::compile(reader, &mut draft, *port),
         Unit::Dhcp(port) => dhcp::flow::compile(reader, &mut draft, *port),
         Unit::DnsRecords(switch) => dns::flow::compile_switch(reader, &mut draft, *switch),

@@ -229,11 +229,16 @@ fn delivered(delivery: &Delivery, layers: &mut Arc<NodeLayers>) -> Delivered {
         Vec::from_iter(flows.map(|(key, flow)| Recorded::write(*key, flow.as_deref())))
     };
     let (groups, meters) = (delivery.groups.iter(), delivery.meters.iter());
+    let bandwidths = delivery.meters.values().flatten().filter_map(|it| {
+        let (meter, band) = (&it.meter, it.meter.bands.first()?);
+        (meter.flags & openflow_rs::METER_KBPS != 0).then_some((meter.id, band.rate, band.burst))
+    });
     Delivered {
         flows: flows(true),
         gone: flows(false),
         groups: Vec::from_iter(groups.map(|(id, it)| Recorded::write(id, it.as_deref()))),
         meters: meters.map(|(id, it)| (*id, it.is_some())).collect(),
+        bandwidths: bandwidths.collect(),
         stale_zones: delivery.stale_zones.iter().map(|it| it.get()).collect(),
         generation: delivery.generation,
         inherited: Vec::from_iter(delivery.inherited.iter().filter_map(Hex::of_flush)),

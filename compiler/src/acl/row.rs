@@ -47,7 +47,7 @@ use terms::{NewTerm, terms};
 use verdict::{Side, priority};
 
 pub(crate) use groups::{grouped_port, is_placed, set_member};
-pub(crate) use terms::family;
+pub(crate) use terms::{family, listed_sets};
 
 /// Requests the ACL flows of every port of a switch. This is needed if an ACL of the switch names
 /// no port, or if unmatched packets are dropped by default.

@@ -24,7 +24,7 @@ use crate::logical_flow::NodeSet;
 use crate::lowering::CONJUNCTIONS_MAX;
 use crate::model::{Fact, LocationChange, Locations};
 use crate::node::NodeName;
-use crate::pipeline::{BALANCER_SETS, DatapathKey, GroupId, PortKey, zone};
+use crate::pipeline::{BALANCER_SETS, DatapathKey, GroupId, PortKey, meter, zone};
 use crate::trace::index::UnitIndex;
 
 /// See the [module](self).
@@ -39,6 +39,7 @@ pub(crate) struct Context {
     zone_numbers: KeyTable,
     conjunction_numbers: KeyTable,
     term_numbers: KeyTable,
+    rule_numbers: KeyTable,
     holder_numbers: KeyTable,
     gateway_numbers: KeyTable,
     /// By router.
@@ -103,6 +104,8 @@ pub(crate) enum Contribution {
     Conjunction(Uuid),
     /// A term of an access control rule needs a number.
     Term(Uuid),
+    /// A row with a meter, a policy of a router or a chain of policies needs a number.
+    Rule(Uuid),
     /// A group of candidates needs a number.
     HolderGroup(Uuid),
     /// A gateway needs a number.
@@ -122,6 +125,7 @@ impl Context {
             zone_numbers: KeyTable::new(zone::TRANSLATING_ROUTERS),
             conjunction_numbers: KeyTable::new(CONJUNCTIONS_MAX),
             term_numbers: KeyTable::new(CONJUNCTIONS_MAX),
+            rule_numbers: KeyTable::new(meter::BANDWIDTHS),
             holder_numbers: KeyTable::new(GroupId::HOLDERS),
             gateway_numbers: KeyTable::new(Watch::COUNT.into()),
             holders: HolderChanges::default(),
@@ -176,6 +180,9 @@ impl Context {
             ),
             Contribution::Term(term) => {
                 assign(number(&mut self.term_numbers, *term), cell::TermNumber)
+            }
+            Contribution::Rule(rule) => {
+                assign(number(&mut self.rule_numbers, *rule), cell::RuleNumber)
             }
             Contribution::HolderGroup(group) => {
                 assign(number(&mut self.holder_numbers, *group), cell::HolderNumber)

@@ -66,6 +66,8 @@ pub(crate) enum Obstacle {
     UnknownAddresses,
     /// A port connects a physical network.
     PhysicalNetwork,
+    /// A rule of the switch has to see the packets that a router sends into it.
+    Rule,
 }
 
 macro_rules! stored {

@@ -214,42 +214,41 @@ impl NodeState {
         }
     }
 
-    /// Updates the meters after changes to these flows, and returns the meters that are new or no
-    /// longer used.
+    /// Updates the meters after changes to these flows, and returns the meters that are new, changed
+    /// or no longer used.
     fn count_meters(&mut self, touched: &TouchedFlows, layers: &Layers) -> Vec<MeterChange> {
         let mut shifts: BTreeMap<u32, isize> = BTreeMap::new();
         let of_layers = self.layer_ids.iter().flat_map(|id| layers.meters(*id));
         let before = std::mem::replace(&mut self.layer_meters, of_layers.collect());
         shifts.extend(before.difference(&self.layer_meters).map(|it| (*it, -1)));
         shifts.extend(self.layer_meters.difference(&before).map(|it| (*it, 1)));
+        let mut defined = BTreeMap::new();
         for (key, old) in touched {
             for meter in old.iter().filter_map(|flow| flow.meter()) {
                 *shifts.entry(meter).or_default() -= 1;
             }
-            for meter in self
-                .flows
-                .effective(key)
-                .iter()
-                .filter_map(|flow| flow.meter())
-            {
+            for flow in self.flows.effective(key) {
+                let Some(meter) = flow.meter() else { continue };
                 *shifts.entry(meter).or_default() += 1;
+                defined.extend(flow.qos_meter().map(|it| (meter, it)));
             }
         }
         let mut changes = Vec::new();
         for (id, shift) in shifts {
-            if let Some((_, users)) = self.meters.get_mut(&id) {
-                *users = users.saturating_add_signed(shift);
-                if *users == 0 {
-                    self.meters.remove(&id);
-                    changes.push(MeterChange::Remove(id));
-                }
-            } else if let (Ok(users @ 1..), Some(meter)) =
-                (usize::try_from(shift), CompiledMeter::numbered(id))
-            {
-                let meter = Arc::new(meter);
-                self.meters.insert(id, (Arc::clone(&meter), users));
-                changes.push(MeterChange::Put(meter));
+            let (known, users) = self.meters.remove(&id).unzip();
+            let users = users.unwrap_or(0).saturating_add_signed(shift);
+            if users == 0 {
+                changes.extend(known.map(|_| MeterChange::Remove(id)));
+                continue;
             }
+            let new = match (defined.remove(&id), &known) {
+                (Some(meter), Some(known)) if known.meter == meter => None,
+                (Some(meter), _) => CompiledMeter::new(meter).map(Arc::new),
+                (None, Some(_)) => None,
+                (None, None) => CompiledMeter::numbered(id).map(Arc::new),
+            };
+            changes.extend(new.clone().map(MeterChange::Put));
+            self.meters.extend(new.or(known).map(|it| (id, (it, users))));
         }
         changes
     }

@@ -74,6 +74,10 @@ pub(crate) enum Unit {
     Rerouting(Uuid),
     /// The flows that send the packets of a switch port to the holder of its egress address.
     Rerouted(Uuid),
+    /// A QoS rule.
+    Qos(Uuid),
+    /// The limit for the rate of a switch port.
+    PortRate(Uuid),
     /// The flows that send the DHCP requests of a switch port to the controller.
     Dhcp(Uuid),
     /// The DNS records of a switch.

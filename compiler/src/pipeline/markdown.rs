@@ -105,7 +105,7 @@ fn write_keys(text: &mut String) {
 
 fn write_meters(text: &mut String) {
     text.push_str(
-        "\n## Meters\n\nMeters limit the packets that a node sends to the controller. A node has only the meters that its flows use. Those from 2001 on belong to [taps](../reference/examining.md#what-stays-on-a-switch).\n\n\
+        "\n## Meters\n\nMeters limit the packets that a node sends to the controller. A node has only the meters that its flows use. Those from 2001 on belong to [taps](../reference/examining.md#what-stays-on-a-switch), and those from 16777217 on to [QoS](../reference/qos.md).\n\n\
          | number | packets per second | burst | packets |\n| --- | --- | --- | --- |\n",
     );
     for Meter { id, rate, meaning } in meters() {

@@ -1,4 +1,5 @@
-//! Meters: the rate at which a node may send each kind of packet to the controller.
+//! Meters: the rate at which a node may send each kind of packet to the controller, and the limits
+//! of QoS.
 //!
 //! ```text
 //!   a flow's icmp4 { … } ──▶ controller(userdata=…, meter_id=N) ──meter N──▶ the controller's session with the node
@@ -15,9 +16,12 @@
 //! to define it. Only ports with domain names, DHCP, router advertisements or DNS records have
 //! meters of their own, from 65,537 on.
 //!
+//! The number of a meter for QoS has no room for its rate and burst. So each flow with such a meter
+//! has these in a `note` action.
+//!
 //! Must not: depend on a node.
 
-use openflow_rs::{METER_BURST, METER_PKTPS, Meter, MeterBand};
+use openflow_rs::{Action, METER_BURST, METER_KBPS, METER_PKTPS, Meter, MeterBand};
 
 pub use crate::legacy::{ALL, MeterSpec, Punt};
 use crate::packet::kind;
@@ -58,6 +62,55 @@ pub fn meter(id: u32) -> Option<Meter> {
     })
 }
 
+/// A limit of QoS. Packets above it are dropped.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Bandwidth {
+    /// Kilobits per second.
+    pub(crate) rate: u32,
+    /// Kilobits that may pass at once after a pause.
+    pub(crate) burst: u32,
+}
+
+impl Bandwidth {
+    /// The default burst is that of Open vSwitch: one second of the rate.
+    pub(crate) fn new(rate: u32, burst: Option<u32>) -> Bandwidth {
+        let burst = burst.unwrap_or(rate);
+        Bandwidth { rate, burst }
+    }
+
+    /// Returns the actions that use and define a meter. `number` is from 1 to [`BANDWIDTHS`].
+    pub(crate) fn actions(self, number: u32) -> Vec<Action> {
+        let note = [self.rate, self.burst].map(u32::to_be_bytes).concat();
+        let id = BANDWIDTHS.saturating_add(number);
+        vec![Action::Meter(id), Action::Note(note)]
+    }
+
+    /// Reads the limit from the start of a flow's actions.
+    pub(crate) fn of(actions: &[Action]) -> Option<Bandwidth> {
+        let [Action::Meter(_), Action::Note(note), ..] = actions else {
+            return None;
+        };
+        let (rate, rest) = note.split_first_chunk()?;
+        let [rate, burst] = [*rate, *rest.first_chunk()?].map(u32::from_be_bytes);
+        Some(Bandwidth { rate, burst })
+    }
+
+    /// Returns its meter, in the form in which a switch reports it.
+    pub(crate) fn meter(self, id: u32) -> Meter {
+        Meter {
+            id,
+            flags: METER_KBPS | METER_BURST,
+            bands: vec![MeterBand {
+                rate: self.rate,
+                burst: self.burst,
+                dscp_precedence: None,
+            }],
+        }
+    }
+}
+
+/// Number of meters for QoS. It is also the number before that of the first one.
+pub(crate) const BANDWIDTHS: u32 = 1 << 24;
 /// Highest rate of a meter that an ACL names, in packets per second.
 pub const MAX_RATE: u32 = 1_000;
 /// The number before that of the meter with one packet per second.

@@ -21,6 +21,10 @@ priorities! {
     }
 
     // Switches.
+    "the stages with rules that let a packet pass the stage again, above all their other flows" {
+        QOS                1000 "applies a QoS rule; plus the rule's priority";
+        PORT_RATE           900 "limits the rate of a port";
+    }
     "ls_in_check_port_sec and lr_in_admission" {
         SENDER_TOO_LONG     120 "reports the MTU to a port that sent more than tunnels carry";
         SENDER_LENGTH       110 "measures the packets of such a port";
@@ -189,6 +193,7 @@ priorities! {
 
     // Routers.
     "lr_in_admission and lr_in_chk_pkt_len" {
+        POLICY_HOP           60 "applies the next hop that a policy has selected";
         LENGTH_BYPASS        55 "exempts packets from `gateway_mtu`";
         LENGTH               50 "measures packets against `gateway_mtu`";
         MASQUERADED           1 "skips the check for packets that return to the host";
@@ -229,7 +234,6 @@ priorities! {
         LOCATION           1000 "forwards to a node; plus the prefix length, and above all routes";
     }
     "lr_in_ip_routing_ecmp" {
-        POLICY_EXEMPT     40000 "stands for the flows that keep the route of Services and replies";
         POLICY             1000 "applies a policy of the router; plus the policy's priority";
         MASQUERADE          130 "masquerades the host's load-balanced packets back to the host";
         BACK_TO_HOST        120 "sends other load-balanced packets back to the host";

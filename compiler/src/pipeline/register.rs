@@ -393,6 +393,10 @@ uses! {
     "reg0[20]"     "switch, ls_in_policed to ls_in_stateful"      "the sender has domain names, and the controller has not held the packet yet";
     "reg0[21]"     "switch, ls_out_policed"                       "the controller has a copy of this DNS answer";
     "reg0[31]"     "switch, after ls_in_arp_rsp"                  "a controller replies to DNS queries";
+    "reg0[24]"     "switch, ls_in_arp_rsp"                        "a QoS rule has been applied";
+    "reg0[25]"     "switch, ls_out_check_port_sec"                "a QoS rule has been applied";
+    "reg0[26]"     "switch, ls_in_check_port_sec"                 "the packet has passed the meter of its port";
+    "reg0[27]"     "switch, ls_out_check_port_sec"                "the packet has passed the meter of a localnet port";
     "reg2"         "switch, stages with ACLs"                     "current generation of the node's ACLs";
     "xreg2"        "switch, ls_out_unsnat to ls_out_acl"          "upper half of the IPv6 source, before translation";
     "reg3"         "switch, ls_in_policed to ls_in_stateful"      "label of the ACL that has allowed the packet; also in ls_out_policed to ls_out_stateful";
@@ -405,6 +409,8 @@ uses! {
     "reg2"         "router, lr_in_dnat"                           "number of the client's endpoint, for session affinity";
     "reg3"         "router, lr_in_dnat"                           "number of the router's set of load balancers";
     "reg4"         "router, lr_in_arp_resolve"                    "key of the switch on which a neighbour is looked up; 0 once the MAC is found";
+    "reg5"         "router, lr_in_chk_pkt_len"                    "number of the policy that has selected a next hop in `reg8[16..31]`";
+    "reg6"         "router, lr_in_ip_routing_ecmp"                "number of the chain of policies that is evaluated; 0 if there is none";
     "reg7"         "router, lr_in_ip_routing to lr_in_ip_routing_ecmp" "route table; 0 is the main one";
     "reg8[0..15]"  "router, lr_in_ip_routing_ecmp"                "group of routes for the same prefix; 0 if the packet's route belongs to no group";
     "reg8[16..31]" "router, lr_in_ip_routing_ecmp"                "number of the selected route in the group; 0xffff is the route that only this node has";
@@ -415,6 +421,7 @@ uses! {
     "reg9[4]"      "router"                                       "the packet came from an inside host and went to the outside address of another";
     "reg9[5]"      "router"                                       "connection tracking knows the packet as an answer, so its source is not translated";
     "reg9[6]"      "router"                                       "the destination was translated without connection tracking";
-    "reg9[7]"      "router, lr_in_ip_routing_ecmp"                "the router's policies have been evaluated, and the packet keeps its route";
+    "reg9[7]"      "router, lr_in_ip_routing_ecmp"                "the main chain of the router's policies has been evaluated";
+    "reg9[24]"     "router, lr_in_admission"                      "a QoS rule of the previous switch has been applied";
     "reg9[8]"      "router, lr_in_ip_routing"                     "the destination's node has a direct path; `xxreg0` holds its tunnel address";
 }

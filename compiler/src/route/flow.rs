@@ -245,7 +245,7 @@ pub(crate) fn route_priority(prefix: IpNet, rank: Rank) -> u16 {
 }
 
 /// Sends the packet out of a router port, to a next hop.
-fn towards(router_port: &RouterPort, next_hop: IpAddr) -> Vec<Action> {
+pub(crate) fn towards(router_port: &RouterPort, next_hop: IpAddr) -> Vec<Action> {
     let hop = match next_hop {
         IpAddr::V4(address) => Symbol::Reg0.set(address),
         IpAddr::V6(address) => Symbol::XxReg0.set(address),

@@ -222,7 +222,7 @@ fn output_port(
 
 /// Returns the router port that leads to a next hop: the one with the most specific network that
 /// contains it, or else one with a host route to it.
-fn port_to(
+pub(crate) fn port_to(
     reader: &mut Reader<'_>,
     router: Uuid,
     address: IpAddr,

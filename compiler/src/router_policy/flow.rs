@@ -22,11 +22,10 @@ use std::sync::Arc;
 
 use openflow_rs::{Action as OfAction, Ct, Field, Match, Zone};
 use uuid::Uuid;
-use weft_expr::{Action, Constant, Expr, Part, Sets, Symbol, inport};
-use weft_schema::internal::holder::TUNNEL_ADDRESSES;
+use weft_expr::{Action, Expr, Part, Symbol, inport};
 
-use super::model::{Effect, Reroute};
-use super::row::{self, TABLE};
+use super::model::Reroute;
+use super::row::TABLE;
 use super::translation::{Host, is_reply, tag};
 use crate::cell::{self, Engine, Reader};
 use crate::holder::flow::{Purpose, group_id};
@@ -36,42 +35,10 @@ use crate::node::NodeName;
 use crate::pipeline::register::{self, balancing};
 use crate::pipeline::{Stage, priority, table};
 use crate::route::flow::own_default_route;
-use crate::topology::NamedSets;
-use crate::unit::draft::{Draft, datapath_key, datapath_name, physical_flow, tunnel_address};
+use crate::unit::draft::{Draft, datapath_key, datapath_name, physical_flow};
 use crate::unit::fragments;
 use crate::unit::location::{destined_to, sent_from};
 use crate::vxlan::tunnel_with_purpose;
-
-/// Writes the flow of an `allow`, or reports the problems of a `reroute`.
-pub(crate) fn compile_policy(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
-    let Some(policy) = reader.read(cell::RouterPolicy(uuid)).cloned() else {
-        return;
-    };
-    let matches = match &policy.effect {
-        Effect::Reroute(hops) => return row::check(reader, (uuid, policy.router), hops),
-        Effect::Allow(matches) => matches,
-    };
-    let mut tunnels = Vec::new();
-    if matches.to_string().contains(TUNNEL_ADDRESSES) {
-        let nodes = reader.members(cell::Nodes).into_iter();
-        tunnels.extend(nodes.filter_map(|node| tunnel_address(reader, &node)));
-    }
-    let matches = matches.with_members(&WithTunnels(NamedSets::new(reader), tunnels));
-    let matches = match matches {
-        Ok(matches) => undecided() & matches,
-        Err(error) => {
-            return row::report(
-                reader,
-                uuid,
-                "match",
-                format!("the policy is ignored: {error}"),
-            );
-        }
-    };
-    draft.own(TABLE, uuid, "");
-    let (router, scope) = (of_router(policy.router), nodes_of(reader, policy.router));
-    draft.flows(router, &scope)(STAGE, rank(policy.priority), matches, keep_route());
-}
 
 /// Writes the flows that the rerouted ports of a router share.
 pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid) {
@@ -98,9 +65,6 @@ pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router:
     add(table::REROUTE, priority::INCOMING, replies, back);
     let leaving = Purpose::Egress.matches();
     add(table::HOLDER, priority::HELD_ELSEWHERE, leaving, tunnel);
-    let exempt = undecided() & (Symbol::CtDnat.is(1) | Symbol::CtRpl.is(1));
-    let place = (of_router(router), STAGE, priority::POLICY_EXEMPT);
-    draft.stand_in(&scope, place, exempt, keep_route());
 }
 
 /// Writes the flows of a rerouted port.
@@ -119,9 +83,12 @@ pub(crate) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, port: Uui
         draft.own(TABLE, reroute.policy, "");
         track_incoming(draft, &here, &host, reroute.source);
         send_to_holder(reader, draft, (&here, &host), reroute);
-        let matches = undecided() & sent_from(reroute.source.into());
+        let (is_reply, is_balanced) = (Symbol::CtState.bit(3), Symbol::CtState.bit(7));
+        let sent = undecided() & sent_from(reroute.source.into()) & is_balanced.is(0);
+        let (replies, matches) = (sent.clone() & is_reply.is(1), sent & is_reply.is(0));
         let actions = through_first_candidate(reader, reroute);
         let place = (of_router(reroute.router), STAGE, rank(reroute.priority));
+        draft.stand_in(&here, place, replies, keep_route());
         draft.stand_in(&here, place, matches, actions.unwrap_or(vec![Action::Drop]));
     }
 }
@@ -214,25 +181,25 @@ fn set_source(address: IpAddr) -> Action {
     }
 }
 
-/// Matches the packets that policies apply to.
-fn undecided() -> Expr {
+/// Matches the packets that the policies of egress addresses apply to.
+pub(super) fn undecided() -> Expr {
     let (route, number) = own_default_route();
     route.is(number) & is_decided().is(0)
 }
 
-/// Returns the actions that let a packet pass the stage again, without the policies.
-fn keep_route() -> Vec<Action> {
+/// Returns the actions that let a packet pass the stage again, without the main chain.
+pub(super) fn keep_route() -> Vec<Action> {
     let again = Action::next_stage(STAGE.pipeline(), STAGE.number());
     vec![is_decided().set(1), again]
 }
 
-/// Set if the packet keeps its route.
-fn is_decided() -> Part {
+/// Set if the main chain of policies has been evaluated.
+pub(super) fn is_decided() -> Part {
     Symbol::Reg9.bit(7)
 }
 
 /// Returns the nodes with a port that a policy of this router reroutes.
-fn nodes_of(reader: &mut Reader<'_>, router: Uuid) -> Scope {
+pub(super) fn nodes_of(reader: &mut Reader<'_>, router: Uuid) -> Scope {
     let (groups, switches) = (reader.members(cell::ReroutedGroups(router)), Vec::new());
     Scope::On {
         nodes: NodeSet::Grouped { groups, switches },
@@ -240,12 +207,12 @@ fn nodes_of(reader: &mut Reader<'_>, router: Uuid) -> Scope {
     }
 }
 
-const fn of_router(router: Uuid) -> Datapath {
+pub(super) const fn of_router(router: Uuid) -> Datapath {
     Datapath::One(DatapathRef::router(router))
 }
 
 /// Returns the priority of the flows for a policy with this priority.
-const fn rank(of_policy: u16) -> u16 {
+pub(super) const fn rank(of_policy: u16) -> u16 {
     priority::POLICY.saturating_add(of_policy)
 }
 
@@ -260,24 +227,7 @@ const fn set_bits(field: Field, mask: u128) -> OfAction {
     OfAction::SetField { field, value, mask }
 }
 
-/// The rows of `Address_Set`, and the set [`TUNNEL_ADDRESSES`] with these members.
-struct WithTunnels<'a, 'e>(NamedSets<'a, 'e>, Vec<IpAddr>);
-
-impl Sets for WithTunnels<'_, '_> {
-    fn address_set(&self, name: &str, width: u8) -> Option<Vec<Constant>> {
-        if name != TUNNEL_ADDRESSES {
-            return self.0.address_set(name, width);
-        }
-        let fitting = self.1.iter().filter(|it| it.is_ipv4() == (width == 32));
-        Some(fitting.map(|it| Constant::prefix(*it, width)).collect())
-    }
-
-    fn port_group(&self, name: &str) -> Option<Vec<Arc<str>>> {
-        self.0.port_group(name)
-    }
-}
-
 /// `Stage` is public and gains no variant. This one follows the choice of the route, like OVN's
 /// `lr_in_policy`.
-const STAGE: Stage = Stage::LrInIpRoutingEcmp;
+pub(super) const STAGE: Stage = Stage::LrInIpRoutingEcmp;
 const ORIGIN: Field = Field::Reg(register::ORIGIN);

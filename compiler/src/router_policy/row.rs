@@ -4,8 +4,9 @@
 //!   row ─▶ RouterPolicy ─▶ ReroutedGroup(port group) ─▶ Rerouted(port) ─▶ HolderUse(group, node), flows
 //! ```
 //!
-//! A `reroute` has to match exactly the sources of a port group. So the compiler knows its ports,
-//! and only their nodes get flows and watches.
+//! A `reroute` is for egress addresses if it matches exactly the sources of a port group, and its
+//! next hops are in no network of the router. So the compiler knows its ports, and only their nodes
+//! get flows and watches. Such policies, and a bare `allow`, keep the domain on the plain path.
 //!
 //! Must not: let a port fall back to its node's address if no node can hold its egress address.
 
@@ -14,14 +15,18 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_expr::{Expr, Operand, Relation, Symbol, parse_match};
-use weft_schema::nb;
+use weft_expr::{Expr, Operand, Relation, Predicate, Symbol};
+use weft_schema::{keys, nb};
 
-use super::model::{Effect, Policy, Reroute};
-use crate::cell::{self, Reader};
+use super::model::{Effect, Policy, Reroute, Rule, Verdict};
+use crate::cell::{self, Contribution, Reader};
 use crate::compilation::unit::Unit;
 use crate::diagnostic::Diagnostic;
+use crate::route::model::NextHop;
+use crate::route::row::port_to;
+use crate::rule_match;
 use crate::topology::listed::listed_twice;
+use crate::topology::neighbour;
 
 /// The column with a fault, and the message.
 type Fault = (&'static str, String);
@@ -38,12 +43,21 @@ pub(crate) fn parse(reader: &mut Reader<'_>, policy: Uuid) -> Option<Arc<Policy>
             priority: u16::try_from(row.priority).ok()?.min(PRIORITY_MAX),
             effect,
         })),
-        Err((column, message)) => {
-            let message = format!("the policy is ignored: {message}");
-            report(reader, policy, column, message);
+        Err(fault) => {
+            ignore(reader, policy, fault);
             None
         }
     }
+}
+
+/// Requests the number of a chain. Many policies may name it, so none of them does that itself.
+pub(crate) fn chain(reader: &mut Reader<'_>, chain: Uuid) {
+    reader.contribute(Contribution::Rule(chain));
+}
+
+/// Returns true if a router has a policy that egress addresses do not explain.
+pub(crate) fn has_own(reader: &mut Reader<'_>, router: Uuid) -> bool {
+    !reader.is_empty(cell::OwnPolicies(router))
 }
 
 /// Demands the egress addresses of the ports of a group that a policy reroutes.
@@ -112,8 +126,14 @@ pub(super) fn check(reader: &mut Reader<'_>, (uuid, router): (Uuid, Uuid), hops:
     }
 }
 
+/// Reports why a policy has no effect.
+pub(super) fn ignore(reader: &mut Reader<'_>, uuid: Uuid, (column, message): Fault) {
+    let message = format!("the policy is ignored: {message}");
+    report(reader, uuid, column, message);
+}
+
 /// Reports a problem of a policy.
-pub(super) fn report(reader: &mut Reader<'_>, uuid: Uuid, column: &'static str, message: String) {
+fn report(reader: &mut Reader<'_>, uuid: Uuid, column: &'static str, message: String) {
     reader.diagnose(Diagnostic {
         table: TABLE,
         uuid,
@@ -146,23 +166,108 @@ fn effect(
     row: &nb::LogicalRouterPolicy,
     router: Uuid,
 ) -> Result<Effect, Fault> {
-    if row.chain.as_ref().is_some_and(|it| !it.is_empty()) {
-        return Err(("chain", "chains are not served; remove it".to_owned()));
-    }
-    let matches = parse_match(&row.match_expression).map_err(|it| ("match", it.to_string()))?;
-    match row.action.as_str() {
-        "allow" if matches.residents().is_empty() => return Ok(Effect::Allow(matches)),
-        "allow" => return Err(("match", "is_chassis_resident works only in ACLs".to_owned())),
-        "reroute" => {}
-        other => {
-            let message = format!("{other} is not served; use an ACL or a static route");
-            return Err(("action", message));
+    let mut matches = rule_match::parse(&row.match_expression).map_err(|it| ("match", it))?;
+    let chain = chain_named(reader, router, row.chain.as_deref());
+    let verdict = match row.action.as_str() {
+        "allow" => Verdict::Allow,
+        "drop" => Verdict::Drop,
+        "jump" => {
+            let target = chain_named(reader, router, row.jump_chain.as_deref());
+            Verdict::Jump(target.ok_or(("jump_chain", "it names no chain".to_owned()))?)
         }
+        _ => {
+            let hops = next_hops(row).map_err(|message| ("nexthops", message))?;
+            let is_of_northd = row.external_ids.contains_key(keys::OWNER);
+            if let Some(group) = sources(&matches)
+                && (chain, row.output_port) == (None, None)
+                && (is_of_northd || hops.iter().all(|it| port_to(reader, router, *it).is_err()))
+            {
+                return egress(reader, (row, router), group, hops);
+            }
+            matches = match hops.iter().all(IpAddr::is_ipv4) {
+                true => matches & Predicate::Ip4,
+                false => matches & Predicate::Ip6,
+            };
+            Verdict::Reroute(connected_hops(reader, (row, router), &hops)?)
+        }
+    };
+    let mark = row.options.get(MARK).and_then(|text| {
+        let mark = text.parse().ok();
+        if mark.is_none() {
+            let message = format!("{MARK}={text:?} is ignored: it is no number of 32 bits");
+            report(reader, row.uuid, "options", message);
+        }
+        mark
+    });
+    if (chain, mark, &verdict) != (None, None, &Verdict::Allow) {
+        reader.put(cell::OwnPolicies(router), row.uuid);
     }
-    let (name, is_ipv4) = sources(&matches).ok_or_else(|| ("match", OTHER_MATCH.to_owned()))?;
+    Ok(Effect::Rule(Rule {
+        chain,
+        matches,
+        mark,
+        verdict,
+    }))
+}
+
+/// Returns the UUID of a router's chain, and demands its number. `None` for the main chain.
+fn chain_named(reader: &mut Reader<'_>, router: Uuid, name: Option<&str>) -> Option<Uuid> {
+    let name = name.filter(|name| !name.is_empty())?;
+    let chain = Uuid::new_v5(&router, name.as_bytes());
+    reader.demand(cell::PolicyChain(chain));
+    Some(chain)
+}
+
+/// Finds the router port for each next hop, and indexes the policy like a static route.
+fn connected_hops(
+    reader: &mut Reader<'_>,
+    (row, router): (&nb::LogicalRouterPolicy, Uuid),
+    addresses: &[IpAddr],
+) -> Result<Vec<NextHop>, Fault> {
+    if let Some(port) = row.output_port
+        && reader.first(cell::RoutersOf(port)) != Some(router)
+    {
+        let message = "the port does not belong to its router".to_owned();
+        return Err(("output_port", message));
+    }
+    if addresses.len() > HOPS_MAX {
+        let message = format!("it has more than {HOPS_MAX} next hops");
+        return Err(("nexthops", message));
+    }
+    let mut hops = Vec::new();
+    for address in addresses.iter().copied() {
+        let port = row.output_port.map_or_else(|| port_to(reader, router, address), Ok);
+        let port = port.map_err(|(_, message)| ("nexthops", message))?;
+        hops.push(NextHop { address, port });
+    }
+    for hop in &hops {
+        reader.put(cell::RoutesVia(router, hop.address), row.uuid);
+        reader.put(cell::RoutesThrough(hop.port), row.uuid);
+        neighbour::of_route(reader, row.uuid, hop);
+    }
+    if hops.len() > 1 {
+        reader.contribute(Contribution::Rule(row.uuid));
+    }
+    Ok(hops)
+}
+
+/// Indexes a policy that gives the ports of a group egress addresses.
+fn egress(
+    reader: &mut Reader<'_>,
+    (row, router): (&nb::LogicalRouterPolicy, Uuid),
+    (name, is_ipv4): (&str, bool),
+    hops: Vec<IpAddr>,
+) -> Result<Effect, Fault> {
     let group = reader.first(cell::PortGroupsNamed(Arc::from(name)));
     let group = group.ok_or_else(|| ("match", format!("no port group is named {name:?}")))?;
-    let hops = next_hops(row, is_ipv4).map_err(|message| ("nexthops", message))?;
+    if let Some(hop) = hops.iter().find(|hop| hop.is_ipv4() != is_ipv4) {
+        let message = format!("{hop} is no address of the family that the match has");
+        return Err(("nexthops", message));
+    }
+    if row.options.contains_key(MARK) {
+        let message = format!("{MARK} has no effect with an egress address");
+        report(reader, row.uuid, "options", message);
+    }
     reader.put(cell::ReroutesOf(group), row.uuid);
     reader.put(cell::ReroutedGroups(router), group);
     for hop in &hops {
@@ -193,22 +298,22 @@ fn sources(matches: &Expr) -> Option<(&str, bool)> {
     is_ipv6.then_some((set.strip_suffix("_ip6")?, false))
 }
 
-fn next_hops(row: &nb::LogicalRouterPolicy, is_ipv4: bool) -> Result<Vec<IpAddr>, String> {
+/// Returns the next hops of a `reroute`: at least one, and all of one family.
+fn next_hops(row: &nb::LogicalRouterPolicy) -> Result<Vec<IpAddr>, String> {
     let old = row.nexthop.iter().filter(|_| row.nexthops.is_empty());
-    let parse = |text: &String| {
-        let hop = text.parse::<IpAddr>().ok();
-        let hop = hop.filter(|it| it.is_ipv4() == is_ipv4);
-        hop.ok_or_else(|| format!("{text:?} is no address of the family that the match has"))
-    };
+    let parse = |text: &String| text.parse().map_err(|_| format!("{text:?} is no address"));
     let hops = row.nexthops.iter().chain(old).map(parse);
     let hops: Vec<IpAddr> = hops.collect::<Result<_, _>>()?;
-    match hops.is_empty() {
-        true => Err("it has no next hop; write an egress address".to_owned()),
-        false => Ok(hops),
+    let first = hops.first().ok_or("it has no next hop")?;
+    match hops.iter().all(|hop| hop.is_ipv4() == first.is_ipv4()) {
+        true => Ok(hops),
+        false => Err("it has next hops of both families; use a policy for each".to_owned()),
     }
 }
 
 /// Name of the table.
 pub(super) const TABLE: &str = "Logical_Router_Policy";
 const PRIORITY_MAX: u16 = 32_767;
-const OTHER_MATCH: &str = "reroute is served only for egress addresses, with the match ip4.src == $GROUP_ip4 or ip6.src == $GROUP_ip6 for a port group; otherwise use static routes, which may also match the source (policy=src-ip)";
+/// Maximum number of next hops, as for a group of static routes.
+const HOPS_MAX: usize = 256;
+const MARK: &str = "pkt_mark";

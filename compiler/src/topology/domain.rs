@@ -9,6 +9,7 @@
 //! - No router port has an MTU or a static MAC binding, and no two connected networks overlap.
 //! - No switch has a physical network, or hosts with addresses that no port lists.
 //! - No two ports have the same IP address.
+//! - No router policy or QoS rule has to see the packets that location prefixes would take.
 //! - No route for only some packets (by source, route table or node) has a longer prefix than one
 //!   of the connected networks.
 
@@ -145,6 +146,7 @@ pub(crate) fn plain(reader: &mut Reader<'_>, router: Uuid) -> bool {
     reader.is(cell::PlainShape(router))
         && reader.is_empty(cell::DuplicateAddresses(router))
         && reader.is_empty(cell::UnlistedHops(router))
+        && !reader.is(cell::HasOwnPolicies(router))
         && !is_overruled(reader, router)
 }
 

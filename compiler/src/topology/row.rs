@@ -115,6 +115,7 @@ enum Listed {
     PortOfGroup(Uuid, Uuid),
     AclOfGroup(Uuid, Uuid),
     AclOfSwitch(Uuid, Uuid),
+    Qos(Uuid, Uuid),
     /// A set of addresses, and one of them.
     Address(Uuid, IpNet),
 }
@@ -162,6 +163,11 @@ impl Listed {
                     PortSet::Switch(switch),
                 )]
             }
+            Listed::Qos(switch, rule) => vec![
+                Emission::member(cell::SwitchesOfQos(rule), switch),
+                Emission::demand(cell::QosRule(rule)),
+                Emission::demand(cell::PlacedUnit(Unit::Qos(rule))),
+            ],
             Listed::Address(set, address) => {
                 let set = AddressSet::Named(set);
                 let part = AddressSet::part(address);
@@ -200,6 +206,7 @@ fn listed(row: Option<&Value>) -> Vec<Listed> {
             if keys::is_true(&row.other_config, PASSTHRU) {
                 all.extend(row.ports.iter().map(|it| Listed::TaggedPort(row.uuid, *it)));
             }
+            all.extend(row.qos_rules.iter().map(|it| Listed::Qos(row.uuid, *it)));
             if let Some(set) = set_of_row(row) {
                 let (balancers, groups) = (&row.load_balancer, &row.load_balancer_group);
                 all.extend(held(Holder::Set(set), balancers, groups));
@@ -309,6 +316,10 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             }
             if row.kind.is_empty() && row.dhcpv4_options.or(row.dhcpv6_options).is_some() {
                 all.push(Emission::demand(cell::PlacedUnit(Unit::Dhcp(row.uuid))));
+            }
+            if row.options.contains_key(crate::qos::port::MAX_RATE) {
+                all.push(Emission::Contribution(Contribution::Rule(row.uuid)));
+                all.push(Emission::demand(cell::PlacedUnit(Unit::PortRate(row.uuid))));
             }
             if row.external_ids.contains_key(keys::IDENTITY) {
                 all.push(Emission::demand(cell::Identified(row.uuid)));

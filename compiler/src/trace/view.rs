@@ -325,7 +325,9 @@ impl Network for View<'_> {
     }
 
     fn rule(&self, owner: Owner) -> Option<Arc<str>> {
-        let acl = self.get(cell::AclRow(owner.uuid))?;
+        let Some(acl) = self.get(cell::AclRow(owner.uuid)) else {
+            return super::rule::describe(self.compiler.engine(), owner).map(Arc::from);
+        };
         let name = acl.name.clone().unwrap_or_else(|| owner.uuid.to_string());
         let id = |key: &str| acl.external_ids.get(key);
         let policy = id(keys::POLICY).and_then(|policy| policy.split_once('/'));

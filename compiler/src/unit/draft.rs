@@ -74,6 +74,8 @@ pub(crate) enum Target {
     Group(GroupId),
     /// The actions only describe a reply that the controller builds. The switch runs these instead.
     Controller(Vec<OfAction>),
+    /// The switch runs these actions first. Logical flows cannot express them.
+    After(Vec<OfAction>),
     /// The flow is not lowered: see [`Draft::stand_in`].
     Nothing,
 }
@@ -275,7 +277,7 @@ impl Finish<'_> {
         let is_shown = reader.options().keeps_logical_flows;
         let stays_in_scope = match target {
             Target::Nothing => return self.unit.logical.extend(is_shown.then_some(flow)),
-            Target::Any | Target::Group(_) | Target::Controller(_) => true,
+            Target::Any | Target::Group(_) | Target::Controller(_) | Target::After(_) => true,
             Target::OutputTo(node) | Target::ForwardTo(node) | Target::FoundOn(node) => {
                 matches!(&flow.scope, Scope::At(only) if only == node)
             }
@@ -302,6 +304,14 @@ impl Finish<'_> {
                 Target::Controller(actions) => {
                     let actions = actions.clone();
                     self.flow(reader, flow.scope.clone(), Flow { actions, ..lowered });
+                }
+                Target::After(first) => {
+                    let mut lowered = lowered;
+                    // The clauses of a conjunctive match have no other actions.
+                    if !matches!(lowered.actions[..], [OfAction::Conjunction { .. }]) {
+                        lowered.actions.splice(..0, first.iter().cloned());
+                    }
+                    self.flow(reader, flow.scope.clone(), lowered);
                 }
                 Target::OutputTo(node) | Target::FoundOn(node) => {
                     if let Some(scope) = far(&flow.scope, node)

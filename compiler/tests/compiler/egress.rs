@@ -227,15 +227,28 @@ fn a_port_uses_another_address_of_its_policy_or_none_but_never_that_of_its_node(
 }
 
 #[test]
-fn an_unserved_policy_is_reported_and_harms_no_other() {
+fn other_policies_take_their_place_among_those_of_egress_addresses_by_priority() {
+    let mut cluster = Cluster::new(&["a1"], &[2]);
+    cluster.policy(101, "ip4.dst == 203.0.113.8", "drop", &[]);
+    cluster.policy(99, "ip4.dst == 203.0.113.0/24", "drop", &[]);
+    let compiler = cluster.compile();
+    assert_eq!(messages(&compiler), "");
+    assert!(sent(&compiler, "a1", "203.0.113.9").starts_with("h2: 192.0.2.7"));
+    for (port, to) in [("a1", "203.0.113.8"), ("b1", "203.0.113.9"), ("a1", "10.96.0.1")] {
+        assert_eq!(sent(&compiler, port, to), "", "{port} to {to}");
+    }
+}
+
+#[test]
+fn a_bad_policy_is_reported_and_harms_no_other() {
     let group = "ip4.src == $fixed_ip4";
     for (matches, action, hop, expected) in [
-        (group, "drop", "192.0.2.7", "drop is not served"),
+        (group, "jump", "", "names no chain"),
         (
             "ip4.src == 10.1.0.9",
             "reroute",
             "192.0.2.7",
-            "only for egress",
+            "in no network",
         ),
         (
             "ip4.src == $gone_ip4",

@@ -101,8 +101,11 @@ pub(crate) struct Delivered {
     pub(super) flows: Vec<Hex>,
     pub(super) gone: Vec<Hex>,
     pub(super) groups: Vec<Group>,
-    /// The number of a meter defines its contents. The flag is false for a removal.
+    /// The flag is false for a removal.
     pub(super) meters: Vec<(u32, bool)>,
+    /// Number, rate and burst of each meter of QoS. The number alone defines any other meter.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) bandwidths: Vec<(u32, u32, u32)>,
     pub(super) stale_zones: Vec<u16>,
     pub(super) generation: Option<u64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -189,7 +189,11 @@ fn delivery(delivered: Delivered, layers: &mut Arc<NodeLayers>) -> Result<Delive
         delivery.layers = Some(Arc::clone(layers));
     }
     for (id, is_wanted) in delivered.meters {
-        let meter = || CompiledMeter::numbered(id).ok_or(format!("there is no meter {id}"));
+        let meter = match delivered.bandwidths.iter().find(|it| it.0 == id) {
+            Some((_, rate, burst)) => weft_compiler::internal::bandwidth_meter(id, *rate, *burst),
+            None => CompiledMeter::numbered(id),
+        };
+        let meter = || meter.ok_or(format!("there is no meter {id}"));
         let meter = is_wanted.then(meter).transpose()?;
         delivery.meters.insert(id, meter.map(Arc::new));
     }

@@ -73,6 +73,8 @@ struct Position<'a> {
     denied_by: Option<&'a Acl>,
     /// True if a router's policy drops the packet, because its egress address has no candidate.
     lacks_holder: bool,
+    /// True if a router's policy drops the packet, for that or any other reason.
+    has_drop_policy: bool,
     /// True if the packet reaches the next node on the direct path.
     is_direct: bool,
     /// The reply that the controller sends to the sender, if a flow asks for one.
@@ -177,8 +179,12 @@ impl<'a> Walk<'a> {
             at.path.notes.push(format!("Switch {} {note}", at.datapath));
         }
         if owner.table == LogicalRouterPolicy::NAME {
-            at.lacks_holder = flow.actions == [Action::Drop];
+            let drops = flow.actions == [Action::Drop];
+            (at.lacks_holder, at.has_drop_policy) = (drops && rule.is_none(), drops);
             at.path.hops.extend(self.egress_address(flow));
+        }
+        if owner.table != Acl::NAME {
+            at.path.rules.extend(rule.map(str::to_owned));
         }
         if let Some(balancer) = self.directory.balancers.get(&owner.uuid) {
             at.balancer = Some(balancer);
@@ -355,6 +361,10 @@ impl<'a> Walk<'a> {
             _ if at.lacks_holder => (
                 "no node can hold the sender's egress address".to_owned(),
                 Some("For the reason, run: weft status".to_owned()),
+            ),
+            _ if at.has_drop_policy => (
+                format!("a policy of router {} drops it", at.datapath),
+                Some("To list the policies, run: weft nbctl lr-policy-list ROUTER".to_owned()),
             ),
             (_, Some(row), _) if is_balancing && !admits(row, &self.sending.packet) => (
                 format!("{} does not admit this source", balancer_title(row)),

@@ -360,6 +360,15 @@ fn find_set(reader: &mut Reader<'_>, name: &str) -> Option<AddressSet> {
     Some(AddressSet::Group { group, is_ipv4 })
 }
 
+/// Returns the members of all address sets and port groups, for `Expr::with_members`.
+pub(crate) fn listed_sets(reader: &mut Reader<'_>) -> impl Sets {
+    AclSets {
+        reader: RefCell::new(reader),
+        own: PortSymbol::Inport,
+        keeps_sets: false,
+    }
+}
+
 /// Resolves the names of sets for `weft_expr`. It decides which sets stay references (`is_kept`),
 /// and lists the members of all others.
 struct AclSets<'a, 'e> {

@@ -138,7 +138,7 @@ tables! {
         "name"                                    Served  "";
         "ports"                                   Served  "";
         "static_routes"                           Served  "";
-        "policies"                                Served  "only for packets that take the default route of their own node";
+        "policies"                                Served  "[after routing](routers.md#policies)";
         "enabled"                                 Served  "";
         "nat"                                     Served  "if the router is on one node, or for the egress address of a policy";
         "load_balancer"                           Served  "if the router is on one node";
@@ -160,16 +160,16 @@ tables! {
     }
     "Logical_Router_Policy" {
         "priority"             Served  "";
-        "match"                Served  "for `reroute`, only the sources of a port group";
-        "action"               Served  "`reroute` to an [egress address](../design/edge.md#egress-addresses), and `allow` for exceptions; policies with `drop` or `jump` are reported and ignored";
-        "chain"                Served  "a policy in a chain is reported and ignored";
-        "jump_chain"           Idle    "for `jump`";
-        "output_port"          Refused "rerouted packets leave through the host of the holder";
+        "match"                Served  "";
+        "action"               Served  "`reroute` also to an [egress address](../design/edge.md#egress-addresses)";
+        "chain"                Served  "";
+        "jump_chain"           Served  "";
+        "output_port"          Served  "";
         "nexthop"              Served  "";
-        "nexthops"             Served  "egress addresses; each port uses one of them";
+        "nexthops"             Served  "at most 256";
         "bfd_sessions"         Refused "switches watch the candidates of an egress address instead";
         "options"              Keys    "";
-        "options"["pkt_mark"]  Refused "packets are not marked";
+        "options"["pkt_mark"]  Served  "not with an egress address";
         "external_ids"         Idle    "free for clients";
     }
     "Logical_Router_Port" {
@@ -216,7 +216,7 @@ tables! {
         "name"                                          Served  "";
         "ports"                                         Served  "";
         "acls"                                          Served  "";
-        "qos_rules"                                     Refused "QoS rules are not served yet";
+        "qos_rules"                                     Served  "[marks and limits](qos.md)";
         "load_balancer"                                 Served  "";
         "load_balancer_group"                           Served  "";
         "dns_records"                                   Served  "[for queries over UDP](switches.md#dns-records)";
@@ -275,9 +275,9 @@ tables! {
         "options"["exclude-lb-vips-from-garp"]      Served  "";
         "options"["arp_proxy"]                      Served  "[addresses and networks of both families, and a MAC](switches.md#proxy-arp)";
         "options"["enable_router_port_acl" = "false"] Refused "ACLs do not apply to ports of routers";
-        "options"["qos_min_rate"]                   Refused "the rate of a port is neither guaranteed nor limited";
-        "options"["qos_max_rate"]                   Refused "the rate of a port is neither guaranteed nor limited";
-        "options"["qos_burst"]                      Idle    "for qos_max_rate";
+        "options"["qos_min_rate" = "0"]             Refused "a guarantee needs queues on the node's physical interface, which weft does not configure";
+        "options"["qos_max_rate"]                   Served  "[by a meter](qos.md#ports), on every kind of network";
+        "options"["qos_burst"]                      Served  "";
         "options"["ct-zone-limit"]                  Refused "conntrack zones have no limit";
         "options"["pkt_clone_type"]                 Refused "packets to a port are not copied to others";
         "options"["disable_arp_nd_rsp" = "false"]   Refused "the switch answers ARP and neighbour discovery for all known addresses";
@@ -387,7 +387,14 @@ tables! {
         "acls"          Served  "";
         "external_ids"  Idle    "free for clients";
     }
-    "QoS": "QoS rules are not served yet: `Logical_Switch.qos_rules` is refused";
+    "QoS" {
+        "priority"      Served "";
+        "direction"     Served "";
+        "match"         Served "`outport` only in `to-lport` rules";
+        "action"        Served "a rule with `dscp` applies only to IP packets";
+        "bandwidth"     Served "for each node";
+        "external_ids"  Idle   "free for clients";
+    }
     "Sample" {
         "collectors"  Served "";
         "metadata"    Served "the Observation Point ID";

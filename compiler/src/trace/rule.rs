@@ -1,0 +1,17 @@
+//! Describes the rows other than ACLs that decide about a packet, for traces.
+
+use crate::cell::{self, Engine};
+use crate::logical_flow::Owner;
+use crate::qos;
+
+/// Returns what the row of a flow does to a packet. `None` if the flow explains itself.
+pub(super) fn describe(engine: &Engine, Owner { table, uuid }: Owner) -> Option<String> {
+    if table == qos::port::OWNER {
+        return qos::port::describe(engine.get(cell::SwitchPortRow(uuid))?);
+    }
+    if let Some(policy) = engine.get(cell::RouterPolicy(uuid)) {
+        let has_own = engine.get(cell::HasOwnPolicies(policy.router)) == Some(&true);
+        return policy.describe().filter(|_| has_own);
+    }
+    engine.get(cell::QosRule(uuid)).map(ToString::to_string)
+}
