@@ -60,6 +60,7 @@ use crate::engine::Kind;
 use crate::holder::model as holder;
 use crate::identity::model as identity;
 use crate::logical_flow::NodeSet;
+use crate::mirror::model as mirror;
 use crate::model;
 use crate::nat::model as nat;
 use crate::node::{self, NodeName, Ofport};
@@ -146,7 +147,7 @@ macro_rules! table {
     /// The interface of a switch port, by the port's name.
     input Binding(port: Arc<str>) -> node::Binding;
     /// The port of a node's bridge that connects the physical network of a localnet port, by the
-    /// localnet port's name. For a localport, its interface on the node.
+    /// localnet port's name. For a localport, its interface on the node. Also the interfaces of mirrors, by names that no port can have.
     input Plug(node: NodeName, port: Arc<str>) -> Ofport;
     /// The networks for which a node's host passes ARP and neighbour discovery to its switch.
     input Uplinks(node: NodeName) -> holder::Uplinks;
@@ -192,6 +193,8 @@ macro_rules! table {
     relation RoutersOfPolicy(policy: Uuid) -> Uuid;
     /// Switches that list a QoS rule.
     relation SwitchesOfQos(rule: Uuid) -> Uuid;
+    /// Switches that list a forwarding group.
+    relation SwitchesOfForwarding(group: Uuid) -> Uuid;
     /// Switch ports of type `router` that name a router port.
     relation SwitchSides(router_port: Arc<str>) -> Uuid;
     /// Configured MACs that name a router port.
@@ -476,6 +479,23 @@ macro_rules! table {
     relation WatchedBy(user: NodeName) -> NodeName;
     /// The watches of a node.
     computed Watches(user: NodeName) -> Arc<holder::Watches> = holder::row::watches;
+
+    // Mirrors and forwarding groups.
+
+    /// A mirror with its rules.
+    computed Mirror(mirror: Uuid) -> Arc<mirror::Mirror> = mirror::row::parse;
+    /// The valid mirrors of a bound port.
+    computed MirrorsOf(port: Uuid) -> Arc<[Uuid]> = mirror::row::of_port;
+    /// Mirrors with a tunnel that the ports of a node list.
+    relation TunnelledMirrorsAt(node: NodeName) -> Uuid;
+    /// The tunnels of these mirrors.
+    computed MirrorTunnels(node: NodeName) -> Arc<mirror::Tunnels> = mirror::row::tunnels;
+    /// Indexes a forwarding group.
+    computed ForwardingClaims(group: Uuid) -> () = forwarding_group::claim;
+    /// Forwarding groups of a switch with an address.
+    relation ForwardingAt(switch: Uuid, address: IpAddr) -> Uuid;
+    /// Forwarding groups of a switch with a MAC.
+    relation ForwardingTo(switch: Uuid, mac: Mac) -> Uuid;
 
     // Router advertisements.
 

@@ -34,6 +34,7 @@ mod dns;
 mod domain_name;
 mod encryption;
 mod engine;
+mod forwarding_group;
 pub mod health_check;
 mod holder;
 pub mod host_probe;
@@ -44,6 +45,7 @@ mod key_table;
 mod legacy;
 pub mod logical_flow;
 pub mod lowering;
+mod mirror;
 mod model;
 mod nat;
 pub mod node;
@@ -90,8 +92,8 @@ pub mod internal {
     };
     pub use crate::compilation::shared_map::{Difference, Packed, SHARDS, SharedMap};
     pub use crate::compiler::{
-        apply_extra, bandwidth_meter, compile_layered, layered, take_assignments, take_holder_changes,
-        take_inherited, take_reused,
+        apply_extra, bandwidth_meter, compile_layered, layered, take_assignments,
+        take_holder_changes, take_inherited, take_reused,
     };
     pub use crate::dhcp::dhcp_reply;
     pub use crate::direct::flow::sends_directly;
@@ -107,6 +109,7 @@ pub mod internal {
     pub use crate::holder::address::HeldAddress;
     pub use crate::holder::model::{Duty, HolderGroup, Uplink, Uplinks, Watch, Watches};
     pub use crate::input::extra::ExtraInput;
+    pub use crate::mirror::model::Tunnels as MirrorTunnels;
     pub use crate::packet::kind::{Kind, Limit};
     pub use crate::packet::{Ethernet, Ip};
     pub use crate::record::model::{Pattern, Point, Transport};

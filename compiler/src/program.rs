@@ -13,8 +13,8 @@ use crate::topology::{
 };
 use crate::unit;
 use crate::{
-    acl, advertisement, balancer, dhcp, direct, holder, host_route, identity, nat, qos, route,
-    router_policy,
+    acl, advertisement, balancer, dhcp, direct, forwarding_group, holder, host_route, identity,
+    mirror, nat, qos, route, router_policy,
 };
 
 impl Program for Context {

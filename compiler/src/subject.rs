@@ -109,6 +109,7 @@ impl Compiler {
             Unit::Nat(uuid) => row("NAT", *uuid, ""),
             Unit::RouterPolicy(uuid) => row("Logical_Router_Policy", *uuid, ""),
             Unit::Qos(uuid) => row("QoS", *uuid, ""),
+            Unit::ForwardingGroup(uuid) => row("Forwarding_Group", *uuid, ""),
             Unit::MacBinding(uuid) => row("Static_MAC_Binding", *uuid, ""),
             Unit::Route(uuid) => row("Logical_Router_Static_Route", *uuid, ""),
             Unit::Location(uuid, _) | Unit::BalancedRouter(uuid) | Unit::Rerouting(uuid) => {
@@ -148,6 +149,8 @@ impl Compiler {
             | Unit::Dhcp(uuid)
             | Unit::DnsQueries(uuid)
             | Unit::PortRate(uuid)
+            | Unit::Mirrored(uuid)
+            | Unit::MirrorSink(uuid)
             | Unit::Solicitations(uuid)
             | Unit::Rerouted(uuid) => {
                 let port = engine.get(cell::SwitchPortRow(*uuid));

@@ -46,8 +46,8 @@ use crate::compilation::unit::{CompiledUnit, Unit};
 use crate::dns;
 use crate::logical_flow::LogicalFlow;
 use crate::{
-    acl, advertisement, balancer, dhcp, direct, holder, host_route, identity, nat, qos, record, route,
-    router_policy, vxlan,
+    acl, advertisement, balancer, dhcp, direct, forwarding_group, holder, host_route, identity,
+    mirror, nat, qos, record, route, router_policy, vxlan,
 };
 
 pub(crate) use placement::{is_on, nodes_of, nodes_of_layer, place};
@@ -131,6 +131,9 @@ fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
         Unit::Rerouted(port) => router_policy::flow::compile_port(reader, &mut draft, *port),
         Unit::Qos(rule) => qos::flow::compile(reader, &mut draft, *rule),
         Unit::PortRate(port) => qos::port::compile(reader, &mut draft, *port),
+        Unit::Mirrored(port) => mirror::flow::compile_port(reader, &mut draft, *port),
+        Unit::MirrorSink(port) => mirror::flow::compile_sink(reader, &mut draft, *port),
+        Unit::ForwardingGroup(group) => forwarding_group::compile(reader, &mut draft, *group),
         Unit::Port(port) => port::compile(reader, &mut draft, *port),
         Unit::Dhcp(port) => dhcp::flow::compile(reader, &mut draft, *port),
         Unit::DnsRecords(switch) => dns::flow::compile_switch(reader, &mut draft, *switch),

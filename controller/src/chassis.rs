@@ -31,7 +31,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use uuid::Uuid;
-use weft_compiler::internal::{Uplinks, Watches};
+use weft_compiler::internal::{MirrorTunnels, Uplinks, Watches};
 use weft_compiler::{NodeName, Ofport, pipeline};
 use weft_ovsdb::{MonitorTable, Operation};
 use weft_schema::internal::encryption::Step;
@@ -58,6 +58,7 @@ mod claims;
 mod encryption;
 mod fence;
 mod host;
+mod mirror;
 mod offer;
 mod patch;
 mod rows;
@@ -114,7 +115,7 @@ pub struct Facts {
     /// Interfaces of the integration bridge that claim logical switch ports.
     pub claims: BTreeMap<Uuid, Claim>,
     /// Localnet ports that are connected to their physical network, each with its port on the
-    /// integration bridge.
+    /// integration bridge. Also the sinks of mirrors, with names that start with U+0000.
     pub plugs: BTreeMap<Arc<str>, Ofport>,
 }
 
@@ -128,6 +129,8 @@ pub struct Chassis {
     localnets: Option<Arc<Localnets>>,
     /// `None` until the list has arrived.
     watches: Option<Arc<Watches>>,
+    /// `None` until the list has arrived.
+    mirrors: Option<Arc<MirrorTunnels>>,
     /// The step of encryption to record. `None` until one has arrived.
     step: Option<Step>,
     is_trusted: bool,
@@ -190,6 +193,7 @@ impl Chassis {
             claims: Claims::default(),
             localnets: None,
             watches: None,
+            mirrors: None,
             step: None,
             is_trusted: false,
             synchronized: false,
@@ -338,6 +342,11 @@ impl Chassis {
         self.watches = Some(watches);
     }
 
+    /// Replaces the tunnels of the node's mirrors. The next event applies them.
+    pub(crate) fn set_mirrors(&mut self, tunnels: Arc<MirrorTunnels>) {
+        self.mirrors = Some(tunnels);
+    }
+
     /// Sets the step of encryption whose flows the node has. The next event records it.
     pub(crate) fn set_step(&mut self, step: Step) {
         self.step = Some(step);
@@ -407,6 +416,10 @@ impl Chassis {
             }
             if operations.is_empty() {
                 operations = self.claims.plan();
+            }
+            // Last, because a tunnel that the database refuses must not hold up the ports.
+            if operations.is_empty() {
+                operations = mirror::plan(&self.rows, &facts.bridge, self.mirrors.as_deref());
             }
             if !operations.is_empty() {
                 if let Some(term) = self.configuration.term.filter(|_| is_kept) {
@@ -486,7 +499,8 @@ impl Chassis {
                 DEFAULT_MTU
             }
         };
-        let plugs = patch::plugs(&self.rows, &bridge);
+        let mut plugs = patch::plugs(&self.rows, &bridge);
+        plugs.extend(mirror::sinks(&self.rows));
         let encap_ip = encap_ip(&self.rows, &self.configuration, problems);
         Facts {
             system_id: external_id(keys::SYSTEM_ID).map(Arc::from),

@@ -15,7 +15,7 @@ use openflow_rs::{CtFlush, EncodedKey};
 use rustc_hash::{FxHashMap, FxHashSet};
 use tokio::sync::Notify;
 use uuid::Uuid;
-use weft_compiler::internal::{NodeLayers, Watches};
+use weft_compiler::internal::{MirrorTunnels, NodeLayers, Watches};
 use weft_compiler::{
     CompiledFlow, CompiledGroup, CompiledMeter, FlowChange, GroupChange, MeterChange, NodeDelta,
     Ofport,
@@ -132,6 +132,8 @@ pub(crate) struct Instructions {
     pub localnets: Option<Arc<Localnets>>,
     /// The gateways to watch, if changed.
     pub watches: Option<Arc<Watches>>,
+    /// The tunnels of mirrors, if changed.
+    pub mirrors: Option<Arc<MirrorTunnels>>,
     /// The step of encryption to record, if changed.
     pub step: Option<Step>,
 }

@@ -23,7 +23,7 @@ use futures::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
-use weft_compiler::internal::{NodeLayers, Watches, apply_extra};
+use weft_compiler::internal::{MirrorTunnels, NodeLayers, Watches, apply_extra};
 use weft_compiler::{Compilation, Compiler, Diagnostic, Input, NodeName};
 use weft_inspect::Observer;
 use weft_inspect::internal::{NextHops, compiling_with};
@@ -187,6 +187,8 @@ struct Main {
     layers: BTreeMap<NodeName, Arc<NodeLayers>>,
     /// The watches of the nodes that have any.
     watches: BTreeMap<NodeName, Arc<Watches>>,
+    /// The tunnels of mirrors, for the nodes that have any.
+    mirrors: BTreeMap<NodeName, Arc<MirrorTunnels>>,
     /// The nodes that get encrypted probes.
     peers: watch::Sender<Arc<Peers>>,
     shared: Shared,
@@ -248,6 +250,7 @@ impl Main {
             unseeded: Vec::new(),
             layers: BTreeMap::new(),
             watches: BTreeMap::new(),
+            mirrors: BTreeMap::new(),
             peers: watch::Sender::default(),
             shared: Shared::default(),
             refusals: Refusals::default(),

@@ -26,7 +26,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use weft_compiler::NodeName;
-use weft_compiler::internal::{NodeLayers, Watches};
+use weft_compiler::internal::{MirrorTunnels, NodeLayers, Watches};
 use weft_schema::internal::encryption::Step;
 
 use crate::chassis::{self, Configuration};
@@ -131,6 +131,12 @@ pub(crate) fn began(configuration: &Configuration) -> OvsdbEvent {
         prefix_tables: configuration.prefix_tables.clone(),
         term: configuration.term,
     }
+}
+
+/// Encodes the tunnels of mirrors that an OVSDB session has got.
+pub(crate) fn mirrors(tunnels: &MirrorTunnels) -> OvsdbEvent {
+    let all = tunnels.iter().map(|it| (it.is_erspan, it.remote, it.key));
+    OvsdbEvent::Mirrors(all.collect())
 }
 
 /// Encodes the watches that an OVSDB session has got.

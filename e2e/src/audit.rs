@@ -42,6 +42,7 @@ use weft_ovsdb::{Connection, Event, MonitorTable};
 use weft_schema::internal::ExtraChange;
 use weft_schema::internal::encryption::{STEP, Step};
 use weft_schema::internal::holder::UPLINKS;
+use weft_schema::internal::mirror::plug_of;
 use weft_schema::{keys, nb};
 
 use crate::switch_state::{SwitchState, exchange, read_state};
@@ -449,7 +450,7 @@ fn as_compiled(node: &Node) -> anyhow::Result<weft_compiler::Node> {
     })
 }
 
-/// Returns the port bindings and the connected localnet ports of a node, read from its interfaces.
+/// Returns the port bindings, connected localnet ports and sinks of mirrors of a node.
 async fn interfaces(node: &Node, name: &NodeName) -> anyhow::Result<Vec<Input>> {
     let patch = format!("patch-{BR_INT}-to-");
     let mut inputs = Vec::new();
@@ -459,6 +460,8 @@ async fn interfaces(node: &Node, name: &NodeName) -> anyhow::Result<Vec<Input>> 
         let Some(ofport) = number.and_then(Ofport::new) else {
             continue;
         };
+        let sink = plug_of(&interface);
+        inputs.extend(sink.map(|it| Input::Plug(name.clone(), it.into(), Some(ofport))));
         if let Some(port) = interface.external_ids.get(keys::IFACE_ID) {
             let told = interface.external_ids.get(keys::MTU);
             let told = told.and_then(|text| text.parse::<u16>().ok());

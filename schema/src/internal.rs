@@ -10,6 +10,7 @@ mod extra_row;
 pub mod holder;
 pub mod kinds;
 pub mod migration;
+pub mod mirror;
 pub mod node;
 mod protocol;
 pub mod settings;

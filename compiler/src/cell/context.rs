@@ -22,6 +22,7 @@ use crate::input::Options;
 use crate::key_table::KeyTable;
 use crate::logical_flow::NodeSet;
 use crate::lowering::CONJUNCTIONS_MAX;
+use crate::mirror::model::Tunnels;
 use crate::model::{Fact, LocationChange, Locations};
 use crate::node::NodeName;
 use crate::pipeline::{BALANCER_SETS, DatapathKey, GroupId, PortKey, meter, zone};
@@ -74,6 +75,8 @@ pub struct HolderChanges {
     pub groups: BTreeMap<Uuid, Option<Arc<HolderGroup>>>,
     /// The watches of nodes.
     pub watches: BTreeMap<NodeName, Option<Arc<Watches>>>,
+    /// The tunnels that nodes need for mirrors.
+    pub mirrors: BTreeMap<NodeName, Option<Arc<Tunnels>>>,
 }
 
 /// Changes of the keys and nodes that the compiler assigns. `None` stands for a removal.
@@ -229,6 +232,10 @@ impl Context {
         if let Key::Watches(node) = key {
             let new = new.and_then(cell::Watches::held).cloned();
             self.holders.watches.insert(node.clone(), new);
+        }
+        if let Key::MirrorTunnels(node) = key {
+            let new = new.and_then(cell::MirrorTunnels::held).cloned();
+            self.holders.mirrors.insert(node.clone(), new);
         }
         if let Key::PlacedUnit(unit) = key {
             self.replaced.push(Replaced {

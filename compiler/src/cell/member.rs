@@ -66,7 +66,7 @@ pub(crate) enum Obstacle {
     UnknownAddresses,
     /// A port connects a physical network.
     PhysicalNetwork,
-    /// A rule of the switch has to see the packets that a router sends into it.
+    /// A QoS rule or a forwarding group has to see the packets that a router sends into it.
     Rule,
 }
 

@@ -248,7 +248,8 @@ impl NodeState {
                 (None, None) => CompiledMeter::numbered(id).map(Arc::new),
             };
             changes.extend(new.clone().map(MeterChange::Put));
-            self.meters.extend(new.or(known).map(|it| (id, (it, users))));
+            self.meters
+                .extend(new.or(known).map(|it| (id, (it, users))));
         }
         changes
     }

@@ -78,6 +78,12 @@ pub(crate) enum Unit {
     Qos(Uuid),
     /// The limit for the rate of a switch port.
     PortRate(Uuid),
+    /// The flows that copy the packets of a switch port for its mirrors.
+    Mirrored(Uuid),
+    /// The flow by which a switch port receives the copies of mirrors.
+    MirrorSink(Uuid),
+    /// A forwarding group.
+    ForwardingGroup(Uuid),
     /// The flows that send the DHCP requests of a switch port to the controller.
     Dhcp(Uuid),
     /// The DNS records of a switch.

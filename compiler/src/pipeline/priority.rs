@@ -24,6 +24,7 @@ priorities! {
     "the stages with rules that let a packet pass the stage again, above all their other flows" {
         QOS                1000 "applies a QoS rule; plus the rule's priority";
         PORT_RATE           900 "limits the rate of a port";
+        MIRROR              300 "copies a packet for a mirror; up to 500 more for its rules";
     }
     "ls_in_check_port_sec and lr_in_admission" {
         SENDER_TOO_LONG     120 "reports the MTU to a port that sent more than tunnels carry";
@@ -166,6 +167,7 @@ priorities! {
         ND_COMPLETE          60 "completes an advertisement";
         ANSWER               50 "answers for a port or a router";
         ANSWER_DERIVED       40 "looks the target up among the derived ports";
+        SELECT_CHILD          5 "selects a port of a forwarding group";
     }
     "ls_in_l2_lkup" {
         TAGGED_MULTICAST     85 "floods multicast in a VLAN, without a copy for routers";
@@ -175,6 +177,8 @@ priorities! {
         LOCALPORT_ROUTED     55 "drops frames between a router and a localport";
         KNOWN_MAC            50 "finds the port of a MAC";
         PROXY_MAC            40 "finds the router with this MAC in `arp_proxy`";
+        OTHER_CHILD          46 "finds the selected port of a forwarding group";
+        FIRST_CHILD          45 "finds its first port";
         DERIVED_MAC          30 "looks the MAC up among the derived ports";
         UNKNOWN_MAC          10 "sends the rest to the ports with `unknown`";
         ROUTED_NOWHERE        5 "drops a router's frames to a MAC that no port has";
@@ -284,6 +288,7 @@ priorities! {
         INGRESS_PORT        100 "finds the port or node that a packet comes from";
     }
     "tunnel_in" {
+        MIRRORED            310 "delivers the copy of a mirror to its sink";
         NO_DATAPATH         300 "takes a packet of a watch or for a holder";
         VXLAN_PURPOSE       290 "takes the purpose of such a packet out of the source MAC";
         IDENTITY_IN         200 "takes the sender's identity out of the source MAC";

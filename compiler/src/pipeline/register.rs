@@ -393,6 +393,9 @@ uses! {
     "reg0[20]"     "switch, ls_in_policed to ls_in_stateful"      "the sender has domain names, and the controller has not held the packet yet";
     "reg0[21]"     "switch, ls_out_policed"                       "the controller has a copy of this DNS answer";
     "reg0[31]"     "switch, after ls_in_arp_rsp"                  "a controller replies to DNS queries";
+    "reg0[16..18]" "switch, ls_out_check_port_sec"                "number of the port's mirrors that have been evaluated";
+    "reg0[28..30]" "switch, ls_in_check_port_sec"                 "the same";
+    "reg1[0..15]"  "switch, ls_in_l2_lkup"                        "number of the selected port of a forwarding group";
     "reg0[24]"     "switch, ls_in_arp_rsp"                        "a QoS rule has been applied";
     "reg0[25]"     "switch, ls_out_check_port_sec"                "a QoS rule has been applied";
     "reg0[26]"     "switch, ls_in_check_port_sec"                 "the packet has passed the meter of its port";

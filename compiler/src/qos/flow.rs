@@ -103,7 +103,9 @@ fn places(
             nodes_of_router(reader, port.router),
         );
         match own {
-            PortSymbol::Inport if named.is_some() => places.push((datapath, stage, scope, at(&side))),
+            PortSymbol::Inport if named.is_some() => {
+                places.push((datapath, stage, scope, at(&side)))
+            }
             // In the router, the packet no longer has the `inport` of the switch.
             PortSymbol::Outport if !rest.compares(PortSymbol::Inport) => {
                 let router = DatapathRef::router(port.router);

@@ -65,7 +65,9 @@ impl Policy {
             }
         };
         let priority = self.priority;
-        Some(format!("{verb} by the router's policy with priority {priority}"))
+        Some(format!(
+            "{verb} by the router's policy with priority {priority}"
+        ))
     }
 }
 

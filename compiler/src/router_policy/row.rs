@@ -15,7 +15,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_expr::{Expr, Operand, Relation, Predicate, Symbol};
+use weft_expr::{Expr, Operand, Predicate, Relation, Symbol};
 use weft_schema::{keys, nb};
 
 use super::model::{Effect, Policy, Reroute, Rule, Verdict};
@@ -236,7 +236,9 @@ fn connected_hops(
     }
     let mut hops = Vec::new();
     for address in addresses.iter().copied() {
-        let port = row.output_port.map_or_else(|| port_to(reader, router, address), Ok);
+        let port = row
+            .output_port
+            .map_or_else(|| port_to(reader, router, address), Ok);
         let port = port.map_err(|(_, message)| ("nexthops", message))?;
         hops.push(NextHop { address, port });
     }

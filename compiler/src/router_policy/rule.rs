@@ -58,7 +58,9 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
         let mut add = draft.flows(of_router(router), &scope);
         add(STAGE, rank(policy.priority), matches, actions.clone());
     }
-    if let Verdict::Reroute(hops) = &rule.verdict && hops.len() > 1 {
+    if let Verdict::Reroute(hops) = &rule.verdict
+        && hops.len() > 1
+    {
         let own = number(reader, uuid);
         for (hop, choice) in hops.iter().zip(0u16..) {
             let chosen = CHOOSER.is(own) & Symbol::Reg8.bits(16, 31).is(choice);

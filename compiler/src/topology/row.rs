@@ -116,6 +116,7 @@ enum Listed {
     AclOfGroup(Uuid, Uuid),
     AclOfSwitch(Uuid, Uuid),
     Qos(Uuid, Uuid),
+    ForwardingGroup(Uuid, Uuid),
     /// A set of addresses, and one of them.
     Address(Uuid, IpNet),
 }
@@ -168,6 +169,12 @@ impl Listed {
                 Emission::demand(cell::QosRule(rule)),
                 Emission::demand(cell::PlacedUnit(Unit::Qos(rule))),
             ],
+            Listed::ForwardingGroup(switch, group) => vec![
+                Emission::member(cell::SwitchesOfForwarding(group), switch),
+                Emission::member(cell::Obstacles(switch), cell::Obstacle::Rule),
+                Emission::demand(cell::ForwardingClaims(group)),
+                Emission::demand(cell::PlacedUnit(Unit::ForwardingGroup(group))),
+            ],
             Listed::Address(set, address) => {
                 let set = AddressSet::Named(set);
                 let part = AddressSet::part(address);
@@ -207,6 +214,8 @@ fn listed(row: Option<&Value>) -> Vec<Listed> {
                 all.extend(row.ports.iter().map(|it| Listed::TaggedPort(row.uuid, *it)));
             }
             all.extend(row.qos_rules.iter().map(|it| Listed::Qos(row.uuid, *it)));
+            let groups = row.forwarding_groups.iter();
+            all.extend(groups.map(|it| Listed::ForwardingGroup(row.uuid, *it)));
             if let Some(set) = set_of_row(row) {
                 let (balancers, groups) = (&row.load_balancer, &row.load_balancer_group);
                 all.extend(held(Holder::Set(set), balancers, groups));
@@ -316,6 +325,10 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             }
             if row.kind.is_empty() && row.dhcpv4_options.or(row.dhcpv6_options).is_some() {
                 all.push(Emission::demand(cell::PlacedUnit(Unit::Dhcp(row.uuid))));
+            }
+            if !row.mirror_rules.is_empty() {
+                all.push(Emission::demand(cell::MirrorsOf(row.uuid)));
+                all.push(Emission::demand(cell::PlacedUnit(Unit::Mirrored(row.uuid))));
             }
             if row.options.contains_key(crate::qos::port::MAX_RATE) {
                 all.push(Emission::Contribution(Contribution::Rule(row.uuid)));

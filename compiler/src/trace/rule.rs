@@ -1,5 +1,7 @@
 //! Describes the rows other than ACLs that decide about a packet, for traces.
 
+use weft_schema::{Table as _, nb};
+
 use crate::cell::{self, Engine};
 use crate::logical_flow::Owner;
 use crate::qos;
@@ -8,6 +10,13 @@ use crate::qos;
 pub(super) fn describe(engine: &Engine, Owner { table, uuid }: Owner) -> Option<String> {
     if table == qos::port::OWNER {
         return qos::port::describe(engine.get(cell::SwitchPortRow(uuid))?);
+    }
+    if let Some(mirror) = engine.get(cell::Mirror(uuid)) {
+        return Some(format!("copied by mirror {}", mirror.name));
+    }
+    if table == nb::ForwardingGroup::NAME {
+        let row = engine.get(cell::ExtraRow(uuid))?;
+        return Some(format!("forwarding group {}", row.name));
     }
     if let Some(policy) = engine.get(cell::RouterPolicy(uuid)) {
         let has_own = engine.get(cell::HasOwnPolicies(policy.router)) == Some(&true);

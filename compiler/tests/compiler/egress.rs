@@ -234,7 +234,11 @@ fn other_policies_take_their_place_among_those_of_egress_addresses_by_priority()
     let compiler = cluster.compile();
     assert_eq!(messages(&compiler), "");
     assert!(sent(&compiler, "a1", "203.0.113.9").starts_with("h2: 192.0.2.7"));
-    for (port, to) in [("a1", "203.0.113.8"), ("b1", "203.0.113.9"), ("a1", "10.96.0.1")] {
+    for (port, to) in [
+        ("a1", "203.0.113.8"),
+        ("b1", "203.0.113.9"),
+        ("a1", "10.96.0.1"),
+    ] {
         assert_eq!(sent(&compiler, port, to), "", "{port} to {to}");
     }
 }

@@ -81,7 +81,11 @@ fn the_limit_of_a_port_is_one_flow_and_one_meter_on_its_node() {
     let mut compiler = none.compile();
     let before = dumps(&compiler);
     let changed = rules.update(&mut compiler, &none).changed;
-    let flows = Vec::from_iter(changed.iter().map(|(node, it)| (node.as_str(), it.flows.len())));
+    let flows = Vec::from_iter(
+        changed
+            .iter()
+            .map(|(node, it)| (node.as_str(), it.flows.len())),
+    );
     assert_eq!(flows, [("n1", 1)]);
     assert_eq!(meters(&compiler), [vec![(500, 500)], vec![]]);
 
@@ -112,7 +116,10 @@ fn a_trace_of_a_controller_names_rules_and_the_rate_of_a_port() {
     assert!(meters(&compiler)[0].contains(&(9, 64)));
     let switch = weft_compiler::logical_flow::DatapathRef::switch(rules.switch("a").uuid);
     let packet = routed("a1", "10.2.0.17", 9);
-    let trace = compiler.trace(&node_name(1), switch, "a1", &packet).trace.to_string();
+    let trace = compiler
+        .trace(&node_name(1), switch, "a1", &packet)
+        .trace
+        .to_string();
     for part in [
         "qos_max_rate of a1, at most 9 kbit/s",
         "QoS rule with priority 7, mark 9, at most 30 kbit/s",
@@ -134,7 +141,13 @@ fn a_bad_rule_or_option_is_reported_and_harms_no_other() {
     rules.port("a1").options = [("qos_max_rate".into(), "-1".into())].into();
     let compiler = rules.compile();
     let messages = messages(&compiler);
-    for part in ["dscp=64", "only in to-lport", "gone", "no rate", "qos_max_rate=\"-1\""] {
+    for part in [
+        "dscp=64",
+        "only in to-lport",
+        "gone",
+        "no rate",
+        "qos_max_rate=\"-1\"",
+    ] {
         assert!(messages.contains(part), "{part}: {messages}");
     }
     assert_eq!(dscp(&compiler, "10.2.0.17", 9), 1);

@@ -71,10 +71,18 @@ fn the_highest_policy_allows_drops_or_reroutes_on_any_router() {
         assert_eq!(reached(&compiler, "a2", "10.2.0.17", 1), "c1");
         assert_eq!(reached(&compiler, "b1", "10.1.0.9", 0), "a1");
         let outcome = run(&compiler, "a1", &routed("a1", "10.2.0.17", 3));
-        let ttls = Vec::from_iter(outcome.deliveries.iter().map(|it| it.packet.get(Symbol::IpTtl)));
+        let ttls = Vec::from_iter(
+            outcome
+                .deliveries
+                .iter()
+                .map(|it| it.packet.get(Symbol::IpTtl)),
+        );
         assert_eq!(ttls, [63, 63]);
         let trace = outcome.trace.to_string();
-        assert!(trace.contains("rerouted to 10.3.0.17 or 10.3.0.9"), "{trace}");
+        assert!(
+            trace.contains("rerouted to 10.3.0.17 or 10.3.0.9"),
+            "{trace}"
+        );
     }
 }
 
@@ -103,7 +111,9 @@ fn a_jump_never_returns_and_a_loop_drops_only_its_own_packets() {
 fn a_policy_marks_packets_and_may_name_the_port_of_its_next_hop() {
     let mut rules = with_next_hops();
     let mut row = add(&mut rules, ("", 1), "ip4", "reroute 192.0.2.1");
-    rules.network.mac_binding("lrp-c", "192.0.2.1", "0a:58:0a:03:00:09");
+    rules
+        .network
+        .mac_binding("lrp-c", "192.0.2.1", "0a:58:0a:03:00:09");
     assert!(messages(&rules.compile()).contains("192.0.2.1 is in no network"));
     let mut ports = rules.network.router_ports.values();
     row.output_port = ports.find(|it| it.name == "lrp-c").map(|it| it.uuid);

@@ -39,7 +39,8 @@ impl Rules {
 
     /// Adds or replaces a row.
     pub(crate) fn put<T: Table>(&mut self, row: &T) -> Uuid {
-        self.rows.insert(row.uuid(), (T::NAME, Arc::new(row.to_row())));
+        self.rows
+            .insert(row.uuid(), (T::NAME, Arc::new(row.to_row())));
         row.uuid()
     }
 
@@ -126,7 +127,7 @@ fn apply(rules: &mut Rules, (what, a, b): (u8, u8, u8)) {
     let pick = |from: &[&'static str], number: u8| from[usize::from(number) % from.len()];
     // Rules of equal priority may contradict each other.
     let priority = i64::try_from(rules.unused().as_u128()).expect("few rows");
-    match what % 8 {
+    match what % 10 {
         0 | 1 => {
             let (direction, matches) = QOS[usize::from(a) % QOS.len()];
             let mut row = crate::qos::rule(rules, direction, priority, matches);
@@ -143,11 +144,23 @@ fn apply(rules: &mut Rules, (what, a, b): (u8, u8, u8)) {
         }
         4 => {
             let options = &mut rules.port(pick(&PORTS, a)).options;
-            options.insert("qos_max_rate".to_owned(), (u32::from(b % 3) * 1000).to_string());
+            options.insert(
+                "qos_max_rate".to_owned(),
+                (u32::from(b % 3) * 1000).to_string(),
+            );
         }
         5 => {
             let binding = rules.network.bindings.get_mut(pick(&PORTS, a));
             binding.expect("bound").node = node_name(usize::from(b % 2) + 1);
+        }
+        6 => {
+            let (kind, sink) =
+                [("lport", "c1"), ("lport", "a2"), ("gre", "192.0.2.1")][usize::from(b % 3)];
+            crate::mirrors::add(rules, pick(&PORTS, a), (kind, sink), &[("udp", "skip")]);
+        }
+        7 => {
+            let address = format!("10.2.0.1{}", a % 2);
+            crate::forwarding_groups::add(rules, &address, &format!("0a:00:00:00:00:0{}", b % 2));
         }
         _ => {
             let Some(uuid) = rules.rows.keys().nth(usize::from(a % 4)).copied() else {
@@ -155,6 +168,7 @@ fn apply(rules: &mut Rules, (what, a, b): (u8, u8, u8)) {
             };
             for switch in rules.network.switches.values_mut() {
                 switch.qos_rules.retain(|it| *it != uuid);
+                switch.forwarding_groups.retain(|it| *it != uuid);
             }
             for router in rules.network.routers.values_mut() {
                 router.policies.retain(|it| *it != uuid);

@@ -26,12 +26,12 @@ fn found(compiler: &Compiler) -> Vec<(&str, &str, &str, &str)> {
     compiler.diagnostics().map(parts).collect()
 }
 
-/// Returns a port with a mirror, which weft does not serve.
-fn mirrored(name: &str) -> LogicalSwitchPort {
+/// Returns a port with a health check, which weft does not serve.
+fn probed(name: &str) -> LogicalSwitchPort {
     LogicalSwitchPort {
         uuid: RowId::<LogicalSwitchPort>::derived(name).uuid(),
         name: name.to_owned(),
-        mirror_rules: vec![Uuid::from_u128(1)],
+        health_checks: vec![Uuid::from_u128(1)],
         ..LogicalSwitchPort::default()
     }
 }
@@ -39,17 +39,17 @@ fn mirrored(name: &str) -> LogicalSwitchPort {
 #[test]
 fn a_column_without_effect_gets_one_message_for_all_rows() {
     let mut compiler = compiler();
-    apply(&mut compiler, mirrored("first"));
+    apply(&mut compiler, probed("first"));
     compiler.compile();
     let expected = [(
         "Logical_Switch_Port",
         "first",
-        "mirror_rules",
-        "the column has no effect: ports are not mirrored; create a Mirror in the node's Open vSwitch (reported once for all rows)",
+        "health_checks",
+        "the column has no effect: ports are not probed; `Load_Balancer.health_check` probes endpoints (reported once for all rows)",
     )];
     assert_eq!(found(&compiler), expected);
     for number in 0..9 {
-        apply(&mut compiler, mirrored(&number.to_string()));
+        apply(&mut compiler, probed(&number.to_string()));
         let compilation = compiler.compile();
         assert!(compilation.diagnostics_added.is_empty());
     }
@@ -59,18 +59,18 @@ fn a_column_without_effect_gets_one_message_for_all_rows() {
 #[test]
 fn the_message_moves_to_another_row_and_goes_with_the_last() {
     let mut compiler = compiler();
-    let (first, second) = (mirrored("first"), mirrored("second"));
+    let (first, second) = (probed("first"), probed("second"));
     apply(&mut compiler, first.clone());
     compiler.compile();
     apply(&mut compiler, second.clone());
     apply(&mut compiler, Change::LogicalSwitchPort(first.uuid, None));
     compiler.compile();
     assert!(matches!(found(&compiler)[..], [(_, "second", ..)]));
-    let mirror_rules = Vec::new();
+    let health_checks = Vec::new();
     apply(
         &mut compiler,
         LogicalSwitchPort {
-            mirror_rules,
+            health_checks,
             ..second
         },
     );

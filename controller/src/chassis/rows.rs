@@ -1,7 +1,8 @@
 //! The rows of a node that configure its switch, and which interfaces the integration bridge has.
 //!
 //! Nearly all ports of a node belong to pods, and the controller configures none of them. So whole
-//! rows are kept only for *infrastructure*: tunnel, guard and patch ports. The others are UUIDs.
+//! rows are kept only for *infrastructure*: tunnel, guard and patch ports, and the sinks of
+//! mirrors. The others are UUIDs.
 //!
 //! Invariant: `ports` of a bridge in [`Rows::bridges`] lists only infrastructure. A transaction
 //! adds and removes single ports, so it keeps the others.
@@ -15,6 +16,7 @@ use uuid::Uuid;
 use weft_ovsdb::RowChange;
 use weft_schema::internal::encryption::GUARD;
 use weft_schema::internal::holder::InterfaceBfd;
+use weft_schema::internal::mirror::{LOCAL_SINK, TUNNEL_PREFIX};
 use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, OpenVSwitch, Port};
 use weft_schema::{Table, keys};
 use weft_untrusted::printable;
@@ -200,11 +202,16 @@ fn is_infrastructure_port(port: &Port) -> bool {
 }
 
 fn is_infrastructure_interface(interface: &Interface) -> bool {
-    has_reserved_name(&interface.name) || interface.kind == PATCH
+    has_reserved_name(&interface.name)
+        || interface.kind == PATCH
+        || interface.external_ids.contains_key(LOCAL_SINK)
 }
 
 fn has_reserved_name(name: &str) -> bool {
-    name == TUNNEL_NAME || name == GUARD || name.starts_with(PATCH)
+    name == TUNNEL_NAME
+        || name == GUARD
+        || name.starts_with(PATCH)
+        || name.starts_with(TUNNEL_PREFIX)
 }
 
 /// Name of the tunnel port. Linux limits names of interfaces to 15 characters.

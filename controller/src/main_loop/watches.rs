@@ -1,5 +1,6 @@
 //! Passes the compiler's watches to the nodes' OVSDB sessions, and its groups of candidates to the
-//! observer. Publishes the live nodes of addresses, which follow from the watches.
+//! observer. Publishes the live nodes of addresses, which follow from the watches. The tunnels of
+//! mirrors travel with the watches.
 //!
 //! Invariant: a node gets its first list of watches together with its first complete flows. An
 //! earlier list could lack gateways, and their ports would be removed.
@@ -18,6 +19,15 @@ impl Main {
         let changes = take_holder_changes(compiler);
         for (uuid, group) in changes.groups {
             set_holder_group(&mut self.observer, uuid, group);
+        }
+        for (node, tunnels) in changes.mirrors {
+            match tunnels {
+                Some(tunnels) => self.mirrors.insert(node.clone(), tunnels),
+                None => self.mirrors.remove(&node),
+            };
+            if self.nodes.get(&node).is_some_and(|it| it.has_watches) {
+                self.send_watches(&node);
+            }
         }
         for (node, watches) in changes.watches {
             match watches {
@@ -43,11 +53,15 @@ impl Main {
         }
     }
 
-    /// Sends a node its watches.
+    /// Sends a node its watches, and the tunnels of its mirrors.
     pub(super) fn send_watches(&mut self, node: &NodeName) {
         if let Some(tasks) = self.nodes.get_mut(node) {
             let watches = self.watches.get(node).map_or_else(Arc::default, Arc::clone);
-            tasks.instructions.leave(|it| it.watches = Some(watches));
+            let mirrors = self.mirrors.get(node).map_or_else(Arc::default, Arc::clone);
+            let lists = (Some(watches), Some(mirrors));
+            tasks
+                .instructions
+                .leave(|it| (it.watches, it.mirrors) = lists);
             tasks.has_watches = true;
         }
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_compiler::NodeName;
-use weft_compiler::internal::{Uplinks, Watches};
+use weft_compiler::internal::{MirrorTunnels, Uplinks, Watches};
 use weft_ovsdb::Event::{Changes, Snapshot};
 use weft_ovsdb::{ConnectOptions, Connection, Monitor, Remote, TlsClient};
 use weft_schema::internal::encryption::Step;
@@ -145,9 +145,10 @@ impl Task {
                         .then(|| Event::Answers(instructions.answers.into_iter().collect()));
                     let is_trusted = instructions.is_trusted.map(Event::Believed);
                     let localnets = instructions.localnets.map(Event::Localnets);
+                    let mirrors = self.set_mirrors(instructions.mirrors).await;
                     let watches = self.set_watches(instructions.watches).await;
                     let step = self.set_step(instructions.step).await;
-                    let all = [step, localnets, answers, is_trusted, watches];
+                    let all = [step, localnets, answers, is_trusted, watches.or(mirrors)];
                     all.into_iter().flatten().collect()
                 }
                 () = sleep_until(deadline) => vec![Event::Tick],
@@ -232,6 +233,17 @@ impl Task {
             track.write(Instant::now(), recorded, Vec::new()).await;
         }
         self.chassis.set_watches(watches);
+        Some(Event::Tick)
+    }
+
+    /// Like [`Self::set_watches`], for the tunnels of mirrors.
+    async fn set_mirrors(&mut self, tunnels: Option<Arc<MirrorTunnels>>) -> Option<Event> {
+        let tunnels = tunnels?;
+        if let Some(track) = &self.track {
+            let recorded = recording::mirrors(&tunnels);
+            track.write(Instant::now(), recorded, Vec::new()).await;
+        }
+        self.chassis.set_mirrors(tunnels);
         Some(Event::Tick)
     }
 

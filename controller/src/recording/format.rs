@@ -51,6 +51,8 @@ pub(crate) enum OvsdbEvent {
     Localnets(Vec<(String, String)>),
     /// For each watch: the gateway, its number, and the interval in milliseconds.
     Watches(Vec<(String, u16, Option<u64>)>),
+    /// For each tunnel of a mirror: true for ERSPAN, the receiver, and the key.
+    Mirrors(Vec<(bool, std::net::IpAddr, u32)>),
     /// The step of encryption to record.
     Step(String),
     Believed(bool),

@@ -15,6 +15,7 @@ use weft_ovsdb::{Row, RowChange, TableSchema};
 use weft_schema::Table;
 use weft_schema::internal::encryption::Step;
 use weft_schema::internal::holder::InterfaceBfd;
+use weft_schema::internal::mirror::Tunnel;
 use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, OpenVSwitch, Port};
 
 use super::entries::{Recorded as _, read_layers};
@@ -207,7 +208,7 @@ fn delivery(delivered: Delivered, layers: &mut Arc<NodeLayers>) -> Result<Delive
     Ok(delivery)
 }
 
-/// Returns `None` for a list of watches or a step, which it passes to the chassis itself.
+/// Returns `None` for watches, mirrors or a step, which it passes to the chassis itself.
 fn chassis_event(
     event: OvsdbEvent,
     chassis: &mut Chassis,
@@ -229,6 +230,15 @@ fn chassis_event(
         OvsdbEvent::Began { .. } => return Err(BEGAN_TWICE.to_owned()),
         OvsdbEvent::Step(word) => {
             chassis.set_step(Step::of(&word));
+            return Ok(None);
+        }
+        OvsdbEvent::Mirrors(all) => {
+            let all = all.into_iter().map(|(is_erspan, remote, key)| Tunnel {
+                is_erspan,
+                remote,
+                key,
+            });
+            chassis.set_mirrors(Arc::new(all.collect()));
             return Ok(None);
         }
         OvsdbEvent::Watches(all) => {

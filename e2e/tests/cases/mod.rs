@@ -62,6 +62,7 @@ mod programs;
 mod random_policies;
 mod record;
 mod refusal;
+mod rules;
 mod runtime;
 mod samples;
 mod selections;
@@ -298,6 +299,7 @@ cases! {
     model::dynamic_addresses_are_allocated_and_usable,
     model::a_nested_port_uses_its_vlan_on_its_parents_interface,
     model::a_disabled_port_neither_sends_nor_receives,
+    rules::qos_policies_forwarding_groups_and_mirrors_apply_to_real_packets,
     model::frames_to_unknown_macs_reach_the_ports_that_accept_them,
     localnet::a_physical_network_connects_its_nodes_with_and_without_a_vlan on both,
     nat::pods_leave_through_one_node_and_are_reached_at_a_floating_address on both,

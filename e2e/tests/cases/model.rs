@@ -407,7 +407,7 @@ pub(super) async fn a_disabled_port_neither_sends_nor_receives() -> anyhow::Resu
 
 /// A separate bridge on a node, connected to the integration bridge by patch ports. It acts as an
 /// interface that sends and counts frames with VLAN tags.
-struct Outside<'a> {
+pub(super) struct Outside<'a> {
     node: &'a Node,
     name: String,
     port: String,
@@ -415,7 +415,7 @@ struct Outside<'a> {
 
 impl<'a> Outside<'a> {
     /// Creates the bridge, and a patch port with these settings on the integration bridge.
-    async fn attach(
+    pub(super) async fn attach(
         lab: &'a Lab,
         node: &str,
         name: &str,
@@ -467,7 +467,7 @@ impl<'a> Outside<'a> {
     }
 
     /// Starts to count received frames that match.
-    async fn count(&self, cookie: u8, matches: &str) -> anyhow::Result<()> {
+    pub(super) async fn count(&self, cookie: u8, matches: &str) -> anyhow::Result<()> {
         let flow = format!(
             "cookie={cookie},in_port={},{matches} actions=drop",
             self.port
@@ -480,7 +480,7 @@ impl<'a> Outside<'a> {
     }
 
     /// Waits until `expected` frames were counted.
-    async fn counted(&self, cookie: u8, expected: u64) -> anyhow::Result<()> {
+    pub(super) async fn counted(&self, cookie: u8, expected: u64) -> anyhow::Result<()> {
         let matches = format!("cookie={cookie}/-1");
         let mut seen = String::new();
         let all_seen = async {
@@ -503,7 +503,7 @@ impl<'a> Outside<'a> {
     }
 
     /// Removes the bridge and the patch ports.
-    async fn detach(self) -> anyhow::Result<()> {
+    pub(super) async fn detach(self) -> anyhow::Result<()> {
         let (bridge, near) = (format!("br-{}", self.name), format!("{}-in", self.name));
         let gone = self
             .node

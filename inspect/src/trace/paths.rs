@@ -185,6 +185,7 @@ impl<'a> Walk<'a> {
         }
         if owner.table != Acl::NAME {
             at.path.rules.extend(rule.map(str::to_owned));
+            at.path.rules.dedup();
         }
         if let Some(balancer) = self.directory.balancers.get(&owner.uuid) {
             at.balancer = Some(balancer);

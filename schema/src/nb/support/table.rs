@@ -82,7 +82,14 @@ tables! {
         "options"["ovn-owned"]  Served "";
         "external_ids"          Idle   "free for clients";
     }
-    "Forwarding_Group": "`Logical_Switch.forwarding_groups` is refused";
+    "Forwarding_Group" {
+        "name"          Served  "`weft trace` shows it";
+        "vip"           Served  "IPv4";
+        "vmac"          Served  "";
+        "liveness"      Refused "nodes do not watch each other for it; a port leaves the group only when it is unbound";
+        "child_port"    Served  "";
+        "external_ids"  Idle    "free for clients";
+    }
     "Gateway_Chassis" {
         "name"          Served "";
         "chassis_name"  Served "a node's name or `system-id`";
@@ -221,7 +228,7 @@ tables! {
         "load_balancer_group"                           Served  "";
         "dns_records"                                   Served  "[for queries over UDP](switches.md#dns-records)";
         "copp"                                          Refused "fixed meters limit the packets that reach the controller";
-        "forwarding_groups"                             Refused "forwarding groups are not served; use a load balancer";
+        "forwarding_groups"                             Served  "[with Geneve](forwarding-groups.md)";
         "other_config"                                  Keys    "";
         "other_config"["subnet"]                        Served  "";
         "other_config"["exclude_ips"]                   Served  "";
@@ -260,7 +267,7 @@ tables! {
         "port_security"                             Served  "";
         "dhcpv4_options"                            Served  "[by the controller](dhcp.md)";
         "dhcpv6_options"                            Served  "[by the controller](dhcp.md)";
-        "mirror_rules"                              Refused "ports are not mirrored; create a Mirror in the node's Open vSwitch";
+        "mirror_rules"                              Served  "[at most 7](mirrors.md)";
         "ha_chassis_group"                          Idle    "for ports of type `external`";
         "peer"                                      Idle    "for ports of type `switch`";
         "health_checks"                             Refused "ports are not probed; `Load_Balancer.health_check` probes endpoints";
@@ -311,8 +318,20 @@ tables! {
         "burst_size"   Idle   "the burst is as large as the rate";
         "external_ids" Idle   "free for clients";
     }
-    "Mirror": "`Logical_Switch_Port.mirror_rules` is refused";
-    "Mirror_Rule": "`Logical_Switch_Port.mirror_rules` is refused";
+    "Mirror" {
+        "name"          Served "`weft trace` shows it";
+        "filter"        Served "";
+        "sink"          Served "";
+        "type"          Served "`lport` only with Geneve";
+        "index"         Served "at most 1023 for `erspan`";
+        "mirror_rules"  Served "for all types; at most 500";
+        "external_ids"  Idle   "free for clients";
+    }
+    "Mirror_Rule" {
+        "match"     Served "";
+        "action"    Served "";
+        "priority"  Served "if several rules of one priority match, `skip` takes precedence";
+    }
     "NAT" {
         "type"                            Served  "";
         "external_ip"                     Served  "";
