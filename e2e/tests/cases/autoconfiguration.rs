@@ -104,7 +104,7 @@ pub(super) async fn systemd_networkd_configures_both_families() -> Result<()> {
 }
 
 /// Removes the addresses and routes of a pod, and lets its kernel configure them like a machine's.
-async fn restart_interface(pod: &Pod) -> Result<()> {
+pub(super) async fn restart_interface(pod: &Pod) -> Result<()> {
     let settings = [
         ("accept_ra", "2"),
         ("autoconf", "1"),
@@ -121,7 +121,7 @@ async fn restart_interface(pod: &Pod) -> Result<()> {
 }
 
 /// Waits until the output of `ip` contains a text.
-async fn shows(pod: &Pod, arguments: &str, text: &str) -> Result<()> {
+pub(super) async fn shows(pod: &Pod, arguments: &str, text: &str) -> Result<()> {
     eventually(async || {
         let output = output_of(pod, "ip", arguments).await?;
         ensure!(output.contains(text), "no {text} in\n{output}");

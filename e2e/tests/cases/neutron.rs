@@ -8,11 +8,14 @@
 //!
 //! Neutron is slow to start, so this is one case with several steps.
 
+mod ipv6;
 mod machine;
+mod qos;
 mod routing;
 mod security;
 mod server;
 mod switching;
+mod trunk;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
@@ -44,6 +47,10 @@ pub(super) async fn neutron_drives_weft_with_its_ovn_driver() -> Result<()> {
             errors.is_empty(),
             "{log}\nNeutron has logged errors:\n{errors}"
         );
+        // The audit finds warnings too, but a step may have declared them as expected.
+        let log = lab.weft_log();
+        let refusal = log.lines().find(|line| line.contains(" has no effect"));
+        ensure!(refusal.is_none(), "weft refuses a setting: {refusal:?}");
         Ok(())
     })
     .await
@@ -70,6 +77,9 @@ async fn steps(lab: &mut Lab, neutron: &Neutron) -> Result<()> {
     security::address_pairs(neutron, &a, &b).await?;
     switching::names(neutron, &a, &b).await.context("DNS")?;
     switching::virtual_port(lab, neutron).await?;
+    qos::policy(lab, neutron, &a, &b).await.context("QoS")?;
+    trunk::subport(lab, neutron, &a).await.context("trunk")?;
+    ipv6::subnets(lab, neutron).await.context("IPv6")?;
     routing::router(lab, neutron, &a).await.context("router")?;
     a.remove(neutron).await?;
     b.remove(neutron).await

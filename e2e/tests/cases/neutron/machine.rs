@@ -133,7 +133,7 @@ pub(super) fn address(text: &Value) -> Result<IpAddr> {
     Ok(serde_json::from_value(text.clone())?)
 }
 
-async fn await_status(neutron: &Neutron, port: &Value, status: &str) -> Result<()> {
+pub(super) async fn await_status(neutron: &Neutron, port: &Value, status: &str) -> Result<()> {
     eventually(async || {
         let port = neutron.read("ports", port).await?;
         ensure!(port["status"] == status, "not {status}: {port}");
