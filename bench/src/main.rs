@@ -25,6 +25,7 @@ mod failover;
 mod guards;
 mod inputs;
 mod inspect;
+mod live_migration;
 mod machine;
 mod network;
 mod ovn;
@@ -152,6 +153,8 @@ enum Measurement {
     DomainNames,
     /// Time until a LoadBalancer address works again after its node has fallen silent; needs root
     Failover,
+    /// Time for which a machine is silent after a live migration; needs root and ovn-nbctl
+    LiveMigration,
     /// Time until a BGP router has or lacks a route; needs root
     Routes,
     /// A gateway with 1,000 egress addresses that up to 1,000 nodes watch; needs root
@@ -185,6 +188,9 @@ fn main() -> Result<ExitCode> {
                 None if arguments.only == [Measurement::Failover] => {
                     failover::measure(weft, &mut report).await
                 }
+                None if arguments.only == [Measurement::LiveMigration] => {
+                    live_migration::measure(weft, &mut report).await
+                }
                 None if arguments.only == [Measurement::Routes] => {
                     routes::measure(weft, &mut report).await
                 }
@@ -209,6 +215,7 @@ fn main() -> Result<ExitCode> {
         (Measurement::Record, "record"),
         (Measurement::DomainNames, "domain-names"),
         (Measurement::Failover, "failover"),
+        (Measurement::LiveMigration, "live-migration"),
         (Measurement::Routes, "routes"),
         (Measurement::Watchers, "watchers"),
         (Measurement::Peers, "peers"),

@@ -146,6 +146,8 @@ macro_rules! table {
     input SystemId(node: NodeName) -> Arc<str>;
     /// The interface of a switch port, by the port's name.
     input Binding(port: Arc<str>) -> node::Binding;
+    /// The interface of a switch port on the node that it migrates to.
+    input TargetBinding(port: Arc<str>) -> node::Binding;
     /// The port of a node's bridge that connects the physical network of a localnet port, by the
     /// localnet port's name. For a localport, its interface on the node. Also the interfaces of mirrors, by names that no port can have.
     input Plug(node: NodeName, port: Arc<str>) -> Ofport;

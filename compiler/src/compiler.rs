@@ -202,6 +202,9 @@ pub fn apply_extra(compiler: &mut Compiler, input: ExtraInput) {
             let (key, value) = (cell::ExtraRow(uuid).into(), row.map(cell::ExtraRow::hold));
             compiler.engine.set_input(key, value, topology::difference);
         }
+        ExtraInput::Target(port, binding) => {
+            compiler.set(cell::TargetBinding(port), binding, Vec::new());
+        }
         ExtraInput::TunnelMtu(mtu) => compiler.set(cell::TunnelMtu, mtu, Vec::new()),
         ExtraInput::Encryption(step) => {
             compiler.set(cell::EncryptionStep, Some(step), Vec::new());

@@ -34,11 +34,13 @@ pub enum Input {
 
 /// Inputs that [`Input`] cannot have, because it gains no variant.
 pub(crate) mod extra {
+    use std::sync::Arc;
+
     use weft_schema::internal::ExtraChange;
     use weft_schema::internal::encryption::Step;
 
     use crate::holder::model::Uplinks;
-    use crate::node::NodeName;
+    use crate::node::{Binding, NodeName};
 
     /// A change to one object.
     #[derive(Clone, Debug)]
@@ -53,6 +55,9 @@ pub(crate) mod extra {
         TunnelMtu(Option<u16>),
         /// How far the tunnels of all nodes are encrypted.
         Encryption(Step),
+        /// The interface of the switch port with this name on the node that it migrates to. `None`:
+        /// it has none.
+        Target(Arc<str>, Option<Binding>),
     }
 }
 

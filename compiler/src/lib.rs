@@ -43,6 +43,7 @@ mod identity;
 pub mod input;
 mod key_table;
 mod legacy;
+mod live_migration;
 pub mod logical_flow;
 pub mod lowering;
 mod mirror;

@@ -161,7 +161,10 @@ fn zones(engine: &Engine, node: &NodeName, domain: Uuid) -> BTreeSet<Option<u16>
         None => policed().all(|port| is_in_domain(&port)),
     };
     let ports = policed().filter(is_in_domain);
-    let mut zones = ports.filter_map(|port| Some(engine.get(cell::Place(*port))?.ofport.get()));
+    let mut zones = ports.filter_map(|port| {
+        let mut places = engine.get(cell::Place(*port))?.with_target();
+        Some(places.find(|it| it.node == *node)?.ofport.get())
+    });
     match is_alone {
         true => zones.next().map(|_| None).into_iter().collect(),
         false => zones.map(Some).collect(),

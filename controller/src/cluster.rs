@@ -68,6 +68,7 @@ mod encryption;
 mod generation;
 pub mod identity;
 mod installing;
+mod live_migration;
 mod localnets;
 mod localports;
 mod member;
@@ -182,6 +183,8 @@ pub struct Cluster {
     without_localnets: BTreeSet<NodeName>,
     identities: Identities,
     bound: BoundPorts,
+    /// The interfaces of migrating ports on their target nodes.
+    targets: BoundPorts,
     nested: Nested,
     localports: Localports,
     zones: Zones,

@@ -562,7 +562,7 @@ impl Main {
         let extra = self.cluster.take_extra_inputs();
         compiling_with(&mut self.observer, &inputs, &extra, now().epoch_ms);
         if let Some(southbound) = &mut self.southbound {
-            southbound.compiling(&inputs);
+            southbound.compiling(&inputs, &extra);
         }
         let span = tracing::Span::current();
         self.compiling = Some(tokio::task::spawn_blocking(move || {

@@ -14,6 +14,8 @@
 //!   this controller first read it takes the port from one that had none.
 //! - `options:requested-chassis` limits a port to one node, and `options:iface-id-ver` to one
 //!   incarnation.
+//! - If a port requests two nodes, the holder is on the first, and the second has the *target* of a
+//!   live migration. If the first has no interface for the port, the holder is on the second.
 //! - Work is proportional to the number of changed claims and terms.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -22,6 +24,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_compiler::{NodeName, Ofport};
+use weft_schema::internal::live_migration::requested_nodes;
 
 use crate::visits::CountedMap;
 
@@ -63,7 +66,8 @@ impl Default for ClaimChanges {
 /// Conditions of the northbound database for the holder of a port.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Terms {
-    /// The only node that may have the port, from `options:requested-chassis`.
+    /// The only node that may have the port, from `options:requested-chassis`. During a live
+    /// migration, two nodes with a comma between them.
     pub requested_chassis: Option<Arc<str>>,
     /// The only incarnation that may have it, from `options:iface-id-ver`.
     pub version: Option<Arc<str>>,
@@ -168,6 +172,9 @@ pub struct Ports {
     /// The port that each interface of a node claims.
     nodes: HashMap<NodeName, CountedMap<Uuid, Arc<str>>>,
     bound: HashMap<Arc<str>, Bound>,
+    targets: HashMap<Arc<str>, Bound>,
+    /// The changes of `targets` since [`Ports::take_targets`].
+    changed_targets: BTreeMap<Arc<str>, Option<Bound>>,
     refused: BTreeMap<Arc<str>, BTreeSet<Refusal>>,
     changed: BTreeSet<Arc<str>>,
 }
@@ -176,7 +183,10 @@ pub struct Ports {
 pub(crate) type Requested = Vec<(Arc<str>, Option<Arc<str>>)>;
 
 /// The claims of a port, sorted by node and row.
-type Rivals = Vec<((NodeName, Uuid), Claim)>;
+type Rivals = Vec<Rival>;
+
+/// A claim, with the node and the row of its interface.
+type Rival = ((NodeName, Uuid), Claim);
 
 /// Decisions of [`Ports::settle`].
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -268,7 +278,15 @@ impl Ports {
     pub fn settle(&mut self) -> Decisions {
         let mut decisions = Decisions::default();
         for port in std::mem::take(&mut self.changed) {
-            let (holder, refusals) = self.decide(&port);
+            let mut refusals = BTreeSet::new();
+            let (holder, target) = self.decide(&port, &mut refusals);
+            if self.targets.get(&port) != target.as_ref() {
+                match &target {
+                    Some(bound) => self.targets.insert(port.clone(), bound.clone()),
+                    None => self.targets.remove(&port),
+                };
+                self.changed_targets.insert(port.clone(), target);
+            }
             if self.bound.get(&port) != holder.as_ref() {
                 match &holder {
                     Some(bound) => self.bound.insert(port.clone(), bound.clone()),
@@ -287,13 +305,19 @@ impl Ports {
         decisions
     }
 
-    /// Returns the only node that may have a port, if the database names one.
-    #[must_use]
-    pub fn requested(&self, port: &str) -> Option<&Arc<str>> {
-        self.terms.get(port)?.requested_chassis.as_ref()
+    /// Returns the ports whose target has changed since the last call. `None`: it has none now.
+    pub(crate) fn take_targets(&mut self) -> BTreeMap<Arc<str>, Option<Bound>> {
+        std::mem::take(&mut self.changed_targets)
     }
 
-    /// Returns the ports that only this node may have, each with its requested incarnation.
+    /// Returns the only node that may have a port, if the database names exactly one.
+    #[must_use]
+    pub fn requested(&self, port: &str) -> Option<&Arc<str>> {
+        let requested = self.terms.get(port)?.requested_chassis.as_ref();
+        requested.filter(|nodes| !nodes.contains(','))
+    }
+
+    /// Returns the ports that request this node, each with its requested incarnation.
     #[must_use]
     pub fn requested_by(&self, node: &NodeName) -> Vec<(Arc<str>, Option<Arc<str>>)> {
         let mut found = self.requested_by_each(&BTreeSet::from([node.clone()]));
@@ -307,9 +331,10 @@ impl Ports {
     ) -> Vec<(NodeName, Requested)> {
         let mut found = BTreeMap::from_iter(nodes.iter().map(|it| (it.as_str(), Vec::new())));
         for (port, terms) in self.terms.iter() {
-            let node = terms.requested_chassis.as_deref();
-            if let Some(ports) = node.and_then(|node| found.get_mut(node)) {
-                ports.push((port.clone(), terms.version.clone()));
+            for node in terms.nodes() {
+                if let Some(ports) = found.get_mut(node) {
+                    ports.push((port.clone(), terms.version.clone()));
+                }
             }
         }
         found.values_mut().for_each(|ports| ports.sort_unstable());
@@ -355,68 +380,67 @@ impl Ports {
         self.refused.values().flatten()
     }
 
-    fn decide(&self, port: &Arc<str>) -> (Option<Bound>, BTreeSet<Refusal>) {
-        let mut refusals = BTreeSet::new();
+    /// Returns the holder and the target of a port, and adds its other claims to `refusals`.
+    fn decide(
+        &self,
+        port: &Arc<str>,
+        refusals: &mut BTreeSet<Refusal>,
+    ) -> (Option<Bound>, Option<Bound>) {
         // A claim of an unknown port is ignored: the interface may exist before the port's row.
         let (Some(terms), Some(claims)) = (self.terms.get(port), self.claims.get(port)) else {
-            return (None, refusals);
+            return (None, None);
         };
-        let refuse = |node: &NodeName, claim: &Claim, reason| Refusal {
-            port: port.clone(),
-            node: node.clone(),
-            interface: claim.interface.clone(),
-            reason,
+        let mut refuse = |((node, _), claim): &Rival, reason| {
+            refusals.insert(Refusal {
+                port: port.clone(),
+                node: node.clone(),
+                interface: claim.interface.clone(),
+                reason,
+            });
         };
-        let mut good = Vec::new();
-        for ((node, row), claim) in claims {
+        let second = terms.nodes().nth(1);
+        let (mut on_first, mut on_second) = (Vec::new(), Vec::new());
+        for rival @ ((node, _), claim) in claims {
             match terms.objection(node, claim) {
-                Some(reason) => {
-                    refusals.insert(refuse(node, claim, reason));
-                }
-                None => good.push((node, row, claim)),
+                Some(reason) => refuse(rival, reason),
+                None if second == Some(node.as_str()) => on_second.push(rival),
+                None => on_first.push(rival),
             }
         }
+        let [first, second] = [on_first, on_second].map(|good| {
+            let bound = self.choose(port, &good)?;
+            let is_other = |rival: &&Rival| (&rival.0.0, rival.0.1) != (&bound.node, bound.row);
+            for rival in good.into_iter().filter(is_other) {
+                let (node, interface) = (bound.node.clone(), bound.interface.clone());
+                refuse(rival, Reason::HeldBy { node, interface });
+            }
+            Some(bound)
+        });
+        match first {
+            Some(_) => (first, second),
+            None => (second, None),
+        }
+    }
+
+    /// Chooses one of the valid claims that compete for a port.
+    fn choose(&self, port: &str, good: &[&Rival]) -> Option<Bound> {
         // After a restart the interface that held the port keeps it, in whatever order nodes
         // report.
-        let had = good.iter().find(|(_, _, claim)| claim.is_installed);
-        let holds = |bound: &&Bound| {
-            let mut good = good.iter();
-            let its = good.find(|(node, row, _)| **node == bound.node && **row == bound.row);
-            its.is_some_and(|(_, _, claim)| claim.is_installed || had.is_none())
-        };
-        let holder = self
-            .bound
-            .get(port)
-            .filter(holds)
-            .map(|bound| (bound.node.clone(), bound.row));
-        let first = || {
-            let (node, row, _) = had.or(good.first())?;
-            Some(((*node).clone(), **row))
-        };
-        let holder = holder.or_else(first);
-        let is_holder = |node: &NodeName, row: &Uuid| {
-            holder
-                .as_ref()
-                .is_some_and(|it| (&it.0, &it.1) == (node, row))
-        };
-        let Some((holder, row, claim)) = good.iter().find(|it| is_holder(it.0, it.1)) else {
-            return (None, refusals);
-        };
-        let bound = Bound {
-            node: (*holder).clone(),
-            row: **row,
+        let had = good.iter().find(|(_, claim)| claim.is_installed);
+        let current = [self.bound.get(port), self.targets.get(port)];
+        let holds = good.iter().find(|((node, row), claim)| {
+            let mut current = current.iter().flatten();
+            current.any(|it| it.node == *node && it.row == *row)
+                && (claim.is_installed || had.is_none())
+        });
+        let ((node, row), claim) = holds.or(had).or(good.first())?;
+        Some(Bound {
+            node: node.clone(),
+            row: *row,
             interface: claim.interface.clone(),
             ofport: claim.ofport,
             enforced_mtu: claim.enforced_mtu,
-        };
-        for (node, _, claim) in good.iter().filter(|it| !is_holder(it.0, it.1)) {
-            let reason = Reason::HeldBy {
-                node: bound.node.clone(),
-                interface: bound.interface.clone(),
-            };
-            refusals.insert(refuse(node, claim, reason));
-        }
-        (Some(bound), refusals)
+        })
     }
 }
 
@@ -426,9 +450,16 @@ fn place_among(rivals: &Rivals, node: &NodeName, row: &Uuid) -> Result<usize, us
 }
 
 impl Terms {
+    /// Returns the nodes that may have the port. If there are none, all may.
+    fn nodes(&self) -> impl Iterator<Item = &str> {
+        let requested = self.requested_chassis.as_deref().map(requested_nodes);
+        let nodes = requested.map(|(first, target)| [first].into_iter().chain(target));
+        nodes.into_iter().flatten()
+    }
+
     fn objection(&self, node: &NodeName, claim: &Claim) -> Option<Reason> {
         if let Some(wanted) = &self.requested_chassis
-            && **wanted != *node.as_str()
+            && self.nodes().all(|it| it != node.as_str())
         {
             return Some(Reason::RequestedElsewhere(wanted.clone()));
         }

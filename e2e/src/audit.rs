@@ -15,6 +15,8 @@
 //!
 //! Must not: rely on the controller's own state.
 
+mod bindings;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
@@ -46,6 +48,8 @@ use weft_schema::internal::mirror::plug_of;
 use weft_schema::{keys, nb};
 
 use crate::switch_state::{SwitchState, exchange, read_state};
+
+use self::bindings::Bindings;
 
 /// Compares the switches of all nodes with a compilation from scratch.
 #[derive(Debug)]
@@ -391,6 +395,7 @@ pub async fn recompute(fabric: &Fabric, nb: &Connection) -> anyhow::Result<Compi
     };
     let mut is_encrypted = false;
     let mut localports = BTreeSet::new();
+    let mut bindings = Bindings::default();
     for row in &rows {
         if let Some(change) = nb::Change::from_row_change(row) {
             let change = change?;
@@ -400,6 +405,7 @@ pub async fn recompute(fabric: &Fabric, nb: &Connection) -> anyhow::Result<Compi
             {
                 localports.insert(row.name.clone());
             }
+            bindings.note_row(&change);
             compiler.apply(Input::Nb(change));
         } else if let Some(change) = ExtraChange::from_row_change(row) {
             apply_extra(&mut compiler, ExtraInput::Nb(change?));
@@ -421,14 +427,16 @@ pub async fn recompute(fabric: &Fabric, nb: &Connection) -> anyhow::Result<Compi
         let uplinks = Uplinks::parse(node.vsctl(&uplinks).await?.trim().trim_matches('"'));
         apply_extra(&mut compiler, ExtraInput::Uplinks(name.clone(), uplinks));
         for input in interfaces(node, &name).await? {
-            compiler.apply(match input {
+            match input {
                 Input::Binding(port, Some(it)) if localports.contains(&*port) => {
-                    Input::Plug(it.node, port, Some(it.ofport))
+                    compiler.apply(Input::Plug(it.node, port, Some(it.ofport)));
                 }
-                other => other,
-            });
+                Input::Binding(port, Some(binding)) => bindings.add(port, binding),
+                input => compiler.apply(input),
+            }
         }
     }
+    bindings.apply(&mut compiler);
     compiler.compile();
     Ok(compiler)
 }

@@ -19,6 +19,7 @@
 mod edge;
 pub mod expectation;
 pub mod fabric;
+mod guest;
 pub mod host;
 pub mod kubelet;
 pub mod management;
@@ -42,6 +43,7 @@ pub mod internal {
         Client, POOLS, await_alive, await_watches, remove_flows, set_silent, set_up_host,
         set_up_host_in, watches, write_flows,
     };
+    pub use crate::guest::Guest;
     pub use crate::router::Router;
     pub use crate::router::model::{BgpPath, Neighbour, RouterBfd, RouterConfig, RouterKind};
 }

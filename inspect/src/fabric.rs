@@ -11,6 +11,7 @@ use crate::bgp::BgpSession;
 use crate::connections::Connections;
 use crate::encryption::EncryptionFacts;
 use crate::holders::Held;
+use crate::live_migration::Migration;
 use crate::policy::denial::Denial;
 
 /// See the [module](self).
@@ -36,6 +37,8 @@ pub struct Fabric {
     pub(crate) addresses: Vec<Held>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) sessions: Vec<BgpSession>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) migrations: Vec<Migration>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) connections: Option<Connections>,
 }

@@ -24,6 +24,7 @@ mod encryption;
 pub mod exam;
 mod fabric;
 mod holders;
+mod live_migration;
 pub mod metrics;
 mod observer;
 pub mod page;
@@ -50,6 +51,7 @@ pub mod internal {
     pub use crate::directory::policy_of;
     pub use crate::encryption::{ENCRYPTION_FAULT, EncryptionFacts, NodeEncryption};
     pub use crate::holders::NextHops;
+    pub use crate::live_migration::{Migration, set_migrations};
     pub use crate::placement::with_nodes;
     pub use crate::trace::offline::{Fate, Opening, trace_all};
     pub use crate::words::{count, duration, list};

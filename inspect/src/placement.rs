@@ -10,6 +10,7 @@ use std::sync::Arc;
 use weft_compiler::internal::{ExtraInput, Uplinks};
 use weft_compiler::pipeline::TUNNEL_OFPORT;
 use weft_compiler::{Binding, Input, Node, NodeName, Ofport};
+use weft_schema::internal::live_migration::requested_nodes;
 use weft_schema::keys;
 use weft_schema::nb::{Change, LogicalSwitchPort};
 
@@ -44,7 +45,7 @@ fn place(ports: &[&LogicalSwitchPort], default_node: Option<&str>) -> Vec<Input>
         let node = port
             .options
             .get(keys::REQUESTED_CHASSIS)
-            .map(String::as_str);
+            .map(|nodes| requested_nodes(nodes).0);
         Some((
             port.name.as_str(),
             node.or(default_node.filter(|_| is_interface))?,

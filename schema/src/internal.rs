@@ -9,6 +9,7 @@ pub mod encryption;
 mod extra_row;
 pub mod holder;
 pub mod kinds;
+pub mod live_migration;
 pub mod migration;
 pub mod mirror;
 pub mod node;

@@ -80,6 +80,30 @@ pub(crate) fn compile_location(
     }
 }
 
+/// Adds the flow that keeps the packets to an address off the direct path, on the nodes of `scope`.
+pub(crate) fn exclude(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (router, scope): (Uuid, &Scope),
+    address: IpAddr,
+) {
+    let direct = reader.read(cell::DirectRouter);
+    if direct.is_some_and(|it| it.router == router) {
+        let mtu = reader.read(cell::TunnelMtu).copied();
+        let matches = is_decided().is(0) & destined_to(address.into());
+        let mut add = draft.flows(Datapath::One(DatapathRef::router(router)), scope);
+        add(STAGE, priority::NOT_DIRECT, matches, take_tunnel(mtu));
+    }
+}
+
+/// Returns the actions for a packet that takes no direct path. `mtu` is that of tunnels.
+fn take_tunnel(mtu: Option<u16>) -> Vec<Action> {
+    let mut actions = vec![is_decided().set(1u8)];
+    actions.extend(mtu.map(|it| Action::check_larger(is_larger(), it.saturating_add(ETHERNET))));
+    actions.push(again());
+    actions
+}
+
 /// Adds the flows that `node` has for itself.
 pub(crate) fn compile_node(reader: &mut Reader<'_>, draft: &mut Draft, node: &NodeName) {
     let Some(direct) = reader.read(cell::DirectRouter).cloned() else {
@@ -123,8 +147,7 @@ impl NodeUnit<'_> {
     /// Reports the MTU of tunnels to the senders of longer packets that take no direct path.
     fn limit(&mut self, mtu: u16) {
         let mut add = self.draft.flows(self.router, &self.here);
-        let check = Action::check_larger(is_larger(), mtu.saturating_add(ETHERNET));
-        let actions = vec![is_decided().set(1u8), check, again()];
+        let actions = take_tunnel(Some(mtu));
         add(STAGE, priority::TUNNEL_LENGTH, is_decided().is(0), actions);
         let errors = reply::router_too_long(mtu, STAGE.number());
         for (family, error) in [Predicate::Ip4, Predicate::Ip6].into_iter().zip(errors) {

@@ -1,5 +1,8 @@
 //! Types that describe on which nodes ports and subnets are, and how far a flood reaches.
 
+use std::sync::Arc;
+
+use crate::live_migration::model::Activation;
 use crate::node::{NodeName, Ofport};
 
 /// The node and the OpenFlow port that a logical switch port is bound to.
@@ -9,6 +12,26 @@ pub(crate) struct Place {
     pub(crate) ofport: Ofport,
     /// See [`Binding`](crate::Binding).
     pub(crate) enforced_mtu: Option<u16>,
+    /// The port's second place, while it [migrates](crate::live_migration).
+    pub(crate) target: Option<Arc<Place>>,
+    /// How the port is opened here. `None` unless this is the target of a migration.
+    pub(crate) activation: Option<Activation>,
+}
+
+impl Place {
+    /// Returns this place, and the target of a migration.
+    pub(crate) fn with_target(&self) -> impl Iterator<Item = &Place> {
+        [self].into_iter().chain(self.target.as_deref())
+    }
+
+    pub(crate) const fn is_target(&self) -> bool {
+        self.activation.is_some()
+    }
+
+    /// Returns true if the port passes no packet here until the machine has announced itself.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.activation.is_some_and(Activation::is_awaited)
+    }
 }
 
 /// A distribution of a subnet's ports over the nodes that lets the router use fewer flows.

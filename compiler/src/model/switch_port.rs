@@ -8,6 +8,7 @@ use uuid::Uuid;
 use weft_expr::Mac;
 
 use super::address::Security;
+use crate::live_migration::model::Activation;
 
 /// A switch port for an interface or a physical network, with its MACs and IP addresses.
 #[derive(Clone, PartialEq, Debug)]
@@ -30,6 +31,8 @@ pub(crate) struct SwitchPort {
     pub(crate) peers: Option<Vec<IpNet>>,
     /// The networks among `peers` to which the port may only send replies (`options:weft-askers`).
     pub(crate) askers: Vec<IpNet>,
+    /// How the port is opened on the target of a migration. `None` unless it requests two nodes.
+    pub(crate) activation: Option<Activation>,
 }
 
 impl SwitchPort {

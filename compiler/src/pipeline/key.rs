@@ -46,6 +46,10 @@ impl PortKey {
     /// Key of the group that carries copies of ARP and ND messages to the nodes of a switch's
     /// routers, which learn the MACs of neighbours from them.
     pub(crate) const LEARNERS: PortKey = PortKey(FIRST_MULTICAST_KEY + 3);
+    /// Key of the copies by which the target of a migration tracks the packets of clients.
+    pub(crate) const REQUESTS: PortKey = PortKey(FIRST_MULTICAST_KEY + 0x20);
+    /// The same for the packets of servers.
+    pub(crate) const REPLIES: PortKey = PortKey(FIRST_MULTICAST_KEY + 0x21);
 
     /// Returns the key of a port. `None` if `key` is 0 or belongs to a multicast group.
     #[must_use]

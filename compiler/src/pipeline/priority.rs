@@ -27,6 +27,8 @@ priorities! {
         MIRROR              300 "copies a packet for a mirror; up to 500 more for its rules";
     }
     "ls_in_check_port_sec and lr_in_admission" {
+        ACTIVATE           1010 "opens a port on the target of a migration";
+        CLOSED_SENDER      1000 "drops the other packets of a port that is not open yet";
         SENDER_TOO_LONG     120 "reports the MTU to a port that sent more than tunnels carry";
         SENDER_LENGTH       110 "measures the packets of such a port";
         BAD_TAGGED          106 "with `vlan-passthru`: drops a second tag, and a multicast source";
@@ -101,6 +103,7 @@ priorities! {
         VIP_HAIRPIN          90 "returns replies to a hairpin that had the virtual address";
     }
     "ls_out_unsnat" {
+        CLOSED_RECEIVER    1000 "drops packets to a port that is not open yet";
         FROM_EGRESS         110 "stands for the flow that sends a packet with an egress address";
         HOST_UNSNAT         100 "restores the address of a client beyond the host";
         SAVE_NETWORK         10 "saves the upper half of the IPv6 source, for reversed replies";
@@ -158,6 +161,7 @@ priorities! {
     "ls_in_arp_rsp" {
         HAIRPIN_RESUME      200 "returns a packet of a port to itself to load balancing";
         TAGGED_UNANSWERED   120 "passes all frames with a VLAN tag";
+        COPY_SENT           190 "copies tracked packets to the target of a migration";
         ND_UNANSWERED       110 "passes a solicitation without a MAC to its target";
         ANSWER_NETWORK      105 "answers a physical network, for a router on this node";
         UNANSWERED          100 "passes requests from a physical network, or for the sender itself";
@@ -175,6 +179,9 @@ priorities! {
         MULTICAST            70 "floods multicast frames";
         ROUTER_TO_ITSELF     60 "drops a router's frames to its own MAC";
         LOCALPORT_ROUTED     55 "drops frames between a router and a localport";
+        MIGRATING_BESIDE     53 "sends to a migrating port here, and on its other node";
+        MIGRATING_MAC        52 "sends to both nodes of a migrating port";
+        MIGRATING_ARRIVED    51 "delivers such a frame from outside, on this node only";
         KNOWN_MAC            50 "finds the port of a MAC";
         PROXY_MAC            40 "finds the router with this MAC in `arp_proxy`";
         OTHER_CHILD          46 "finds the selected port of a forwarding group";
@@ -184,6 +191,7 @@ priorities! {
         ROUTED_NOWHERE        5 "drops a router's frames to a MAC that no port has";
     }
     "ls_out_check_port_sec" {
+        COPY_RECEIVED      1000 "copies tracked packets to the target of a migration";
         FROM_PEER           150 "delivers packets from a port's listed peers";
         FROM_STRANGER       140 "drops all other IP packets to such a port";
         TO_SECURED_MAC      130 "delivers to a MAC in port security, if the port may have others";
@@ -230,11 +238,14 @@ priorities! {
         UNTRANSLATED      65535 "rejects UDP to the router that no translation took";
         ROUTE_TABLE        2000 "selects the route table of the ingress port";
         TUNNEL_TOO_LONG    1250 "reports the MTU of tunnels, if the router has a direct path";
+        NOT_DIRECT         1245 "measures packets to a migrating port, which take tunnels";
         DIRECT_LOCATION    1240 "finds the node of a packet that may take the direct path";
         DIRECT_HERE        1230 "exempts such a packet from the limit, if it stays on this node";
         TO_NEIGHBOUR       1220 "sends it to a node in the same subnet";
         TO_GATEWAY         1210 "sends it to the node's default gateway";
         TUNNEL_LENGTH      1200 "measures all other packets";
+        MIGRATING_IP_HERE  1151 "forwards to a migrating port here, and on its other node";
+        MIGRATING_IP       1150 "forwards to both nodes of a migrating port";
         LOCATION           1000 "forwards to a node; plus the prefix length, and above all routes";
     }
     "lr_in_ip_routing_ecmp" {
@@ -291,6 +302,7 @@ priorities! {
         MIRRORED            310 "delivers the copy of a mirror to its sink";
         NO_DATAPATH         300 "takes a packet of a watch or for a holder";
         VXLAN_PURPOSE       290 "takes the purpose of such a packet out of the source MAC";
+        TRACK_COPY          250 "tracks a copy from the source of a migration";
         IDENTITY_IN         200 "takes the sender's identity out of the source MAC";
         VXLAN_ROUTED        150 "recognizes a routed packet by its key";
         VXLAN_SWITCHED      140 "treats any other packet as one with an unknown egress port";

@@ -32,6 +32,8 @@ pub const FLAGS: u8 = 10;
 pub const LOOPBACK: u32 = 1;
 /// Lowest of six bits of `flags`, one for each stage for which fragments have been reassembled.
 pub const REASSEMBLED: u32 = 1 << 16;
+/// Bit of `flags`: the target of a migration has got a copy of the packet.
+pub(crate) const COPIED: u32 = 1 << 23;
 /// Bit of `flags`: another node sent the packet to a port or group, or the packet came from a
 /// physical network or a localport.
 pub const FROM_OUTSIDE: u32 = 1 << 25;
@@ -66,6 +68,8 @@ pub const TAPPED: u32 = 1 << 29;
 /// Register with the OpenFlow port of the logical port that is being processed. The number is also
 /// that port's conntrack zone.
 pub const OFPORT: u8 = 13;
+/// Bit of [`OFPORT`], above the number: the port is closed on the target of a migration.
+pub(crate) const CLOSED: u32 = 1 << 16;
 /// Register of `inport`.
 pub const INPORT: u8 = 14;
 /// Register of `outport`.
@@ -252,6 +256,13 @@ pub const ALL: &[RegisterField] = &[
         meaning: "a bit for each stage that has sent the packet through table fragments",
     },
     RegisterField {
+        name: "flags.copied",
+        field: "reg10",
+        low: 23,
+        width: 1,
+        meaning: "the target of a migration has got a copy of the packet for its connection tracking",
+    },
+    RegisterField {
         name: "flags.nd_reply",
         field: "reg10",
         low: 24,
@@ -327,6 +338,13 @@ pub const ALL: &[RegisterField] = &[
         low: 0,
         width: 16,
         meaning: "number of the ingress port's OpenFlow port (in ingress) or of the egress port's (in egress), which is also the port's conntrack zone; a router's load balancers store the router's zone here",
+    },
+    RegisterField {
+        name: "ofport.closed",
+        field: "reg13",
+        low: 16,
+        width: 1,
+        meaning: "the port is on the target of a migration, and the machine has not announced itself there",
     },
     RegisterField {
         name: "inport",

@@ -45,6 +45,9 @@ pub const TUNNEL_IN: TableId = TableId(1);
 pub const SENDER: TableId = TableId(2);
 /// Sends one copy of a flood into the tunnel, unless it is addressed to this node.
 pub(crate) const COPY: TableId = TableId(3);
+/// Lists the ports that machines have opened on the target of a migration. The switch itself learns
+/// the flows of this table.
+pub(crate) const ACTIVATED: TableId = TableId(7);
 /// Sends a packet to its egress port or group, on this node or on others.
 pub const OUTPUT: TableId = TableId(64);
 /// Finds the endpoint of a client with session affinity, and connections that have ended. Called
@@ -115,7 +118,7 @@ pub(crate) const DNS_RECORDS: TableId = TableId(152);
 /// it neither compares nor removes them.
 #[must_use]
 pub const fn is_learnt(number: u8) -> bool {
-    number == AFFINITY.0 || number == NEIGHBOUR.0 || number == ATTENDANCE.0
+    number == AFFINITY.0 || number == NEIGHBOUR.0 || number == ATTENDANCE.0 || number == ACTIVATED.0
 }
 
 /// All tables outside the logical pipelines.
@@ -139,6 +142,11 @@ pub const ALL: &[PhysicalTable] = &[
         id: COPY,
         name: "copy",
         job: "called for each node of a flood: sends a copy into the tunnel, unless that is this node",
+    },
+    PhysicalTable {
+        id: ACTIVATED,
+        name: "activated",
+        job: "called for a port on the target of a migration: opens it if the machine has announced itself there; the switch learns these flows itself",
     },
     PhysicalTable {
         id: OUTPUT,

@@ -44,13 +44,15 @@ pub(crate) fn interface(
         node: node.clone(),
         ofport: *reader.read(cell::Plug(node.clone(), Arc::clone(name)))?,
         enforced_mtu: None,
+        target: None,
+        activation: None,
     })
 }
 
 /// Returns all interfaces of a switch port of any type.
 pub(crate) fn places(reader: &mut Reader<'_>, uuid: Uuid) -> Vec<Place> {
     if let Some(place) = reader.read(cell::Place(uuid)) {
-        return vec![place.clone()];
+        return place.with_target().cloned().collect();
     }
     let port = reader.read(cell::SwitchPort(uuid));
     if port.is_none_or(|port| port.kind != PortKind::Localport) {

@@ -20,7 +20,9 @@ use crate::compilation::unit::Unit;
 use crate::diagnostic::Diagnostic;
 use crate::host_route;
 use crate::host_route::row::Reach;
-use crate::model::{Fact, Link, Place, SubnetPlacement, derived_mac, encoded_address};
+use crate::live_migration;
+use crate::model::{Fact, Link, Place, SubnetPlacement, SwitchPort, derived_mac, encoded_address};
+use crate::node::NodeName;
 
 /// Returns the node and the OpenFlow port of a switch port, or `None` if it is not bound on a known
 /// node. Also adds the node to the sets of nodes, records the location of the port's addresses, and
@@ -37,22 +39,14 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
     reader.read(cell::Node(node.clone()))?;
     let switch = switch_port.switch;
     let domain = nodes_of_domain(reader, switch);
-    reader.put(domain, node.clone());
-    reader.put(cell::NodesOfSwitch(switch), node.clone());
-    reader.put(cell::PortsAt(switch, node.clone()), port);
-    if switch_port.is_host {
-        reader.put(cell::HostsAt(node.clone()), port);
-    }
-    if switch_port.is_unguarded() {
-        reader.put(cell::NodesUnguarded(switch), node.clone());
-    }
-    if switch_port.takes_unknown {
-        reader.put(cell::NodesOfUnknown(switch), node.clone());
-        reader.put(cell::UnknownPortsAt(switch, node.clone()), port);
+    let target = live_migration::row::target(reader, &switch_port, &node);
+    // The target of a migration joins the same sets of nodes, but addresses stay at the source.
+    let nodes = || [&node].into_iter().chain(target.iter().map(|it| &it.node));
+    for node in nodes() {
+        reader.put(domain.clone(), node.clone());
+        join_switch(reader, (port, &switch_port), node);
     }
     reader.demand(cell::PlacedUnit(Unit::Port(port)));
-    let groups = Unit::Groups(switch, node.clone());
-    reader.demand(cell::PlacedUnit(groups));
     // In a switched subnet, routers compute the destination MAC from the IP address. If this port's
     // MAC is derived from an address that it does not have, it would receive that address's
     // packets. So that subnet must not be switched.
@@ -81,9 +75,11 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
                 continue;
             }
         };
-        reader.put(cell::NodesOfSubnet(switch, network), node.clone());
-        if is_apart {
-            reader.put(cell::NodesApart(switch, network), node.clone());
+        for node in nodes() {
+            reader.put(cell::NodesOfSubnet(switch, network), node.clone());
+            if is_apart {
+                reader.put(cell::NodesApart(switch, network), node.clone());
+            }
         }
         if Some(mac) != derived_mac(ip) {
             reader.put(cell::Underived(switch, network), port);
@@ -93,14 +89,35 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
             reader.contribute(Contribution::Fact(router, Fact::At(ip, node.clone(), port)));
         }
     }
-    if is_in_no_subnet {
+    for node in nodes().filter(|_| is_in_no_subnet) {
         reader.put(cell::NodesOfNoSubnet(switch), node.clone());
     }
     Some(Place {
         node,
         ofport: binding.ofport,
         enforced_mtu: binding.enforced_mtu,
+        target,
+        activation: None,
     })
+}
+
+/// Adds the node of a port to the sets of the port's switch.
+fn join_switch(reader: &mut Reader<'_>, (port, switch_port): (Uuid, &SwitchPort), node: &NodeName) {
+    let switch = switch_port.switch;
+    reader.put(cell::NodesOfSwitch(switch), node.clone());
+    reader.put(cell::PortsAt(switch, node.clone()), port);
+    if switch_port.is_host {
+        reader.put(cell::HostsAt(node.clone()), port);
+    }
+    if switch_port.is_unguarded() {
+        reader.put(cell::NodesUnguarded(switch), node.clone());
+    }
+    if switch_port.takes_unknown {
+        reader.put(cell::NodesOfUnknown(switch), node.clone());
+        reader.put(cell::UnknownPortsAt(switch, node.clone()), port);
+    }
+    let groups = Unit::Groups(switch, node.clone());
+    reader.demand(cell::PlacedUnit(groups));
 }
 
 /// If a router runs on only one node, adds that node to its domain, even if it holds no port.

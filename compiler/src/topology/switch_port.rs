@@ -17,6 +17,7 @@ use super::listed::listed_twice;
 use super::{neighbour, router_port};
 use crate::cell::{self, Claim, Obstacle, Reader, Relation};
 use crate::diagnostic::Diagnostic;
+use crate::live_migration;
 use crate::model::address::{self, Address, Security};
 use crate::model::{Derived, Localnet, Nest, ParsedSwitchPort, PortKind, ProbeOptions, SwitchPort};
 
@@ -94,6 +95,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
         probes: probes(reader, &row),
         peers: networks(reader, &row, keys::PEERS),
         askers: networks(reader, &row, keys::ASKERS).unwrap_or_default(),
+        activation: live_migration::row::activation(reader, &row),
     };
     let mut has_bare_mac = false;
     if kind != PortKind::Router {

@@ -326,6 +326,10 @@ impl Network for Excerpt<'_> {
         self.read(|view| view.has_localport(port, node))
     }
 
+    fn migration_target(&self, port: &str) -> Option<(NodeName, bool)> {
+        self.read(|view| view.migration_target(port))
+    }
+
     fn unknown_ports(&self, datapath: DatapathRef) -> Vec<Arc<str>> {
         self.read(|view| view.unknown_ports(datapath))
     }

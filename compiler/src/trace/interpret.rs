@@ -19,6 +19,7 @@
 
 mod connections;
 pub mod frame;
+mod live_migration;
 mod network;
 mod probe;
 mod trace;
@@ -79,7 +80,8 @@ pub fn interpret_among(
         },
     };
     let mut root = Trace::default();
-    match network.outlet(datapath, port) {
+    match run.outlet_on(node, datapath, port) {
+        Some(_) if run.drops_as_closed(node, port, &mut root) => {}
         Some(Outlet::Bound(bound)) if bound == *node => {
             let at = Place {
                 node: node.clone(),
@@ -310,6 +312,7 @@ impl Run<'_> {
                 packet.set(Symbol::CtSkipSnat, u8::from(*skips_snat));
                 self.balance(at, here, backends, &packet, trace);
             }
+            Action::Output if here == Stage::LsInL2Lkup => self.output_to_each(at, packet, trace),
             Action::Output if here.pipeline() == Pipeline::Ingress => {
                 self.output(at, packet, trace);
             }
@@ -419,7 +422,7 @@ impl Run<'_> {
             ELSEWHERE => return self.look_elsewhere(at, packet, trace),
             _ => {}
         }
-        match self.network.outlet(at.datapath, &outport) {
+        match self.outlet_on(&at.node, at.datapath, &outport) {
             Some(Outlet::Bound(node)) if node != at.node => {
                 match self.shared_network(at, &node, packet) {
                     Some(port) => {
@@ -476,6 +479,9 @@ impl Run<'_> {
             trace.leaf(Event::Dropped(reason));
             return;
         }
+        if self.drops_as_closed(&at.node, &outport, trace) {
+            return;
+        }
         let outlet = self.network.outlet(at.datapath, &outport);
         if matches!(outlet, Some(Outlet::Localnet(_))) && !self.may_leave_by_localnet(at, packet) {
             let reason = "only packets that ports of this node send may enter the physical network";
@@ -521,13 +527,11 @@ impl Run<'_> {
         let uplink = self.network.uplink(at.datapath, &at.node);
         let uplink = uplink.filter(|uplink| ports.contains(uplink));
         for port in ports {
-            match self.network.outlet(at.datapath, &port) {
-                Some(Outlet::Bound(node)) if node != at.node => {
-                    if uplink.is_none() || self.network.uplink(at.datapath, &node) != uplink {
-                        nodes.insert(node);
-                    }
-                    continue;
-                }
+            nodes.extend(self.other_nodes(at, &port).into_iter().filter(|node| {
+                uplink.is_none() || self.network.uplink(at.datapath, node) != uplink
+            }));
+            match self.outlet_on(&at.node, at.datapath, &port) {
+                Some(Outlet::Bound(node)) if node != at.node => continue,
                 Some(Outlet::Bound(_)) => {}
                 Some(Outlet::Unbound)
                     if !at.from_outside && self.network.has_localport(&port, &at.node) => {}
@@ -612,15 +616,7 @@ impl Run<'_> {
     /// MAC itself.
     fn look_elsewhere(&mut self, at: &Place, packet: &Packet, trace: &mut Trace) {
         let ports = self.network.ports(at.datapath);
-        let outlets = ports
-            .iter()
-            .filter_map(|port| self.network.outlet(at.datapath, port));
-        let nodes: BTreeSet<NodeName> = outlets
-            .filter_map(|outlet| match outlet {
-                Outlet::Bound(node) if node != at.node => Some(node),
-                _ => None,
-            })
-            .collect();
+        let nodes = BTreeSet::from_iter(ports.iter().flat_map(|it| self.other_nodes(at, it)));
         if at.from_outside || nodes.is_empty() || !self.network.floods_to_others(at.datapath) {
             trace.leaf(Event::Dropped(
                 "no other node can look up the MAC".to_owned(),
@@ -694,7 +690,7 @@ impl Run<'_> {
         let port = packet.port(PortSymbol::Outport).clone();
         let outlet = match self.network.has_localport(&port, &at.node) {
             true => Some(Outlet::Bound(at.node.clone())),
-            false => self.network.outlet(at.datapath, &port),
+            false => self.outlet_on(&at.node, at.datapath, &port),
         };
         match outlet {
             Some(Outlet::Localnet(nodes)) if nodes.contains(&at.node) => {

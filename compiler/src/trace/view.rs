@@ -312,6 +312,12 @@ impl Network for View<'_> {
         places.is_some_and(|places| places.iter().any(|place| place.node == *node))
     }
 
+    fn migration_target(&self, port: &str) -> Option<(NodeName, bool)> {
+        let port = self.first(cell::SwitchPortsNamed(Arc::from(port)))?;
+        let target = self.get(cell::Place(port))?.target.as_ref()?;
+        Some((target.node.clone(), target.is_closed()))
+    }
+
     fn unknown_ports(&self, datapath: DatapathRef) -> Vec<Arc<str>> {
         self.switch_ports(datapath.uuid)
             .filter_map(|port| self.get(cell::SwitchPort(port)))

@@ -441,7 +441,7 @@ fn far(scope: &Scope, near: &NodeName) -> Option<Scope> {
 
 /// Returns actions that enter the router's egress pipeline with no egress port. Its first stage
 /// then finds the port by the destination address.
-fn continue_in_egress() -> Vec<OfAction> {
+pub(crate) fn continue_in_egress() -> Vec<OfAction> {
     let egress = Stage::first(DatapathKind::Router, Pipeline::Egress);
     let mut actions = vec![OfAction::set(Field::Reg(register::OUTPORT), 0u8)];
     actions.extend(egress.map(|stage| OfAction::Resubmit {

@@ -49,7 +49,7 @@ use crate::pipeline::{
     DatapathKey, DatapathKind, PortKey, Stage, UNKNOWN, priority, register, table,
 };
 use crate::topology::derived_port;
-use crate::{acl, balancer, host_route, identity, record};
+use crate::{acl, balancer, host_route, identity, live_migration, record};
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     let Some(switch_port) = reader.read(cell::SwitchPort(port)).cloned() else {
@@ -62,13 +62,27 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
             _ => responder::unbound(reader, draft, port, &switch_port),
         };
     };
-    let routed = reader.read(cell::PlainRouter(switch_port.switch)).cloned();
     draft.own("Logical_Switch_Port", port, &switch_port.name);
+    for place in place.with_target() {
+        compile_at(reader, draft, (port, &switch_port), place);
+    }
+    live_migration::flow::compile(reader, draft, (port, &switch_port), &place);
+}
+
+/// Adds the flows for one place of a port. The target of a migration gets only flows for its own
+/// node.
+fn compile_at(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (port, switch_port): (Uuid, &SwitchPort),
+    place: &Place,
+) {
+    let routed = reader.read(cell::PlainRouter(switch_port.switch)).cloned();
     let mut unit = PortUnit {
         datapath: Datapath::One(DatapathRef::switch(switch_port.switch)),
         here: Scope::At(place.node.clone()),
-        port: &switch_port,
-        place: &place,
+        port: switch_port,
+        place,
         routed: routed.as_deref(),
         is_bridged: !reader.is_empty(cell::LocalnetsOf(switch_port.switch)),
         derived: None,
@@ -76,7 +90,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
         draft,
     };
     unit.physical(port);
-    if unit.is_bridged {
+    if unit.is_bridged && !place.is_target() {
         let port = (switch_port.switch, port);
         announce::of_port(
             unit.reader,
@@ -93,7 +107,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
         let port = (unit.datapath, &switch_port.name, &unit.here);
         packet_length::of_sender(unit.reader, unit.draft, port, &from, mtu);
     }
-    let derived = derived_port(unit.reader, &switch_port);
+    let derived = derived_port(unit.reader, switch_port);
     if let Some(derived) = &derived {
         derived::own(
             unit.draft,
@@ -108,7 +122,10 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     }
     unit.derived = derived;
     for (mac, ips) in &switch_port.addresses {
-        unit.mac(*mac, ips);
+        match place.is_target() {
+            false => unit.mac(*mac, ips),
+            true => unit.mac_on_target(*mac, ips),
+        }
     }
     host_probe::add_flows(unit.draft, unit.port, unit.place);
     if switch_port.is_host {
@@ -126,7 +143,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
             }
         }
     }
-    if switch_port.takes_unknown {
+    if switch_port.takes_unknown && !place.is_target() {
         unit.unknown();
     }
 }
@@ -155,7 +172,7 @@ impl PortUnit<'_, '_, '_> {
             return;
         };
         let ofport = self.place.ofport.get();
-        let set_ofport = OfAction::set(Field::Reg(register::OFPORT), ofport);
+        let load_ofport = live_migration::activation::load_ofport(self.place);
         let start = |pipeline| {
             let stage = Stage::first(DatapathKind::Switch, pipeline);
             stage.map(|stage| OfAction::Resubmit {
@@ -177,8 +194,8 @@ impl PortUnit<'_, '_, '_> {
         actions.extend([
             OfAction::set(Field::Metadata, datapath.get()),
             OfAction::set(Field::Reg(register::INPORT), port.get()),
-            set_ofport.clone(),
         ]);
+        actions.extend_from_slice(&load_ofport);
         actions.extend(sender.into_iter().flat_map(identity::flow::enter));
         actions.extend(start(Pipeline::Ingress));
         let table = table::CLASSIFY.get();
@@ -190,11 +207,11 @@ impl PortUnit<'_, '_, '_> {
             actions,
         };
         self.draft.physical(&self.here, classify);
-        let mut actions = vec![set_ofport];
+        let mut actions = load_ofport;
         actions.extend(start(Pipeline::Egress));
         let output = port_flow(table::OUTPUT, datapath, port, actions);
         self.draft.physical(&self.here, output);
-        if self.is_bridged {
+        if self.is_bridged && self.place.target.is_none() && !self.place.is_target() {
             localnet::reach(
                 self.reader,
                 self.draft,
@@ -291,6 +308,25 @@ impl PortUnit<'_, '_, '_> {
         );
     }
 
+    /// Like [`PortUnit::mac`], on the target of a migration. The look-ups of derived ports lead to
+    /// the source, so routed packets are delivered without them.
+    fn mac_on_target(&mut self, mac: Mac, ips: &[IpAddr]) {
+        for ip in ips.iter().copied() {
+            if self.derived.is_none() {
+                let here = &self.here;
+                responder::answer(self.draft, self.port, (mac, ip), here, Some(here));
+            }
+            let Some(routed) = self.routed else { continue };
+            match reach(self.reader, self.port.switch, ip) {
+                Reach::Subnet(subnet) if !self.is_switched(Some(subnet)) => {
+                    self.locate(routed, mac, ip);
+                }
+                Reach::HostRoute(_, own) => self.locate_host(routed, (mac, ip), own),
+                Reach::Subnet(_) | Reach::None => {}
+            }
+        }
+    }
+
     fn find_by_ipv6(&mut self, ip: std::net::Ipv6Addr, askers: &Scope) {
         let at = (askers, &self.place.node);
         derived::found_by_ipv6(self.draft, self.datapath, &self.port.name, ip, at);
@@ -377,6 +413,11 @@ impl PortUnit<'_, '_, '_> {
             let host = (ip.into(), Some(own));
             return gateway::locate(self.reader, self.draft, router_port, host, &self.here);
         }
+        self.locate_host(routed, (mac, ip), own);
+    }
+
+    /// Like [`PortUnit::locate`], for an address with a host route. `own` is its gateway.
+    fn locate_host(&mut self, routed: &PlainRouter, (mac, ip): (Mac, IpAddr), own: IpAddr) {
         self.locate(routed, mac, ip);
         let router = Datapath::One(DatapathRef::router(routed.router));
         gateway::own_errors(self.draft, router, "", (ip.into(), own), &self.here);

@@ -24,6 +24,7 @@ mod identities;
 mod incremental;
 mod kept;
 mod layers;
+mod live_migration;
 mod localnet;
 mod localports;
 mod mirrors;

@@ -112,20 +112,22 @@ impl Cluster {
         for (node, row) in self.retracted.drain(..) {
             batches.entry(node).or_default().push((row, None));
         }
-        for port in std::mem::take(&mut self.stale_answers) {
+        let stale = std::mem::take(&mut self.stale_answers);
+        let interfaces = stale.iter().flat_map(|port| {
+            let both = [self.bound.get(port), self.targets.get(port)];
+            both.into_iter().flatten().map(move |it| (port, it))
+        });
+        for (port, BoundPort { bound, stage }) in interfaces {
             // A nested port shares the interface of its parent, which gets the answer.
-            if self.nested.contains(&port) {
+            if self.nested.contains(port) {
                 continue;
             }
-            let Some(BoundPort { bound, stage }) = self.bound.get(&port) else {
-                continue;
-            };
             let member = self.members.get_mut(&bound.node);
             let member = member.filter(|it| it.facts.is_some() && it.spec.charge.is_ours());
             let Some(member) = member else {
                 continue;
             };
-            let Some(addressing) = self.northbound.addressing(&port) else {
+            let Some(addressing) = self.northbound.addressing(port) else {
                 continue;
             };
             let installed_ms = match stage {
@@ -135,7 +137,7 @@ impl Cluster {
             let direct = self.direct.as_ref();
             let mtu = direct.and_then(|it| it.of(member.uplinks.as_ref(), &addressing.addresses));
             let answer = Answer {
-                port,
+                port: port.clone(),
                 mac: addressing.mac,
                 addresses: addressing.addresses,
                 gateways: addressing.gateways,

@@ -19,9 +19,14 @@ impl Cluster {
                 self.zones.bind(port, bound, was_installed);
             }
         }
+        for (port, BoundPort { bound, .. }) in self.targets.on_node(node) {
+            let claim = self.ports.claim(node, &bound.row);
+            let was_installed = claim.is_some_and(|claim| claim.is_installed);
+            self.zones.bind(port, bound, was_installed);
+        }
     }
 
-    fn is_binding_logged(&mut self, node: &NodeName, now: Instant) -> bool {
+    pub(super) fn is_binding_logged(&mut self, node: &NodeName, now: Instant) -> bool {
         let member = self.members.get_mut(node);
         member.is_none_or(|member| member.binding_lines.take(1, now))
     }
@@ -32,6 +37,7 @@ impl Cluster {
             self.northbound.set_up(&port, false);
         }
         let decisions = self.ports.settle();
+        let installed = self.settle_targets(now);
         for refusal in decisions.refusals {
             let member = self.members.get_mut(&refusal.node);
             if member.is_none_or(|member| member.lines.take(1, now)) {
@@ -68,13 +74,8 @@ impl Cluster {
                     if member.is_some_and(|member| !member.spec.charge.is_ours()) {
                         self.reported.insert(port.clone());
                     }
-                    self.bound.insert(
-                        port,
-                        BoundPort {
-                            bound,
-                            stage: Stage::Bound,
-                        },
-                    );
+                    let stage = installed.stage_of(&port, &bound);
+                    self.bound.insert(port, BoundPort { bound, stage });
                 }
                 None => {
                     let node = before.map(|before| before.bound.node);

@@ -32,7 +32,7 @@ pub(super) struct BoundPorts {
 }
 
 /// A port and the interface that holds it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct BoundPort {
     pub(super) bound: Bound,
     pub(super) stage: Stage,

@@ -39,7 +39,9 @@ impl Cluster {
         self.recompile = false;
         self.compiling_cfg = goal;
         // A node that is not released is unserved.
-        for name in self.bound.take_uncompiled().union(&self.unserved) {
+        let mut uncompiled = self.bound.take_uncompiled();
+        uncompiled.append(&mut self.targets.take_uncompiled());
+        for name in uncompiled.union(&self.unserved) {
             let Some(member) = self.members.get_mut(name) else {
                 continue;
             };
@@ -49,6 +51,7 @@ impl Cluster {
             member.released |= is_ours && member.is_trusted && member.compiled.is_some();
             if member.released {
                 self.bound.compile(name);
+                self.targets.compile(name);
             }
         }
         self.encryption.compiles(&self.inputs);
@@ -109,6 +112,7 @@ impl Cluster {
         for node in nodes {
             self.install_ports(&node, now.epoch_ms);
         }
+        self.compiled_targets(now.epoch_ms);
         if let Some(cfg) = self.compiling_cfg.take()
             && self.is_awaited(cfg)
         {

@@ -12,6 +12,7 @@ use super::bound_ports::{BoundPort, Stage};
 impl Cluster {
     /// Updates the ports of a node after an acknowledgement.
     pub(super) fn install_ports(&mut self, node: &NodeName, epoch_ms: u64) {
+        self.install_targets(node, epoch_ms);
         let Some(member) = self.members.get(node) else {
             return;
         };

@@ -182,7 +182,7 @@ impl Cluster {
         member.answers.clear();
         effects.push(Effect::Stop(name.clone()));
         effects.push(Effect::Start(name.clone(), member.spec.clone()));
-        let its = self.bound.on_node(name);
+        let its = self.bound.on_node(name).chain(self.targets.on_node(name));
         self.stale_answers.extend(its.map(|(port, _)| port.clone()));
         self.accept_ports(name, &refused);
         self.expect(name, now);

@@ -72,6 +72,7 @@ impl Main {
             node.faults.extend(fault);
         }
         self.cluster.describe_encryption(&mut snapshot);
+        self.cluster.describe_migrations(&mut snapshot);
         if let Some(pod) = &mut snapshot.pod {
             pod.mtu = Some(self.cluster.mtu_of(&pod.port)).filter(|mtu| *mtu != 0);
         }

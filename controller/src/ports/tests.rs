@@ -210,3 +210,28 @@ fn a_deleted_port_has_no_holder_and_no_refusals() {
     assert_eq!(show(&ports.settle()), ["p -> none"]);
     assert_eq!(ports.bindings().count(), 0);
 }
+
+#[test]
+fn the_second_requested_node_has_the_target_until_the_first_has_no_interface() {
+    let mut ports = Ports::default();
+    let terms = Terms {
+        requested_chassis: Some("n2,n1".into()),
+        version: None,
+    };
+    ports.set_terms(&"p".into(), Some(terms));
+    let mut step = |name: &str, interfaces: &[&str]| {
+        let claims = (1..).zip(interfaces);
+        let claims = claims.map(|(number, it)| (row(number), claim("p", it, 5)));
+        ports.set_claims(&node(name), &claims.collect());
+        let mut lines = show(&ports.settle());
+        for target in ports.take_targets().into_values() {
+            lines.push(format!("target {:?}", target.map(|it| it.interface)));
+        }
+        lines.join("; ")
+    };
+    assert_eq!(step("n1", &["a"]), "p -> n1 a 5");
+    assert_eq!(step("n2", &["b"]), r#"p -> n2 b 5; target Some("a")"#);
+    assert!(step("n3", &["c"]).ends_with("reserves for node n2,n1"));
+    assert!(step("n1", &["a", "d"]).contains("which interface a of node n1 holds"));
+    assert_eq!(step("n2", &[]), "p -> n1 a 5; target None");
+}

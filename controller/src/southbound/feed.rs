@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use weft_compiler::internal::take_assignments;
+use weft_compiler::internal::{ExtraInput, take_assignments};
 use weft_compiler::{Compiler, Input, NodeName};
 use weft_ovsdb::{Datum, Event};
 use weft_schema::Table as _;
@@ -70,7 +70,13 @@ impl Feed {
     }
 
     /// Notes the inputs of a compilation that starts.
-    pub(crate) fn compiling(&mut self, inputs: &[Input]) {
+    pub(crate) fn compiling(&mut self, inputs: &[Input], extra: &[ExtraInput]) {
+        for input in extra {
+            if let ExtraInput::Target(port, binding) = input {
+                let node = binding.as_ref().map(|binding| binding.node.clone());
+                self.compiling.targets.insert(Arc::clone(port), node);
+            }
+        }
         for input in inputs {
             match input {
                 Input::Nb(
@@ -98,11 +104,12 @@ impl Feed {
 
     /// Sends the changes of the compilation that has ended.
     pub(crate) fn compiled(&mut self, compiler: &mut Compiler) {
-        let News { rows, bindings, .. } = std::mem::take(&mut self.compiling);
+        let compiled = std::mem::take(&mut self.compiling);
         let assignments = take_assignments(compiler);
         self.link.news.leave(|news| {
-            news.rows.extend(rows);
-            news.bindings.extend(bindings);
+            news.rows.extend(compiled.rows);
+            news.bindings.extend(compiled.bindings);
+            news.targets.extend(compiled.targets);
             news.assignments.datapaths.extend(assignments.datapaths);
             news.assignments.ports.extend(assignments.ports);
             news.assignments.residences.extend(assignments.residences);

@@ -21,6 +21,8 @@ pub(super) struct News {
     pub(super) rows: BTreeMap<Uuid, Change>,
     /// Nodes of switch ports, by the port's name.
     pub(super) bindings: BTreeMap<Arc<str>, Option<NodeName>>,
+    /// The same for the targets of migrations.
+    pub(super) targets: BTreeMap<Arc<str>, Option<NodeName>>,
     pub(super) assignments: Assignments,
     /// `up` of switch ports.
     pub(super) up: BTreeMap<Uuid, bool>,

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_compiler::NodeName;
+use weft_schema::internal::live_migration::requested_nodes;
 use weft_schema::internal::southbound::{
     Chassis, ChassisPrivate, DatapathBinding, Encap, PortBinding, SbGlobal,
 };
@@ -41,6 +42,8 @@ pub(super) struct View {
     port_keys: BTreeMap<(Uuid, Uuid), u32>,
     names: BTreeSet<(Arc<str>, Role, Uuid)>,
     bindings: HashMap<Arc<str>, NodeName>,
+    /// The nodes that ports migrate to.
+    targets: HashMap<Arc<str>, NodeName>,
     up: HashSet<Uuid>,
     /// The dependencies of each `Port_Binding`, by its name.
     reads: HashMap<Arc<str>, Vec<Read>>,
@@ -100,6 +103,11 @@ impl View {
         }
         for (port, node) in news.bindings {
             set(&mut self.bindings, Arc::clone(&port), node);
+            self.mark_readers(&Read::Parent(Arc::clone(&port)));
+            self.dirty.ports.insert(port);
+        }
+        for (port, node) in news.targets {
+            set(&mut self.targets, Arc::clone(&port), node);
             self.mark_readers(&Read::Parent(Arc::clone(&port)));
             self.dirty.ports.insert(port);
         }
@@ -322,9 +330,14 @@ impl View {
                 row = port::of_switch(own);
                 let parent = row.parent_port.as_deref();
                 let requested = own.options.get(keys::REQUESTED_CHASSIS);
-                let requested = requested.map(|name| NodeName::from(name.as_str()));
+                let (requested, further) = requested.map(|it| requested_nodes(it)).unzip();
+                let [requested, further] =
+                    [requested, further.flatten()].map(|name| name.map(NodeName::from));
                 row.chassis = chassis(self.bindings.get(parent.unwrap_or(name)));
                 row.requested_chassis = chassis(requested.as_ref());
+                let target = chassis(self.targets.get(parent.unwrap_or(name)));
+                row.additional_chassis = Vec::from_iter(target);
+                row.requested_additional_chassis = Vec::from_iter(chassis(further.as_ref()));
                 row.up = Some(self.up.contains(port));
                 reads.extend(parent.map(|parent| Read::Parent(parent.into())));
             }

@@ -40,6 +40,7 @@ mod l3;
 mod lab;
 mod lan;
 mod large_policies;
+mod live_migration;
 mod localnet;
 mod many;
 mod model;
@@ -310,6 +311,7 @@ cases! {
     switches::a_virtual_address_follows_its_parents_also_without_a_controller,
     switches::dns_records_are_answered_and_other_names_need_no_controller,
     switches::a_switch_answers_as_a_proxy_and_carries_vlan_tags,
+    live_migration::a_machine_migrates_with_its_connections_and_without_the_controller,
     autoconfiguration::hosts_configure_ipv6_by_advertisements_and_dhclient,
     autoconfiguration::systemd_networkd_configures_both_families,
     dhcp_as_ovn::replies_and_advertisements_equal_those_of_ovn,

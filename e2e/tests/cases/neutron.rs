@@ -9,6 +9,7 @@
 //! Neutron is slow to start, so this is one case with several steps.
 
 mod ipv6;
+mod live_migration;
 mod machine;
 mod qos;
 mod routing;
@@ -80,6 +81,8 @@ async fn steps(lab: &mut Lab, neutron: &Neutron) -> Result<()> {
     qos::policy(lab, neutron, &a, &b).await.context("QoS")?;
     trunk::subport(lab, neutron, &a).await.context("trunk")?;
     ipv6::subnets(lab, neutron).await.context("IPv6")?;
+    let migration = live_migration::migrate(lab, neutron, &a).await;
+    migration.context("live migration")?;
     routing::router(lab, neutron, &a).await.context("router")?;
     a.remove(neutron).await?;
     b.remove(neutron).await

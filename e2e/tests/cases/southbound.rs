@@ -146,7 +146,7 @@ pub(super) async fn the_southbound_view_accepts_neutrons_writes_and_no_others() 
 
 /// Waits until `ovn-sbctl show` lists exactly these entries: each a chassis with one of its ports,
 /// or alone if it has none.
-async fn shows(expected: &str) -> Result<()> {
+pub(super) async fn shows(expected: &str) -> Result<()> {
     let expected = BTreeSet::from_iter(expected.split(", ").map(String::from));
     eventually(async || {
         let text = sbctl("show").await?.replace('"', "");
@@ -171,7 +171,7 @@ async fn shows(expected: &str) -> Result<()> {
 }
 
 /// Waits until a command prints this text.
-async fn prints(command: &str, expected: &str) -> Result<()> {
+pub(super) async fn prints(command: &str, expected: &str) -> Result<()> {
     eventually(async || {
         let text = sbctl(command).await?;
         ensure!(text == expected, "{command}: {text:?}, not {expected:?}");
@@ -180,7 +180,7 @@ async fn prints(command: &str, expected: &str) -> Result<()> {
     .await
 }
 
-async fn sbctl(command: &str) -> Result<String> {
+pub(super) async fn sbctl(command: &str) -> Result<String> {
     let mut sbctl = Command::new("ovn-sbctl");
     sbctl.arg(format!("--db=unix:{SB}"));
     sbctl.arg(format!("--timeout={}", scaled(PATIENCE).as_secs()));

@@ -7,7 +7,7 @@ use super::{Answer, NOT_READY, caveats, warnings};
 use crate::document::{Finding, Level};
 use crate::snapshot::{ProblemKind, Snapshot};
 use crate::words::{count, list};
-use crate::{bgp, holders};
+use crate::{bgp, holders, live_migration};
 
 pub(super) fn answer(snapshot: &Snapshot) -> Answer {
     let mut findings = Vec::from_iter(caveats(snapshot));
@@ -42,6 +42,7 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
     };
     findings.extend(nodes::folded(of_nodes));
     findings.extend(of_addresses);
+    findings.extend(live_migration::findings(&snapshot.fabric.migrations));
     findings.extend(snapshot.empty_services.iter().map(|(name, reason)| {
         Finding::new(Level::Problem, format!("Service {name} has no endpoints.")).with(reason)
     }));
@@ -106,6 +107,9 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
     }
     if let (Some(facts), [_, ..]) = (facts.as_object_mut(), &snapshot.fabric.sessions[..]) {
         facts.insert("bgp_sessions".to_owned(), json!(snapshot.fabric.sessions));
+    }
+    if let (Some(facts), [_, ..]) = (facts.as_object_mut(), &snapshot.fabric.migrations[..]) {
+        facts.insert("migrations".to_owned(), json!(snapshot.fabric.migrations));
     }
     Answer::of(findings, facts)
 }

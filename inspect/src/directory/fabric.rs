@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::{FxHashMap, FxHashSet};
+use weft_schema::internal::live_migration::requested_node;
 use weft_schema::nb::{LogicalSwitch, LogicalSwitchPort};
 use weft_schema::{keys, service};
 
@@ -161,7 +162,7 @@ impl Directory {
         }
         match self.bindings.get(port.name.as_str()) {
             Some(binding) => Some((binding.node.as_str(), true)),
-            None => Some((port.options.get(keys::REQUESTED_CHASSIS)?, false)),
+            None => Some((requested_node(port)?, false)),
         }
     }
 }

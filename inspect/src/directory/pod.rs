@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::FxHashSet;
+use weft_schema::internal::live_migration::requested_node;
 use weft_schema::nb::{LogicalSwitch, LogicalSwitchPort};
 use weft_schema::{keys, service};
 
@@ -44,7 +45,7 @@ impl Directory {
             .bindings
             .get(port.name.as_str())
             .map(|it| it.node.to_string());
-        bound.or_else(|| port.options.get(keys::REQUESTED_CHASSIS).cloned())
+        bound.or_else(|| requested_node(port).map(str::to_owned))
     }
 
     fn routed_to(&self, switch: &LogicalSwitch) -> BTreeSet<String> {

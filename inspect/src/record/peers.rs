@@ -12,6 +12,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use uuid::Uuid;
 use weft_compiler::{Input, NodeName, Ofport};
 use weft_schema::internal::WORKLOAD;
+use weft_schema::internal::live_migration::requested_node;
 use weft_schema::nb::{Change, LogicalSwitchPort};
 use weft_schema::{keys, service};
 
@@ -174,7 +175,7 @@ impl Peers {
             member: member.into(),
             port: row.name.as_str().into(),
             row: uuid,
-            node: (row.options.get(keys::REQUESTED_CHASSIS)).map(|it| it.as_str().into()),
+            node: requested_node(row).map(Into::into),
             addresses: ips_of(row).into(),
             identity: identity.map(|it| it | IDENTITY_MARK),
             is_nested: row.parent_name.as_ref().is_some_and(|it| !it.is_empty()),

@@ -22,6 +22,7 @@ use crate::directory::{
     service_of, socket_of,
 };
 use crate::holders::Held;
+use crate::live_migration;
 use crate::snapshot::{DIRECT_HOP, Path, TUNNEL_HOP};
 
 /// Returns at least one path.
@@ -272,6 +273,7 @@ impl<'a> Walk<'a> {
         if is_own && host.is_none() && row.is_some_and(|it| it.parent_name.is_none()) {
             path.probe = self.probe(port, at.endpoint.and_then(|it| it.port));
         }
+        path.notes.extend(row.and_then(live_migration::note));
         path.hosts.extend(host.cloned());
         path.hops.push(name);
         path

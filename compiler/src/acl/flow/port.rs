@@ -37,6 +37,7 @@ use crate::acl::model::{Acl, Conditions, PortSet, Term};
 use crate::acl::step::{Step, Tier};
 use crate::cell::{self, Reader};
 use crate::domain_name::rule::SendingPort;
+use crate::live_migration;
 use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::lowering::condition;
 use crate::model::{Place, SwitchPort};
@@ -55,17 +56,18 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let port = reader.read(cell::SwitchPort(uuid)).cloned();
     let Some(port) = port else { return };
     for place in places(reader, uuid) {
-        compile_at(reader, draft, (uuid, Arc::clone(&port)), place);
+        compile_at(reader, draft, (uuid, &port), &place);
     }
 }
 
+/// Adds the flows for one place of a port.
 fn compile_at(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
-    (uuid, port): (Uuid, Arc<SwitchPort>),
-    place: Place,
+    (uuid, port): (Uuid, &SwitchPort),
+    place: &Place,
 ) {
-    let terms = terms_of(reader, uuid, &port, &place.node);
+    let terms = terms_of(reader, uuid, port, &place.node);
     // If unmatched packets are dropped, one ACL on the switch makes all its ports policed.
     let drops_by_default = |reader: &mut Reader<'_>| {
         reader.is(cell::DefaultDrop) && !reader.is_empty(cell::AclsOn(port.switch))
@@ -77,14 +79,15 @@ fn compile_at(
     reader.put(cell::PolicedNodes, place.node.clone());
     reader.put(cell::PolicedAt(place.node.clone()), uuid);
     let here = Scope::At(place.node.clone());
-    let hosts = hosts(reader, &port, &place.node);
-    enter(draft, &port, &here, &hosts, &terms);
+    let hosts = hosts(reader, port, &place.node);
+    enter(draft, port, &here, &hosts, &terms);
     let keys = datapath_key(reader, port.switch).zip(port_key(reader, port.switch, uuid));
     let Some((datapath, key)) = keys else {
         return;
     };
     let sender = SendingPort::new(datapath, key);
-    domain::compile(reader, draft, (sender, &place), &terms);
+    domain::compile(reader, draft, (sender, place), &terms);
+    live_migration::tracking::compile(reader, draft, (datapath, key), place);
     let mut clauses: BTreeMap<(Stage, u16, Match), Vec<OfAction>> = BTreeMap::new();
     for (acl, term) in terms {
         let on_switch = Match::new().exact(Field::Metadata, datapath.get());

@@ -67,6 +67,11 @@ pub trait Network {
     fn has_localport(&self, _port: &str, _node: &NodeName) -> bool {
         false
     }
+    /// Returns the node that a switch port migrates to, and whether the port is closed there.
+    #[doc(hidden)]
+    fn migration_target(&self, _port: &str) -> Option<(NodeName, bool)> {
+        None
+    }
     /// Ports of a datapath that accept packets to unknown MACs.
     fn unknown_ports(&self, datapath: DatapathRef) -> Vec<Arc<str>>;
     /// Address sets and port groups.

@@ -275,9 +275,9 @@ tables! {
         "options"["router-port"]                    Served  "";
         "options"["network_name"]                   Served  "";
         "options"["ethtype"]                        Served  "`802.1q` or `802.1ad`";
-        "options"["requested-chassis"]              Served  "one node, by its name";
+        "options"["requested-chassis"]              Served  "one node by its name, or the source and the target of a live migration";
         "options"["iface-id-ver"]                   Served  "";
-        "options"["activation-strategy"]            Refused "a port is on one node at a time";
+        "options"["activation-strategy"]            Served  "`rarp`, `garp` or `na`, or several of them";
         "options"["nat-addresses"]                  Served  "`router` announces the addresses that lie in a network of the router port";
         "options"["exclude-lb-vips-from-garp"]      Served  "";
         "options"["arp_proxy"]                      Served  "[addresses and networks of both families, and a MAC](switches.md#proxy-arp)";

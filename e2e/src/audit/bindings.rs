@@ -1,0 +1,45 @@
+//! Assigns the interfaces of nodes to ports, for a compilation from scratch.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use weft_compiler::internal::{ExtraInput, apply_extra};
+use weft_compiler::{Binding, Compiler, Input};
+use weft_schema::internal::live_migration::requested_nodes;
+use weft_schema::{keys, nb};
+
+/// The interfaces of each port.
+#[derive(Default)]
+pub(super) struct Bindings {
+    interfaces: BTreeMap<Arc<str>, Vec<Binding>>,
+    /// The nodes that ports migrate to.
+    targets: BTreeMap<String, String>,
+}
+
+impl Bindings {
+    pub(super) fn note_row(&mut self, change: &nb::Change) {
+        if let nb::Change::LogicalSwitchPort(_, Some(row)) = change
+            && let Some(nodes) = row.options.get(keys::REQUESTED_CHASSIS)
+            && let (_, Some(target)) = requested_nodes(nodes)
+        {
+            self.targets.insert(row.name.clone(), target.to_owned());
+        }
+    }
+
+    pub(super) fn add(&mut self, iface_id: Arc<str>, binding: Binding) {
+        self.interfaces.entry(iface_id).or_default().push(binding);
+    }
+
+    /// Binds each port to its last interface, and a migrating one also to that on its target.
+    pub(super) fn apply(self, compiler: &mut Compiler) {
+        for (port, interfaces) in self.interfaces {
+            let target = self.targets.get(&*port).map(String::as_str);
+            let is_source = |it: &Binding| Some(it.node.as_str()) != target;
+            let (mut sources, mut targets): (Vec<_>, Vec<_>) =
+                interfaces.into_iter().partition(is_source);
+            let holder = sources.pop().or_else(|| targets.pop());
+            compiler.apply(Input::Binding(Arc::clone(&port), holder));
+            apply_extra(compiler, ExtraInput::Target(port, targets.pop()));
+        }
+    }
+}

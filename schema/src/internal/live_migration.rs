@@ -1,0 +1,47 @@
+//! The options of a switch port that moves to another node while its machine runs.
+
+use crate::keys;
+use crate::nb::LogicalSwitchPort;
+
+/// Key of `Logical_Switch_Port.options`: the packets that open the port on its target node.
+pub const ACTIVATION_STRATEGY: &str = "activation-strategy";
+
+/// Returns the names in a value of `options:requested-chassis`.
+pub fn listed_nodes(requested: &str) -> impl Iterator<Item = &str> {
+    let names = requested.split(',').map(str::trim);
+    names.filter(|name| !name.is_empty())
+}
+
+/// Returns the nodes that may have a port, from its `options:requested-chassis`: the first one, and
+/// the target of a migration. Further names do not count.
+#[must_use]
+pub fn requested_nodes(requested: &str) -> (&str, Option<&str>) {
+    let mut names = listed_nodes(requested);
+    let first = names.next().unwrap_or(requested);
+    (first, names.next().filter(|target| *target != first))
+}
+
+/// Returns the first node that a port requests.
+#[must_use]
+pub fn requested_node(port: &LogicalSwitchPort) -> Option<&str> {
+    let requested = port.options.get(keys::REQUESTED_CHASSIS)?;
+    Some(requested_nodes(requested).0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_second_of_two_different_names_is_the_target() {
+        for (text, expected) in [
+            ("a", ("a", None)),
+            ("a,b", ("a", Some("b"))),
+            (",a, b,c", ("a", Some("b"))),
+            ("a,a", ("a", None)),
+            (",", (",", None)),
+        ] {
+            assert_eq!(requested_nodes(text), expected, "{text}");
+        }
+    }
+}
