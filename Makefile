@@ -114,7 +114,7 @@ api: ## write the lists of the public API into compat/api; refuses a change that
 docs: ## write the generated documents, and the API documentation into target/doc
 	@$(SETUP) build -- cargo xtask docs
 
-nightly: ## checks that are too slow for every change: each crate alone, old programs, advisories, fuzzing, the page in a browser, huge policies, e2e-neutron, all cases on the kernel datapath, e2e-faults, e2e-migration, conformance, e2e-machines, a release, the newest Open vSwitch
+nightly: ## checks that are too slow for every change: each crate alone, old programs, advisories, fuzzing, the page in a browser, huge policies, a QEMU guest, e2e-neutron, all cases on the kernel datapath, e2e-faults, e2e-migration, conformance, e2e-machines, a release, the newest Open vSwitch
 	@$(SETUP) build fabric fuzz lint test browser vm kind machines -- cargo xtask nightly
 
 clean: ## remove everything that was built

@@ -57,8 +57,11 @@ fn main() -> ExitCode {
     };
     let has_kernel = Datapath::of_this_machine() != Datapath::Userspace;
     let has_neutron = env::var_os(cases::NEUTRON).is_some();
+    let has_guest = env::var_os(cases::KERNEL).is_some();
     let cannot_run = |case: &cases::Case| {
-        case.on == cases::On::Kernel && !has_kernel || case.module == "neutron" && !has_neutron
+        case.on == cases::On::Kernel && !has_kernel
+            || case.module == "neutron" && !has_neutron
+            || case.name.starts_with("qemu_") && !has_guest
     };
     let trials = cases::ALL
         .iter()
@@ -86,7 +89,7 @@ fn run_in_sandbox(case: &cases::Case) -> Result<(), Failed> {
         time += cases::more_time();
     } else if case.name.starts_with("huge_") || case.module == "encryption" {
         time *= 3;
-    } else if case.module == "neutron" {
+    } else if case.module == "neutron" || case.name.starts_with("qemu_") {
         time *= 6;
     }
     let captured = Runtime::new()?.block_on(sandbox::run_captured(

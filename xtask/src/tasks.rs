@@ -112,6 +112,7 @@ pub(crate) fn nightly(root: &Path) -> Result<()> {
     run(cases("random_policies").env("WEFT_SEED", seed.to_string()))?;
     run(&mut cases("in_a_browser"))?;
     run(cases("huge_").env("WEFT_TIME_SCALE", "4"))?;
+    run(cases("qemu_").env("WEFT_KERNEL", vm::kernel_folder(root)?))?;
     // Through make, so that only this step has Neutron. The later ones would run its case again.
     run(Command::new("make").arg("e2e-neutron").current_dir(root))?;
     vm::packet_tests(root, &vm::Settings::of_minutes(90), vm::Cases::All, &[])?;

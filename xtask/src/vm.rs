@@ -118,6 +118,13 @@ pub(crate) fn working_accelerator(root: &Path) -> Result<Accelerator> {
     machines.first().context("a machine")?.working_accelerator()
 }
 
+/// Returns a folder with the distribution's kernel, in `boot` and `lib/modules`.
+pub(crate) fn kernel_folder(root: &Path) -> Result<PathBuf> {
+    let kernel = kernel::fetch(root, &root.join("target/vm"))?;
+    let folder = kernel.image.ancestors().nth(2);
+    Ok(folder.context("the kernel has no folder")?.to_owned())
+}
+
 /// Returns a machine for each command, and the lock on their files.
 fn prepare(
     root: &Path,

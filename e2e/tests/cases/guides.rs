@@ -33,6 +33,17 @@ const PAGES: &[&str] = &[
 ];
 
 pub(super) async fn the_commands_of_the_guides_print_what_the_pages_show() -> Result<()> {
+    follow_pages(PAGES).await
+}
+
+/// Names a folder with a kernel and its modules. Without it, the case with a guest is left out.
+pub(crate) const KERNEL: &str = "WEFT_KERNEL";
+
+pub(super) async fn qemu_boots_the_guest_of_the_example_beside_a_pod() -> Result<()> {
+    follow_pages(&["../examples/machines/README.md"]).await
+}
+
+async fn follow_pages(pages: &[&'static str]) -> Result<()> {
     enable_loopback().await?;
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let folder = tempfile::tempdir()?;
@@ -44,7 +55,7 @@ pub(super) async fn the_commands_of_the_guides_print_what_the_pages_show() -> Re
     };
     // Keeps the demo's output open. The demo ends with the sandbox of the case.
     let mut demo = None;
-    for page in PAGES {
+    for page in pages.iter().copied() {
         let text = fs::read_to_string(root.join("docs").join(page))?;
         let is_run = |(language, _): &(&str, &str)| ["sh", "console"].contains(language);
         let blocks: Vec<_> = blocks(&text).filter(is_run).collect();
