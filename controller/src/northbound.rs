@@ -23,6 +23,7 @@ use uuid::Uuid;
 use weft_ovsdb::{Datum, Event, Operation, Row, RowChange};
 use weft_schema::column::Value;
 use weft_schema::health_check::Endpoint;
+use weft_schema::internal::live_migration::iface_ids;
 use weft_schema::internal::{ExtraChange, direct};
 use weft_schema::nb::{
     Change, Connection, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort, NbGlobal, Ssl,
@@ -293,6 +294,13 @@ impl Northbound {
     pub(crate) fn set_endpoint(&mut self, endpoint: Endpoint, is_online: bool) {
         tracing::info!(lsp = endpoint.port, endpoint = %endpoint.address, is_online, "health of endpoint changed");
         self.health_checks.set_result(endpoint, is_online);
+    }
+
+    /// Returns the further values of `iface-id` that claim a port.
+    pub(crate) fn aliases(&self, port: &str) -> Vec<Arc<str>> {
+        let port = self.port_names.get(port).and_then(|it| self.ports.get(it));
+        let ids = port.into_iter().flat_map(|port| iface_ids(&port.row));
+        ids.map(Arc::from).collect()
     }
 
     /// Returns the current value of `Logical_Switch_Port.up` in the database.

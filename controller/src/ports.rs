@@ -28,6 +28,10 @@ use weft_schema::internal::live_migration::requested_nodes;
 
 use crate::visits::CountedMap;
 
+use aliases::Aliases;
+
+mod aliases;
+
 /// An interface of a node that claims a logical switch port (`external_ids:iface-id`) and has an
 /// OpenFlow port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -172,6 +176,7 @@ pub struct Ports {
     /// The port that each interface of a node claims.
     nodes: HashMap<NodeName, CountedMap<Uuid, Arc<str>>>,
     bound: HashMap<Arc<str>, Bound>,
+    aliases: Aliases,
     targets: HashMap<Arc<str>, Bound>,
     /// The changes of `targets` since [`Ports::take_targets`].
     changed_targets: BTreeMap<Arc<str>, Option<Bound>>,
@@ -274,10 +279,27 @@ impl Ports {
         self.changed.insert(port.clone());
     }
 
+    /// Sets the further values of `iface-id` that claim a port.
+    pub(crate) fn set_aliases(&mut self, port: &Arc<str>, aliases: Vec<Arc<str>>) {
+        let changed = self.aliases.set(port, aliases);
+        self.changed.extend(changed.first().map(|_| port.clone()));
+        self.changed.extend(changed);
+    }
+
+    /// Returns the port that an `iface-id` claims. The name of a port takes precedence over an alias.
+    pub(crate) fn port_of<'a>(&'a self, iface_id: &'a Arc<str>) -> &'a Arc<str> {
+        let aliased = self.aliases.ports_with(iface_id).next();
+        let aliased = aliased.filter(|_| self.terms.get(iface_id).is_none());
+        aliased.unwrap_or(iface_id)
+    }
+
     /// Evaluates everything that has changed since the last call.
     pub fn settle(&mut self) -> Decisions {
         let mut decisions = Decisions::default();
-        for port in std::mem::take(&mut self.changed) {
+        let mut changed = std::mem::take(&mut self.changed);
+        let aliased = changed.iter().flat_map(|it| self.aliases.ports_with(it));
+        changed.extend(Vec::from_iter(aliased.cloned()));
+        for port in changed {
             let mut refusals = BTreeSet::new();
             let (holder, target) = self.decide(&port, &mut refusals);
             if self.targets.get(&port) != target.as_ref() {
@@ -387,9 +409,13 @@ impl Ports {
         refusals: &mut BTreeSet<Refusal>,
     ) -> (Option<Bound>, Option<Bound>) {
         // A claim of an unknown port is ignored: the interface may exist before the port's row.
-        let (Some(terms), Some(claims)) = (self.terms.get(port), self.claims.get(port)) else {
+        let Some(terms) = self.terms.get(port) else {
             return (None, None);
         };
+        let aliases = self.aliases.of(port).iter();
+        let aliases = aliases.filter(|it| *it != port && self.port_of(it) == port);
+        let ids = [port].into_iter().chain(aliases);
+        let claims = ids.filter_map(|it| self.claims.get(it)).flatten();
         let mut refuse = |((node, _), claim): &Rival, reason| {
             refusals.insert(Refusal {
                 port: port.clone(),

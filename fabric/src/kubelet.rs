@@ -19,6 +19,7 @@ use tokio::{sync::watch, task::JoinSet, time::timeout};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 use weft_ovsdb::{Connection, Event, MonitorTable, RowChange};
+use weft_schema::internal::live_migration::IFACE_IDS;
 use weft_schema::{Table, keys, nb::LogicalSwitchPort};
 
 use crate::{
@@ -237,6 +238,10 @@ impl Loop {
         let id = |key: &str| port.external_ids.get(key).cloned();
         let node = port.options.get(keys::REQUESTED_CHASSIS)?;
         self.fabric.node(node)?;
+        // The port of a virtual machine is not named after a pod.
+        if port.options.contains_key(IFACE_IDS) {
+            return None;
+        }
         // Secondary interfaces are attached together with the pod's first one.
         let pod = id(keys::POD).filter(|pod| !pod.contains('/'))?;
         Some(Wanted {

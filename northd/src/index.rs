@@ -52,7 +52,9 @@ mod hosts;
 mod id;
 mod identity;
 pub(crate) mod input;
+mod kubevirt;
 mod labels;
+mod machines;
 mod metallb;
 mod migration;
 mod names;
@@ -90,6 +92,7 @@ use self::holders::Holders;
 use self::hosts::Hosts;
 use self::id::{NetworkId, PodId, PolicyId, PortId, ServiceId};
 use self::labels::Labels;
+use self::machines::{Machines, launcher};
 use self::migration::Migration;
 use self::network_spec::{Declaration, NetworkSpec};
 use self::networks::Networks;
@@ -145,6 +148,7 @@ pub struct Index {
     labels: Labels,
     hosts: Hosts,
     migration: Migration,
+    machines: Machines,
     pods: Pods,
     networks: Networks,
     addresses: Addresses,
@@ -183,6 +187,7 @@ impl Index {
             labels: Labels::default(),
             hosts: Hosts::new(Arc::clone(&settings)),
             migration: Migration::new(old_cidrs),
+            machines: Machines::default(),
             pods: Pods::new(Arc::clone(&settings)),
             networks: Networks::new(Arc::clone(&settings)),
             addresses: Addresses::new(Arc::clone(&settings)),
@@ -209,7 +214,7 @@ impl Index {
     pub fn apply(&mut self, object: Object) {
         match object {
             Object::Namespace(namespace) => self.apply_namespace(&namespace),
-            Object::Pod(pod) => self.apply_pod(*pod),
+            Object::Pod(pod) => self.apply_pod_or_launcher(*pod),
             Object::Node(node) => {
                 self.hosts.apply(&node);
                 self.holders.observe_node(&node);
@@ -262,7 +267,13 @@ impl Index {
         let (namespace, name) = (object.namespace.as_str(), object.name.as_str());
         match object.kind.as_str() {
             "Namespace" => self.delete_namespace(&name.into()),
-            "Pod" => self.delete_pod(&PodId::new(namespace, name)),
+            "Pod" => {
+                let pod = PodId::new(namespace, name);
+                match self.machines.remove(&pod, None) {
+                    Some(machine) => self.apply_machine(&machine),
+                    None => self.delete_pod(&pod),
+                }
+            }
             "Node" => {
                 self.hosts.remove(name);
                 self.holders.forget_node(name);
@@ -373,12 +384,16 @@ impl Index {
         self.networks.change_role(&self.settings, &self.pods);
         self.addresses.change_role(&self.settings, &self.pods);
         self.services.mark_statuses_dirty();
+        self.machines.mark_all_dirty();
     }
 
     /// Confirms that a note was written to its object.
     pub fn noted(&mut self, note: &Note) {
         match note.object.kind.as_str() {
-            "Pod" => self.pods.store(note),
+            "Pod" => match self.machines.store(note) {
+                Some(machine) => self.apply_machine(&machine),
+                None => self.pods.store(note),
+            },
             "Node" if note.key == HOST_ADDRESS => {
                 let node = note.object.name.as_str().into();
                 self.hosts.store(&node, &note.value);
@@ -481,6 +496,31 @@ impl Index {
         }
     }
 
+    /// Applies a pod. A launcher only changes the pod that stands for its machine.
+    fn apply_pod_or_launcher(&mut self, pod: Pod) {
+        let (id, machine) = (pod.id(), launcher::machine_of(&pod));
+        if let Some(former) = self.machines.remove(&id, machine.as_ref()) {
+            self.apply_machine(&former);
+        }
+        let Some(machine) = machine else {
+            return self.apply_pod(pod);
+        };
+        if self.labels.of_pod(&id).is_some() {
+            self.delete_pod(&id);
+        }
+        self.machines.add(&machine, pod);
+        self.apply_machine(&machine);
+    }
+
+    fn apply_machine(&mut self, machine: &PodId) {
+        let Some(pod) = self.machines.pod(machine) else {
+            return self.delete_pod(machine);
+        };
+        let last = self.machines.last_address(machine);
+        self.addresses.restore(Vec::from_iter(last));
+        self.apply_pod(pod);
+    }
+
     fn apply_pod(&mut self, pod: Pod) {
         if pod.name.is_empty() {
             return;
@@ -532,6 +572,8 @@ impl Index {
         let networks = self.networks.declared();
         let networks = networks.filter(|it| !matches!(it, NetworkId::Tenant(_)));
         let pods = self.labels.pods();
+        let pods = pods.filter(|it| self.machines.attached(it).is_none());
+        let pods = pods.chain(self.machines.launchers().cloned());
         let pods = pods.map(|it| ObjectRef::pod(&it.namespace, &it.name));
         let services = self.services.names();
         let services = services.map(|it| ObjectRef::service(&it.namespace, &it.name));

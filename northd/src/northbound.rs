@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_ovsdb::{Event, MonitorTable, Operation};
+use weft_schema::internal::live_migration::ACTIVATION_STRATEGY;
 use weft_schema::nb::{
     LoadBalancerGroup, LogicalRouter, LogicalSwitch, LogicalSwitchPort, PortGroup,
 };
@@ -279,6 +280,8 @@ impl Northbound {
                 row.kind.clone_from(&desired.kind);
                 row.addresses.clone_from(&desired.addresses);
                 row.port_security.clone_from(&desired.port_security);
+                // A user may have given a pod options of its own.
+                row.dhcpv4_options = desired.dhcpv4_options.or(actual.dhcpv4_options);
                 merge(&mut row.options, &desired.options);
                 merge(&mut row.external_ids, &desired.external_ids);
                 row.into()
@@ -395,6 +398,7 @@ const PORT_COLUMNS: &[&str] = &[
     "options",
     "addresses",
     "port_security",
+    "dhcpv4_options",
     "external_ids",
 ];
 
@@ -405,6 +409,7 @@ const OWN_KEYS: &[&str] = &[
     keys::POD,
     keys::REQUESTED_CHASSIS,
     keys::IFACE_ID_VER,
+    ACTIVATION_STRATEGY,
     keys::ROUTER_PORT,
     keys::SERVICE,
     "reject",

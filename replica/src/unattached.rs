@@ -18,6 +18,7 @@ use tokio::{sync::watch, time::MissedTickBehavior};
 use weft_northd::kubernetes::Client;
 use weft_operator::{StrandedPods, UnattachedPod, stranded::GRACE};
 use weft_ovsdb::{Condition, Connection, Datum, Function, Operation, OperationResult, Row};
+use weft_schema::internal::live_migration::IFACE_IDS;
 use weft_schema::{Table, keys, nb::LogicalSwitchPort};
 
 /// Observes the ports while this replica leads. Ends with the parts that publish the leader.
@@ -122,6 +123,10 @@ fn read(row: &Row) -> Option<Down> {
     let node = options.remove(keys::REQUESTED_CHASSIS)?;
     if options.contains_key(keys::HOST) {
         return Some(Down::Host(node));
+    }
+    // The port of a virtual machine is not named after a pod.
+    if options.contains_key(IFACE_IDS) {
+        return None;
     }
     // The port was up, or its switch refuses a flow of it. So it has an interface, and a new pod
     // would not be better off.

@@ -136,8 +136,10 @@ impl Cluster {
             };
             let direct = self.direct.as_ref();
             let mtu = direct.and_then(|it| it.of(member.uplinks.as_ref(), &addressing.addresses));
+            // The interface may claim the port by an alias.
+            let claim = self.ports.claim(&bound.node, &bound.row);
             let answer = Answer {
-                port: port.clone(),
+                port: claim.map_or(port, |claim| &claim.iface_id).clone(),
                 mac: addressing.mac,
                 addresses: addressing.addresses,
                 gateways: addressing.gateways,

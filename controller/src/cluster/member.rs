@@ -223,8 +223,9 @@ impl Cluster {
             (ClaimChanges::Some(changes), None) => {
                 for (row, claim) in changes {
                     if let Some(Claim { iface_id, .. }) = claim.as_ref().filter(|_| !is_ours) {
-                        let nested = self.nested.children(iface_id);
-                        self.reported.extend(nested.chain([iface_id]).cloned());
+                        let port = self.ports.port_of(iface_id);
+                        let nested = self.nested.children(port);
+                        self.reported.extend(nested.chain([port]).cloned());
                     }
                     self.ports.set_claim(name, row, claim);
                 }

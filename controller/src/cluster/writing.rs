@@ -27,6 +27,8 @@ impl Cluster {
             }
             self.ports.set_terms(&port, terms);
             self.follow_localport(&port);
+            let aliases = self.northbound.aliases(&port);
+            self.ports.set_aliases(&port, aliases);
         }
         for (port, parent) in update.nested {
             if parent.is_some() {

@@ -235,3 +235,20 @@ fn the_second_requested_node_has_the_target_until_the_first_has_no_interface() {
     assert!(step("n1", &["a", "d"]).contains("which interface a of node n1 holds"));
     assert_eq!(step("n2", &[]), "p -> n1 a 5; target None");
 }
+
+#[test]
+fn an_alias_claims_its_port_unless_another_port_has_that_name() {
+    let mut ports = Ports::default();
+    let claims = BTreeMap::from([(row(1), claim("pod", "veth0", 5))]);
+    ports.set_claims(&node("n1"), &claims);
+    ports.set_terms(&"vm".into(), Some(Terms::default()));
+    assert!(show(&ports.settle()).is_empty());
+    ports.set_aliases(&"vm".into(), vec!["pod".into()]);
+    assert_eq!(show(&ports.settle()), ["vm -> n1 veth0 5"]);
+    ports.set_terms(&"pod".into(), Some(Terms::default()));
+    assert_eq!(show(&ports.settle()), ["pod -> n1 veth0 5", "vm -> none"]);
+    ports.set_terms(&"pod".into(), None);
+    assert_eq!(show(&ports.settle()), ["pod -> none", "vm -> n1 veth0 5"]);
+    ports.set_aliases(&"vm".into(), Vec::new());
+    assert_eq!(show(&ports.settle()), ["vm -> none"]);
+}

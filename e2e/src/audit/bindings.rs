@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use weft_compiler::internal::{ExtraInput, apply_extra};
 use weft_compiler::{Binding, Compiler, Input};
-use weft_schema::internal::live_migration::requested_nodes;
+use weft_schema::internal::live_migration::{iface_ids, requested_nodes};
 use weft_schema::{keys, nb};
 
 /// The interfaces of each port.
@@ -14,20 +14,27 @@ pub(super) struct Bindings {
     interfaces: BTreeMap<Arc<str>, Vec<Binding>>,
     /// The nodes that ports migrate to.
     targets: BTreeMap<String, String>,
+    /// The ports that further values of `iface-id` stand for.
+    aliases: BTreeMap<String, Arc<str>>,
 }
 
 impl Bindings {
     pub(super) fn note_row(&mut self, change: &nb::Change) {
-        if let nb::Change::LogicalSwitchPort(_, Some(row)) = change
-            && let Some(nodes) = row.options.get(keys::REQUESTED_CHASSIS)
-            && let (_, Some(target)) = requested_nodes(nodes)
-        {
+        let nb::Change::LogicalSwitchPort(_, Some(row)) = change else {
+            return;
+        };
+        let nodes = row.options.get(keys::REQUESTED_CHASSIS);
+        if let Some(target) = nodes.and_then(|it| requested_nodes(it).1) {
             self.targets.insert(row.name.clone(), target.to_owned());
         }
+        let aliases = iface_ids(row).map(|it| (it.to_owned(), row.name.as_str().into()));
+        self.aliases.extend(aliases);
     }
 
+    /// Adds an interface. All rows must have been noted.
     pub(super) fn add(&mut self, iface_id: Arc<str>, binding: Binding) {
-        self.interfaces.entry(iface_id).or_default().push(binding);
+        let port = self.aliases.get(&*iface_id).cloned().unwrap_or(iface_id);
+        self.interfaces.entry(port).or_default().push(binding);
     }
 
     /// Binds each port to its last interface, and a migrating one also to that on its target.

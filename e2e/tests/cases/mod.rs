@@ -35,6 +35,7 @@ mod host;
 mod host_routes;
 mod identities;
 mod inspect;
+mod kubevirt;
 mod l2;
 mod l3;
 mod lab;
@@ -81,6 +82,7 @@ mod upgrade;
 mod witness;
 
 pub(crate) use churn::more_time;
+pub(crate) use guides::KERNEL;
 pub(crate) use harness::{HOLD, hold};
 pub(crate) use host::AS_WEFT_CNI;
 pub(crate) use lab::AS_WEFT;
@@ -203,6 +205,7 @@ cases! {
     demo::the_quickstart_demo_succeeds_and_prints_one_json_object,
     demo::a_kept_demo_can_be_inspected_with_the_printed_commands_and_follows_its_files,
     guides::the_commands_of_the_guides_print_what_the_pages_show,
+    guides::qemu_boots_the_guest_of_the_example_beside_a_pod,
     bad_input::bad_manifests_are_reported_with_file_and_field_and_affect_no_other_pod,
     bad_input::a_second_demo_is_refused_while_the_first_continues,
     bad_input::a_demo_that_cannot_start_prints_the_reason_in_one_line,
@@ -312,6 +315,7 @@ cases! {
     switches::dns_records_are_answered_and_other_names_need_no_controller,
     switches::a_switch_answers_as_a_proxy_and_carries_vlan_tags,
     live_migration::a_machine_migrates_with_its_connections_and_without_the_controller,
+    kubevirt::a_machine_of_kubevirt_gets_its_address_by_dhcp_and_keeps_it_on_other_nodes,
     autoconfiguration::hosts_configure_ipv6_by_advertisements_and_dhclient,
     autoconfiguration::systemd_networkd_configures_both_families,
     dhcp_as_ovn::replies_and_advertisements_equal_those_of_ovn,

@@ -277,6 +277,19 @@ impl Addresses {
         })
     }
 
+    /// Returns the record with which a port gets its present address again.
+    pub(crate) fn record_of(&self, port: &PortId) -> Option<Record> {
+        let (held, allocation) = (self.held(port)?, self.allocation(port)?);
+        Some(Record {
+            namespace: port.network.to_string().into(),
+            pod: port.interface.to_string().into(),
+            uid: held.request.uid.to_string(),
+            node: Arc::clone(&held.request.node),
+            address: allocation.address,
+            block_length: allocation.block_length,
+        })
+    }
+
     /// The addresses of a port, IPv4 first; none if it has none.
     pub(crate) fn addresses_of(&self, port: &PortId) -> Vec<IpAddr> {
         let addresses = || {

@@ -3,6 +3,7 @@
 use super::addresses::Addresses;
 use super::hosts::Hosts;
 use super::labels::Labels;
+use super::machines::Machines;
 use super::migration::Migration;
 use super::networks::Networks;
 use super::pods::Pods;
@@ -15,6 +16,7 @@ pub(crate) struct Cluster<'a> {
     pub(crate) labels: &'a Labels,
     pub(crate) hosts: &'a Hosts,
     pub(crate) migration: &'a Migration,
+    pub(crate) machines: &'a Machines,
     pub(crate) pods: &'a Pods,
     pub(crate) networks: &'a Networks,
     pub(crate) addresses: &'a Addresses,

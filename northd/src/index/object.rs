@@ -206,6 +206,7 @@ impl From<core::Pod> for Pod {
         let metadata = pod.metadata;
         let namespace = namespace_of(&metadata).into();
         let workload = super::workload::of(&metadata);
+        let of_launcher = super::kubevirt::describe(&metadata);
         let spec = pod.spec.unwrap_or_default();
         let status = pod.status.unwrap_or_default();
         // An init container that is always restarted is a sidecar, and may serve clients.
@@ -220,6 +221,7 @@ impl From<core::Pod> for Pod {
         annotations
             .retain(|key, _| key.starts_with(PREFIX) || key == NETWORKS || key == NETWORK_STATUS);
         annotations.extend(workload.map(|it| (WORKLOAD.to_owned(), it)));
+        annotations.extend(of_launcher);
         let addresses = status.pod_ips.into_iter().flatten();
         Self {
             namespace,

@@ -35,6 +35,8 @@ pub(crate) enum Subject {
     Policy(PolicyId),
     /// A policy of another network.
     Foreign(ObjectRef),
+    /// A virtual machine, by the pod that stands for it.
+    Machine(PodId),
 }
 
 /// Diagnostics by subject.

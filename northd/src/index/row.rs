@@ -9,7 +9,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_ovsdb::{Operation, RowChange};
 use weft_schema::nb::{
-    Acl, HaChassis, HaChassisGroup, LoadBalancer, LoadBalancerGroup, LogicalRouter,
+    Acl, DhcpOptions, HaChassis, HaChassisGroup, LoadBalancer, LoadBalancerGroup, LogicalRouter,
     LogicalRouterPolicy, LogicalRouterPort, LogicalRouterStaticRoute, LogicalSwitch,
     LogicalSwitchPort, Nat, PortGroup,
 };
@@ -126,6 +126,8 @@ rows! {
     LogicalRouterPolicy, match_expression;
     /// The translation to an egress address.
     Nat, external_ip;
+    /// The lease of a virtual machine.
+    DhcpOptions, cidr;
 }
 
 impl Row {
@@ -139,6 +141,7 @@ impl Row {
             Self::LoadBalancerGroup(row) => Some(LoadBalancerGroup::delete(row.uuid)),
             Self::PortGroup(row) => Some(PortGroup::delete(row.uuid)),
             Self::HaChassisGroup(row) => Some(HaChassisGroup::delete(row.uuid)),
+            Self::DhcpOptions(row) => Some(DhcpOptions::delete(row.uuid)),
             Self::LogicalSwitchPort(_)
             | Self::LogicalRouterPort(_)
             | Self::LogicalRouterStaticRoute(_)
@@ -177,6 +180,7 @@ impl Row {
             Self::HaChassis(row) => Some(&row.external_ids),
             Self::LogicalRouterPolicy(row) => Some(&row.external_ids),
             Self::Nat(row) => Some(&row.external_ids),
+            Self::DhcpOptions(row) => Some(&row.external_ids),
         }
     }
 }

@@ -17,7 +17,8 @@ use weft_schema::nb::LogicalSwitchPort;
 use weft_schema::{RowId, keys};
 
 use super::cluster::Cluster;
-use super::id::{NetworkId, PortId};
+use super::id::{InterfaceId, NetworkId, PodId, PortId};
+use super::machines::rows::dhcp_id;
 use super::row::{Delta, Row};
 use super::services::{GroupId, ServiceRows};
 use crate::legacy::NbRow;
@@ -39,6 +40,8 @@ pub(crate) struct Touched {
     pub(crate) of_policies: Vec<(Uuid, Option<Row>)>,
     pub(crate) groups: Vec<(GroupId, Option<Row>)>,
     pub(crate) ports: BTreeSet<PortId>,
+    /// Machines with other launchers, by the pods that stand for them.
+    pub(crate) machines: BTreeSet<PodId>,
     pub(crate) switches: BTreeSet<NetworkId>,
     /// Networks that may need another port on their router.
     pub(crate) router_ports: BTreeSet<NetworkId>,
@@ -89,6 +92,13 @@ impl Rows {
             }
             new.insert(group.uuid(), row);
         }
+        for machine in &touched.machines {
+            touched.ports.insert(PortId::first(machine));
+            for (name, network) in cluster.pods.secondary_of(machine) {
+                let interface = InterfaceId::secondary(machine.clone(), name);
+                touched.ports.insert(PortId::new(network, &interface));
+            }
+        }
         let first = touched
             .ports
             .iter()
@@ -105,7 +115,10 @@ impl Rows {
                     .routers
                     .extend(spec.map(|it| Arc::clone(&it.router)));
             }
-            let row = pod::port(&port, cluster, dns);
+            let (row, dhcp) = pod::port(&port, cluster, dns).unzip();
+            if port.interface.name.is_none() && touched.machines.contains(&port.interface.pod) {
+                new.insert(dhcp_id(&port), dhcp.flatten());
+            }
             let uuid = row
                 .as_ref()
                 .map_or_else(|| port.interface.port_uuid(), Row::uuid);

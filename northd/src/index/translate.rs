@@ -24,6 +24,7 @@ macro_rules! cluster {
             labels: &$index.labels,
             hosts: &$index.hosts,
             migration: &$index.migration,
+            machines: &$index.machines,
             pods: &$index.pods,
             networks: &$index.networks,
             addresses: &$index.addresses,
@@ -85,6 +86,7 @@ impl Index {
                 Err(Unassigned::NoNetwork) => self.networks.explain_missing(&port),
                 Err(Unassigned::Refused(problem)) => Some(problem),
             };
+            let problem = problem.map(|it| self.machines.blame_launcher(&port.interface.pod, it));
             self.problems
                 .set(Subject::Port(port), problem.into_iter().collect());
         }
@@ -95,6 +97,9 @@ impl Index {
             .ports
             .extend(pods.secondary.iter().map(PortId::first));
         touched.ports.extend(pods.adopted);
+        let around = (self.settings.records, &self.networks, &self.addresses);
+        let changes = (&touched.ports, &mut notes);
+        touched.machines = self.machines.translate(changes, around, &mut self.problems);
         touched
             .router_ports
             .extend(self.addresses.take_touched_networks());
@@ -104,6 +109,7 @@ impl Index {
         let is_dns_changed = self.services.update_dns();
         if is_dns_changed {
             self.policies.set_dns(self.services.dns());
+            touched.machines.extend(self.machines.ids().cloned());
         }
         let nodes = self.translate_holders(nodes);
         let cluster = cluster!(self);
@@ -121,7 +127,8 @@ impl Index {
             &cluster,
             &mut self.problems,
         );
-        notes.extend(cluster.report_selections(&touched.ports, &mut self.problems));
+        let statuses = cluster.report_selections(&touched.ports, &mut self.problems);
+        notes.extend(self.machines.redirect(statuses));
         touched
             .ports
             .extend(self.ports_with_other_peers(is_dns_changed));

@@ -6,6 +6,16 @@ use crate::nb::LogicalSwitchPort;
 /// Key of `Logical_Switch_Port.options`: the packets that open the port on its target node.
 pub const ACTIVATION_STRATEGY: &str = "activation-strategy";
 
+/// Key of `Logical_Switch_Port.options`: further values of `iface-id` by which interfaces claim the
+/// port, separated by spaces.
+pub const IFACE_IDS: &str = "weft-iface-ids";
+
+/// Returns the values of a port's [`IFACE_IDS`]. Only the first two count, one for each node.
+pub fn iface_ids(port: &LogicalSwitchPort) -> impl Iterator<Item = &str> {
+    let ids = port.options.get(IFACE_IDS).into_iter();
+    ids.flat_map(|ids| ids.split_whitespace()).take(2)
+}
+
 /// Returns the names in a value of `options:requested-chassis`.
 pub fn listed_nodes(requested: &str) -> impl Iterator<Item = &str> {
     let names = requested.split(',').map(str::trim);

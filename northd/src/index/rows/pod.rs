@@ -8,14 +8,19 @@ use weft_schema::internal::WORKLOAD;
 use weft_schema::keys;
 use weft_schema::nb::LogicalSwitchPort;
 
-use super::{owned, tenant};
+use super::{network, owned, router_mac, tenant};
 use crate::index::cluster::Cluster;
 use crate::index::id::{InterfaceId, NetworkId, PodId, PortId, TENANT_INTERFACE};
 use crate::index::identity::Digest;
+use crate::index::machines;
 use crate::index::row::Row;
 
-/// The port of an interface, if it exists.
-pub(super) fn port(port: &PortId, cluster: &Cluster<'_>, dns: &[IpAddr]) -> Option<Row> {
+/// The port of an interface, if it exists. The first port of a machine comes with DHCP options.
+pub(super) fn port(
+    port: &PortId,
+    cluster: &Cluster<'_>,
+    dns: &[IpAddr],
+) -> Option<(Row, Option<Row>)> {
     let assignment = cluster.addresses.assignment(port)?;
     let request = &assignment.request;
     let kubelet_uid = request.kubelet_uid.to_string();
@@ -58,7 +63,7 @@ pub(super) fn port(port: &PortId, cluster: &Cluster<'_>, dns: &[IpAddr]) -> Opti
     if cluster.pods.is_first_of_tenant(port) {
         options.extend(peers(&cluster.hosts.addresses_of(&request.node), dns));
     }
-    let row = LogicalSwitchPort {
+    let mut row = LogicalSwitchPort {
         uuid: assignment.port,
         name: port.interface.port_name(),
         options,
@@ -67,7 +72,14 @@ pub(super) fn port(port: &PortId, cluster: &Cluster<'_>, dns: &[IpAddr]) -> Opti
         external_ids,
         ..LogicalSwitchPort::default()
     };
-    Some(row.into())
+    let mut dhcp = None;
+    if let Some(launchers) = cluster.machines.attached(&port.interface.pod) {
+        machines::rows::reserve(&mut row, port, launchers);
+        let server = (router_mac(network::router_port_id(&port.network)), dns);
+        dhcp = machines::rows::dhcp(&row, port, server).filter(|_| port.interface.name.is_none());
+        row.dhcpv4_options = dhcp.as_ref().map(|it| it.uuid);
+    }
+    Some((row.into(), dhcp.map(Row::from)))
 }
 
 /// The ports of a pod's secondary interfaces as its node reads them, `net1=shop_web_net1 …`; `None`
