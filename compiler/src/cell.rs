@@ -57,6 +57,7 @@ use crate::dhcp::model as dhcp;
 use crate::direct::model as direct;
 use crate::dns::model as dns;
 use crate::engine::Kind;
+use crate::gateway_port::model as gateway_port;
 use crate::holder::model as holder;
 use crate::identity::model as identity;
 use crate::logical_flow::NodeSet;
@@ -266,10 +267,13 @@ macro_rules! table {
     number SetNumber(set: Uuid) -> u32;
     /// Number of an OpenFlow group that chooses endpoints, by the UUID that identifies it.
     number GroupNumber(group: Uuid) -> u32;
-    /// Number of a router that translates addresses. Its conntrack zones follow from it.
+    /// Number of a router with `options:chassis` that translates addresses. Its conntrack zones
+    /// follow from it.
     number ZoneNumber(router: Uuid) -> u32;
     /// Translations of a router that match the same addresses: an outside address, or inside ones.
     relation NatClaims(router: Uuid, side: route::Side, network: IpNet) -> Uuid;
+    /// Translations and load balancers that need the replies of this address on a router's holder.
+    relation RepliesFrom(router: Uuid, address: IpAddr) -> Uuid;
     /// Plain translations of a router that give connections this source.
     relation SnatsTo(router: Uuid, address: IpAddr) -> Uuid;
     /// Load balancers of a set, or of a router, that have the same virtual address.
@@ -305,6 +309,10 @@ macro_rules! table {
     computed RouterPort(port: Uuid) -> Arc<model::RouterPort> = router_port::summarize;
     /// Further addresses of a router port in its networks. `None` if it has none.
     computed SecondaryAddresses(port: Uuid) -> Arc<Vec<IpNet>> = router_port::secondary;
+    /// The nodes that the gateway ports of a router list.
+    computed Candidates(router: Uuid) -> Arc<gateway_port::Candidates> = gateway_port::row::candidates;
+    /// Like [`ZoneNumber`], for a router with a gateway port.
+    number GatewayZoneNumber(router: Uuid) -> u32;
     /// The node that a router is on, if it is on one node alone.
     computed Residence(router: Uuid) -> NodeName = residence::read;
     /// A switch port with the addresses that it owns.
@@ -389,6 +397,10 @@ macro_rules! table {
     computed StaticPrefix(route: Uuid) -> () = route::row::static_prefix;
     /// Adds the node of a router that is on one node alone to those of its domain.
     computed ResidentNode(router: Uuid) -> () = place::resident_node;
+    /// Adds the candidates of a split router to the nodes of its domain.
+    computed PlacedCandidates(router: Uuid) -> () = gateway_port::row::place;
+    /// Candidates that the nodes of a domain have to watch.
+    relation GatewaysOfDomain(component: Uuid) -> NodeName;
     /// Prefixes of a router's static routes that may forward packets.
     relation StaticPrefixes(router: Uuid) -> IpNet;
     /// Prefixes of a router's static routes that discard packets. Longer prefixes take precedence.
@@ -446,6 +458,12 @@ macro_rules! table {
     relation NodesOfLocalnet(port: Uuid) -> NodeName;
     /// The localnet port of a switch that is in use on a node: one at most.
     relation Uplink(switch: Uuid, node: NodeName) -> Uuid;
+    /// The node that translates a row with `external_mac`. `None` if the router's holder does.
+    computed Floating(nat: Uuid) -> gateway_port::Floating = gateway_port::floating::read;
+    /// Nodes with a floating address of a gateway port.
+    relation FloatingNodes(port: Uuid) -> NodeName;
+    /// The node with this `external_mac` of a gateway port.
+    relation FloatingMac(port: Uuid, mac: Mac) -> NodeName;
     /// True if the domain of a router is plain.
     computed Plain(router: Uuid) -> bool = domain::plain;
     /// The router that sends packets on the direct path.
@@ -459,7 +477,7 @@ macro_rules! table {
     computed ParsedHolderGroup(group: Uuid) -> Arc<holder::ParsedGroup> = holder::row::parse;
     /// Groups that claim an address.
     relation HolderClaims(address: IpAddr) -> Uuid;
-    /// The addresses of a group, and the nodes that can hold them.
+    /// The addresses of a group or of a split router, and the nodes that can hold them.
     computed HolderGroup(group: Uuid) -> Arc<holder::HolderGroup> = holder::row::resolve;
     /// Demands [`Rerouted`] for each port of a group.
     computed ReroutedGroup(group: Uuid) -> () = router_policy::row::group;
@@ -477,6 +495,8 @@ macro_rules! table {
     computed Watch(gateway: NodeName) -> holder::Watch = holder::row::watch;
     /// Demands the flows and watches with which a node finds the holder of a group.
     computed HolderUse(group: Uuid, user: NodeName) -> () = holder::row::use_on;
+    /// Demands the watches of all nodes of a domain for the candidates of its routers.
+    computed DomainWatches(component: Uuid) -> () = gateway_port::row::domain_watches;
     /// Gateways that a node watches.
     relation WatchedBy(user: NodeName) -> NodeName;
     /// The watches of a node.

@@ -35,6 +35,7 @@ mod domain_name;
 mod encryption;
 mod engine;
 mod forwarding_group;
+mod gateway_port;
 pub mod health_check;
 mod holder;
 pub mod host_probe;
@@ -107,6 +108,7 @@ pub mod internal {
     pub use crate::domain_name::rule::{Clause, DomainRules, SendingPort};
     pub use crate::domain_name::transport::{DnsCopy, DnsStreams};
     pub use crate::encryption::{GUARD_OFPORT, encrypted, plain};
+    pub use crate::gateway_port::takeover::Takeover;
     pub use crate::holder::address::HeldAddress;
     pub use crate::holder::model::{Duty, HolderGroup, Uplink, Uplinks, Watch, Watches};
     pub use crate::input::extra::ExtraInput;

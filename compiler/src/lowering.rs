@@ -76,8 +76,9 @@ pub enum LowerError {
     NoGroup,
     /// `ct_snat` or `ct_dnat` has no zone.
     #[error(
-        "all conntrack zones are in use: at most {} routers can translate addresses",
-        crate::pipeline::zone::TRANSLATING_ROUTERS
+        "all conntrack zones are in use: at most {} routers can translate addresses, and {} more with a gateway port",
+        crate::pipeline::zone::TRANSLATING_ROUTERS,
+        crate::pipeline::zone::GATEWAY_ROUTERS
     )]
     NoZone,
     /// `next` names a stage that does not exist, or follows the last one.

@@ -13,8 +13,9 @@ use crate::topology::{
 };
 use crate::unit;
 use crate::{
-    acl, advertisement, balancer, dhcp, direct, forwarding_group, holder, host_route, identity,
-    mirror, nat, qos, route, router_policy,
+    acl, advertisement, balancer, dhcp, direct, forwarding_group, gateway_port, holder, host_route, identity,
+    mirror, nat,
+    qos, route, router_policy,
 };
 
 impl Program for Context {

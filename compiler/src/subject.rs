@@ -112,7 +112,10 @@ impl Compiler {
             Unit::ForwardingGroup(uuid) => row("Forwarding_Group", *uuid, ""),
             Unit::MacBinding(uuid) => row("Static_MAC_Binding", *uuid, ""),
             Unit::Route(uuid) => row("Logical_Router_Static_Route", *uuid, ""),
-            Unit::Location(uuid, _) | Unit::BalancedRouter(uuid) | Unit::Rerouting(uuid) => {
+            Unit::Location(uuid, _)
+            | Unit::Redirect(uuid)
+            | Unit::BalancedRouter(uuid)
+            | Unit::Rerouting(uuid) => {
                 let router = engine.get(cell::RouterRow(*uuid));
                 row(
                     "Logical_Router",

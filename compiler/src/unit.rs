@@ -25,7 +25,7 @@ mod localnet;
 mod localport;
 pub(crate) mod location;
 mod mac_binding;
-mod neighbour;
+pub(crate) mod neighbour;
 mod node;
 pub(crate) mod packet_length;
 mod placement;
@@ -46,8 +46,9 @@ use crate::compilation::unit::{CompiledUnit, Unit};
 use crate::dns;
 use crate::logical_flow::LogicalFlow;
 use crate::{
-    acl, advertisement, balancer, dhcp, direct, forwarding_group, holder, host_route, identity,
-    mirror, nat, qos, record, route, router_policy, vxlan,
+    acl, advertisement, balancer, dhcp, direct, forwarding_group, gateway_port, holder, host_route, identity,
+    mirror, nat, qos,
+    record, route, router_policy, vxlan,
 };
 
 pub(crate) use placement::{is_on, nodes_of, nodes_of_layer, place};
@@ -98,6 +99,7 @@ fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
             host_route::flow::compile_gateway(reader, &mut draft, *router, own.addr());
         }
         Unit::Gateway(port, network) => gateway::compile(reader, &mut draft, *port, *network),
+        Unit::Redirect(router) => gateway_port::flow::compile(reader, &mut draft, *router),
         Unit::Route(route) => route::flow::compile(reader, &mut draft, *route),
         Unit::Location(router, node) => {
             location::compile(reader, &mut draft, *router, node);

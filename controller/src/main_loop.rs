@@ -668,6 +668,9 @@ impl Main {
         }
         let touched = std::mem::take(&mut self.touched);
         if let Some(southbound) = &mut self.southbound {
+            if let Some(holders) = weft_inspect::internal::take_router_holders(&mut self.observer) {
+                southbound.set_holders(holders);
+            }
             southbound.publish(&self.cluster, &touched, now());
         }
         for node in &touched {

@@ -120,7 +120,8 @@ impl Holders {
     /// be the controller's own, so the address keeps a route.
     pub(crate) fn next_hops(&self, is_connected: impl Fn(&NodeName) -> bool) -> NextHops {
         let mut all = NextHops::new();
-        for group in self.groups.values().filter(|it| it.duty != Duty::Answer) {
+        let groups = self.groups.values();
+        for group in groups.filter(|it| matches!(it.duty, Duty::Route | Duty::Egress)) {
             // A connected node has no verdicts until its watches exist and are read.
             let is_alone = group.candidates.len() == 1;
             let reports = |node: &NodeName| {
@@ -144,6 +145,20 @@ impl Holders {
             all.extend(group.addresses.iter().map(|it| (*it, hops.clone())));
         }
         all
+    }
+
+    /// Returns the holder of each router with a gateway port, or its first candidate if none is
+    /// known.
+    pub(crate) fn of_routers(
+        &self,
+        is_connected: impl Fn(&NodeName) -> bool,
+    ) -> BTreeMap<Uuid, NodeName> {
+        let routers = self.groups.iter().filter(|it| it.1.duty == Duty::Gateway);
+        let holders = routers.filter_map(|(router, group)| {
+            let holder = self.holders(group, &is_connected).first().copied();
+            Some((*router, holder.or(group.candidates.first())?.clone()))
+        });
+        holders.collect()
     }
 
     /// Returns the candidates that at least half of the connected other ones see alive. If there is

@@ -124,6 +124,12 @@ pub mod internal {
         observer.take_next_hops()
     }
 
+    /// Returns the node that holds each router with a gateway port, if that may have changed since
+    /// the last call.
+    pub fn take_router_holders(observer: &mut Observer) -> Option<BTreeMap<Uuid, NodeName>> {
+        observer.take_router_holders()
+    }
+
     /// Returns the candidates of all addresses. A node may occur several times.
     pub fn candidates(observer: &Observer) -> impl Iterator<Item = &NodeName> {
         observer.candidates()

@@ -33,8 +33,7 @@ use journal::Journal;
 pub struct Observer {
     directory: Directory,
     holders: Holders,
-    /// False if the live nodes of an address may have changed since they were last taken.
-    has_current_hops: bool,
+    taken: Taken,
     journal: Journal,
     record: Record,
     nodes: BTreeMap<NodeName, Observed>,
@@ -64,10 +63,17 @@ struct Observed {
     connections: Option<[u64; 2]>,
 }
 
+/// Which conclusions from the watches were taken since their last change.
+#[derive(Debug, Default)]
+struct Taken {
+    next_hops: bool,
+    router_holders: bool,
+}
+
 impl Observer {
     /// Replaces the nodes. The value is true for those that this replica keeps.
     pub fn set_nodes(&mut self, nodes: BTreeMap<NodeName, bool>, now_ms: u64) {
-        self.has_current_hops = false;
+        self.taken = Taken::default();
         self.record.set_nodes(&nodes, now_ms);
         self.nodes.retain(|name, node| {
             let stays = nodes.get(name) == Some(&node.is_kept);
@@ -115,7 +121,7 @@ impl Observer {
         if node.is_reachable.unwrap_or(false) == is_reachable {
             return;
         }
-        self.has_current_hops = false;
+        self.taken = Taken::default();
         let lasted = now_ms.saturating_sub(std::mem::replace(&mut node.since_ms, now_ms));
         let is_first = node.is_reachable.replace(is_reachable).is_none();
         if is_first || !node.is_kept {
@@ -232,7 +238,7 @@ impl Observer {
             Some(group) => self.holders.groups.insert(row, group),
             None => self.holders.groups.remove(&row),
         };
-        self.has_current_hops = false;
+        self.taken = Taken::default();
     }
 
     /// Takes for each gateway that a node watches whether it is alive, and counts failovers.
@@ -243,7 +249,7 @@ impl Observer {
         now_ms: u64,
     ) {
         let taken = self.holders.set_verdicts(name, verdicts);
-        self.has_current_hops = false;
+        self.taken = Taken::default();
         if taken > 0 && self.nodes.get(name).is_some_and(|node| node.is_kept) {
             self.totals.failovers = self.totals.failovers.saturating_add(1);
             self.journal.note(holders::failover(name, taken), now_ms);
@@ -255,8 +261,13 @@ impl Observer {
     }
 
     pub(crate) fn take_next_hops(&mut self) -> Option<NextHops> {
-        let is_due = self.is_ready && !std::mem::replace(&mut self.has_current_hops, true);
+        let is_due = self.is_ready && !std::mem::replace(&mut self.taken.next_hops, true);
         is_due.then(|| self.holders.next_hops(|name| self.is_reachable(name)))
+    }
+
+    pub(crate) fn take_router_holders(&mut self) -> Option<BTreeMap<Uuid, NodeName>> {
+        let is_due = !std::mem::replace(&mut self.taken.router_holders, true);
+        is_due.then(|| self.holders.of_routers(|name| self.is_reachable(name)))
     }
 
     pub(crate) fn candidates(&self) -> impl Iterator<Item = &NodeName> {

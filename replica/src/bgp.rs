@@ -199,7 +199,7 @@ impl Task {
             for (address, hops) in changed {
                 let origin = match hops.duty {
                     Duty::Egress => Origin::Egress,
-                    Duty::Answer | Duty::Route => Origin::Pools,
+                    Duty::Answer | Duty::Route | Duty::Gateway => Origin::Pools,
                 };
                 let nodes = hops.nodes.iter().map(|node| node.as_str().into()).collect();
                 table.set((*address).into(), origin, nodes);

@@ -111,6 +111,11 @@ pub(crate) fn parse(reader: &mut Reader<'_>, balancer: Uuid) -> Option<Arc<Balan
         for set in parsed.sets.iter().chain(&parsed.routers) {
             reader.put(cell::VipClaims(*set, *vip), balancer);
         }
+        for router in &parsed.routers {
+            for endpoint in endpoints.iter() {
+                reader.put(cell::RepliesFrom(*router, endpoint.address), balancer);
+            }
+        }
         let mut variants = vec![Variant::All];
         if !parsed.placement.is_everywhere() {
             variants.push(Variant::Near);

@@ -38,6 +38,7 @@ pub(crate) struct Context {
     set_numbers: KeyTable,
     group_numbers: KeyTable,
     zone_numbers: KeyTable,
+    gateway_zone_numbers: KeyTable,
     conjunction_numbers: KeyTable,
     term_numbers: KeyTable,
     rule_numbers: KeyTable,
@@ -103,6 +104,8 @@ pub(crate) enum Contribution {
     Group(Uuid),
     /// A router needs conntrack zones.
     Zone(Uuid),
+    /// A router with a gateway port needs them.
+    GatewayZone(Uuid),
     /// A conjunctive match needs a number.
     Conjunction(Uuid),
     /// A term of an access control rule needs a number.
@@ -126,6 +129,7 @@ impl Context {
             set_numbers: KeyTable::new(BALANCER_SETS),
             group_numbers: KeyTable::new(GroupId::BALANCERS),
             zone_numbers: KeyTable::new(zone::TRANSLATING_ROUTERS),
+            gateway_zone_numbers: KeyTable::new(zone::GATEWAY_ROUTERS),
             conjunction_numbers: KeyTable::new(CONJUNCTIONS_MAX),
             term_numbers: KeyTable::new(CONJUNCTIONS_MAX),
             rule_numbers: KeyTable::new(meter::BANDWIDTHS),
@@ -177,6 +181,10 @@ impl Context {
             Contribution::Zone(router) => {
                 assign(number(&mut self.zone_numbers, *router), cell::ZoneNumber)
             }
+            Contribution::GatewayZone(router) => assign(
+                number(&mut self.gateway_zone_numbers, *router),
+                cell::GatewayZoneNumber,
+            ),
             Contribution::Conjunction(conjunction) => assign(
                 number(&mut self.conjunction_numbers, *conjunction),
                 cell::ConjunctionNumber,

@@ -28,6 +28,8 @@ pub(crate) enum Unit {
     /// A network of a router port, and the port's address in it. With the UUID of a router, a
     /// gateway of host routes that its ports share.
     Gateway(Uuid, IpNet),
+    /// The flows that bring the packets of a split router to its holder.
+    Redirect(Uuid),
     /// A static route.
     Route(Uuid),
     /// The location prefixes of a node in a router's domain.

@@ -88,7 +88,7 @@ impl HeldAddress {
 /// Writes the group that chooses the holder on `user`. On a candidate, adds the flows for the
 /// group's addresses.
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, group: Uuid, user: &NodeName) {
-    let Some(id) = compile_group(reader, draft, group, user) else {
+    let Some(id) = compile_group(reader, draft, group, &Scope::At(user.clone())) else {
         return;
     };
     let resolved = reader.read(cell::HolderGroup(group)).cloned();

@@ -115,12 +115,12 @@ fn serve(mut add: impl FnMut(TableId, u16, Match, Vec<Action>), own: IpAddr, tun
     add(table::TUNNEL_IN, priority::NO_DATAPATH, passed(), announce);
 }
 
-/// Writes the group with which `user` chooses the holder. Returns its number.
+/// Writes the group with which `users` choose the holder. Returns its number.
 pub(crate) fn compile_group(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     group: Uuid,
-    user: &NodeName,
+    users: &Scope,
 ) -> Option<GroupId> {
     let id = group_id(reader, group)?;
     let resolved = reader.read(cell::HolderGroup(group)).cloned()?;
@@ -144,7 +144,7 @@ pub(crate) fn compile_group(
         buckets: buckets.collect(),
         selection: None,
     };
-    draft.group(&Scope::At(user.clone()), group);
+    draft.group(users, group);
     Some(id)
 }
 

@@ -31,6 +31,8 @@ pub enum Duty {
     /// Every candidate takes the packets that routers send to it. The candidates only watch each
     /// other, so that BGP can withdraw a silent one.
     Route,
+    /// The holder runs a router with a gateway port, which has the addresses.
+    Gateway,
 }
 
 /// Addresses, and the nodes that can hold them.

@@ -11,6 +11,7 @@
 //! Must not: leave out a node because the controller cannot reach it. Switches decide who is alive.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use crate::cell::{self, Contribution, Reader};
 use crate::compilation::unit::Unit;
 use crate::diagnostic::Diagnostic;
 use crate::node::NodeName;
-use crate::topology::residence::known;
+use crate::topology::residence::{known, split};
 
 /// Parses the addresses and the interval of a group, and claims the addresses.
 pub(crate) fn parse(reader: &mut Reader<'_>, group: Uuid) -> Option<Arc<ParsedGroup>> {
@@ -58,17 +59,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, group: Uuid) -> Option<Arc<ParsedGr
     for address in addresses.iter().filter(|_| duty != Duty::Route) {
         reader.put(cell::HolderClaims(*address), group);
     }
-    let interval = row.external_ids.get(WATCH_INTERVAL).map(|text| {
-        let valid = text.parse().ok().filter(|it| INTERVALS_MS.contains(it));
-        valid.unwrap_or_else(|| {
-            let (least, most) = INTERVALS_MS.into_inner();
-            let message =
-                format!("{WATCH_INTERVAL}={text:?} is ignored; write {least} to {most} (ms)");
-            report(reader, &row, message);
-            INTERVAL_MS
-        })
-    });
-    let interval = Duration::from_millis(interval.unwrap_or(INTERVAL_MS));
+    let interval = interval(reader, ids, |reader, message| report(reader, &row, message));
     Some(Arc::new(ParsedGroup {
         addresses,
         duty,
@@ -76,10 +67,31 @@ pub(crate) fn parse(reader: &mut Reader<'_>, group: Uuid) -> Option<Arc<ParsedGr
     }))
 }
 
+/// Returns the interval that these `external_ids` ask for, or the default.
+pub(crate) fn interval(
+    reader: &mut Reader<'_>,
+    ids: &BTreeMap<String, String>,
+    report: impl Fn(&mut Reader<'_>, String),
+) -> Duration {
+    let interval = ids.get(WATCH_INTERVAL).map(|text| {
+        let valid = text.parse().ok().filter(|it| INTERVALS_MS.contains(it));
+        valid.unwrap_or_else(|| {
+            let (least, most) = INTERVALS_MS.into_inner();
+            let message =
+                format!("{WATCH_INTERVAL}={text:?} is ignored; write {least} to {most} (ms)");
+            report(reader, message);
+            INTERVAL_MS
+        })
+    });
+    Duration::from_millis(interval.unwrap_or(INTERVAL_MS))
+}
+
 /// Finds the addresses that a group has won and the nodes that can hold them. Makes these nodes
 /// gateways and users.
 pub(crate) fn resolve(reader: &mut Reader<'_>, group: Uuid) -> Option<Arc<HolderGroup>> {
-    let parsed = reader.read(cell::ParsedHolderGroup(group)).cloned()?;
+    let Some(parsed) = reader.read(cell::ParsedHolderGroup(group)).cloned() else {
+        return of_router(reader, group);
+    };
     let row = reader.read(cell::HaChassisGroupRow(group)).cloned()?;
     let mut addresses = parsed.addresses.clone();
     let duty = parsed.duty;
@@ -87,7 +99,8 @@ pub(crate) fn resolve(reader: &mut Reader<'_>, group: Uuid) -> Option<Arc<Holder
     if addresses.is_empty() {
         return None;
     }
-    let mut candidates = listed(reader, &row);
+    let members = members(reader, &row);
+    let mut candidates = ranked(reader, members, |reader, it| report(reader, &row, it));
     for address in &addresses {
         keep_able(reader, &row, (*address, duty), &mut candidates);
     }
@@ -104,6 +117,25 @@ pub(crate) fn resolve(reader: &mut Reader<'_>, group: Uuid) -> Option<Arc<Holder
         duty,
         addresses,
         candidates,
+    }))
+}
+
+/// Returns the group of a split router. A single candidate needs no watch.
+fn of_router(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<HolderGroup>> {
+    let candidates = split(reader, router)?;
+    if candidates.nodes.len() > 1 {
+        reader.contribute(Contribution::HolderGroup(router));
+        for node in &candidates.nodes {
+            reader.put(cell::WatchIntervals(node.clone()), candidates.interval);
+            reader.demand(cell::Gateway(node.clone()));
+        }
+    }
+    let networks = reader.read(cell::Connected(candidates.port)).cloned();
+    Some(Arc::new(HolderGroup {
+        owner: format!("router {}", reader.read(cell::DatapathName(router))?),
+        duty: Duty::Gateway,
+        addresses: Vec::from_iter(networks.unwrap_or_default().iter().map(|it| it.addr())),
+        candidates: candidates.nodes.clone(),
     }))
 }
 
@@ -126,14 +158,19 @@ pub(crate) fn use_on(reader: &mut Reader<'_>, group: Uuid, user: NodeName) {
     let Some(resolved) = reader.read(cell::HolderGroup(group)).cloned() else {
         return;
     };
-    for gateway in &resolved.candidates {
+    watch_from(reader, &user, &resolved.candidates);
+    if resolved.duty != Duty::Route {
+        reader.demand(cell::PlacedUnit(Unit::Holder(group, user)));
+    }
+}
+
+/// Gives a node a watch for each of these gateways.
+pub(crate) fn watch_from(reader: &mut Reader<'_>, user: &NodeName, gateways: &[NodeName]) {
+    for gateway in gateways {
         reader.put(cell::WatchedBy(user.clone()), gateway.clone());
         reader.demand(cell::PlacedUnit(Unit::Watch(user.clone(), gateway.clone())));
     }
     reader.demand(cell::Watches(user.clone()));
-    if resolved.duty != Duty::Route {
-        reader.demand(cell::PlacedUnit(Unit::Holder(group, user)));
-    }
 }
 
 /// Lists the watches of a node, for which the controller creates ports.
@@ -169,17 +206,28 @@ fn has_won(reader: &mut Reader<'_>, row: &nb::HaChassisGroup, address: IpAddr) -
     false
 }
 
-/// Returns the known nodes of a group, the preferred one first.
-fn listed(reader: &mut Reader<'_>, row: &nb::HaChassisGroup) -> Vec<NodeName> {
-    let mut members = Vec::new();
-    for member in &row.ha_chassis {
-        let member = reader.read(cell::HaChassisRow(*member));
-        members.extend(member.map(|it| (Reverse(it.priority), it.chassis_name.clone())));
-    }
+/// The priority and the name of a listed node.
+pub(crate) type Member = (Reverse<i64>, String);
+
+/// Returns the members of a group.
+pub(crate) fn members(reader: &mut Reader<'_>, row: &nb::HaChassisGroup) -> Vec<Member> {
+    let members = row.ha_chassis.iter().filter_map(|member| {
+        let member = reader.read(cell::HaChassisRow(*member))?;
+        Some((Reverse(member.priority), member.chassis_name.clone()))
+    });
+    members.collect()
+}
+
+/// Returns the known nodes among these members, the preferred one first.
+pub(crate) fn ranked(
+    reader: &mut Reader<'_>,
+    mut members: Vec<Member>,
+    report: impl Fn(&mut Reader<'_>, String),
+) -> Vec<NodeName> {
     members.sort();
     if members.len() > CANDIDATES_MAX {
         let message = format!("only the first {CANDIDATES_MAX} nodes are candidates; list fewer");
-        report(reader, row, message);
+        report(reader, message);
     }
     let mut nodes = Vec::new();
     for (_, name) in members.iter().take(CANDIDATES_MAX) {

@@ -15,6 +15,8 @@ pub(crate) struct RouterPort {
     pub(crate) router: Uuid,
     pub(crate) mac: Mac,
     pub(crate) link: Link,
+    /// As [`ParsedRouterPort::is_gateway`].
+    pub(crate) is_gateway: bool,
     /// As [`ParsedRouterPort::gateways`].
     pub(crate) gateways: Vec<IpAddr>,
     /// True if it has an IPv6 network, and therefore a link-local address.

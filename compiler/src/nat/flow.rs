@@ -1,5 +1,5 @@
 //! The flows of one NAT rule, which maps *inside* addresses to an *outside* address. NAT needs
-//! connection tracking, so it works only on a router that runs on a single node.
+//! connection tracking, so only the [homes](crate::topology::residence) of a router translate.
 //!
 //! ```text
 //!   from outside   lr_in_unsnat   to the outside address     ct_snat            an answer: to the inside host
@@ -28,23 +28,26 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::{Action, Constant, Expr, NatSide, Symbol, inport, outport};
-use weft_schema::nb;
 
 use crate::cell::{self, ConnectedNetwork, Reader};
-use crate::diagnostic::Diagnostic;
+use crate::gateway_port::floating;
+use crate::gateway_port::flow::{Reason, redirect};
+use crate::gateway_port::model::Floating;
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::Link;
 use crate::model::address::parse_prefix;
 use crate::nat::model::{Nat, Others};
-use crate::nat::row;
+use crate::nat::row::{self, remark};
 use crate::pipeline::register::balancing::{is_answer, is_stateless, turns_back};
 use crate::pipeline::{Stage, priority};
+use crate::route::model::Side;
 use crate::router_policy::translation;
-use crate::topology::{self, NamedSets, is_on_gateway_port, residence};
+use crate::topology::residence::{homes, homes_of_port};
+use crate::topology::{self, NamedSets};
 use crate::unit::announce::{self, Translated};
 use crate::unit::draft::Draft;
-use crate::unit::gateway;
 use crate::unit::location::{destined_to, sent_from};
+use crate::unit::{gateway, neighbour};
 
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
     let row = reader.read(cell::NatRow(nat)).cloned();
@@ -53,7 +56,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
         return;
     };
     draft.own("NAT", nat, &read.external.to_string());
-    if residence(reader, read.router).is_none() {
+    let mut nodes = homes(reader, read.router);
+    if nodes.is_empty() {
         let reroutes = cell::ReroutesVia(read.router, read.external);
         if read.is_plain_snat() && !reader.is_empty(reroutes) {
             return translation::compile(reader, draft, read.router, read.external);
@@ -61,14 +65,20 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
         reader.diagnose(row::diagnostic(&row, "external_ip", EVERYWHERE.to_owned()));
         return;
     }
+    let gateway = match row::gateway_port(reader, &row, &read) {
+        Ok(gateway) => gateway,
+        Err((column, message)) => {
+            reader.diagnose(row::diagnostic(&row, column, message));
+            return;
+        }
+    };
     for (side, claimed) in read.claims() {
-        let holder = reader.first(cell::NatClaims(read.router, side, claimed));
-        if let Some(holder) = holder.filter(|holder| *holder != nat) {
+        if let Some(holder) = rival(reader, (nat, &read), gateway, (side, claimed)) {
             let column = match side {
-                crate::route::model::Side::Destination => "external_ip",
-                crate::route::model::Side::Source => "logical_ip",
+                Side::Destination => "external_ip",
+                Side::Source => "logical_ip",
             };
-            let is_outward = side == crate::route::model::Side::Source;
+            let is_outward = side == Side::Source;
             if is_outward && read.of_destinations && !read.is_stateless {
                 // A second outside address for the same inside host is valid for incoming
                 // connections. Only its SNAT part conflicts, so drop that part and keep the row.
@@ -86,13 +96,6 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
             return;
         }
     }
-    let gateway = match gateway_port(reader, &row, &read) {
-        Ok(gateway) => gateway,
-        Err((column, message)) => {
-            reader.diagnose(row::diagnostic(&row, column, message));
-            return;
-        }
-    };
     let condition = match &read.condition {
         None => None,
         Some((matches, priority)) => match matches.with_members(&NamedSets::new(reader)) {
@@ -104,59 +107,78 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
         },
     };
     let others = others(reader, &read);
-    translate(draft, &read, gateway.as_ref(), &others, condition);
+    let first = reader.first(cell::NatClaims(read.router, Side::Source, read.logical));
+    let gateway = gateway.and_then(|port| reader.read(cell::RouterPort(port)));
+    let gateway = gateway.map(|port| Gateway {
+        name: Arc::clone(&port.name),
+        has_hairpins: condition.is_some() || first == Some(nat),
+    });
+    let floating = read.floats.as_ref();
+    let floating = floating.and_then(|_| reader.read(cell::Floating(nat)).cloned());
+    if let Some(floating) = &floating {
+        floating::compile(reader, draft, &read, floating);
+        nodes.retain(|node| *node != floating.node);
+        nodes.push(floating.node.clone());
+    }
+    for node in nodes {
+        let (router, here) = (DatapathRef::router(read.router), Scope::At(node));
+        let add = draft.flows(Datapath::One(router), &here);
+        translate(add, &read, gateway.as_ref(), &others, condition.clone());
+    }
+    redirect_for(reader, draft, &read, floating.is_some());
     let report = |reader: &mut Reader<'_>, message| {
         reader.diagnose(row::diagnostic(&row, "external_ip", message));
     };
-    answer(reader, draft, (read.router, read.external), report);
-    announce::translated(reader, draft, (read.router, read.external), Translated::Nat);
-}
-
-/// Returns a diagnostic for a row that is still partly in effect.
-fn remark(row: &nb::Nat, nat: &Nat, column: &'static str, message: String) -> Diagnostic {
-    Diagnostic {
-        table: "NAT",
-        uuid: row.uuid,
-        name: nat.external.to_string(),
-        column,
-        message,
-    }
-}
-
-/// Returns the name of the gateway port by which translated packets leave. `None` means any port,
-/// for a router that `options:chassis` binds to its node.
-fn gateway_port(
-    reader: &mut Reader<'_>,
-    row: &nb::Nat,
-    nat: &Nat,
-) -> Result<Option<Arc<str>>, (&'static str, String)> {
-    if !is_on_gateway_port(reader, nat.router) {
-        return Ok(None);
-    }
-    let ports = reader.members(cell::GatewaysOf(nat.router));
-    let wanted = match (row.gateway_port, ports.as_slice()) {
-        (Some(wanted), _) if !ports.contains(&wanted) => {
-            let message = "it is not a gateway port of the router; name a port with gateway_chassis or ha_chassis_group";
-            return Err(("gateway_port", message.to_owned()));
-        }
-        (Some(wanted), _) => Some(wanted),
-        (None, [only]) => Some(*only),
-        (None, _) => {
-            let mut connected = reader.each(cell::ConnectedOf(nat.router));
-            let found = connected.find(|connected| {
-                connected.network.contains(&nat.external) && ports.contains(&connected.port)
-            });
-            found.map(|connected| connected.port)
-        }
-    };
-    let router_port = wanted.and_then(|port| reader.read(cell::RouterPort(port)));
-    router_port.map(|router_port| Some(router_port.name.clone())).ok_or_else(|| {
-        let message = format!(
-            "{} is in no network of the router's gateway ports, and there are several; name the one to use",
-            nat.external
+    if let Some(on) = topology::connected_to(reader, read.router, read.external) {
+        answer_as(
+            reader,
+            draft,
+            (read.external, floating.as_ref()),
+            on,
+            report,
         );
-        ("gateway_port", message)
+    }
+    if floating.is_none() {
+        announce::translated(reader, draft, (read.router, read.external), Translated::Nat);
+    }
+}
+
+/// The gateway port by which the translated packets of a rule leave.
+struct Gateway {
+    name: Arc<str>,
+    /// False if a rule for another port translates the hairpin packets of the same inside prefix.
+    has_hairpins: bool,
+}
+
+/// Returns the row that takes precedence for an address that `nat` claims. Rows for one inside
+/// prefix do not compete if they have different gateway ports.
+fn rival(
+    reader: &mut Reader<'_>,
+    (uuid, nat): (Uuid, &Nat),
+    gateway: Option<Uuid>,
+    (side, claimed): (Side, IpNet),
+) -> Option<Uuid> {
+    let all = reader.by_precedence(cell::NatClaims(nat.router, side, claimed));
+    let mut earlier = all.into_iter().take_while(|other| *other != uuid);
+    earlier.find(|other| {
+        let row = reader.read(cell::NatRow(*other)).cloned();
+        let other = row.zip(reader.read(cell::Nat(*other)).cloned());
+        let port = other.map(|(row, other)| row::gateway_port(reader, &row, &other));
+        side == Side::Destination || port == Some(Ok(gateway))
     })
+}
+
+/// On a split router, sends the packets that the rule may translate to the holder. Packets that
+/// leave by the gateway port go there anyway.
+fn redirect_for(reader: &mut Reader<'_>, draft: &mut Draft, nat: &Nat, is_floating: bool) {
+    let mut add = |reason, matches| redirect(reader, draft, nat.router, (reason, matches));
+    add(Reason::ToTranslated, destined_to(nat.external.into()));
+    if nat.of_sources && nat.condition.is_none() && nat.others == Others::All {
+        add(Reason::NoReply, destined_to(nat.logical));
+    }
+    if nat.needs_replies() && !is_floating {
+        add(Reason::FromTranslated, sent_from(nat.logical));
+    }
 }
 
 /// Returns the members of the rule's allowed or exempted address set that are of the rule's family.
@@ -173,19 +195,14 @@ fn others(reader: &mut Reader<'_>, nat: &Nat) -> Vec<IpNet> {
 }
 
 fn translate(
-    draft: &mut Draft,
+    mut add: impl FnMut(Stage, u16, Expr, Vec<Action>),
     nat: &Nat,
-    gateway: Option<&Arc<str>>,
+    gateway: Option<&Gateway>,
     others: &[IpNet],
     condition: Option<(Expr, u16)>,
 ) {
-    let router = Datapath::One(DatapathRef::router(nat.router));
-    // The draft narrows this scope to the router's node.
-    let scope = Scope::On {
-        nodes: NodeSet::Domain(nat.router),
-        except: None,
-    };
-    let mut add = draft.flows(router, &scope);
+    let has_hairpins = gateway.is_some_and(|it| it.has_hairpins);
+    let gateway = gateway.map(|it| &it.name);
     let track = |side, address, ports| Action::CtNat {
         side,
         address,
@@ -260,9 +277,10 @@ fn translate(
         let priority = u16::from(nat.logical.prefix_len()).saturating_mul(2) + 2;
         let leaves = match gateway {
             None => sent_from(nat.logical),
-            Some(gateway) => {
+            Some(gateway) if has_hairpins => {
                 sent_from(nat.logical) & (outport(gateway.clone()) | turns_back().is(1))
             }
+            Some(gateway) => sent_from(nat.logical) & outport(gateway.clone()),
         };
         let actions = match (nat.is_stateless, nat.external) {
             (false, _) => vec![track(NatSide::Source, Some(nat.external), nat.ports)],
@@ -347,6 +365,17 @@ pub(crate) fn answer_on(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     external: IpAddr,
+    on: ConnectedNetwork,
+    report: impl FnMut(&mut Reader<'_>, String),
+) {
+    answer_as(reader, draft, (external, None), on, report);
+}
+
+/// Like [`answer_on`]. A floating address has its own MAC and node.
+fn answer_as(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (external, floating): (IpAddr, Option<&Floating>),
     ConnectedNetwork { network, port }: ConnectedNetwork,
     mut report: impl FnMut(&mut Reader<'_>, String),
 ) {
@@ -370,7 +399,14 @@ pub(crate) fn answer_on(
         return;
     }
     let askers = NodeSet::Subnets(switch, vec![network.trunc()]);
-    gateway::answer(reader, draft, &router_port, switch, askers, external);
+    let (mac, homes) = match floating {
+        Some(it) => (it.mac, vec![it.node.clone()]),
+        None => (router_port.mac, homes_of_port(reader, &router_port)),
+    };
+    gateway::answer_as(reader, draft, switch, (askers, &homes), (mac, external));
+    if !homes.is_empty() {
+        neighbour::tell_routers(reader, draft, switch, (mac, external));
+    }
 }
 
 /// Range of priorities for rules with a condition. It lies above the rules without one, and below

@@ -4,10 +4,11 @@
 //! rewrites the source of outgoing connections, and DNAT the destination of incoming ones.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ipnet::IpNet;
 use uuid::Uuid;
-use weft_expr::Expr;
+use weft_expr::{Expr, Mac};
 
 use crate::route::model::Side;
 
@@ -34,6 +35,8 @@ pub(crate) struct Nat {
     /// An additional match, and the row's priority. Rows with a higher priority are matched first,
     /// and rows without a condition last.
     pub(crate) condition: Option<(Expr, u16)>,
+    /// The `external_mac` and the `logical_port` of a `dnat_and_snat` row that has both.
+    pub(crate) floats: Option<(Mac, Arc<str>)>,
 }
 
 impl Nat {
@@ -41,6 +44,11 @@ impl Nat {
     pub(crate) fn is_plain_snat(&self) -> bool {
         let is_limited = self.condition.is_some() || self.others != Others::All;
         !self.of_destinations && !is_limited && self.ports.is_none()
+    }
+
+    /// Returns whether replies from the inside address have to pass the router's holder.
+    pub(crate) const fn needs_replies(&self) -> bool {
+        self.of_destinations && !self.is_stateless
     }
 
     /// Returns the addresses that this rule needs for itself, because a second rule for them would

@@ -7,13 +7,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_expr::parse_match;
+use weft_expr::{Mac, parse_match};
 use weft_schema::{keys, nb};
 
 use crate::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::model::address;
 use crate::nat::model::{Nat, Others};
+use crate::topology::is_on_gateway_port;
 use crate::topology::listed::listed_twice;
 
 /// A diagnostic about a translation that is ignored.
@@ -25,6 +26,58 @@ pub(crate) fn diagnostic(row: &nb::Nat, column: &'static str, message: String) -
         column,
         message: format!("the row is ignored: {message}"),
     }
+}
+
+/// Returns a diagnostic for a row that is still partly in effect.
+pub(crate) fn remark(
+    row: &nb::Nat,
+    nat: &Nat,
+    column: &'static str,
+    message: String,
+) -> Diagnostic {
+    Diagnostic {
+        table: "NAT",
+        uuid: row.uuid,
+        name: nat.external.to_string(),
+        column,
+        message,
+    }
+}
+
+/// Returns the gateway port by which translated packets leave. `None` means any port,
+/// for a router that `options:chassis` binds to its node.
+pub(crate) fn gateway_port(
+    reader: &mut Reader<'_>,
+    row: &nb::Nat,
+    nat: &Nat,
+) -> Result<Option<Uuid>, (&'static str, String)> {
+    if !is_on_gateway_port(reader, nat.router) {
+        return Ok(None);
+    }
+    let ports = reader.members(cell::GatewaysOf(nat.router));
+    let wanted = match (row.gateway_port, ports.as_slice()) {
+        (Some(wanted), _) if !ports.contains(&wanted) => {
+            let message = "it is not a gateway port of the router; name a port with gateway_chassis or ha_chassis_group";
+            return Err(("gateway_port", message.to_owned()));
+        }
+        (Some(wanted), _) => Some(wanted),
+        (None, [only]) => Some(*only),
+        (None, _) => {
+            let mut connected = reader.each(cell::ConnectedOf(nat.router));
+            let found = connected.find(|connected| {
+                connected.network.contains(&nat.external) && ports.contains(&connected.port)
+            });
+            found.map(|connected| connected.port)
+        }
+    };
+    let wanted = wanted.filter(|port| reader.read(cell::RouterPort(*port)).is_some());
+    wanted.map(Some).ok_or_else(|| {
+        let message = format!(
+            "{} is in no network of the router's gateway ports, and there are several; name the one to use",
+            nat.external
+        );
+        ("gateway_port", message)
+    })
 }
 
 /// Parses a row, and claims the addresses that it translates.
@@ -46,6 +99,12 @@ pub(crate) fn parse(reader: &mut Reader<'_>, nat: Uuid) -> Option<Arc<Nat>> {
     };
     for (side, claimed) in read.claims() {
         reader.put(cell::NatClaims(router, side, claimed), nat);
+    }
+    if read.needs_replies() && read.floats.is_none() {
+        reader.put(cell::RepliesFrom(router, read.logical.addr()), nat);
+    }
+    if read.floats.is_some() {
+        reader.demand(cell::Floating(nat));
     }
     if read.is_plain_snat() {
         reader.put(cell::SnatsTo(router, read.external), nat);
@@ -126,6 +185,12 @@ fn read(row: &nb::Nat, router: Uuid) -> Result<Nat, (&'static str, String)> {
         "" => None,
         text => Some(read_ports(text).map_err(|message| ("external_port_range", message))?),
     };
+    let floats = match (&row.external_mac, &row.logical_port) {
+        (Some(mac), Some(port)) if of_sources && of_destinations => {
+            Some((read_mac(mac)?, Arc::from(port.as_str())))
+        }
+        _ => None,
+    };
     Ok(Nat {
         router,
         external,
@@ -137,6 +202,15 @@ fn read(row: &nb::Nat, router: Uuid) -> Result<Nat, (&'static str, String)> {
         is_stateless,
         others,
         condition,
+        floats,
+    })
+}
+
+fn read_mac(text: &str) -> Result<Mac, (&'static str, String)> {
+    let is_unicast = |mac: &Mac| mac.0[0] & 1 == 0 && mac.to_bits() != 0;
+    text.parse().ok().filter(is_unicast).ok_or_else(|| {
+        let message = format!("{text:?} is not a host's MAC; write one such as 0a:00:00:00:00:01");
+        ("external_mac", message)
     })
 }
 

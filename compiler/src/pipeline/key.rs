@@ -50,6 +50,10 @@ impl PortKey {
     pub(crate) const REQUESTS: PortKey = PortKey(FIRST_MULTICAST_KEY + 0x20);
     /// The same for the packets of servers.
     pub(crate) const REPLIES: PortKey = PortKey(FIRST_MULTICAST_KEY + 0x21);
+    /// Key of [`HOLDER`](super::HOLDER).
+    pub(crate) const HOLDER: PortKey = PortKey(FIRST_MULTICAST_KEY + 0x10);
+    /// Like [`PortKey::HOLDER`], for a packet that is dropped unless this node is the holder.
+    pub(crate) const IF_HOLDER: PortKey = PortKey(FIRST_MULTICAST_KEY + 0x11);
 
     /// Returns the key of a port. `None` if `key` is 0 or belongs to a multicast group.
     #[must_use]

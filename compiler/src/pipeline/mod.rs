@@ -68,5 +68,9 @@ pub const ELSEWHERE: &str = "_MC_elsewhere";
 /// Group of all ports of a switch that accept packets to unknown MACs, on all nodes. As in OVN.
 pub const UNKNOWN: &str = "_MC_unknown";
 
+/// Egress port of a router with a gateway port. It stands for the node that holds the router, where
+/// the packet starts the ingress pipeline again.
+pub(crate) const HOLDER: &str = "_holder";
+
 #[cfg(test)]
 mod tests;

@@ -192,6 +192,7 @@ priorities! {
     }
     "ls_out_check_port_sec" {
         COPY_RECEIVED      1000 "copies tracked packets to the target of a migration";
+        ONLY_FROM_HOLDER    200 "lets only the holder send a router's frames to a physical network";
         FROM_PEER           150 "delivers packets from a port's listed peers";
         FROM_STRANGER       140 "drops all other IP packets to such a port";
         TO_SECURED_MAC      130 "delivers to a MAC in port security, if the port may have others";
@@ -206,6 +207,8 @@ priorities! {
     // Routers.
     "lr_in_admission and lr_in_chk_pkt_len" {
         POLICY_HOP           60 "applies the next hop that a policy has selected";
+        TO_FLOATING          95 "keeps a packet to a floating address on this node";
+        FROM_CENTRAL         90 "redirects a packet from a central port to the holder";
         LENGTH_BYPASS        55 "exempts packets from `gateway_mtu`";
         LENGTH               50 "measures packets against `gateway_mtu`";
         MASQUERADED           1 "skips the check for packets that return to the host";
@@ -221,6 +224,10 @@ priorities! {
         CLOSED_PORT          80 "rejects TCP and UDP";
     }
     "lr_in_unsnat" {
+        TO_TRANSLATED       140 "redirects a packet to an outside or virtual address";
+        FROM_ENDPOINT       130 "redirects a possible reply of an endpoint";
+        NO_REPLY            120 "keeps a packet to a host that has SNAT";
+        FROM_TRANSLATED     110 "redirects a possible reply from the inside address of DNAT";
         TO_EGRESS           100 "restores the destination of replies to an egress address";
         UNSNAT               90 "restores the destination of replies; 1 more from a gateway port";
     }
@@ -260,8 +267,11 @@ priorities! {
     "lr_in_ip_ttl and lr_in_larger_pkts" {
         EXPIRED             100 "reports an expired TTL";
         TOO_LONG_OUT        100 "reports the MTU of the egress port";
+        SAVE_TTL              1 "saves the TTL of a packet that may be redirected";
     }
     "lr_in_arp_resolve" {
+        FROM_FLOATING       210 "keeps a packet from a floating address on this node";
+        TO_CENTRAL          200 "redirects a packet to a central port to the holder";
         HOP_OF_PORT         100 "resolves a next hop that a port has";
         HOP_OVERRIDE         60 "uses a configured MAC that overrides learned ones";
         HOP_COMPUTED         50 "computes the MAC from the address, in a switched subnet";
@@ -317,6 +327,7 @@ priorities! {
         LEARN_NOTHING       130 "ignores ARP and ND without a usable MAC";
         LEARN_PARENT        126 "learns the address of a virtual port from one of its parents";
         NOT_A_PARENT        125 "ignores all other ports that claim this address";
+        LEARN_AND_COPY      125 "like LEARN, and copies a unicast message to the standbys";
         LEARN               120 "learns a neighbour from ARP or ND";
         FAR_PORT            120 "sends into the tunnel that an earlier flow chose";
         EGRESS_BY_SENDER    110 "makes an exception to the next two, by the packet's origin";
@@ -325,6 +336,7 @@ priorities! {
         TAP_RECEIVED          1 "copies the packets to a port, for a capture";
     }
     "holder" {
+        ROUTED_HERE         120 "starts the router again, on its holder";
         TRANSLATED_HERE     120 "gives a packet its egress address, on the holder";
         HELD_HERE           110 "delivers the packet on the holder";
         PASSED_ON           105 "sends a rerouted packet from a standby to the holder";
@@ -337,6 +349,8 @@ priorities! {
     "resolved" {
         RESOLVED            110 "continues with a learned MAC";
         ASSUMED             105 "continues with a configured MAC";
+        OF_OTHER_ROUTER     104 "continues with the MAC of an address that another router translates";
+        UNRESOLVED_FLOATING 101 "like UNRESOLVED, with a floating address as the sender";
         UNRESOLVED          100 "asks the controller for an ARP or ND request";
     }
     "endpoint" {

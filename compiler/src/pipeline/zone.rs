@@ -25,7 +25,7 @@ pub const PORTS: Zones = Zones {
     name: "ports",
     first: 1,
     last: 65_279,
-    job: "the number of the port's OpenFlow port; tracks the port's connections to load balancers, and all of them if it has ACLs. Egress addresses use the zones from 33002 to 63001, whose numbers belong to watches",
+    job: "the number of the port's OpenFlow port; tracks the port's connections to load balancers, and all of them if it has ACLs. Egress addresses use the zones from 33002 to 63001, whose numbers belong to watches. Routers with a gateway port use two each from 63002 to 64999",
 };
 
 /// Zones of routers that translate addresses or have load balancers.
@@ -33,11 +33,14 @@ pub const ROUTERS: Zones = Zones {
     name: "routers",
     first: 65_280,
     last: 65_533,
-    job: "two for each router that translates addresses: one for destinations and one for sources",
+    job: "two for each router with `options:chassis` that translates addresses: one for destinations and one for sources",
 };
 
 /// Maximum number of such routers.
 pub const TRANSLATING_ROUTERS: u32 = 127;
+
+/// Maximum number of routers with a gateway port that translate addresses.
+pub(crate) const GATEWAY_ROUTERS: u32 = 999;
 
 /// Zones in which a node's host reaches load balancers.
 pub const HOSTS: Zones = Zones {
@@ -63,7 +66,18 @@ pub const fn of_hosts(kind: DatapathKind) -> u16 {
 /// [`TRANSLATING_ROUTERS`]. Returns `None` for other numbers.
 #[must_use]
 pub fn of_router(number: u32, side: NatSide) -> Option<u16> {
-    if !(1..=TRANSLATING_ROUTERS).contains(&number) {
+    pair(ROUTERS.first, TRANSLATING_ROUTERS, number, side)
+}
+
+/// Like [`of_router`], for a router with a gateway port. No interface has these numbers: they lie
+/// between the ports of watches and the tunnel.
+pub(crate) fn of_gateway_router(number: u32, side: NatSide) -> Option<u16> {
+    pair(63_002, GATEWAY_ROUTERS, number, side)
+}
+
+/// Returns a zone of one of `count` pairs, which begin at the zone `first`.
+fn pair(first: u16, count: u32, number: u32, side: NatSide) -> Option<u16> {
+    if !(1..=count).contains(&number) {
         return None;
     }
     let which = match side {
@@ -71,7 +85,7 @@ pub fn of_router(number: u32, side: NatSide) -> Option<u16> {
         NatSide::Source => 1,
     };
     let offset = number.checked_sub(1)?.checked_mul(2)?.checked_add(which)?;
-    ROUTERS.first.checked_add(u16::try_from(offset).ok()?)
+    first.checked_add(u16::try_from(offset).ok()?)
 }
 
 /// Returns the zone of the egress address with this hash. It has the number of a watch's port,

@@ -14,7 +14,7 @@ use ipnet::IpNet;
 use uuid::Uuid;
 
 use super::domain::nodes_of_domain;
-use super::residence;
+use super::residence::homes_of_port;
 use crate::cell::{self, Obstacle, Reader};
 use crate::compilation::unit::Unit;
 use crate::model::{Link, ParsedSwitchPort, PortKind};
@@ -64,11 +64,11 @@ pub(crate) fn asking_nodes(
     }
     let mut nodes = BTreeSet::new();
     for port in reader.members(cell::RouterPortsOn(switch)) {
-        let router = reader.read(cell::RouterPort(port))?.router;
-        let domain = nodes_of_domain(reader, router);
-        match residence(reader, router) {
-            Some(node) => nodes.extend([node]),
-            None => nodes.extend(reader.members(domain)),
+        let port = reader.read(cell::RouterPort(port)).cloned()?;
+        let domain = nodes_of_domain(reader, port.router);
+        match homes_of_port(reader, &port) {
+            homes if homes.is_empty() => nodes.extend(reader.members(domain)),
+            homes => nodes.extend(homes),
         }
     }
     for node in &nodes {

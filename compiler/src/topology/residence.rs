@@ -1,23 +1,27 @@
-//! Finds the *residence* of a router: the single node that runs it, if it is not distributed.
+//! Finds the nodes that run a router, or parts of it.
 //!
-//! By default every node runs a router for its own packets. That does not work for a router with
-//! NAT or load balancers. Only the node that translated the first packet of a connection knows the
-//! connection, so all its packets have to pass that node.
+//! By default every node runs a router for its own packets. That does not work for NAT and load
+//! balancers. Only the node that translated the first packet of a connection knows the connection,
+//! so all its packets have to pass that node. The nodes that may translate are the router's *homes*:
 //!
-//! The router's `options:chassis` names the node. Without that option, a *gateway port* decides: a
-//! router port that lists candidate nodes in `gateway_chassis` or `ha_chassis_group`.
+//! | router | homes | other nodes |
+//! | --- | --- | --- |
+//! | with `options:chassis` | that node, its *residence* | send all its packets there |
+//! | *split*: with a [gateway port](crate::gateway_port) | the port's candidates | route between the inside switches |
 //!
-//! Must not: move a router when its node is unreachable. Only rows and the list of nodes count.
+//! VXLAN cannot carry a redirected packet. With it, the first candidate is the residence.
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 
 use uuid::Uuid;
+use weft_expr::NatSide;
 use weft_schema::nb;
 
-use super::router_port::diagnostic;
 use crate::cell::{self, Reader};
+use crate::gateway_port::model::Candidates;
+use crate::model::{Link, RouterPort};
 use crate::node::NodeName;
+use crate::pipeline::zone;
 
 /// Returns a router's `options:chassis`, unless it is missing or empty.
 pub(super) fn chassis(row: &nb::LogicalRouter) -> Option<&str> {
@@ -30,14 +34,64 @@ pub(crate) fn residence(reader: &mut Reader<'_>, router: Uuid) -> Option<NodeNam
     reader.read(cell::Residence(router)).cloned()
 }
 
+/// Returns the candidates of a router, if it is split.
+pub(crate) fn split(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<Candidates>> {
+    let candidates = reader.read(cell::Candidates(router)).cloned();
+    candidates.filter(|_| residence(reader, router).is_none())
+}
+
+/// Returns the nodes that may translate for a router, the preferred one first. Empty if none does.
+pub(crate) fn homes(reader: &mut Reader<'_>, router: Uuid) -> Vec<NodeName> {
+    match residence(reader, router) {
+        Some(node) => vec![node],
+        None => split(reader, router).map_or_else(Vec::new, |it| it.nodes.clone()),
+    }
+}
+
+/// Returns the nodes that may use a router port. Empty if every node does. A split router uses a
+/// port only on its holder, unless the port is an ordinary one on a switch without a physical
+/// network.
+pub(crate) fn homes_of_port(reader: &mut Reader<'_>, port: &RouterPort) -> Vec<NodeName> {
+    if let (Link::Switch { switch, .. }, false) = (&port.link, port.is_gateway)
+        && split(reader, port.router).is_some()
+        && reader.is_empty(cell::LocalnetsOf(*switch))
+    {
+        return Vec::new();
+    }
+    homes(reader, port.router)
+}
+
+/// Like [`homes_of_port`], with the nodes that translate a floating address of the port.
+pub(crate) fn senders_of_port(
+    reader: &mut Reader<'_>,
+    port: Uuid,
+    router_port: &RouterPort,
+) -> Vec<NodeName> {
+    let mut nodes = homes_of_port(reader, router_port);
+    if router_port.is_gateway {
+        let mut floating = reader.members(cell::FloatingNodes(port));
+        floating.retain(|node| !nodes.contains(node));
+        nodes.extend(floating);
+    }
+    nodes
+}
+
+/// Returns the conntrack zone in which a router translates one side. `None` if it has none.
+pub(crate) fn zone_of(reader: &mut Reader<'_>, router: Uuid, side: NatSide) -> Option<u16> {
+    match reader.read(cell::Candidates(router)).is_some() {
+        true => zone::of_gateway_router(*reader.read(cell::GatewayZoneNumber(router))?, side),
+        false => zone::of_router(*reader.read(cell::ZoneNumber(router))?, side),
+    }
+}
+
 /// Returns the node on which `is_chassis_resident(port)` is true. For a switch port, that is its
-/// node. For `cr-NAME`, it is the residence of the router that has the port `NAME`.
+/// node. For `cr-NAME`, it is the first home of the router that has the port `NAME`.
 pub(crate) fn node_of(reader: &mut Reader<'_>, port: &str) -> Option<NodeName> {
     if let Some(gateway) = port.strip_prefix("cr-")
         && let Some(port) = reader.first(cell::RouterPortsNamed(Arc::from(gateway)))
     {
         let router = reader.first(cell::RoutersOf(port))?;
-        return residence(reader, router);
+        return homes(reader, router).into_iter().next();
     }
     let port = reader.first(cell::SwitchPortsNamed(Arc::from(port)))?;
     reader
@@ -45,8 +99,8 @@ pub(crate) fn node_of(reader: &mut Reader<'_>, port: &str) -> Option<NodeName> {
         .map(|place| place.node.clone())
 }
 
-/// For a router with a residence, returns true if a gateway port chose it, and false if
-/// `options:chassis` did. OVN distributes a router of the first kind, so its NAT rules differ.
+/// For a router with homes, returns true if a gateway port chose them, and false if
+/// `options:chassis` did. The NAT rules of the two kinds differ, as in OVN.
 pub(crate) fn is_on_gateway_port(reader: &mut Reader<'_>, router: Uuid) -> bool {
     reader.read(cell::RouterChassis(router)).is_none()
 }
@@ -61,65 +115,14 @@ pub(crate) fn read_chassis(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<
 pub(crate) fn read(reader: &mut Reader<'_>, router: Uuid) -> Option<NodeName> {
     let chassis = reader.read(cell::RouterChassis(router)).cloned();
     let chassis = chassis.map(|name| known(reader, &name).unwrap_or(name));
-    let chassis = chassis.or_else(|| gateway(reader, router));
-    chassis.map(NodeName::from)
-}
-
-/// Returns the node that a router's gateway ports choose. The first port with a known node decides,
-/// and ports that disagree are reported.
-fn gateway(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<str>> {
-    let mut home: Option<(Arc<str>, String)> = None;
-    let mut others = Vec::new();
-    for port in reader.members(cell::GatewaysOf(router)) {
-        let port = reader.read(cell::RouterPortRow(port));
-        let Some(port) = port.cloned() else { continue };
-        match (preferred(reader, &port), &home) {
-            (Some(node), None) => home = Some((node, port.name.clone())),
-            (Some(node), Some((there, _))) if node == *there => {}
-            (found, _) => others.push((port, found.is_some())),
-        }
-    }
-    for (port, is_elsewhere) in others {
-        let column = match port.ha_chassis_group {
-            Some(_) => "ha_chassis_group",
-            None => "gateway_chassis",
-        };
-        let message = match &home {
-            Some((node, first)) if is_elsewhere => format!(
-                "the port is on {node}, like the router's port {first:?}: gateway ports on different nodes are not supported yet; choose the same node for both"
-            ),
-            Some((node, _)) => {
-                format!("none of the listed nodes is known, so the port is on {node}, like the router; correct the names")
-            }
-            None => "none of the listed nodes is known, so the router is on every node and translates nothing; correct the names".to_owned(),
-        };
-        reader.diagnose(diagnostic(&port, column, message));
-    }
-    home.map(|(node, _)| node)
-}
-
-/// Returns the known node with the highest priority among the candidates of a gateway port.
-fn preferred(reader: &mut Reader<'_>, port: &nb::LogicalRouterPort) -> Option<Arc<str>> {
-    let mut candidates: Vec<(Reverse<i64>, String)> = Vec::new();
-    match port.ha_chassis_group {
-        Some(group) => {
-            let group = reader.read(cell::HaChassisGroupRow(group));
-            let group = group.cloned();
-            for candidate in group.iter().flat_map(|group| &group.ha_chassis) {
-                let row = reader.read(cell::HaChassisRow(*candidate));
-                candidates.extend(row.map(|row| (Reverse(row.priority), row.chassis_name.clone())));
-            }
-        }
-        None => {
-            for candidate in &port.gateway_chassis {
-                let row = reader.read(cell::GatewayChassisRow(*candidate));
-                candidates.extend(row.map(|row| (Reverse(row.priority), row.chassis_name.clone())));
-            }
-        }
-    }
-    candidates.sort();
-    let mut names = candidates.iter().map(|(_, name)| name.as_str());
-    names.find_map(|name| known(reader, name))
+    chassis.map(NodeName::from).or_else(|| {
+        let first = reader
+            .read(cell::Candidates(router))?
+            .nodes
+            .first()
+            .cloned();
+        first.filter(|_| !reader.is_empty(cell::VxlanPorts))
+    })
 }
 
 /// Resolves a chassis name to a known node: first by the node's name, then by its `system-id`.

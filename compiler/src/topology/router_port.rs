@@ -264,6 +264,7 @@ pub(crate) fn summarize(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<Route
         router: port.router,
         mac: port.mac,
         link: port.link.clone(),
+        is_gateway: port.is_gateway,
         gateways: port.gateways.clone(),
         has_ipv6: port.networks.iter().any(|network| network.addr().is_ipv6())
             || port.gateways.iter().any(IpAddr::is_ipv6),

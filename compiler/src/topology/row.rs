@@ -19,6 +19,7 @@ use weft_schema::internal::holder::addresses_in;
 use weft_schema::internal::{SERVICE_NETWORKS, direct, vxlan};
 use weft_schema::{keys, nb};
 
+use super::residence::chassis;
 use super::{router_port, switch_port, unserved};
 use crate::acl::model::{AddressSet, PortSet};
 use crate::balancer::model::set_of_row;
@@ -296,10 +297,11 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
         Value::RouterRow(row) => {
             let mut all = vec![Emission::Contribution(Contribution::Datapath(row.uuid))];
             all.push(Emission::demand(cell::ResidentNode(row.uuid)));
+            all.push(Emission::demand(cell::PlacedCandidates(row.uuid)));
             let is_balanced = !row.load_balancer.is_empty() || !row.load_balancer_group.is_empty();
             // The router requests its zone, not each NAT row. Requests are not counted, so the
             // removal of one row would release the zone that others still need.
-            let translates = !row.nat.is_empty() || is_balanced;
+            let translates = (!row.nat.is_empty() || is_balanced) && chassis(row).is_some();
             all.extend(translates.then_some(Emission::Contribution(Contribution::Zone(row.uuid))));
             all.extend(is_balanced.then_some(Emission::Contribution(Contribution::Set(row.uuid))));
             let unit = cell::PlacedUnit(Unit::BalancedRouter(row.uuid));

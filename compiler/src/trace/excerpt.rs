@@ -21,7 +21,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use weft_expr::{Constant, Packet, Pipeline, PortSymbol, Sets, Symbol};
+use weft_expr::{Constant, Mac, Packet, Pipeline, PortSymbol, Sets, Symbol};
 use weft_schema::internal::domain_name::Pattern;
 
 use crate::acl::model::PortSet;
@@ -122,8 +122,8 @@ impl Compiler {
     }
 }
 
-/// Like [`Compiler::trace_as`], with the node that holds each egress address now. For other egress
-/// addresses, the first candidate is assumed.
+/// Like [`Compiler::trace_as`], with the node that holds each egress or gateway address now. For
+/// other addresses, the first candidate is assumed.
 pub fn trace_with_holders(
     compiler: &mut Compiler,
     holders: BTreeMap<IpAddr, NodeName>,
@@ -316,6 +316,14 @@ impl Network for Excerpt<'_> {
 
     fn residence(&self, datapath: DatapathRef) -> Option<NodeName> {
         self.read(|view| view.residence(datapath))
+    }
+
+    fn holder(&self, router: DatapathRef) -> Option<NodeName> {
+        self.read(|view| view.holder_among(router.uuid, &self.holders))
+    }
+
+    fn node_with_mac(&self, port: &str, mac: Mac) -> Option<NodeName> {
+        self.read(|view| view.node_with_mac_among(port, mac, &self.holders))
     }
 
     fn floods_to_others(&self, datapath: DatapathRef) -> bool {

@@ -20,6 +20,7 @@
 mod connections;
 pub mod frame;
 mod live_migration;
+mod gateway;
 mod network;
 mod probe;
 mod trace;
@@ -37,7 +38,7 @@ pub use self::probe::{NotAProbe, Probe};
 pub use self::trace::{Event, Trace};
 use crate::logical_flow::{DatapathRef, LogicalFlow};
 use crate::node::NodeName;
-use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, Stage, UNKNOWN};
+use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, HOLDER, Stage, UNKNOWN};
 
 /// Sends `packet` into `port` of `datapath` on `node`. Ignores the logical ports, registers and
 /// flags in `packet`.
@@ -420,6 +421,9 @@ impl Run<'_> {
         match &*outport {
             FLOOD | UNKNOWN => return self.flood(at, packet, trace),
             ELSEWHERE => return self.look_elsewhere(at, packet, trace),
+            HOLDER if at.datapath.kind == DatapathKind::Router => {
+                return self.redirect(at, packet, trace);
+            }
             _ => {}
         }
         match self.outlet_on(&at.node, at.datapath, &outport) {
@@ -433,18 +437,14 @@ impl Run<'_> {
                     None => self.tunnel(at, &node, packet, trace),
                 }
             }
-            Some(Outlet::Joined { datapath, .. })
-                if at.datapath.kind == DatapathKind::Switch
-                    && self.network.residence(datapath).is_some() =>
-            {
-                self.output_to_resident(at, datapath, packet, trace);
-            }
-            Some(Outlet::Joined { .. })
-                if at.from_outside && at.datapath.kind == DatapathKind::Switch =>
-            {
-                trace.leaf(Event::Dropped(
-                    "a node routes only packets that its own ports send".to_owned(),
-                ));
+            Some(Outlet::Joined { datapath, port }) if at.datapath.kind == DatapathKind::Switch => {
+                match self.node_of_port((datapath, &port), packet, Symbol::EthDst) {
+                    Some(node) if node != at.node => self.tunnel(at, &node, packet, trace),
+                    None if at.from_outside => trace.leaf(Event::Dropped(
+                        "a node routes only packets that its own ports send".to_owned(),
+                    )),
+                    _ => self.egress(at, packet, trace),
+                }
             }
             Some(Outlet::Bound(_) | Outlet::Joined { .. }) => self.egress(at, packet, trace),
             Some(Outlet::Localnet(nodes)) if nodes.contains(&at.node) => {
@@ -552,64 +552,6 @@ impl Run<'_> {
                 self.tunnel(at, &node, packet, trace);
             }
         }
-    }
-
-    /// Returns the localnet port through which `packet` reaches another node. `None` if the nodes
-    /// share no physical network, or if the packet comes from a router.
-    fn shared_network(&self, at: &Place, node: &NodeName, packet: &Packet) -> Option<Arc<str>> {
-        let uplink = self.network.uplink(at.datapath, &at.node)?;
-        let is_shared = self.network.uplink(at.datapath, node).as_ref() == Some(&uplink);
-        (is_shared && !self.is_from_router(at, packet)).then_some(uplink)
-    }
-
-    /// Sends a packet from a switch to a router that is bound to one node.
-    fn output_to_resident(
-        &mut self,
-        at: &Place,
-        router: DatapathRef,
-        packet: &Packet,
-        trace: &mut Trace,
-    ) {
-        match self.network.residence(router) {
-            Some(node) if node != at.node => self.tunnel(at, &node, packet, trace),
-            _ => self.egress(at, packet, trace),
-        }
-    }
-
-    /// Returns whether a packet may enter a physical network. It must come from a port of this
-    /// node, or from a router that runs only on this node. That includes the ARP and ND replies for
-    /// such a router to requests from the network.
-    fn may_leave_by_localnet(&self, at: &Place, packet: &Packet) -> bool {
-        let is_answer = packet.get(Symbol::FlagsLoopback) == 1
-            && packet.port(PortSymbol::Outport) == packet.port(PortSymbol::Inport);
-        (!at.from_outside || (is_answer && self.has_resident(at)))
-            && !self.is_from_distributed_router(at, packet)
-    }
-
-    /// Returns whether the switch is joined to a router that is bound to this node.
-    fn has_resident(&self, at: &Place) -> bool {
-        let ports = self.network.ports(at.datapath).into_iter();
-        let mut outlets = ports.filter_map(|port| self.network.outlet(at.datapath, &port));
-        outlets.any(|outlet| match outlet {
-            Outlet::Joined { datapath, .. } => {
-                self.network.residence(datapath).as_ref() == Some(&at.node)
-            }
-            _ => false,
-        })
-    }
-
-    fn is_from_distributed_router(&self, at: &Place, packet: &Packet) -> bool {
-        let inport = packet.port(PortSymbol::Inport);
-        match self.network.outlet(at.datapath, inport) {
-            Some(Outlet::Joined { datapath, .. }) => self.network.residence(datapath).is_none(),
-            _ => false,
-        }
-    }
-
-    fn is_from_router(&self, at: &Place, packet: &Packet) -> bool {
-        let inport = packet.port(PortSymbol::Inport);
-        let outlet = self.network.outlet(at.datapath, inport);
-        matches!(outlet, Some(Outlet::Joined { .. }))
     }
 
     /// Sends a copy to every other node that has a port of the switch. Each of them looks up the
@@ -721,12 +663,7 @@ impl Run<'_> {
                     from_outside: false,
                     ..at.clone()
                 };
-                let mut entering = bare_on_node(packet);
-                // The packet keeps the results of connection tracking while it is on this node.
-                for known in [Field::CtState, Field::CtMark] {
-                    entering.set_field(known, packet.field(known));
-                }
-                self.enter(&at, &port, entering, trace);
+                self.enter(&at, &port, entering(packet), trace);
             }
             _ => {
                 let reason = format!("port {port:?} is not on {}", at.node);
@@ -734,6 +671,16 @@ impl Run<'_> {
             }
         }
     }
+}
+
+/// Returns a packet as it enters another pipeline on its node. It keeps the results of connection
+/// tracking.
+fn entering(packet: &Packet) -> Packet {
+    let mut entering = bare_on_node(packet);
+    for known in [Field::CtState, Field::CtMark] {
+        entering.set_field(known, packet.field(known));
+    }
+    entering
 }
 
 /// Like [`bare`], for a packet that stays on its node. It keeps the field that identifies its

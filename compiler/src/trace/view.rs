@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_expr::{Constant, Sets};
+use weft_expr::{Constant, Mac, Sets};
 use weft_schema::keys;
 
 use crate::cell::{self, Holding, Relation};
@@ -163,6 +163,40 @@ impl<'a> View<'a> {
         self.outlet(switch, name).map(|outlet| (switch, outlet))
     }
 
+    /// Like [`Network::holder`], with the nodes that hold addresses now. For other addresses, the
+    /// first candidate is assumed.
+    pub(crate) fn holder_among(
+        &self,
+        router: Uuid,
+        holders: &BTreeMap<IpAddr, NodeName>,
+    ) -> Option<NodeName> {
+        let group = self.get(cell::HolderGroup(router))?;
+        let reported = group.addresses.first().and_then(|it| holders.get(it));
+        let reported = reported.filter(|it| group.candidates.contains(it));
+        reported.or(group.candidates.first()).cloned()
+    }
+
+    /// Like [`Network::node_with_mac`], with the nodes that hold addresses now.
+    pub(crate) fn node_with_mac_among(
+        &self,
+        port: &str,
+        mac: Mac,
+        holders: &BTreeMap<IpAddr, NodeName>,
+    ) -> Option<NodeName> {
+        let engine = self.compiler.engine();
+        let uuid = self.first(cell::RouterPortsNamed(Arc::from(port)))?;
+        let port = self.get(cell::ParsedRouterPort(uuid))?;
+        if mac != port.mac {
+            return engine.all(cell::FloatingMac(uuid, mac)).next().cloned();
+        }
+        let Link::Switch { switch, .. } = port.link else {
+            return None;
+        };
+        let is_central = port.is_gateway || self.first(cell::LocalnetsOf(switch)).is_some();
+        self.holder_among(port.router, holders)
+            .filter(|_| is_central)
+    }
+
     fn get<C: Holding>(&self, cell: C) -> Option<&'a C::Value> {
         self.compiler.engine().get(cell)
     }
@@ -300,6 +334,14 @@ impl Network for View<'_> {
 
     fn residence(&self, datapath: DatapathRef) -> Option<NodeName> {
         self.get(cell::Residence(datapath.uuid)).cloned()
+    }
+
+    fn holder(&self, router: DatapathRef) -> Option<NodeName> {
+        self.holder_among(router.uuid, &BTreeMap::new())
+    }
+
+    fn node_with_mac(&self, port: &str, mac: Mac) -> Option<NodeName> {
+        self.node_with_mac_among(port, mac, &BTreeMap::new())
     }
 
     fn floods_to_others(&self, datapath: DatapathRef) -> bool {

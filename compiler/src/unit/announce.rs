@@ -1,10 +1,10 @@
 //! Chooses the IPv4 addresses that a node announces on a physical network by gratuitous ARP: those
-//! of its own ports, and those of routers that run only on this node.
+//! of its own ports, and those of routers that it may hold.
 //!
 //! Each address gets a flow in the table `announce`. When the controller installs such a flow, it
 //! sends the ARP request, and the flow passes it to the localnet port.
 //!
-//! Must not: announce an address from more than one node.
+//! Must not: announce an address from more than one node. A standby drops its announcements.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,20 +17,33 @@ use weft_schema::{keys, nb};
 use super::draft::{Draft, datapath_key, physical_flow, port_key};
 use crate::announcement::Announcement;
 use crate::cell::{self, Reader};
+use crate::gateway_port::takeover;
 use crate::logical_flow::Scope;
 use crate::lowering::resubmit;
 use crate::model::address::{self, Address};
 use crate::model::{Link, RouterPort};
 use crate::node::NodeName;
 use crate::pipeline::{priority, register, table};
-use crate::topology::{connected_to, residence, switch_port};
+use crate::topology::residence::homes_of_port;
+use crate::topology::{connected_to, switch_port};
 
 /// Announces addresses of a switch port, if its node has a physical network of the switch.
-pub(super) fn of_port(
+pub(crate) fn of_port(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    port: (Uuid, Uuid),
+    node: &NodeName,
+    addresses: impl IntoIterator<Item = (Mac, IpAddr)>,
+) {
+    add(reader, draft, port, (node, None), addresses);
+}
+
+/// Like [`of_port`]. The flows begin with `note`, if there is one.
+fn add(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     (switch, port): (Uuid, Uuid),
-    node: &NodeName,
+    (node, note): (&NodeName, Option<OfAction>),
     addresses: impl IntoIterator<Item = (Mac, IpAddr)>,
 ) {
     let Some(localnet) = reader.first(cell::Uplink(switch, node.clone())) else {
@@ -57,11 +70,12 @@ pub(super) fn of_port(
             mac,
             address,
         };
-        let actions = vec![
+        let mut actions = Vec::from_iter(note.clone());
+        actions.extend([
             OfAction::set(Field::Reg(register::INPORT), port.get()),
             OfAction::set(Field::Reg(register::OUTPORT), localnet.get()),
             resubmit(table::OUTPUT),
-        ];
+        ]);
         let flow = physical_flow(
             table::ANNOUNCE,
             priority::ENTRY,
@@ -72,17 +86,20 @@ pub(super) fn of_port(
     }
 }
 
-/// Announces an address through a router port, if the router runs on only one node.
+/// Announces an address through a router port, on each of its homes.
 pub(crate) fn of_router(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     router_port: &RouterPort,
     address: (Mac, IpAddr),
 ) {
-    if let Link::Switch { switch, port, .. } = router_port.link
-        && let Some(node) = residence(reader, router_port.router)
-    {
-        of_port(reader, draft, (switch, port), &node, [address]);
+    let Link::Switch { switch, port, .. } = router_port.link else {
+        return;
+    };
+    let homes = homes_of_port(reader, router_port);
+    for node in &homes {
+        let note = takeover::note(reader, &homes, node);
+        add(reader, draft, (switch, port), (node, note), [address]);
     }
 }
 

@@ -29,10 +29,10 @@ use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, Names, Owner, Scop
 use crate::lowering;
 use crate::node::NodeName;
 use crate::pipeline::{
-    DatapathKey, DatapathKind, ELSEWHERE, FLOOD, GroupId, PortKey, Stage, TUNNEL_OFPORT, TableId,
-    UNKNOWN, priority, register, zone,
+    DatapathKey, DatapathKind, ELSEWHERE, FLOOD, GroupId, HOLDER, PortKey, Stage, TUNNEL_OFPORT,
+    TableId, UNKNOWN, priority, register, zone,
 };
-use crate::topology::residence;
+use crate::topology::residence::{homes, residence, zone_of};
 
 /// The flows and groups of a unit while it is compiled.
 #[derive(Default)]
@@ -494,12 +494,8 @@ pub(crate) fn tunnel() -> Vec<OfAction> {
 
 /// Returns actions that let the packet enter another datapath by `port`. They clear the logical
 /// registers and flags, so the packet starts the ingress pipeline like a new one.
-pub(super) fn cross(datapath: DatapathKey, port: PortKey, kind: DatapathKind) -> Vec<OfAction> {
-    let mut actions: Vec<OfAction> = [Field::XxReg(0), Field::XxReg(1), Field::XReg(4)]
-        .into_iter()
-        .chain([register::FLAGS, register::OFPORT, register::OUTPORT].map(Field::Reg))
-        .map(|field| OfAction::set(field, 0u8))
-        .collect();
+pub(crate) fn cross(datapath: DatapathKey, port: PortKey, kind: DatapathKind) -> Vec<OfAction> {
+    let mut actions = clear_registers();
     let ingress = Stage::first(kind, Pipeline::Ingress);
     // Open vSwitch never sends a packet out of its `in_port`, but a routed packet may have to leave
     // there. So clear it.
@@ -510,6 +506,15 @@ pub(super) fn cross(datapath: DatapathKey, port: PortKey, kind: DatapathKind) ->
         table: stage.table().get(),
     }));
     actions
+}
+
+/// Returns actions that clear the logical registers, the flags and the egress port.
+pub(crate) fn clear_registers() -> Vec<OfAction> {
+    [Field::XxReg(0), Field::XxReg(1), Field::XReg(4)]
+        .into_iter()
+        .chain([register::FLAGS, register::OFPORT, register::OUTPORT].map(Field::Reg))
+        .map(|field| OfAction::set(field, 0u8))
+        .collect()
 }
 
 /// A flow of a physical table. Its cookie is 0.
@@ -529,7 +534,7 @@ pub(crate) fn physical_flow(
 }
 
 /// A flow of the output or deliver table, for a port of a datapath.
-pub(super) fn port_flow(
+pub(crate) fn port_flow(
     table: TableId,
     datapath: DatapathKey,
     port: PortKey,
@@ -592,10 +597,12 @@ impl Names for ReaderNames<'_, '_> {
     }
 
     fn port(&mut self, datapath: &Datapath, name: &str) -> Option<PortKey> {
+        let is_router = matches!(datapath, Datapath::One(it) if it.kind == DatapathKind::Router);
         match name {
             FLOOD => return Some(PortKey::FLOOD),
             ELSEWHERE => return Some(PortKey::ELSEWHERE),
             UNKNOWN => return Some(PortKey::UNKNOWN),
+            HOLDER if is_router => return Some(PortKey::HOLDER),
             _ => {}
         }
         let Datapath::One(datapath) = datapath else {
@@ -619,12 +626,9 @@ impl Names for ReaderNames<'_, '_> {
     }
 
     fn zone(&mut self, datapath: DatapathRef, side: NatSide) -> Option<u16> {
-        let number = self.0.read(cell::ZoneNumber(datapath.uuid)).copied();
-        // A router on every node has `NAT` rows only for egress addresses, which have their own
-        // zones. The first such row must not move the hosts' connections to another zone.
-        match number.filter(|_| residence(self.0, datapath.uuid).is_some()) {
-            Some(number) => zone::of_router(number, side),
-            None => (side == NatSide::Source).then(|| zone::of_hosts(datapath.kind)),
+        match homes(self.0, datapath.uuid).is_empty() {
+            true => (side == NatSide::Source).then(|| zone::of_hosts(datapath.kind)),
+            false => zone_of(self.0, datapath.uuid, side),
         }
     }
 

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use uuid::Uuid;
-use weft_expr::{Action, Constant, Expr, Mac, Pipeline, Symbol, inport, outport, reply};
+use weft_expr::{Action, Constant, Expr, Mac, NatSide, Pipeline, Symbol, inport, outport, reply};
 
 use super::draft::{Draft, datapath_name};
 use super::location::destined_to;
@@ -27,7 +27,7 @@ use crate::model::{DERIVED_MAC_HIGH, Link, RouterPort, SubnetPlacement};
 use crate::node::NodeName;
 use crate::pipeline::{Stage, priority};
 use crate::route::flow::{Rank, route_priority, towards_destination};
-use crate::topology::residence;
+use crate::topology::residence::{homes_of_port, zone_of};
 use crate::topology::router_port::address_in;
 
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, network: IpNet) {
@@ -231,9 +231,7 @@ pub(crate) fn local(
     own: IpAddr,
     home: Option<NodeName>,
 ) {
-    let translates = home.is_none()
-        && residence(reader, router).is_some()
-        && reader.read(cell::ZoneNumber(router)).is_some();
+    let translates = home.is_none() && zone_of(reader, router, NatSide::Source).is_some();
     let matches = match (translates, own) {
         (false, _) => destined_to(own.into()),
         // A router with NAT takes only pings here. Other packets may belong to a NAT rule or a load
@@ -298,8 +296,8 @@ pub(crate) fn locate(
     draft.flows(router, scope)(stage, priority::LOCATE_DERIVED, matches, actions);
 }
 
-/// Adds the ARP or ND reply for a router's address `own`, on the nodes of `askers`. If the router
-/// runs on only one node, that node also replies to requests from physical networks.
+/// Adds the ARP or ND reply for a router's address `own`, on the nodes of `askers`. If the port has
+/// homes, these also reply to requests from physical networks.
 pub(crate) fn answer(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -307,6 +305,19 @@ pub(crate) fn answer(
     switch: Uuid,
     askers: NodeSet,
     own: IpAddr,
+) {
+    let homes = homes_of_port(reader, router_port);
+    let own = (router_port.mac, own);
+    answer_as(reader, draft, switch, (askers, &homes), own);
+}
+
+/// Like [`answer`], with a given MAC and given homes.
+pub(crate) fn answer_as(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    switch: Uuid,
+    (askers, homes): (NodeSet, &[NodeName]),
+    (mac, own): (Mac, IpAddr),
 ) {
     let stage = Stage::LsInArpRsp;
     let datapath = Datapath::One(DatapathRef::switch(switch));
@@ -321,14 +332,11 @@ pub(crate) fn answer(
         };
         match own {
             IpAddr::V4(own) => {
-                flow(
-                    reply::arp_request(own),
-                    reply::arp_answer(router_port.mac, own),
-                );
+                flow(reply::arp_request(own), reply::arp_answer(mac, own));
             }
             IpAddr::V6(own) => {
                 let (reserved, number) = (reply::ND_ROUTER, stage.number());
-                let turn = reply::nd_turn(router_port.mac, reserved, Pipeline::Ingress, number);
+                let turn = reply::nd_turn(mac, reserved, Pipeline::Ingress, number);
                 flow(reply::nd_solicitation(own), turn);
                 if from.is_some() {
                     flow(reply::nd_half_made(reserved), reply::nd_answer(reserved));
@@ -337,14 +345,13 @@ pub(crate) fn answer(
         }
     };
     add(priority::ANSWER, None, &on(askers));
-    let Some(node) = residence(reader, router_port.router) else {
-        return;
-    };
-    for localnet in reader.members(cell::LocalnetsOf(switch)) {
-        if let Some(port) = reader.read(cell::SwitchPort(localnet)) {
-            // Takes precedence over the flow that ignores requests from physical networks.
-            let here = Scope::At(node.clone());
-            add(priority::ANSWER_NETWORK, Some(&port.name), &here);
+    for node in homes {
+        for localnet in reader.members(cell::LocalnetsOf(switch)) {
+            if let Some(port) = reader.read(cell::SwitchPort(localnet)) {
+                // Takes precedence over the flow that ignores requests from physical networks.
+                let here = Scope::At(node.clone());
+                add(priority::ANSWER_NETWORK, Some(&port.name), &here);
+            }
         }
     }
 }

@@ -13,8 +13,8 @@
 //! from the tunnel do not enter the network.
 //!
 //! A distributed router is not reachable from the physical network, because its MAC would appear
-//! there on every node. Its packets always use the tunnel. A router that runs on only one node is
-//! reachable.
+//! there on every node. Its packets always use the tunnel. A router port that only one node uses
+//! is reachable.
 //!
 //! The switch does not reply to ARP and ND requests from the physical network for its ports,
 //! because every connected node would reply. The request is flooded, and the port replies itself.
@@ -39,7 +39,7 @@ use crate::node::{NodeName, Ofport};
 use crate::pipeline::{
     DatapathKey, DatapathKind, PortKey, Stage, UNKNOWN, priority, register, table,
 };
-use crate::topology::residence;
+use crate::topology::residence::{homes_of_port, senders_of_port};
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     let read = reader.read(cell::SwitchPort(port)).cloned();
@@ -61,12 +61,13 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
         except: None,
     };
     let (residents, others) = router_sides(reader, read.switch);
+    let standbys = candidates(reader, read.switch);
     for (node, ofport) in plugs.iter() {
         let networks = residents.get(node);
         let encapsulation = (localnet, passes_tags);
         connect(draft, keys, encapsulation, (node, *ofport), networks.is_some());
         if let Some(networks) = networks {
-            neighbour::learn_from_network(draft, keys, node, networks);
+            neighbour::learn_from_network(reader, draft, keys, (node, &standbys), networks);
         }
     }
     tag(draft, keys, localnet, &everywhere);
@@ -213,23 +214,29 @@ pub(super) fn reach(
     }
 }
 
-/// Splits the routers of a switch into two kinds. For routers that run on only one node, returns
-/// their networks on this switch by node. For distributed routers, returns the keys of their switch
-/// ports.
+/// Splits the routers of a switch into two kinds. For ports that only some nodes use, returns their
+/// networks on this switch by node. For all others, returns the keys of their switch ports.
 fn router_sides(
     reader: &mut Reader<'_>,
     switch: Uuid,
 ) -> (BTreeMap<NodeName, BTreeSet<IpNet>>, Vec<PortKey>) {
     let (mut residents, mut sides) = (BTreeMap::new(), Vec::new());
     for (port, router_port, side) in all_router_sides(reader, switch) {
-        let Some(node) = residence(reader, router_port.router) else {
-            sides.push(side);
-            continue;
-        };
-        let networks: &mut BTreeSet<IpNet> = residents.entry(node).or_default();
-        networks.extend(neighbour::networks(reader, port, &router_port));
+        let nodes = senders_of_port(reader, port, &router_port);
+        sides.extend(nodes.is_empty().then_some(side));
+        for node in nodes {
+            let networks: &mut BTreeSet<IpNet> = residents.entry(node).or_default();
+            networks.extend(neighbour::networks(reader, port, &router_port));
+        }
     }
     (residents, sides)
+}
+
+/// Returns the nodes that may take over a router of the switch from each other.
+fn candidates(reader: &mut Reader<'_>, switch: Uuid) -> BTreeSet<NodeName> {
+    let ports = all_router_sides(reader, switch).into_iter();
+    let homes = ports.map(|(_, port, _)| homes_of_port(reader, &port));
+    homes.filter(|it| it.len() > 1).flatten().collect()
 }
 
 /// Returns the router ports on a switch, each with the key of the switch port that it is joined to.

@@ -28,7 +28,7 @@ use openflow_rs::{Action as OfAction, Field, Learn, LearnPart, LearnSource, Matc
 use uuid::Uuid;
 use weft_expr::{Mac, Pipeline};
 
-use super::draft::{Draft, datapath_key, physical_flow, port_key};
+use super::draft::{Draft, datapath_key, physical_flow, port_key, tunnel_address, tunnel_to};
 use crate::cell::{self, Reader};
 use crate::logical_flow::{NodeSet, Scope};
 use crate::lowering::resubmit;
@@ -39,7 +39,7 @@ use crate::pipeline::{
     Cookie, DatapathKey, DatapathKind, PortKey, Stage, TableId, priority, register, table,
 };
 use crate::punt::{Opcode, Request};
-use crate::topology::residence;
+use crate::topology::residence::{homes_of_port, senders_of_port};
 
 /// Returns the port's link-local address in `fe80::/10`, or `None` if the port has no IPv6.
 pub(super) fn link_scope(router_port: &RouterPort) -> Option<IpNet> {
@@ -59,24 +59,35 @@ pub(super) fn networks(
     all.map(|network| network.trunc()).collect()
 }
 
-/// Returns the nodes on which a router port sends ARP and ND requests, and the switch's egress port
-/// for them. They are flooded if neighbours may be behind ports, and otherwise go to the physical
-/// network. Returns `None` if the port sends no requests.
-fn asking(reader: &mut Reader<'_>, router_port: &RouterPort) -> Option<(Scope, PortKey)> {
+/// Returns the nodes on which a router port sends ARP and ND requests, each with the switch's egress
+/// port for them. They are flooded if neighbours may be behind ports, and otherwise go to the
+/// physical network.
+fn asking(reader: &mut Reader<'_>, port: Uuid, router_port: &RouterPort) -> Vec<(Scope, PortKey)> {
     let Link::Switch { switch, .. } = router_port.link else {
-        return None;
+        return Vec::new();
     };
-    let node = residence(reader, router_port.router);
-    if reader.read(cell::AskingNodes(switch)).is_some() {
+    let nodes = senders_of_port(reader, port, router_port);
+    let floods = reader.read(cell::AskingNodes(switch)).is_some();
+    if floods && nodes.is_empty() {
         let domain = Scope::On {
             nodes: NodeSet::Domain(router_port.router),
             except: None,
         };
-        return Some((node.map_or(domain, Scope::At), PortKey::FLOOD));
+        return vec![(domain, PortKey::FLOOD)];
     }
-    let node = node?;
+    let asking = nodes.into_iter().filter_map(|node| {
+        let receivers = match floods {
+            true => PortKey::FLOOD,
+            false => uplink_key(reader, switch, &node)?,
+        };
+        Some((Scope::At(node), receivers))
+    });
+    asking.collect()
+}
+
+fn uplink_key(reader: &mut Reader<'_>, switch: Uuid, node: &NodeName) -> Option<PortKey> {
     let localnet = reader.first(cell::Uplink(switch, node.clone()))?;
-    Some((Scope::At(node), port_key(reader, switch, localnet)?))
+    port_key(reader, switch, localnet)
 }
 
 /// Matches packets out of a router port with a next hop in a network.
@@ -104,15 +115,60 @@ pub(super) fn assume(
 ) {
     let router = router_port.router;
     let keys = datapath_key(reader, router).zip(port_key(reader, router, port));
-    if let Some((keys, (scope, _))) = keys.zip(asking(reader, router_port)) {
+    let Some(keys) = keys else { return };
+    for (scope, _) in asking(reader, port, router_port) {
         let actions = vec![OfAction::set(Field::EthDst, mac.to_bits()), to_egress()];
-        let flow = physical_flow(
-            table::RESOLVED,
-            priority::ASSUMED,
-            towards(keys, ip.into()),
-            actions,
-        );
+        let matches = towards(keys, ip.into());
+        let flow = physical_flow(table::RESOLVED, priority::ASSUMED, matches, actions);
         draft.physical(&scope, flow);
+    }
+}
+
+/// Gives all routers on a switch the MAC of an address that one of them translates. Their requests
+/// go to the physical network, so no router on their own node would answer.
+pub(crate) fn tell_routers(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    switch: Uuid,
+    (mac, ip): (Mac, IpAddr),
+) {
+    let key = datapath_key(reader, switch);
+    let Some(key) = key.filter(|_| !reader.is_empty(cell::LocalnetsOf(switch))) else {
+        return;
+    };
+    let (kind, hop) = next_hop(ip.into());
+    let unresolved = Match::new().exact(Field::Reg(register::NEIGHBOURS), key.get());
+    let matches = within(unresolved.exact(Field::EthType, kind), hop, ip.into());
+    let actions = vec![OfAction::set(Field::EthDst, mac.to_bits()), to_egress()];
+    let flow = physical_flow(table::RESOLVED, priority::OF_OTHER_ROUTER, matches, actions);
+    let domain = Scope::On {
+        nodes: NodeSet::Domain(switch),
+        except: None,
+    };
+    draft.physical(&domain, flow);
+}
+
+/// The keys of a router port, and of the switch port that it is joined to.
+#[derive(Clone, Copy)]
+struct Keys {
+    router: (DatapathKey, PortKey),
+    switch: (DatapathKey, PortKey),
+}
+
+impl Keys {
+    fn of(reader: &mut Reader<'_>, port: Uuid, router_port: &RouterPort) -> Option<Keys> {
+        let Link::Switch {
+            switch, port: side, ..
+        } = router_port.link
+        else {
+            return None;
+        };
+        let mut both =
+            |datapath, port| datapath_key(reader, datapath).zip(port_key(reader, datapath, port));
+        Some(Keys {
+            router: both(router_port.router, port)?,
+            switch: both(switch, side)?,
+        })
     }
 }
 
@@ -125,45 +181,69 @@ pub(super) fn look_up(
     router_port: &RouterPort,
     own: IpNet,
 ) {
-    let Link::Switch {
-        switch, port: side, ..
-    } = router_port.link
-    else {
+    for (here, receivers) in asking(reader, port, router_port) {
+        let Some(keys) = Keys::of(reader, port, router_port) else {
+            return;
+        };
+        let matches = || towards(keys.router, own);
+        let mut add = |table: TableId, priority, matches, actions| {
+            let flow = physical_flow(table, priority, matches, actions);
+            draft.physical(&here, flow);
+        };
+        let resolve = Stage::LrInArpResolve.table();
+        let asked = Field::Reg(register::NEIGHBOURS);
+        let actions = vec![
+            OfAction::set(asked, keys.switch.0.get()),
+            resubmit(table::NEIGHBOUR),
+            resubmit(table::RESOLVED),
+        ];
+        // The priority is low, so that MACs from the rows of ports win.
+        add(resolve, priority::HOP_LEARNED, matches(), actions);
+        // Do not ask for the router's own address. Packets to it that get this far are dropped.
+        let itself = towards(keys.router, own.addr().into());
+        add(resolve, priority::HOP_ITSELF, itself, Vec::new());
+        let known = matches().exact(asked, 0u8);
+        let leave = vec![to_egress()];
+        add(table::RESOLVED, priority::RESOLVED, known, leave);
+        if let Some(ask) = ask(keys, receivers, (router_port.mac, own.addr())) {
+            add(table::RESOLVED, priority::UNRESOLVED, matches(), vec![ask]);
+        }
+    }
+}
+
+/// Adds the flows by which `node` asks the physical network with a floating address as the sender,
+/// for the packets that leave with its MAC.
+pub(crate) fn ask_as(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (port, router_port): (Uuid, &RouterPort),
+    node: &NodeName,
+    (mac, own): (Mac, IpAddr),
+) {
+    let Link::Switch { switch, .. } = router_port.link else {
         return;
     };
-    let Some((here, receivers)) = asking(reader, router_port) else {
+    let keys = Keys::of(reader, port, router_port);
+    let Some((keys, receivers)) = keys.zip(uplink_key(reader, switch, node)) else {
         return;
     };
-    let keys = (
-        datapath_key(reader, router_port.router),
-        port_key(reader, router_port.router, port),
-        datapath_key(reader, switch),
-        port_key(reader, switch, side),
-    );
-    let (Some(router), Some(port), Some(switch), Some(side)) = keys else {
-        return;
-    };
-    let matches = || towards((router, port), own);
-    let mut add = |table: TableId, priority, matches, actions| {
-        let flow = physical_flow(table, priority, matches, actions);
-        draft.physical(&here, flow);
-    };
-    let resolve = Stage::LrInArpResolve.table();
-    let asked = Field::Reg(register::NEIGHBOURS);
-    let actions = vec![
-        OfAction::set(asked, switch.get()),
-        resubmit(table::NEIGHBOUR),
-        resubmit(table::RESOLVED),
-    ];
-    // The priority is low, so that MACs from the rows of ports win.
-    add(resolve, priority::HOP_LEARNED, matches(), actions);
-    // Do not ask for the router's own address. Packets to it that get this far are dropped.
-    let itself = towards((router, port), own.addr().into());
-    add(resolve, priority::HOP_ITSELF, itself, Vec::new());
-    let known = matches().exact(asked, 0u8);
-    let leave = vec![to_egress()];
-    add(table::RESOLVED, priority::RESOLVED, known, leave);
-    let mut actions = complete_request(router_port, own.addr());
+    let networks = networks(reader, port, router_port).into_iter();
+    for network in networks.filter(|it| it.addr().is_ipv4() == own.is_ipv4()) {
+        let matches = towards(keys.router, network).exact(Field::EthSrc, mac.to_bits());
+        let actions = Vec::from_iter(ask(keys, receivers, (mac, own)));
+        let flow = physical_flow(
+            table::RESOLVED,
+            priority::UNRESOLVED_FLOATING,
+            matches,
+            actions,
+        );
+        draft.physical(&Scope::At(node.clone()), flow);
+    }
+}
+
+/// Returns the action that makes the controller turn a packet into a request from `own`.
+fn ask(keys: Keys, receivers: PortKey, own: (Mac, IpAddr)) -> Option<OfAction> {
+    let (mut actions, (switch, side)) = (complete_request(own), keys.switch);
     let registers = [Field::XxReg(0), Field::XxReg(1), Field::XReg(4)];
     actions.extend(registers.map(|register| OfAction::set(register, 0u8)));
     actions.extend([
@@ -174,24 +254,22 @@ pub(super) fn look_up(
         resubmit(table::OUTPUT),
     ]);
     let request = Request {
-        opcode: match own {
-            IpNet::V4(_) => Opcode::Arp,
-            IpNet::V6(_) => Opcode::NeighbourSolicitation,
+        opcode: match own.1 {
+            IpAddr::V4(_) => Opcode::Arp,
+            IpAddr::V6(_) => Opcode::NeighbourSolicitation,
         },
         message: (0, 0),
         frag_mtu: 0,
         actions,
     };
     // Encoding fails only for lists of actions that are much longer than this one.
-    if let Ok(ask) = request.action() {
-        add(table::RESOLVED, priority::UNRESOLVED, matches(), vec![ask]);
-    }
+    request.action().ok()
 }
 
 /// Returns the actions that fill in the blank request which the controller sends back to the
 /// switch. The address to resolve is still in the register for the next hop.
-fn complete_request(router_port: &RouterPort, own: IpAddr) -> Vec<OfAction> {
-    let mac = router_port.mac.to_bits();
+fn complete_request((mac, own): (Mac, IpAddr)) -> Vec<OfAction> {
+    let mac = mac.to_bits();
     let mut actions = vec![OfAction::set(Field::EthSrc, mac)];
     match own {
         IpAddr::V4(own) => actions.extend([
@@ -217,22 +295,47 @@ fn complete_request(router_port: &RouterPort, own: IpAddr) -> Vec<OfAction> {
 }
 
 /// Adds the flows that learn the neighbours in `networks` from packets of a localnet port. `node`
-/// runs a router of the switch.
+/// runs a router of the switch. If it is one of the `candidates`, the others get a copy of unicast
+/// messages. So a standby knows the neighbours before it takes over, and needs no controller then.
 pub(super) fn learn_from_network(
+    reader: &mut Reader<'_>,
     draft: &mut Draft,
     (switch, localnet): (DatapathKey, PortKey),
-    node: &NodeName,
+    (node, candidates): (&NodeName, &BTreeSet<NodeName>),
     networks: &BTreeSet<IpNet>,
 ) {
     let stage = Stage::LsInPreLb;
-    let past = Stage::LsInHairpin.following().unwrap_or(stage);
-    learn(switch, networks, |priority, matches, learn| {
-        let matches = matches
-            .exact(Field::Metadata, switch.get())
-            .exact(Field::Reg(register::INPORT), localnet.get());
-        let actions = learn.into_iter().chain([resubmit(past.table())]).collect();
-        let flow = physical_flow(stage.table(), priority, matches, actions);
+    let past = resubmit(Stage::LsInHairpin.following().unwrap_or(stage).table());
+    let (outport, learners) = (Field::Reg(register::OUTPORT), PortKey::LEARNERS.get());
+    let others = candidates.iter().filter(|it| *it != node);
+    let others = others.filter_map(|it| tunnel_address(reader, it));
+    let mut copy = vec![OfAction::set(outport, learners)];
+    copy.extend(others.flat_map(tunnel_to));
+    let mut add = |table, priority, matches: Match, actions| {
+        let matches = matches.exact(Field::Metadata, switch.get());
+        let flow = physical_flow(table, priority, matches, actions);
         draft.physical(&Scope::At(node.clone()), flow);
+    };
+    learn(switch, networks, |priority, matches, learn| {
+        let from_network = matches.clone();
+        let from_network = from_network.exact(Field::Reg(register::INPORT), localnet.get());
+        let actions = learn.iter().chain([&past]).cloned().collect();
+        add(stage.table(), priority, from_network.clone(), actions);
+        if !candidates.contains(node) {
+            return;
+        }
+        let copied = matches.exact(outport, learners);
+        add(
+            table::OUTPUT,
+            priority,
+            copied,
+            Vec::from_iter(learn.clone()),
+        );
+        if let Some(learn) = learn {
+            let unicast = from_network.masked(Field::EthDst, 0u8, GROUP);
+            let actions = vec![learn, OfAction::Clone(copy.clone()), past.clone()];
+            add(stage.table(), priority::LEARN_AND_COPY, unicast, actions);
+        }
     });
 }
 
@@ -277,7 +380,8 @@ pub(super) fn learn_from_ports(
             let to_router = message.exact(Field::EthDst, router_port.mac.to_bits());
             add(lookup, priority::COPY_TO_LEARNERS, to_router, copy.clone());
         }
-        if residence(reader, router_port.router).is_none_or(|home| home == *node) {
+        let homes = homes_of_port(reader, &router_port);
+        if homes.is_empty() || homes.contains(node) {
             learned.extend(networks(reader, port, &router_port));
         }
     }

@@ -8,7 +8,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::IpNet;
-use openflow_rs::Field;
+use openflow_rs::{Action as OfAction, Field};
 use uuid::Uuid;
 use weft_expr::{Action, Pipeline, Symbol, inport, outport, reply};
 
@@ -17,11 +17,13 @@ use super::gateway::{neighbours, resolve};
 use super::neighbour;
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::lowering::resubmit;
 use crate::model::address::link_local;
 use crate::model::{Link, RouterPort};
-use crate::pipeline::{DatapathKind, Stage, priority, register, table};
-use crate::topology::{owns_mac, residence};
-use crate::{host_route, route};
+use crate::pipeline::{DatapathKind, PortKey, Stage, priority, register, table};
+use crate::topology::owns_mac;
+use crate::topology::residence::{homes_of_port, residence};
+use crate::{gateway_port, host_route, route};
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     let Some(router_port) = reader.read(cell::RouterPort(port)).cloned() else {
@@ -38,6 +40,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     super::announce::listed(reader, draft, &router_port);
     super::proxy::compile(reader, draft, &router_port);
     route::flow::select_table(reader, draft, &router_port);
+    gateway_port::flow::compile_port(reader, draft, (port, &router_port));
     match &router_port.link {
         Link::None => {}
         Link::Router { router, port: peer } => {
@@ -150,6 +153,17 @@ fn into(
         let actions = cross(router, port, DatapathKind::Router);
         let here = port_flow(table::OUTPUT, switch, side, actions);
         let Some(node) = residence(reader, router_port.router) else {
+            // The holder of a split router also takes the packets of a physical network.
+            let mut if_holder = here.clone();
+            if_holder.actions.pop();
+            let egress_port = Field::Reg(register::OUTPORT);
+            let choose = OfAction::set(egress_port, PortKey::IF_HOLDER.get());
+            if_holder.actions.extend([choose, resubmit(table::OUTPUT)]);
+            let (flags, outside) = (Field::Reg(register::FLAGS), register::FROM_OUTSIDE);
+            if_holder.matches = if_holder.matches.masked(flags, outside, outside);
+            for node in homes_of_port(reader, router_port) {
+                draft.physical(&Scope::At(node), if_holder.clone());
+            }
             draft.physical(scope, from_inside(here));
             return;
         };

@@ -15,6 +15,7 @@ mod domain_names;
 mod egress;
 mod encryption;
 mod forwarding_groups;
+mod gateway_ports;
 mod golden;
 mod health_check;
 mod holders;

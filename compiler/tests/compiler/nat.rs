@@ -240,19 +240,8 @@ fn only_the_routers_node_has_its_nat_flows() {
 }
 
 #[test]
-fn a_gateway_port_binds_its_router_to_the_preferred_node_that_exists() {
-    // Without NAT rows, because the two kinds of router translate different sources.
-    let without = |mut network: Network| {
-        network.nats.clear();
-        let router = network.routers.values_mut().next().expect("one");
-        router.nat.clear();
-        network.compile()
-    };
+fn a_gateway_port_lists_its_known_nodes_by_rows_or_by_a_group() {
     let by_port = by_gateway_port();
-    let (found, expected) = (without(by_port.clone()), without(gateway()));
-    for node in [1, 2].map(node_name) {
-        assert_eq!(dump(&found, &node), dump(&expected, &node));
-    }
     let mut by_group = by_port.clone();
     by_group.group_gateways("lrp-outer");
     let node = node_name(1);

@@ -212,7 +212,7 @@ fn invalid_and_unsupported_values_are_reported_with_their_column() {
         ),
         (
             "dnat_and_snat",
-            |row| row.external_mac = Some(C.to_owned()),
+            |row| (row.external_mac, row.logical_port) = (Some("x".into()), Some("b".into())),
             "external_mac",
         ),
         (

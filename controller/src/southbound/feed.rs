@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use uuid::Uuid;
 use weft_compiler::internal::{ExtraInput, take_assignments};
 use weft_compiler::{Compiler, Input, NodeName};
 use weft_ovsdb::{Datum, Event};
@@ -26,6 +27,8 @@ pub(crate) struct Feed {
     offers: BTreeMap<NodeName, Offer>,
     /// The nodes as they were last sent.
     nodes: BTreeMap<NodeName, Node>,
+    /// The holders of routers as they were last sent.
+    holders: BTreeMap<Uuid, NodeName>,
     /// Nodes that may have changed without a report of their own.
     dirty: BTreeSet<NodeName>,
     /// The last `nb_cfg` that all connected nodes have acknowledged.
@@ -44,6 +47,7 @@ impl Feed {
             compiling: News::default(),
             offers: BTreeMap::new(),
             nodes: BTreeMap::new(),
+            holders: BTreeMap::new(),
             dirty: BTreeSet::new(),
             reached: None,
             ipsec: false,
@@ -67,6 +71,18 @@ impl Feed {
 
     pub(crate) fn set_offer(&mut self, node: &NodeName, offer: Offer) {
         self.offers.insert(node.clone(), offer);
+    }
+
+    /// Sends the changes among the holders of all routers with a gateway port.
+    pub(crate) fn set_holders(&mut self, holders: BTreeMap<Uuid, NodeName>) {
+        let old = std::mem::replace(&mut self.holders, holders);
+        let new = |router| self.holders.get(router);
+        let routers = old.keys().chain(self.holders.keys());
+        let changed = routers.filter(|it| old.get(it) != new(*it));
+        let changed = Vec::from_iter(changed.map(|it| (*it, new(it).cloned())));
+        if !changed.is_empty() {
+            self.link.news.leave(|news| news.holders.extend(changed));
+        }
     }
 
     /// Notes the inputs of a compilation that starts.

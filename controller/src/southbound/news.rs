@@ -24,6 +24,8 @@ pub(super) struct News {
     /// The same for the targets of migrations.
     pub(super) targets: BTreeMap<Arc<str>, Option<NodeName>>,
     pub(super) assignments: Assignments,
+    /// Nodes that hold routers with a gateway port.
+    pub(super) holders: BTreeMap<Uuid, Option<NodeName>>,
     /// `up` of switch ports.
     pub(super) up: BTreeMap<Uuid, bool>,
     pub(super) nodes: BTreeMap<NodeName, Option<Node>>,

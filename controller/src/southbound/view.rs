@@ -37,6 +37,7 @@ pub(super) struct View {
     /// Routers with `options:chassis`.
     pinned: HashSet<Uuid>,
     residences: HashMap<Uuid, NodeName>,
+    holders: HashMap<Uuid, NodeName>,
     ports: HashMap<Uuid, Port>,
     /// Keys by port and datapath. By mistake, several datapaths may list a port.
     port_keys: BTreeMap<(Uuid, Uuid), u32>,
@@ -122,6 +123,10 @@ impl View {
         }
         for (router, node) in news.assignments.residences {
             set(&mut self.residences, router, node);
+            self.mark_readers(&Read::Router(router));
+        }
+        for (router, node) in news.holders {
+            set(&mut self.holders, router, node);
             self.mark_readers(&Read::Router(router));
         }
         for (name, node) in news.nodes {
@@ -344,7 +349,8 @@ impl View {
             Port::Router(own) => {
                 row = port::of_router(own, *role, self.pinned.contains(datapath));
                 let is_everywhere = row.kind == port::PATCH;
-                row.chassis = chassis(self.residences.get(datapath).filter(|_| !is_everywhere));
+                let node = self.residences.get(datapath).or(self.holders.get(datapath));
+                row.chassis = chassis(node.filter(|_| !is_everywhere));
                 row.up = Some(is_everywhere || row.chassis.is_some());
                 reads.push(Read::Router(*datapath));
             }

@@ -203,7 +203,7 @@ async fn connect(
 
 /// Sends a byte in each direction of each connection. The server begins, so that a new holder gets
 /// packets of connections that it does not know yet.
-async fn exchange(connections: &mut [[TcpStream; 2]]) -> Result<()> {
+pub(super) async fn exchange(connections: &mut [[TcpStream; 2]]) -> Result<()> {
     let both = connections.iter_mut().map(async |[pod, server]| {
         server.write_u8(1).await?;
         pod.write_u8(2).await?;

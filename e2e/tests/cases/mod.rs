@@ -27,6 +27,7 @@ mod examine;
 mod exposed;
 mod faults;
 mod fragments;
+mod gateways;
 mod guides;
 mod harness;
 mod health_check;
@@ -306,6 +307,8 @@ cases! {
     rules::qos_policies_forwarding_groups_and_mirrors_apply_to_real_packets,
     model::frames_to_unknown_macs_reach_the_ports_that_accept_them,
     localnet::a_physical_network_connects_its_nodes_with_and_without_a_vlan on both,
+    gateways::a_gateway_port_fails_over_with_and_without_a_controller,
+    gateways::routers_on_one_physical_network_reach_each_others_addresses,
     nat::pods_leave_through_one_node_and_are_reached_at_a_floating_address on both,
     nat::a_router_resolves_neighbours_in_both_families_and_follows_a_changed_mac,
     dhcp::dhclient_gets_renews_and_changes_its_lease_through_port_security_and_acls,

@@ -1,5 +1,5 @@
 //! Flows of the load balancers that a router lists. They serve all packets through the router,
-//! which has to be on one node alone, because that node tracks the connections.
+//! on the node that tracks its connections: one of its [homes](crate::topology::residence).
 //!
 //! ```text
 //!   stage          match                        actions
@@ -20,27 +20,31 @@ use ipnet::IpNet;
 use openflow_rs::{Action as OfAction, Field};
 use uuid::Uuid;
 use weft_expr::{Action, Expr, NatSide, Predicate, Symbol, outport};
+use weft_schema::nb;
 
 use super::affinity::Affinity;
 use super::{buckets, owns, priority_of, reject, report, set_number, sources, to, to_vip};
 use crate::balancer::model::{Balancer, BalancerGroups, Responder, Variant, VirtualAddress};
 use crate::cell::{self, ConnectedNetwork, Reader};
 use crate::diagnostic::Diagnostic;
+use crate::gateway_port::flow::{Reason, redirect};
 use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::nat;
 use crate::pipeline::register::balancing::{SET, is_routed_balanced, keeps_source};
-use crate::pipeline::{Stage, priority, register, zone};
-use crate::topology::residence;
+use crate::pipeline::{Stage, priority, register};
+use crate::topology::residence::{homes, zone_of};
 use crate::unit::announce::{self, Translated};
 use crate::unit::draft::{Draft, NewFlow, Target, datapath_key, physical_flow};
 use crate::unit::fragments::{self, Reassembly};
+use crate::unit::location::sent_from;
 
 /// Adds the flows that the load balancers of a router share.
 pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid) {
     let row = reader.read(cell::RouterRow(router)).cloned();
     let row = row.filter(|row| row.enabled != Some(false));
     let Some(row) = row else { return };
-    let Some(node) = residence(reader, router) else {
+    let homes = homes(reader, router);
+    if homes.is_empty() {
         reader.diagnose(Diagnostic {
             table: "Logical_Router",
             uuid: router,
@@ -49,11 +53,25 @@ pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router:
             message: nat::flow::EVERYWHERE.to_owned(),
         });
         return;
-    };
+    }
     draft.own("Logical_Router", router, &row.name);
-    let (datapath, scope) = (Datapath::One(DatapathRef::router(router)), Scope::At(node));
-    Reassembly::RouterBalancer.compile(draft, &scope);
-    let mut add = draft.flows(datapath, &scope);
+    let forced = forced_sources(reader, &row);
+    for node in homes {
+        compile_home(draft, (router, &Scope::At(node)), forced.as_deref());
+    }
+    for (_, address) in forced.unwrap_or_default() {
+        redirect(reader, draft, router, (Reason::ToTranslated, to(address)));
+    }
+}
+
+/// Adds those flows on one node.
+fn compile_home(
+    draft: &mut Draft,
+    (router, scope): (Uuid, &Scope),
+    forced: Option<&[(Expr, IpAddr)]>,
+) {
+    Reassembly::RouterBalancer.compile(draft, scope);
+    let mut add = draft.flows(Datapath::One(DatapathRef::router(router)), scope);
     let translate = |side, address| {
         let ports = None;
         vec![Action::CtNat {
@@ -63,9 +81,7 @@ pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router:
         }]
     };
     nat::flow::answer_back(&mut add, priority::BALANCED_REPLY, &Predicate::Ip.into());
-    let Some(text) = row.options.get(FORCE_SNAT) else {
-        return;
-    };
+    let Some(forced) = forced else { return };
     let stays = vec![Action::next()];
     add(
         Stage::LrOutSnat,
@@ -84,6 +100,27 @@ pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router:
         unmarked,
         vec![keeps_source().set(1u8), again],
     );
+    for (through, address) in forced.iter().cloned() {
+        let family = match address {
+            IpAddr::V4(_) => Predicate::Ip4,
+            IpAddr::V6(_) => Predicate::Ip6,
+        };
+        let balanced = is_routed_balanced().is(1) & family;
+        let matches = match through {
+            Expr::True => balanced,
+            through => through & balanced,
+        };
+        let new = translate(NatSide::Source, Some(address));
+        add(Stage::LrOutSnat, priority::FORCED_SOURCE, matches, new);
+        let answer = translate(NatSide::Source, None);
+        add(Stage::LrInUnsnat, priority::UNSNAT, to(address), answer);
+    }
+}
+
+/// Returns the sources of `lb_force_snat_ip`, each with the match for its packets. `None` without
+/// the option.
+fn forced_sources(reader: &mut Reader<'_>, row: &nb::LogicalRouter) -> Option<Vec<(Expr, IpAddr)>> {
+    let (router, text) = (row.uuid, row.options.get(FORCE_SNAT)?);
     let mut forced: Vec<(Expr, IpAddr)> = Vec::new();
     if text == "router_ip" {
         for ConnectedNetwork { network, port } in reader.members(cell::ConnectedOf(router)) {
@@ -115,21 +152,7 @@ pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router:
             }
         }
     }
-    for (through, address) in forced {
-        let family = match address {
-            IpAddr::V4(_) => Predicate::Ip4,
-            IpAddr::V6(_) => Predicate::Ip6,
-        };
-        let balanced = is_routed_balanced().is(1) & family;
-        let matches = match through {
-            Expr::True => balanced,
-            through => through & balanced,
-        };
-        let new = translate(NatSide::Source, Some(address));
-        add(Stage::LrOutSnat, priority::FORCED_SOURCE, matches, new);
-        let answer = translate(NatSide::Source, None);
-        add(Stage::LrInUnsnat, priority::UNSNAT, to(address), answer);
-    }
+    Some(forced)
 }
 
 /// Adds the flows of a load balancer on a router that lists it.
@@ -144,16 +167,24 @@ pub(crate) fn compile_balancer(
         return;
     };
     draft.own("Load_Balancer", balancer, &read.name);
-    let here = residence(reader, router).map(|node| (router, Scope::At(node)));
+    let homes = homes(reader, router);
     for address in &read.addresses {
         if !owns(reader, balancer, address.vip, router) {
             continue;
         }
-        if let Some(here) = &here {
+        for node in &homes {
+            let here = &(router, Scope::At(node.clone()));
             balance(reader, draft, here, (balancer, &read), address);
             reassemble(reader, draft, here, address.vip.address);
-            let vip = (router, address.vip.address);
-            announce::translated(reader, draft, vip, Translated::Balancer);
+        }
+        if !homes.is_empty() {
+            let vip = address.vip.address;
+            announce::translated(reader, draft, (router, vip), Translated::Balancer);
+            redirect(reader, draft, router, (Reason::ToTranslated, to(vip)));
+            for endpoint in address.endpoints.iter() {
+                let replies = (Reason::FromEndpoint, sent_from(endpoint.address.into()));
+                redirect(reader, draft, router, replies);
+            }
         }
         // A router on every node may answer for the address, while switches do the balancing.
         respond(
@@ -173,8 +204,7 @@ fn reassemble(
     (router, scope): &(Uuid, Scope),
     address: IpAddr,
 ) {
-    let number = reader.read(cell::ZoneNumber(*router));
-    let zone = number.and_then(|number| zone::of_router(*number, NatSide::Destination));
+    let zone = zone_of(reader, *router, NatSide::Destination);
     let Some((zone, key)) = zone.zip(datapath_key(reader, *router)) else {
         return;
     };

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use weft_expr::{Packet, Pipeline, Sets};
+use weft_expr::{Mac, Packet, Pipeline, Sets};
 
 use super::{Connections, CtState, Trace};
 use crate::logical_flow::{DatapathRef, LogicalFlow, Owner};
@@ -55,6 +55,17 @@ pub trait Network {
     }
     /// The node that a router is bound to. `None` if the router is on every node.
     fn residence(&self, _datapath: DatapathRef) -> Option<NodeName> {
+        None
+    }
+    /// The node that holds a router with a gateway port. `None` for other routers.
+    #[doc(hidden)]
+    fn holder(&self, _router: DatapathRef) -> Option<NodeName> {
+        None
+    }
+    /// The only node on which a port of such a router has this MAC: the holder, or the node of a
+    /// floating address. `None` if it has the MAC on every node, or on none.
+    #[doc(hidden)]
+    fn node_with_mac(&self, _port: &str, _mac: Mac) -> Option<NodeName> {
         None
     }
     /// Returns whether the floods of a switch reach other nodes than the sender's.

@@ -8,6 +8,9 @@
 //! | held, on another candidate | [`SETTLING`] later | the same |
 //! | held, after a preferred candidate has gone or returned | at once | 0.1, 0.2, 0.7, 1, then 60 for ever |
 //!
+//! The addresses of a router with several candidates count as held. They are announced after any
+//! other candidate has gone or returned, and never passed on.
+//!
 //! The switch drops the announcement of a held address unless it is the holder. Only the first ones
 //! after a change are passed on to the holder, so that it takes its clients back after a false
 //! alarm, of which it knows nothing. A switch reports a watch before its groups follow it, so the
@@ -19,7 +22,7 @@ use std::time::{Duration, Instant};
 use openflow_rs::{Action, EncodedKey, PortReason, PortStatus};
 use weft_compiler::CompiledFlow;
 use weft_compiler::announcement::Announcement;
-use weft_compiler::internal::HeldAddress;
+use weft_compiler::internal::{HeldAddress, Takeover};
 
 use super::{Effect, Sender, packet_out};
 
@@ -27,7 +30,7 @@ use super::{Effect, Sender, packet_out};
 #[derive(Debug, Default)]
 pub(super) struct Announcements {
     pending: BTreeMap<EncodedKey, Pending>,
-    /// For the watch ports of preferred candidates: whether each was last reported as live.
+    /// For the watch ports of other candidates: whether each was last reported as live.
     is_live: BTreeMap<u16, bool>,
 }
 
@@ -45,6 +48,7 @@ struct Pending {
 enum Address {
     OfPort(Announcement),
     Held(HeldAddress),
+    OfRouter(Announcement, Takeover),
 }
 
 impl Announcements {
@@ -53,7 +57,7 @@ impl Announcements {
         let Some(port) = status.port.port.to_u16() else {
             return;
         };
-        let is_affected = |pending: &&mut Pending| pending.preferred().contains(&port);
+        let is_affected = |pending: &&mut Pending| pending.watches().contains(&port);
         let mut affected = self.pending.values_mut().filter(is_affected).peekable();
         if affected.peek().is_none() {
             self.is_live.remove(&port);
@@ -73,7 +77,12 @@ impl Announcements {
 impl Sender for Announcements {
     fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
         self.pending.remove(key);
-        let of_port = flow.and_then(Announcement::of).map(Address::OfPort);
+        let of_port = flow
+            .and_then(Announcement::of)
+            .map(|it| match flow.and_then(Takeover::of) {
+                Some(takeover) => Address::OfRouter(it, takeover),
+                None => Address::OfPort(it),
+            });
         if let Some(address) = of_port.or_else(|| HeldAddress::of(flow?).map(Address::Held)) {
             let pending = Pending {
                 address,
@@ -87,7 +96,10 @@ impl Sender for Announcements {
 
     fn start(&mut self, now: Instant) {
         for pending in self.pending.values_mut() {
-            let is_first = pending.preferred().is_empty();
+            let is_first = match &pending.address {
+                Address::OfRouter(_, takeover) => takeover.is_first,
+                Address::OfPort(_) | Address::Held(_) => pending.watches().is_empty(),
+            };
             let first = if is_first { now } else { now + SETTLING };
             pending.due.get_or_insert(first);
         }
@@ -98,7 +110,7 @@ impl Sender for Announcements {
         for pending in self.pending.values_mut() {
             pending.due = None;
             // The holder may change before the switch is back.
-            if let Address::Held(_) = pending.address {
+            if let Address::Held(_) | Address::OfRouter(..) = pending.address {
                 (pending.sent, pending.is_after_change) = (0, false);
             }
         }
@@ -125,29 +137,29 @@ impl Sender for Announcements {
 }
 
 impl Pending {
-    fn preferred(&self) -> &[u16] {
+    /// Returns the watch ports whose change causes announcements.
+    fn watches(&self) -> &[u16] {
         match &self.address {
             Address::OfPort(_) => &[],
             Address::Held(held) => &held.preferred,
+            Address::OfRouter(_, takeover) => &takeover.watches,
         }
     }
 
     /// Returns the next packet with its actions, and the milliseconds until another one follows.
     fn next(&self) -> (Vec<Action>, Vec<u8>, Option<u64>) {
+        let pauses = match self.is_after_change {
+            true => &PAUSES_AFTER_CHANGE[..],
+            false => &HELD_PAUSES,
+        };
+        let pause = Some(pauses.get(self.sent).copied().unwrap_or(REPETITION));
         match &self.address {
             Address::OfPort(it) => (it.actions(), it.frame(), PAUSES.get(self.sent).copied()),
-            Address::Held(held) => {
-                let pauses = match self.is_after_change {
-                    true => &PAUSES_AFTER_CHANGE[..],
-                    false => &HELD_PAUSES,
-                };
-                let actions = match self.is_after_change && self.sent <= pauses.len() {
-                    true => HeldAddress::by_holder(),
-                    false => HeldAddress::if_held(),
-                };
-                let pause = pauses.get(self.sent).copied();
-                (actions, held.frame(), pause.or(Some(REPETITION)))
+            Address::OfRouter(it, _) => (it.actions(), it.frame(), pause),
+            Address::Held(held) if self.is_after_change && self.sent <= pauses.len() => {
+                (HeldAddress::by_holder(), held.frame(), pause)
             }
+            Address::Held(held) => (HeldAddress::if_held(), held.frame(), pause),
         }
     }
 }

@@ -147,9 +147,9 @@ tables! {
         "static_routes"                           Served  "";
         "policies"                                Served  "[after routing](routers.md#policies)";
         "enabled"                                 Served  "";
-        "nat"                                     Served  "if the router is on one node, or for the egress address of a policy";
-        "load_balancer"                           Served  "if the router is on one node";
-        "load_balancer_group"                     Served  "if the router is on one node";
+        "nat"                                     Served  "with `options:chassis` or a gateway port, or for the egress address of a policy";
+        "load_balancer"                           Served  "with `options:chassis` or a gateway port";
+        "load_balancer_group"                     Served  "with `options:chassis` or a gateway port";
         "copp"                                    Refused "fixed meters limit the packets that reach the controller";
         "options"                                 Keys    "";
         "options"["chassis"]                      Served  "a node's name or `system-id`";
@@ -181,8 +181,8 @@ tables! {
     }
     "Logical_Router_Port" {
         "name"                                        Served  "";
-        "gateway_chassis"                             Served  "the whole router is on the node";
-        "ha_chassis_group"                            Served  "the whole router is on the node";
+        "gateway_chassis"                             Served  "the first live node [holds the router](routers.md#gateway-ports)";
+        "ha_chassis_group"                            Served  "the first live node [holds the router](routers.md#gateway-ports)";
         "networks"                                    Served  "";
         "mac"                                         Served  "";
         "peer"                                        Served  "";
@@ -195,8 +195,8 @@ tables! {
         "options"["route_table"]                      Served  "The port uses connected networks and the routes of its table. As in OVN's own flows, it does not use static routes without a table.";
         "options"["gateway_mtu"]                      Served  "";
         "options"["gateway_mtu_bypass"]               Served  "";
-        "options"["reside-on-redirect-chassis"]       Idle    "the whole router is on the node of its gateway port";
-        "options"["centralize_routing"]               Idle    "the whole router is on the node of its gateway port";
+        "options"["reside-on-redirect-chassis"]       Idle    "a port on a switch with a `localnet` port is always on the holder";
+        "options"["centralize_routing"]               Idle    "a gateway port is always on the holder alone";
         "options"["redirect-type" = "overlay"]        Refused "packets to the node of a gateway port go through a tunnel";
         "options"["prefix_delegation" = "false"]      Refused "weft requests no prefix; write the network into networks";
         "options"["prefix"]                           Idle    "for prefix delegation";
@@ -337,8 +337,8 @@ tables! {
         "external_ip"                     Served  "";
         "external_port_range"             Served  "";
         "logical_ip"                      Served  "";
-        "external_mac"                    Refused "the node of the router translates and answers with the router's MAC address, not the node of logical_port";
-        "logical_port"                    Idle    "for external_mac";
+        "external_mac"                    Served  "[on the node of `logical_port`](routers.md#floating-addresses)";
+        "logical_port"                    Served  "";
         "allowed_ext_ips"                 Served  "";
         "exempted_ext_ips"                Served  "";
         "gateway_port"                    Served  "";

@@ -1,0 +1,125 @@
+//! Finds the candidates of a router, and makes all nodes of its domain watch them.
+//!
+//! ```text
+//!   gateway ports ─▶ Candidates ─▶ HolderGroup(router), GatewaysOfDomain ─▶ DomainWatches
+//! ```
+//!
+//! Must not: leave out a node because the controller cannot reach it. Switches decide who is alive.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use uuid::Uuid;
+use weft_schema::nb;
+
+use super::model::Candidates;
+use crate::cell::{self, Contribution, Reader};
+use crate::compilation::unit::Unit;
+use crate::holder;
+use crate::node::NodeName;
+use crate::topology::domain::nodes_of_domain;
+use crate::topology::residence::split;
+use crate::topology::router_port::diagnostic;
+
+/// Returns the candidates of a router. The first gateway port with a known node decides, and ports
+/// that disagree are reported. `None` without such a port, or if `options:chassis` names a node.
+pub(crate) fn candidates(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<Candidates>> {
+    let ports = reader.members(cell::GatewaysOf(router));
+    if ports.is_empty() || reader.read(cell::RouterChassis(router)).is_some() {
+        return None;
+    }
+    let mut listed = Vec::new();
+    for port in ports {
+        let row = reader.read(cell::RouterPortRow(port)).cloned();
+        listed.extend(row.map(|row| (of_port(reader, &row), row)));
+    }
+    let first = listed.iter().find(|(it, _)| !it.nodes.is_empty());
+    for (own, row) in &listed {
+        let message = match first {
+            Some((first, _)) if first.nodes == own.nodes => continue,
+            Some((first, decides)) => {
+                let (nodes, decides) = (names(&first.nodes), &decides.name);
+                match own.nodes.is_empty() {
+                    true => format!(
+                        "none of the listed nodes is known, so the port is on {nodes}, like the router; correct the names"
+                    ),
+                    false => format!(
+                        "the port is on {nodes}, like the router's port {decides:?}: all gateway ports of a router have one holder; list the same nodes for both"
+                    ),
+                }
+            }
+            None => "none of the listed nodes is known, so the router is on every node and translates nothing; correct the names".to_owned(),
+        };
+        reader.diagnose(diagnostic(row, column_of(row), message));
+    }
+    let (first, _) = first?;
+    let row = reader.read(cell::RouterRow(router))?;
+    let lists = [&row.nat, &row.load_balancer, &row.load_balancer_group];
+    if lists.iter().any(|list| !list.is_empty()) {
+        reader.contribute(Contribution::GatewayZone(router));
+    }
+    Some(Arc::new(first.clone()))
+}
+
+/// Adds the candidates of a split router to its domain, and demands its flows and watches.
+pub(crate) fn place(reader: &mut Reader<'_>, router: Uuid) {
+    let Some(candidates) = split(reader, router) else {
+        return;
+    };
+    let domain = nodes_of_domain(reader, router);
+    for node in &candidates.nodes {
+        reader.put(domain.clone(), node.clone());
+    }
+    reader.demand(cell::HolderGroup(router));
+    reader.demand(cell::PlacedUnit(Unit::Redirect(router)));
+    if candidates.nodes.len() > 1 {
+        for node in &candidates.nodes {
+            reader.put(cell::GatewaysOfDomain(domain.0), node.clone());
+        }
+        reader.demand(cell::DomainWatches(domain.0));
+    }
+}
+
+/// Gives each node of a domain a watch for each candidate of its routers. Many routers share few
+/// candidates, so this is not done for each router.
+pub(crate) fn domain_watches(reader: &mut Reader<'_>, component: Uuid) {
+    let gateways = reader.members(cell::GatewaysOfDomain(component));
+    for user in reader.members(cell::NodesOfDomain(component)) {
+        holder::row::watch_from(reader, &user, &gateways);
+    }
+}
+
+/// Returns the candidates that one port lists. Its nodes may be empty.
+fn of_port(reader: &mut Reader<'_>, port: &nb::LogicalRouterPort) -> Candidates {
+    let report = |reader: &mut Reader<'_>, message| {
+        reader.diagnose(diagnostic(port, column_of(port), message));
+    };
+    let group = port.ha_chassis_group;
+    let group = group.and_then(|it| reader.read(cell::HaChassisGroupRow(it)).cloned());
+    let (members, ids) = match &group {
+        Some(group) => (holder::row::members(reader, group), &group.external_ids),
+        None => {
+            let members = port.gateway_chassis.iter().filter_map(|it| {
+                let row = reader.read(cell::GatewayChassisRow(*it))?;
+                Some((Reverse(row.priority), row.chassis_name.clone()))
+            });
+            (members.collect(), &port.external_ids)
+        }
+    };
+    Candidates {
+        port: port.uuid,
+        nodes: holder::row::ranked(reader, members, report),
+        interval: holder::row::interval(reader, ids, report),
+    }
+}
+
+const fn column_of(port: &nb::LogicalRouterPort) -> &'static str {
+    match port.ha_chassis_group {
+        Some(_) => "ha_chassis_group",
+        None => "gateway_chassis",
+    }
+}
+
+fn names(nodes: &[NodeName]) -> String {
+    Vec::from_iter(nodes.iter().map(NodeName::as_str)).join(" or ")
+}

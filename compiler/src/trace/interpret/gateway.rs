@@ -1,0 +1,96 @@
+//! The steps of a packet at the edge: to the node that runs a router port, to the holder of a split
+//! router, and into a physical network. Switches take them by physical flows.
+
+use std::sync::Arc;
+
+use weft_expr::{Mac, Packet, PortSymbol, Symbol};
+
+use super::{Event, Outlet, Place, Run, Trace, bare, entering};
+use crate::gateway_port::flow::is_held;
+use crate::logical_flow::DatapathRef;
+use crate::node::NodeName;
+
+impl Run<'_> {
+    /// Returns the localnet port through which `packet` reaches another node. `None` if the nodes
+    /// share no physical network, or if the packet comes from a router.
+    pub(super) fn shared_network(
+        &self,
+        at: &Place,
+        node: &NodeName,
+        packet: &Packet,
+    ) -> Option<Arc<str>> {
+        let uplink = self.network.uplink(at.datapath, &at.node)?;
+        let is_shared = self.network.uplink(at.datapath, node).as_ref() == Some(&uplink);
+        (is_shared && !self.is_from_router(at, packet)).then_some(uplink)
+    }
+
+    /// Returns the only node on which a router port has the MAC in this field of the packet. `None`
+    /// if every node runs the port.
+    pub(super) fn node_of_port(
+        &self,
+        (router, port): (DatapathRef, &str),
+        packet: &Packet,
+        field: Symbol,
+    ) -> Option<NodeName> {
+        let mac = Mac::from_bits(u64::try_from(packet.get(field)).ok()?);
+        let residence = self.network.residence(router);
+        residence.or_else(|| self.network.node_with_mac(port, mac))
+    }
+
+    /// Sends a packet of a split router to its holder, where it enters the router again.
+    pub(super) fn redirect(&mut self, at: &Place, packet: &Packet, trace: &mut Trace) {
+        let Some(node) = self.network.holder(at.datapath) else {
+            return trace.leaf(Event::Dropped("the router has no holder".to_owned()));
+        };
+        let (mut entering, trace) = match node == at.node {
+            true => (entering(packet), trace),
+            false => {
+                let (from, to) = (at.node.clone(), node.clone());
+                (bare(packet), trace.branch(Event::Tunnelled { from, to }))
+            }
+        };
+        entering.set(is_held(), 1u8);
+        let port = packet.port(PortSymbol::Inport);
+        self.enter(&Place { node, ..at.clone() }, port, entering, trace);
+    }
+
+    /// Returns whether a packet may enter a physical network. It must come from a port of this
+    /// node, or from a router that runs only on this node. That includes the ARP and ND replies for
+    /// such a router to requests from the network.
+    pub(super) fn may_leave_by_localnet(&self, at: &Place, packet: &Packet) -> bool {
+        let is_answer = packet.get(Symbol::FlagsLoopback) == 1
+            && packet.port(PortSymbol::Outport) == packet.port(PortSymbol::Inport);
+        (!at.from_outside || (is_answer && self.has_resident(at, packet)))
+            && !self.is_from_distributed_router(at, packet)
+    }
+
+    /// Returns whether only this node runs a router port of the switch with the packet's source MAC.
+    fn has_resident(&self, at: &Place, packet: &Packet) -> bool {
+        let ports = self.network.ports(at.datapath).into_iter();
+        let mut outlets = ports.filter_map(|port| self.network.outlet(at.datapath, &port));
+        outlets.any(|outlet| match outlet {
+            Outlet::Joined { datapath, port } => {
+                let node = self.node_of_port((datapath, &port), packet, Symbol::EthSrc);
+                node.as_ref() == Some(&at.node)
+            }
+            _ => false,
+        })
+    }
+
+    fn is_from_distributed_router(&self, at: &Place, packet: &Packet) -> bool {
+        let inport = packet.port(PortSymbol::Inport);
+        match self.network.outlet(at.datapath, inport) {
+            Some(Outlet::Joined { datapath, port }) => {
+                let node = self.node_of_port((datapath, &port), packet, Symbol::EthSrc);
+                node.as_ref() != Some(&at.node)
+            }
+            _ => false,
+        }
+    }
+
+    fn is_from_router(&self, at: &Place, packet: &Packet) -> bool {
+        let inport = packet.port(PortSymbol::Inport);
+        let outlet = self.network.outlet(at.datapath, inport);
+        matches!(outlet, Some(Outlet::Joined { .. }))
+    }
+}

@@ -1,0 +1,213 @@
+//! A router with a gateway port, between pods and a physical network.
+//!
+//! ```text
+//!  n1: holder            ─┐
+//!  n2: standby, and b    ─┼─ segment ─ host0 (the kernel's, on n3)
+//!  n3: a and c; tunnel only
+//! ```
+
+use std::net::{IpAddr, Ipv6Addr};
+
+use anyhow::{Context as _, Result, ensure};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
+use weft_cni::netns::Netns;
+use weft_fabric::internal::{await_alive, set_silent};
+use weft_fabric::patience::scaled;
+
+use super::egress::exchange;
+use super::inspect::answers;
+use super::lab::{self, Lab, PATIENCE};
+use super::localnet::{Segment, nothing_is_connected};
+use super::model::{joined, pod, without};
+use super::southbound;
+use super::witness::{Over, Witness, is_seen};
+
+const PORT: u16 = 8080;
+const FLOATING_MAC: &str = "0a:00:00:00:02:0f";
+
+fn rows() -> String {
+    let mut text = String::from("ls-add inner\nls-add other\nls-add outer\nlr-add gw\n");
+    text += &joined(
+        "gw",
+        "inner",
+        "0a:00:00:00:02:01",
+        "10.83.0.1/24 fd83::1/64",
+    );
+    text += &joined("gw", "other", "0a:00:00:00:02:03", "10.84.0.1/24");
+    text += &joined(
+        "gw",
+        "outer",
+        "0a:00:00:00:02:02",
+        "10.81.0.1/24 fd81::1/64",
+    );
+    text += &pod("inner", "a", "n3", "0a:00:00:00:83:02 10.83.0.2 fd83::2");
+    text += &pod("inner", "b", "n2", "0a:00:00:00:83:03 10.83.0.3 fd83::3");
+    text += &pod("other", "c", "n3", "0a:00:00:00:84:02 10.84.0.2");
+    let interval = scaled(std::time::Duration::from_secs(1))
+        .as_millis()
+        .min(10_000);
+    text + &format!(
+        "lsp-add outer ln\nlsp-set-type ln localnet\nlsp-set-addresses ln unknown\n\
+         lsp-set-options ln network_name=physnet1\n\
+         lr-nat-add gw snat 10.81.0.1 10.83.0.0/24\nlr-nat-add gw snat fd81::1 fd83::/64\n\
+         lr-nat-add gw dnat 10.81.0.12 10.83.0.2\n\
+         lr-nat-add gw dnat_and_snat 10.81.0.11 10.83.0.3 hand_b {FLOATING_MAC}\n\
+         lr-nat-add gw dnat_and_snat fd81::11 fd83::3 hand_b {FLOATING_MAC}\n\
+         set Logical_Router_Port gw-outer external_ids:weft-watch-interval={interval}\n\
+         lrp-set-gateway-chassis gw-outer n1 20\nlrp-set-gateway-chassis gw-outer n2 10\n"
+    )
+}
+
+fn ips<const N: usize>(texts: [&str; N]) -> [IpAddr; N] {
+    texts.map(|it| it.parse().expect("an address"))
+}
+
+pub(super) async fn a_gateway_port_fails_over_with_and_without_a_controller() -> Result<()> {
+    lab::run(3, "", async |lab| {
+        lab.programs
+            .add_controller_option("--nb-db=/run/weft/nb.db");
+        southbound::serve(lab)?;
+        let segment = Segment::build(lab).await?;
+        lab.nbctl(&rows()).await?;
+        let [a, b, c] = &lab.pods(["hand/a", "hand/b", "hand/c"]).await?;
+        let nodes = lab.fabric.nodes().to_vec();
+        let (outside, hosts) = (nodes[2].netns(), ips(["10.81.0.50", "fd81::50"]));
+        let mut witnesses = vec![Witness::start_at(outside, "host", PORT, &hosts)?];
+        for pod in [a, b, c] {
+            witnesses.push(Witness::start(pod.netns(), pod.name(), PORT)?);
+        }
+        let (shared, floating) = (
+            ips(["10.81.0.1", "fd81::1"]),
+            ips(["10.81.0.11", "fd81::11"]),
+        );
+        let (to_a, host) = ((ips(["10.81.0.12"]), PORT), [hosts[0]]);
+        all_watches_are_up(lab).await?;
+        is_seen(a.netns(), Over::Tcp, (hosts, PORT), shared).await?;
+        is_seen(b.netns(), Over::Tcp, (hosts, PORT), floating).await?;
+        is_seen(a.netns(), Over::Tcp, (floating, PORT), shared).await?;
+        is_seen(outside, Over::Tcp, to_a, host).await?;
+        let neighbours = nodes[2].run("ip", &["neigh", "show", "10.81.0.11"]).await?;
+        ensure!(neighbours.contains(FLOATING_MAC), "{neighbours}");
+        let held = ["The preferred node announces 10.81.0.1 (router gw) on n1"];
+        answers("status", 0, &held).await?;
+        let mut connections = connect(a.netns(), outside, hosts).await?;
+
+        // Only the host sends, so only an announcement can move the MAC in the segment.
+        set_dead(lab, "n1", true).await?;
+        southbound::shows("n1, n2 cr-gw-outer, n2 hand_b, n3 hand_a, n3 hand_c").await?;
+        is_seen(outside, Over::Tcp, to_a, host).await?;
+        exchange(&mut connections)
+            .await
+            .context("after a failover")?;
+        answers(
+            "status",
+            0,
+            &["A standby announces 10.81.0.1 (router gw) on n2"],
+        )
+        .await?;
+        answers("trace 10.83.0.2 10.81.0.11:8080", 0, &["tunnel to n2"]).await?;
+        set_dead(lab, "n1", false).await?;
+        all_watches_are_up(lab).await?;
+        is_seen(outside, Over::Tcp, to_a, host).await?;
+        lab.audit().await?;
+
+        lab.kill_weft()?;
+        set_dead(lab, "n1", true).await?;
+        exchange(&mut connections)
+            .await
+            .context("without a controller")?;
+        drop(connections);
+        // The floating address needs no other node, and the inside switches need no gateway.
+        set_silent(&lab.fabric, "n2", true)?;
+        await_alive(&nodes[2], 0).await?;
+        is_seen(outside, Over::Tcp, (floating, PORT), hosts).await?;
+        is_seen(
+            a.netns(),
+            Over::Tcp,
+            (ips(["10.84.0.2"]), PORT),
+            ips(["10.83.0.2"]),
+        )
+        .await?;
+        set_silent(&lab.fabric, "n2", false)?;
+        set_dead(lab, "n1", false).await?;
+        lab.restart_weft()?;
+        lab.flows_are_as_computed().await?;
+        without(lab, &["inner", "other", "outer"], &["gw"]).await?;
+        nothing_is_connected(&segment).await
+    })
+    .await
+}
+
+/// Both routers are on one node, so their requests for each other never return from the network.
+pub(super) async fn routers_on_one_physical_network_reach_each_others_addresses() -> Result<()> {
+    lab::run(3, "", async |lab| {
+        let segment = Segment::build(lab).await?;
+        let mut text = String::from(
+            "ls-add outer\nlsp-add outer ln\nlsp-set-type ln localnet\n\
+             lsp-set-addresses ln unknown\nlsp-set-options ln network_name=physnet1\n",
+        );
+        for (number, name) in [(1, "a"), (2, "b")] {
+            let (switch, router) = (format!("s{number}"), format!("r{number}"));
+            text += &format!("ls-add {switch}\nlr-add {router}\n");
+            text += &joined(&router, &switch, "0a:00:00:00:02:00", "10.83.0.1/24");
+            let (mac, own) = (
+                format!("0a:00:00:00:02:0{number}"),
+                format!("10.81.0.{number}/24"),
+            );
+            text += &joined(&router, "outer", &mac, &own);
+            text += &pod(&switch, name, "n3", "0a:00:00:00:83:02 10.83.0.2");
+            text += &format!(
+                "lr-nat-add {router} dnat_and_snat 10.81.0.1{number} 10.83.0.2\n\
+                 lrp-set-gateway-chassis {router}-outer n1\n"
+            );
+        }
+        lab.nbctl(&text).await?;
+        let [a, b] = &lab.pods(["hand/a", "hand/b"]).await?;
+        let _witness = Witness::start(b.netns(), "b", PORT)?;
+        let (to, source) = ((ips(["10.81.0.12"]), PORT), ips(["10.81.0.11"]));
+        is_seen(a.netns(), Over::Tcp, to, source).await?;
+        lab.nbctl("lrp-set-gateway-chassis r2-outer n2 9\nlrp-del-gateway-chassis r2-outer n1")
+            .await?;
+        lab.flows_are_as_computed().await?;
+        is_seen(a.netns(), Over::Tcp, to, source).await?;
+        without(lab, &["s1", "s2", "outer"], &["r1", "r2"]).await?;
+        nothing_is_connected(&segment).await
+    })
+    .await
+}
+
+/// Cuts a node off the underlay and the segment, or connects it again. Its links stay up, so the
+/// segment keeps the MACs that it has learned there.
+async fn set_dead(lab: &Lab, name: &str, is_dead: bool) -> Result<()> {
+    let node = lab.fabric.node(name).context("no such node")?;
+    let words: &[&str] = match is_dead {
+        true => &["add-flow", "br-eth1", "priority=9,actions=drop"],
+        false => &["--strict", "del-flows", "br-eth1", "priority=9"],
+    };
+    node.run("ovs-ofctl", words).await?;
+    set_silent(&lab.fabric, name, is_dead)
+}
+
+async fn all_watches_are_up(lab: &Lab) -> Result<()> {
+    for (node, others) in lab.fabric.nodes().iter().zip([1, 1, 2]) {
+        await_alive(node, others).await?;
+    }
+    Ok(())
+}
+
+/// Returns both ends of a connection to each address of the server.
+async fn connect(client: &Netns, server: &Netns, to: [IpAddr; 2]) -> Result<Vec<[TcpStream; 2]>> {
+    let listener = server.run(|| std::net::TcpListener::bind((Ipv6Addr::UNSPECIFIED, 7)))??;
+    listener.set_nonblocking(true)?;
+    let (listener, mut connections) = (TcpListener::from_std(listener)?, Vec::new());
+    for address in to {
+        let socket = client.run(|| match address {
+            IpAddr::V4(_) => tokio::net::TcpSocket::new_v4(),
+            IpAddr::V6(_) => tokio::net::TcpSocket::new_v6(),
+        })??;
+        let near = timeout(scaled(PATIENCE), socket.connect((address, 7).into())).await??;
+        connections.push([near, listener.accept().await?.0]);
+    }
+    Ok(connections)
+}
