@@ -64,6 +64,7 @@ use crate::logical_flow::NodeSet;
 use crate::mirror::model as mirror;
 use crate::model;
 use crate::nat::model as nat;
+use crate::next_hop::model as next_hop;
 use crate::node::{self, NodeName, Ofport};
 use crate::qos::model as qos;
 use crate::route::model as route;
@@ -352,6 +353,8 @@ macro_rules! table {
     /// True if the datapaths of a router's domain allow a plain one. Addresses and routes may still
     /// prevent it.
     computed PlainShape(router: Uuid) -> bool = domain::plain_shape;
+    /// A `BFD` row, and the nodes that run its session.
+    computed NextHopSession(row: Uuid) -> Arc<next_hop::Session> = next_hop::row::parse;
     /// A static route.
     computed Route(route: Uuid) -> Arc<route::Route> = route::row::parse;
     /// A policy of a router.

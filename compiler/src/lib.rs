@@ -50,6 +50,7 @@ pub mod lowering;
 mod mirror;
 mod model;
 mod nat;
+mod next_hop;
 pub mod node;
 mod packet;
 pub mod pipeline;
@@ -113,6 +114,7 @@ pub mod internal {
     pub use crate::holder::model::{Duty, HolderGroup, Uplink, Uplinks, Watch, Watches};
     pub use crate::input::extra::ExtraInput;
     pub use crate::mirror::model::Tunnels as MirrorTunnels;
+    pub use crate::next_hop::model::bfd_row;
     pub use crate::packet::kind::{Kind, Limit};
     pub use crate::packet::{Ethernet, Ip};
     pub use crate::record::model::{Pattern, Point, Transport};

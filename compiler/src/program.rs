@@ -13,9 +13,8 @@ use crate::topology::{
 };
 use crate::unit;
 use crate::{
-    acl, advertisement, balancer, dhcp, direct, forwarding_group, gateway_port, holder, host_route, identity,
-    mirror, nat,
-    qos, route, router_policy,
+    acl, advertisement, balancer, dhcp, direct, forwarding_group, gateway_port, holder, host_route,
+    identity, mirror, nat, next_hop, qos, route, router_policy,
 };
 
 impl Program for Context {

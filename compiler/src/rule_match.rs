@@ -13,7 +13,7 @@ use crate::acl::row::listed_sets;
 use crate::cell::Reader;
 use crate::logical_flow::{NodeSet, Scope};
 use crate::pipeline::Stage;
-use crate::topology::residence::{node_of, residence};
+use crate::topology::residence::{nodes_of, residence};
 
 /// Parses a match. The error is a message for the user.
 pub(crate) fn parse(text: &str) -> Result<Expr, String> {
@@ -76,14 +76,19 @@ pub(crate) fn by_residence(
     matches: &Expr,
 ) -> Vec<(Scope, Expr)> {
     let port = matches.residents().pop_first();
-    let cases = match (port.and_then(|port| node_of(reader, &port)), scope) {
-        (Some(home), Scope::At(node)) => vec![(home == node, Scope::At(node))],
-        (Some(home), Scope::On { nodes, .. }) => {
+    let homes = port.map_or_else(Vec::new, |port| nodes_of(reader, &port));
+    let cases = match (&homes[..], scope) {
+        (_, Scope::At(node)) => vec![(homes.contains(&node), Scope::At(node))],
+        ([home], Scope::On { nodes, .. }) => {
             let except = Some(home.clone());
             let others = Scope::On { nodes, except };
-            vec![(true, Scope::At(home)), (false, others)]
+            vec![(true, Scope::At(home.clone())), (false, others)]
         }
-        (_, scope) => vec![(false, scope)],
+        // Any candidate may be the holder, so both values apply there.
+        (_, scope) => {
+            let homes = homes.into_iter().map(|home| (true, Scope::At(home)));
+            homes.chain([(false, scope)]).collect()
+        }
     };
     let cases = cases.into_iter();
     let cases = cases.map(|(is_resident, scope)| (scope, matches.with_residence(is_resident)));

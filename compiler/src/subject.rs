@@ -111,6 +111,7 @@ impl Compiler {
             Unit::Qos(uuid) => row("QoS", *uuid, ""),
             Unit::ForwardingGroup(uuid) => row("Forwarding_Group", *uuid, ""),
             Unit::MacBinding(uuid) => row("Static_MAC_Binding", *uuid, ""),
+            Unit::NextHop(uuid) => row("BFD", *uuid, ""),
             Unit::Route(uuid) => row("Logical_Router_Static_Route", *uuid, ""),
             Unit::Location(uuid, _)
             | Unit::Redirect(uuid)
@@ -123,7 +124,10 @@ impl Compiler {
                     router.map_or("", |router| &router.name),
                 )
             }
-            Unit::Groups(uuid, _) | Unit::BalancedSwitch(uuid) | Unit::DnsRecords(uuid) | Unit::TaggedSwitch(uuid) => {
+            Unit::Groups(uuid, _)
+            | Unit::BalancedSwitch(uuid)
+            | Unit::DnsRecords(uuid)
+            | Unit::TaggedSwitch(uuid) => {
                 let switch = engine.get(cell::SwitchRow(*uuid));
                 row(
                     "Logical_Switch",

@@ -46,9 +46,8 @@ use crate::compilation::unit::{CompiledUnit, Unit};
 use crate::dns;
 use crate::logical_flow::LogicalFlow;
 use crate::{
-    acl, advertisement, balancer, dhcp, direct, forwarding_group, gateway_port, holder, host_route, identity,
-    mirror, nat, qos,
-    record, route, router_policy, vxlan,
+    acl, advertisement, balancer, dhcp, direct, forwarding_group, gateway_port, holder, host_route,
+    identity, mirror, nat, next_hop, qos, record, route, router_policy, vxlan,
 };
 
 pub(crate) use placement::{is_on, nodes_of, nodes_of_layer, place};
@@ -100,6 +99,7 @@ fn write(reader: &mut Reader<'_>, unit: &Unit) -> draft::Draft {
         }
         Unit::Gateway(port, network) => gateway::compile(reader, &mut draft, *port, *network),
         Unit::Redirect(router) => gateway_port::flow::compile(reader, &mut draft, *router),
+        Unit::NextHop(row) => next_hop::flow::compile(reader, &mut draft, *row).unwrap_or(()),
         Unit::Route(route) => route::flow::compile(reader, &mut draft, *route),
         Unit::Location(router, node) => {
             location::compile(reader, &mut draft, *router, node);

@@ -54,6 +54,7 @@ use identity::Identities;
 use localports::Localports;
 use member::Member;
 use nested::Nested;
+use next_hops::NextHops;
 use tally::Tally;
 use up::Unclaimed;
 use zones::Zones;
@@ -73,6 +74,7 @@ mod localnets;
 mod localports;
 mod member;
 mod nested;
+mod next_hops;
 mod pending;
 mod presence;
 mod problems;
@@ -188,6 +190,7 @@ pub struct Cluster {
     nested: Nested,
     localports: Localports,
     zones: Zones,
+    next_hops: NextHops,
     encryption: Encryption,
     inputs: Vec<Input>,
     /// Further inputs. [`Cluster::take_extra_inputs`] adds them to a compilation.

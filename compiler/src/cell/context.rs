@@ -76,6 +76,8 @@ pub struct HolderChanges {
     pub groups: BTreeMap<Uuid, Option<Arc<HolderGroup>>>,
     /// The watches of nodes.
     pub watches: BTreeMap<NodeName, Option<Arc<Watches>>>,
+    /// The nodes that run the session of a `BFD` row.
+    pub next_hops: BTreeMap<Uuid, Option<Vec<NodeName>>>,
     /// The tunnels that nodes need for mirrors.
     pub mirrors: BTreeMap<NodeName, Option<Arc<Tunnels>>>,
 }
@@ -236,6 +238,11 @@ impl Context {
         if let Key::HolderGroup(group) = key {
             let new = new.and_then(cell::HolderGroup::held).cloned();
             self.holders.groups.insert(*group, new);
+        }
+        if let Key::NextHopSession(row) = key {
+            let new = new.and_then(cell::NextHopSession::held);
+            let nodes = new.map(|it| it.nodes.clone());
+            self.holders.next_hops.insert(*row, nodes);
         }
         if let Key::Watches(node) = key {
             let new = new.and_then(cell::Watches::held).cloned();

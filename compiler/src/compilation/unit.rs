@@ -30,6 +30,8 @@ pub(crate) enum Unit {
     Gateway(Uuid, IpNet),
     /// The flows that bring the packets of a split router to its holder.
     Redirect(Uuid),
+    /// The flows of a `BFD` row.
+    NextHop(Uuid),
     /// A static route.
     Route(Uuid),
     /// The location prefixes of a node in a router's domain.

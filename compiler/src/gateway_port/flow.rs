@@ -49,6 +49,16 @@ pub(crate) fn is_held() -> Part {
     Symbol::Reg9.bit(16)
 }
 
+/// Returns the action that sets [`is_held`].
+pub(crate) fn hold() -> OfAction {
+    let held = subfield(is_held());
+    OfAction::SetField {
+        field: held.field,
+        value: held.mask(),
+        mask: held.mask(),
+    }
+}
+
 /// Writes the flows that bring the redirected packets of a router to its holder.
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid) {
     let Some((candidates, key)) = split(reader, router).zip(datapath_key(reader, router)) else {
@@ -71,6 +81,10 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid) 
     for port in [PortKey::HOLDER, PortKey::IF_HOLDER] {
         draft.physical(&domain, port_flow(table::OUTPUT, key, port, choose.clone()));
     }
+    // A router's `output` leads into its egress pipeline, which must not translate these packets.
+    let mut flow = port_flow(Stage::LrOutLocate.table(), key, PortKey::HOLDER, choose);
+    flow.priority = priority::REDIRECTED;
+    draft.physical(&domain, flow);
     let of_router = || Match::new().exact(Field::Metadata, key.get());
     let (egress_port, outside) = (Field::Reg(register::OUTPORT), register::FROM_OUTSIDE);
     for (origin, next) in [(0, PortKey::HOLDER), (outside, PortKey::IF_HOLDER)] {
@@ -81,13 +95,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid) 
         let flow = physical_flow(table::HOLDER, priority::HELD_ELSEWHERE, matches, actions);
         draft.physical(&domain, flow);
     }
-    let (mut restart, held) = (clear_registers(), subfield(is_held()));
-    restart.push(OfAction::SetField {
-        field: held.field,
-        value: held.mask(),
-        mask: held.mask(),
-    });
-    restart.push(resubmit(Stage::LrInAdmission.table()));
+    let mut restart = clear_registers();
+    restart.extend([hold(), resubmit(Stage::LrInAdmission.table())]);
     for node in &candidates.nodes {
         let matches = match tunnel_address(reader, node) {
             Some(IpAddr::V4(own)) => of_router().exact(Field::TunDst, own.to_bits()),

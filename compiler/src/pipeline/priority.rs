@@ -160,8 +160,8 @@ priorities! {
     }
     "ls_in_arp_rsp" {
         HAIRPIN_RESUME      200 "returns a packet of a port to itself to load balancing";
-        TAGGED_UNANSWERED   120 "passes all frames with a VLAN tag";
         COPY_SENT           190 "copies tracked packets to the target of a migration";
+        TAGGED_UNANSWERED   120 "passes all frames with a VLAN tag";
         ND_UNANSWERED       110 "passes a solicitation without a MAC to its target";
         ANSWER_NETWORK      105 "answers a physical network, for a router on this node";
         UNANSWERED          100 "passes requests from a physical network, or for the sender itself";
@@ -183,15 +183,15 @@ priorities! {
         MIGRATING_MAC        52 "sends to both nodes of a migrating port";
         MIGRATING_ARRIVED    51 "delivers such a frame from outside, on this node only";
         KNOWN_MAC            50 "finds the port of a MAC";
-        PROXY_MAC            40 "finds the router with this MAC in `arp_proxy`";
         OTHER_CHILD          46 "finds the selected port of a forwarding group";
         FIRST_CHILD          45 "finds its first port";
+        PROXY_MAC            40 "finds the router with this MAC in `arp_proxy`";
         DERIVED_MAC          30 "looks the MAC up among the derived ports";
         UNKNOWN_MAC          10 "sends the rest to the ports with `unknown`";
         ROUTED_NOWHERE        5 "drops a router's frames to a MAC that no port has";
     }
     "ls_out_check_port_sec" {
-        COPY_RECEIVED      1000 "copies tracked packets to the target of a migration";
+        COPY_RECEIVED       250 "copies tracked packets to the target of a migration";
         ONLY_FROM_HOLDER    200 "lets only the holder send a router's frames to a physical network";
         FROM_PEER           150 "delivers packets from a port's listed peers";
         FROM_STRANGER       140 "drops all other IP packets to such a port";
@@ -206,14 +206,15 @@ priorities! {
 
     // Routers.
     "lr_in_admission and lr_in_chk_pkt_len" {
-        POLICY_HOP           60 "applies the next hop that a policy has selected";
         TO_FLOATING          95 "keeps a packet to a floating address on this node";
         FROM_CENTRAL         90 "redirects a packet from a central port to the holder";
+        POLICY_HOP           60 "applies the next hop that a policy has selected";
         LENGTH_BYPASS        55 "exempts packets from `gateway_mtu`";
         LENGTH               50 "measures packets against `gateway_mtu`";
         MASQUERADED           1 "skips the check for packets that return to the host";
     }
     "lr_in_ip_input" {
+        FROM_NEXT_HOP       110 "passes the BFD packets of a next hop to its watch";
         BAD_ADDRESS         100 "drops packets with an impossible source or destination";
         TOO_LONG_IN          95 "reports the MTU of the ingress port";
         TO_ROUTER            90 "finds packets to the router itself";
@@ -280,6 +281,7 @@ priorities! {
         HOP_CONFIGURED       15 "uses any other configured MAC";
     }
     "lr_out_locate" {
+        REDIRECTED          120 "chooses the holder for a packet that this node may not route";
         ERROR_SOURCE        110 "sets the source of an error to a connected network";
         ERROR_SOURCE_OTHER  108 "sets the source of any other error that leaves by a port";
         TO_ROUTER_HERE      100 "finds packets to the router on the only node that answers";

@@ -443,7 +443,7 @@ uses! {
     "reg9[5]"      "router"                                       "connection tracking knows the packet as an answer, so its source is not translated";
     "reg9[6]"      "router"                                       "the destination was translated without connection tracking";
     "reg9[7]"      "router, lr_in_ip_routing_ecmp"                "the main chain of the router's policies has been evaluated";
-    "reg9[24]"     "router, lr_in_admission"                      "a QoS rule of the previous switch has been applied";
+    "reg9[17]"     "router, lr_in_admission"                      "a QoS rule of the previous switch has been applied";
     "reg9[8]"      "router, lr_in_ip_routing"                     "the destination's node has a direct path; `xxreg0` holds its tunnel address";
     "reg9[16]"     "router with a gateway port"                   "the packet is on the node that may translate it: the holder, or that of its floating address";
     "reg9[24..31]" "router with a gateway port"                   "the TTL with which the packet has entered the router";

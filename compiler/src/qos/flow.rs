@@ -19,10 +19,12 @@ use weft_schema::{Table as _, nb};
 use super::model::Rule;
 use super::row::router_sides;
 use crate::cell::{self, Reader};
+use crate::gateway_port::flow::is_held;
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::pipeline::meter::Bandwidth;
 use crate::pipeline::{Stage, priority};
 use crate::rule_match::{again, at_port, by_residence, named_ports, nodes_of_router, on};
+use crate::topology::residence::{homes_of_port, split};
 use crate::unit::draft::{Draft, NewFlow, Target};
 
 /// Writes the flows of a rule, on all switches that list it.
@@ -38,7 +40,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
             let is_applied = match stage {
                 Stage::LsInArpRsp => Symbol::Reg0.bit(24),
                 Stage::LsOutCheckPortSec => Symbol::Reg0.bit(25),
-                _ => Symbol::Reg9.bit(24),
+                _ => Symbol::Reg9.bit(17),
             };
             let mut actions = Vec::from_iter(rule.dscp.map(|dscp| Symbol::IpDscp.set(dscp)));
             actions.extend(rule.mark.map(|mark| Symbol::PktMark.set(mark)));
@@ -109,7 +111,11 @@ fn places(
             // In the router, the packet no longer has the `inport` of the switch.
             PortSymbol::Outport if !rest.compares(PortSymbol::Inport) => {
                 let router = DatapathRef::router(port.router);
-                let entering = inport(Arc::clone(&port.name)) & rest;
+                let mut entering = inport(Arc::clone(&port.name)) & rest;
+                // A redirected packet enters the router twice.
+                if split(reader, port.router).is_some() && homes_of_port(reader, &port).is_empty() {
+                    entering = entering & is_held().is(0);
+                }
                 places.push((router, Stage::LrInAdmission, scope, entering));
             }
             _ => {}

@@ -20,6 +20,7 @@ use crate::cell::{self, Contribution, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::model::Fact;
 use crate::model::address;
+use crate::next_hop::row::is_down;
 use crate::node::NodeName;
 use crate::route::model::{NextHop, Route, RouteTable, Side};
 use crate::topology::listed::listed_twice;
@@ -46,6 +47,13 @@ pub(crate) fn parse(reader: &mut Reader<'_>, route: Uuid) -> Option<Arc<Route>> 
     let what = format!("the route for {}", row.ip_prefix);
     listed_twice(reader, cell::RoutersOfRoute(route), "static_routes", &what);
     match read(reader, &row, router) {
+        Ok(read) if row.bfd.is_some_and(|it| is_down(reader, it)) => {
+            // The session has to find its peer among the neighbours, also without the route.
+            if let Some(hop) = &read.next_hop {
+                crate::topology::neighbour::of_route(reader, route, hop);
+            }
+            None
+        }
         Ok(read) => {
             let router = read.router;
             if !is_for_all(&read) {

@@ -84,19 +84,23 @@ pub(crate) fn zone_of(reader: &mut Reader<'_>, router: Uuid, side: NatSide) -> O
     }
 }
 
-/// Returns the node on which `is_chassis_resident(port)` is true. For a switch port, that is its
-/// node. For `cr-NAME`, it is the first home of the router that has the port `NAME`.
-pub(crate) fn node_of(reader: &mut Reader<'_>, port: &str) -> Option<NodeName> {
+/// Returns the nodes on which `is_chassis_resident(port)` can be true. For a switch port, that is
+/// its node. For `cr-NAME`, these are the homes of the router that has the port `NAME`.
+pub(crate) fn nodes_of(reader: &mut Reader<'_>, port: &str) -> Vec<NodeName> {
     if let Some(gateway) = port.strip_prefix("cr-")
         && let Some(port) = reader.first(cell::RouterPortsNamed(Arc::from(gateway)))
     {
-        let router = reader.first(cell::RoutersOf(port))?;
-        return homes(reader, router).into_iter().next();
+        let router = reader.first(cell::RoutersOf(port));
+        return router.map_or_else(Vec::new, |router| homes(reader, router));
     }
-    let port = reader.first(cell::SwitchPortsNamed(Arc::from(port)))?;
-    reader
-        .read(cell::Place(port))
-        .map(|place| place.node.clone())
+    let port = reader.first(cell::SwitchPortsNamed(Arc::from(port)));
+    let place = port.and_then(|port| reader.read(cell::Place(port)));
+    Vec::from_iter(place.map(|place| place.node.clone()))
+}
+
+/// Returns the first of [`nodes_of`].
+pub(crate) fn node_of(reader: &mut Reader<'_>, port: &str) -> Option<NodeName> {
+    nodes_of(reader, port).into_iter().next()
 }
 
 /// For a router with homes, returns true if a gateway port chose them, and false if

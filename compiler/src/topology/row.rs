@@ -17,7 +17,7 @@ use rustc_hash::FxHashSet;
 use uuid::Uuid;
 use weft_schema::internal::holder::addresses_in;
 use weft_schema::internal::{SERVICE_NETWORKS, direct, vxlan};
-use weft_schema::{keys, nb};
+use weft_schema::{Table as _, keys, nb};
 
 use super::residence::chassis;
 use super::{router_port, switch_port, unserved};
@@ -274,7 +274,9 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
         Value::SwitchRow(row) => {
             let mut all = vec![Emission::Contribution(Contribution::Datapath(row.uuid))];
             if !row.dns_records.is_empty() {
-                all.push(Emission::demand(cell::PlacedUnit(Unit::DnsRecords(row.uuid))));
+                all.push(Emission::demand(cell::PlacedUnit(Unit::DnsRecords(
+                    row.uuid,
+                ))));
             }
             if let Some(set) = set_of_row(row) {
                 all.push(Emission::demand(cell::BalancerSet(set)));
@@ -413,6 +415,10 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
         Value::MeterRow(row) => {
             let key = cell::MetersNamed(Arc::from(row.name.as_str()));
             vec![Emission::member(key, row.uuid)]
+        }
+        Value::ExtraRow(row) if row.table == nb::Bfd::NAME => {
+            let session = |it: nb::Bfd| Emission::demand(cell::NextHopSession(it.uuid));
+            Vec::from_iter(row.typed().map(session))
         }
         Value::ExtraRow(row) => {
             let app = row.typed::<nb::SamplingApp>();

@@ -19,8 +19,8 @@
 
 mod connections;
 pub mod frame;
-mod live_migration;
 mod gateway;
+mod live_migration;
 mod network;
 mod probe;
 mod trace;

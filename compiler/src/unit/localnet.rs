@@ -65,7 +65,13 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     for (node, ofport) in plugs.iter() {
         let networks = residents.get(node);
         let encapsulation = (localnet, passes_tags);
-        connect(draft, keys, encapsulation, (node, *ofport), networks.is_some());
+        connect(
+            draft,
+            keys,
+            encapsulation,
+            (node, *ofport),
+            networks.is_some(),
+        );
         if let Some(networks) = networks {
             neighbour::learn_from_network(reader, draft, keys, (node, &standbys), networks);
         }

@@ -34,10 +34,10 @@ use super::draft::{
     Draft, NewFlow, Target, VLAN_MASK, VLAN_PRESENT, datapath_key, datapath_name, from_port,
     port_flow, port_key,
 };
+use super::virtual_port;
 use super::{
     announce, derived, gateway, host, localnet, localport, packet_length, port_security, responder,
 };
-use super::virtual_port;
 use crate::cell::{self, ConnectedNetwork, Reader};
 use crate::host_probe;
 use crate::host_route::row::{Reach, reach};

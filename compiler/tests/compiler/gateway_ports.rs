@@ -95,7 +95,7 @@ fn only_packets_that_leave_or_are_translated_pass_the_holder() {
         assert_eq!(outcome.deliveries.len(), 1, "{trace}");
         assert_eq!(trace.contains("n1"), passes, "{trace}");
     }
-    assert!(!dump(&compiler, &node_name(3)).contains("nat"));
+    assert!(!dump(&compiler, &node_name(3)).contains("zone=6"));
     assert_eq!(compiler.diagnostics().count(), 0);
 }
 

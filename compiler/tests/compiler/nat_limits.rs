@@ -239,7 +239,10 @@ fn invalid_and_unsupported_values_are_reported_with_their_column() {
 fn a_second_gateway_port_that_is_bound_to_another_node_is_reported() {
     for (chassis, problem) in [("n1", None), ("n2", Some("on n")), ("n9", Some("known"))] {
         let mut network = with_another_network(by_gateway_port());
-        network.gateway("lrp-other", chassis, 1);
+        network.gateway("lrp-other", chassis, 2);
+        if problem.is_none() {
+            network.gateway("lrp-other", "n2", 1);
+        }
         let compiler = network.compile();
         let found: Vec<_> = compiler.diagnostics().collect();
         let is_gateway = |table| table == "Logical_Router_Port";

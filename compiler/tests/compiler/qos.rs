@@ -93,7 +93,7 @@ fn the_limit_of_a_port_is_one_flow_and_one_meter_on_its_node() {
     row.bandwidth = [("rate".to_owned(), 900), ("burst".to_owned(), 70)].into();
     faster.put(&row);
     let changed = faster.update(&mut compiler, &rules).changed;
-    let changes = Vec::from_iter(changed.iter().flat_map(|(_, it)| &it.meters));
+    let changes = Vec::from_iter(changed.values().flat_map(|it| &it.meters));
     assert!(matches!(changes[..], [MeterChange::Put(_)]), "{changes:?}");
     assert_eq!(meters(&compiler), [vec![(900, 70)], vec![]]);
     none.update(&mut compiler, &faster);

@@ -18,6 +18,7 @@ impl Cluster {
         self.inputs
             .extend(update.changes.into_iter().map(Input::Nb));
         for change in self.northbound.take_extra_changes() {
+            self.next_hops.set_row(&change);
             self.extra_inputs.push(ExtraInput::Nb(change));
             self.recompile = true;
         }
@@ -74,6 +75,7 @@ impl Cluster {
         self.writing = Turn::Free;
         let mut operations = self.northbound.write_back(&self.progress);
         operations.extend(self.restore_ipsec());
+        operations.extend(self.write_next_hops());
         if operations.is_empty() {
             self.write_error = None;
         } else {

@@ -56,6 +56,9 @@ impl Main {
                 }
                 self.observer
                     .set_reachable(&node, queries::is_reachable(status), now().epoch_ms);
+                if self.cluster.set_watching(&node, is) {
+                    self.handle(Event::Tick);
+                }
             }
             Report::Counters(counters) => self.observer.counted(&node, counters, now().epoch_ms),
             Report::Record(tally, readers) => {
@@ -98,7 +101,12 @@ impl Main {
                 self.cluster.set_hearing(&node, hearing);
                 self.handle(Event::Tick);
             }
-            Report::Verdicts(all) => set_verdicts(&mut self.observer, &node, all, now().epoch_ms),
+            Report::Verdicts(mut all) => {
+                if self.cluster.take_next_hop_verdicts(&node, &mut all) {
+                    self.handle(Event::Tick);
+                }
+                set_verdicts(&mut self.observer, &node, all, now().epoch_ms);
+            }
             Report::Link(link) => {
                 status.openflow = link == crate::cluster::Link::Up;
                 self.observer

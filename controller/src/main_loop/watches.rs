@@ -17,6 +17,7 @@ impl Main {
     /// Takes the watches and groups that a compilation has changed.
     pub(super) fn take_watches(&mut self, compiler: &mut Compiler) {
         let changes = take_holder_changes(compiler);
+        self.cluster.set_next_hops(changes.next_hops);
         for (uuid, group) in changes.groups {
             set_holder_group(&mut self.observer, uuid, group);
         }

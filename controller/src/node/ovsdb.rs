@@ -176,6 +176,8 @@ impl Task {
                             self.reporter.report(report).await;
                         }
                         Effect::Connected(is) => {
+                            // The main loop forgets the verdicts of a session that has ended.
+                            self.verdicts.take_if(|_| !is);
                             self.reporter.report(Report::OvsdbConnected(is)).await;
                         }
                         Effect::Complain(complaint) => tracing::warn!("{complaint}"),

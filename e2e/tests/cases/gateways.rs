@@ -10,18 +10,19 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use anyhow::{Context as _, Result, ensure};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::process::Command;
 use tokio::time::timeout;
 use weft_cni::netns::Netns;
 use weft_fabric::internal::{await_alive, set_silent};
 use weft_fabric::patience::scaled;
 
 use super::egress::exchange;
-use super::inspect::answers;
+use super::inspect::{answers, eventually};
 use super::lab::{self, Lab, PATIENCE};
 use super::localnet::{Segment, nothing_is_connected};
 use super::model::{joined, pod, without};
 use super::southbound;
-use super::witness::{Over, Witness, is_seen};
+use super::witness::{Over, Witness, ask, is_seen};
 
 const PORT: u16 = 8080;
 const FLOATING_MAC: &str = "0a:00:00:00:02:0f";
@@ -173,6 +174,67 @@ pub(super) async fn routers_on_one_physical_network_reach_each_others_addresses(
         is_seen(a.netns(), Over::Tcp, to, source).await?;
         without(lab, &["s1", "s2", "outer"], &["r1", "r2"]).await?;
         nothing_is_connected(&segment).await
+    })
+    .await
+}
+
+pub(super) async fn a_route_applies_only_while_bird_answers_its_bfd() -> Result<()> {
+    lab::run(3, "", async |lab| {
+        lab.programs
+            .add_controller_option("--nb-db=/run/weft/nb.db");
+        lab.restart_weft()?;
+        let segment = Segment::build(lab).await?;
+        let host = lab.fabric.nodes()[2].clone();
+        host.run("ip", &["address", "add", "203.0.113.9", "dev", "host0"])
+            .await?;
+        let far = ips(["203.0.113.9"]);
+        let _witness = Witness::start_at(host.netns(), "far", PORT, &far)?;
+        let watched = "--id=@bfd create BFD logical_port=gw-outer dst_ip=10.81.0.50\n\
+             --id=@route create Logical_Router_Static_Route ip_prefix=0.0.0.0/0 \
+             nexthop=10.81.0.50 bfd=@bfd\nadd Logical_Router gw static_routes @route";
+        lab.nbctl(&(rows() + watched)).await?;
+        let [a, ..] = &lab.pods(["hand/a", "hand/b", "hand/c"]).await?;
+        all_watches_are_up(lab).await?;
+        has_status(lab, "down").await?;
+
+        let configuration = "router id 10.81.0.50; protocol device {} \
+             protocol bfd { interface \"host0\" { interval 1 s; }; neighbor 10.81.0.1; }";
+        std::fs::write("/run/weft/bird.conf", configuration)?;
+        let mut bird = Command::new("/usr/sbin/bird");
+        bird.args([
+            "-f",
+            "-c",
+            "/run/weft/bird.conf",
+            "-s",
+            "/run/weft/bird.sock",
+        ]);
+        let runtime = tokio::runtime::Handle::current();
+        let mut bird = host.netns().run(|| {
+            let _entered = runtime.enter();
+            bird.kill_on_drop(true).spawn()
+        })??;
+        has_status(lab, "up").await?;
+        is_seen(a.netns(), Over::Tcp, (far, PORT), ips(["10.81.0.1"])).await?;
+        lab.restart_weft()?;
+        lab.audit().await?;
+
+        bird.kill().await?;
+        has_status(lab, "down").await?;
+        lab.flows_are_as_computed().await?;
+        let seen = ask(a.netns(), Over::Tcp, (far[0], PORT).into()).await;
+        ensure!(seen.is_none(), "without the route: {seen:?}");
+        lab.nbctl("lr-route-del gw\n--all destroy BFD").await?;
+        without(lab, &["inner", "other", "outer"], &["gw"]).await?;
+        nothing_is_connected(&segment).await
+    })
+    .await
+}
+
+async fn has_status(lab: &Lab, wanted: &str) -> Result<()> {
+    eventually(async || {
+        let status = lab.nbctl("--bare --columns=status list BFD").await?;
+        ensure!(status.trim() == wanted, "{status:?} is not {wanted}");
+        Ok(())
     })
     .await
 }

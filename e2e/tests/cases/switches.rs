@@ -9,8 +9,8 @@ use weft_cni::{netns::Netns, offload::disable_transmit_checksums};
 use weft_e2e::internal::dns_query;
 use weft_fabric::{
     node::Node,
-    pod::Pod,
     patience::scaled,
+    pod::Pod,
     probe::{Family, ask},
     responder::{ContainerPort, Responder, Transport},
     tap::{Direction, Tap},
@@ -77,7 +77,8 @@ pub(super) async fn each_node_has_its_own_server_on_a_localport() -> Result<()> 
     .await
 }
 
-pub(super) async fn a_virtual_address_follows_its_parents_also_without_a_controller() -> Result<()> {
+pub(super) async fn a_virtual_address_follows_its_parents_also_without_a_controller() -> Result<()>
+{
     let apart = Setting::Apart(Database::Weft, Reach::Sockets);
     lab::run_as(apart, 2, "", async |lab| {
         let mut text = String::from("ls-add lan\nls-add far\nlr-add r\n");
@@ -109,7 +110,12 @@ pub(super) async fn a_virtual_address_follows_its_parents_also_without_a_control
         announce(other, VIRTUAL).await?;
         // This follows the announcement through the switch of n1.
         reaches(other, "10.86.0.2", "hand/client").await?;
-        let found = ask(client, (VIRTUAL.parse::<IpAddr>()?, 80).into(), Transport::Tcp).await;
+        let found = ask(
+            client,
+            (VIRTUAL.parse::<IpAddr>()?, 80).into(),
+            Transport::Tcp,
+        )
+        .await;
         ensure!(found.as_deref() != Some("hand/other"), "it is no parent");
         address(other, "delete").await?;
 

@@ -88,6 +88,7 @@ impl Directory {
             encryption: None,
             addresses: Vec::new(),
             sessions: Vec::new(),
+            migrations: Vec::new(),
             connections: None,
             columns,
             rows,

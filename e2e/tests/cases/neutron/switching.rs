@@ -24,9 +24,8 @@ pub(super) async fn virtual_port(lab: &mut Lab, neutron: &Neutron) -> Result<()>
     let port = json!({"network_id": far["id"], "fixed_ips": [{"ip_address": VIRTUAL}]});
     let port = neutron.create("ports", port).await?;
     let pairs = json!([{"ip_address": VIRTUAL}]);
-    let parent = |name| {
-        json!({"name": name, "network_id": far["id"], "allowed_address_pairs": pairs})
-    };
+    let parent =
+        |name| json!({"name": name, "network_id": far["id"], "allowed_address_pairs": pairs});
     let first = Machine::create(lab, neutron, "n1", parent("first")).await?;
     let second = Machine::create(lab, neutron, "n2", parent("second")).await?;
     let client = json!({"name": "client", "network_id": near["id"]});

@@ -71,7 +71,6 @@ pub(in crate::index) fn dhcp(
         cidr: network.to_string(),
         options: options.collect(),
         external_ids: [owner].into(),
-        ..DhcpOptions::default()
     })
 }
 

@@ -66,7 +66,16 @@ tables! {
         "addresses"     Served "";
         "external_ids"  Idle   "free for clients";
     }
-    "BFD": "weft sends no BFD: the columns that refer to a session are refused";
+    "BFD" {
+        "logical_port"  Served  "[a port that one node uses](routers.md#watched-next-hops)";
+        "dst_ip"        Served  "IPv4";
+        "min_tx"        Served  "the larger one of `min_tx` and `min_rx` applies in both directions";
+        "min_rx"        Served  "";
+        "detect_mult"   Refused "the peer gives the session up after three missing packets";
+        "status"        Served  "`up` or `down`";
+        "options"       Idle    "ovn-nb(5) reserves it";
+        "external_ids"  Idle    "free for clients";
+    }
     "Chassis_Template_Var": "templates are not served: `Load_Balancer.options:template` is refused";
     "Connection": "`NB_Global.connections` is refused";
     "Copp": "the columns `copp` are refused";
@@ -212,7 +221,7 @@ tables! {
         "policy"                                       Served  "";
         "nexthop"                                      Served  "";
         "output_port"                                  Served  "the route belongs to the router of this port";
-        "bfd"                                          Refused "weft sends no BFD, so the route stays while its next hop is down";
+        "bfd"                                          Served  "the route applies while the row is `up`";
         "options"                                      Keys    "";
         "selection_fields"                             Refused "addresses, protocol and ports choose among several next hops";
         "options"["ecmp_symmetric_reply" = "false"]    Refused "an answer may take another of several next hops than the request came from";
@@ -371,10 +380,10 @@ tables! {
         "options"["vxlan_mode"]                    Idle    "the setting `encapsulation` chooses the tunnels";
         "options"["use_ct_inv_match"]              Idle    "for hardware offload";
         "options"["use_common_zone"]               Idle    "for hardware offload";
-        "options"["bfd-min-rx"]                    Idle    "weft sends no BFD";
-        "options"["bfd-decay-min-rx"]              Idle    "weft sends no BFD";
-        "options"["bfd-min-tx"]                    Idle    "weft sends no BFD";
-        "options"["bfd-mult"]                      Idle    "weft sends no BFD";
+        "options"["bfd-min-rx"]                    Idle    "`weft-watch-interval` sets the interval between nodes";
+        "options"["bfd-decay-min-rx"]              Idle    "`weft-watch-interval` sets the interval between nodes";
+        "options"["bfd-min-tx"]                    Idle    "`weft-watch-interval` sets the interval between nodes";
+        "options"["bfd-mult"]                      Idle    "`weft-watch-interval` sets the interval between nodes";
         "options"["mac_binding_removal_limit"]     Idle    "for ovn-northd";
         "options"["fdb_removal_limit"]             Idle    "for ovn-northd";
         "options"["ignore_chassis_features"]       Idle    "for ovn-northd";

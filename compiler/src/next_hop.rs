@@ -1,0 +1,16 @@
+//! `BFD` rows: a router port watches a next hop, and its routes apply only while that is alive.
+//!
+//! The session is a [watch](crate::holder) whose packets leave by the router port instead of the
+//! tunnel. The controller writes its result into the row's `status`, which the routes read.
+//!
+//! | file | job |
+//! | --- | --- |
+//! | `model.rs` | a session as a value, and the name of its watch |
+//! | `row.rs` | validates the rows, and gives the port's nodes a watch |
+//! | `flow.rs` | connects the watch to the router |
+//!
+//! Must not: import `flow.rs` from `row.rs`.
+
+pub(crate) mod flow;
+pub(crate) mod model;
+pub(crate) mod row;

@@ -1,0 +1,97 @@
+//! Validates `BFD` rows, and gives the nodes of their router port a watch.
+//!
+//! Must not: withdraw a route because its row is invalid. No session could ever bring it back.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use uuid::Uuid;
+use weft_schema::{Table as _, nb};
+
+use super::model::{Ends, Session, watch_name};
+use crate::cell::{self, Reader};
+use crate::compilation::unit::Unit;
+use crate::diagnostic::Diagnostic;
+use crate::node::NodeName;
+use crate::topology::residence::homes_of_port;
+
+/// Parses a row. `None` if there is none.
+pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Session>> {
+    let row = reader.read(cell::ExtraRow(uuid))?.typed::<nb::Bfd>()?;
+    let (ends, nodes) = match read(reader, &row) {
+        Ok(found) => found,
+        Err((column, message)) => {
+            reader.diagnose(Diagnostic {
+                table: nb::Bfd::NAME,
+                uuid,
+                name: format!("{} {}", row.logical_port, row.dst_ip),
+                column,
+                message: format!("the next hop is not watched, and keeps its routes: {message}"),
+            });
+            return Some(Arc::default());
+        }
+    };
+    // Open vSwitch has one interval here. BFD allows both ends to ask for a longer one.
+    let ms = [row.min_tx, row.min_rx].map(|it| it.unwrap_or(INTERVAL_MS));
+    let ms = ms[0].max(ms[1]).clamp(LEAST_MS, MOST_MS).unsigned_abs();
+    let name = watch_name(uuid);
+    reader.put(
+        cell::WatchIntervals(name.clone()),
+        Duration::from_millis(ms),
+    );
+    reader.demand(cell::Gateway(name.clone()));
+    reader.demand(cell::PlacedUnit(Unit::NextHop(uuid)));
+    for node in &nodes {
+        reader.put(cell::WatchedBy(node.clone()), name.clone());
+        reader.demand(cell::Watches(node.clone()));
+    }
+    let ends = Some(ends);
+    Some(Arc::new(Session { ends, nodes }))
+}
+
+/// Returns whether a route or policy with this row has to be left out.
+pub(crate) fn is_down(reader: &mut Reader<'_>, uuid: Uuid) -> bool {
+    let session = reader.read(cell::NextHopSession(uuid));
+    session.is_some_and(|it| it.ends.is_some()) && {
+        let row = reader.read(cell::ExtraRow(uuid));
+        let row = row.and_then(|it| it.typed::<nb::Bfd>());
+        row.is_some_and(|it| it.status.as_deref() != Some("up"))
+    }
+}
+
+fn read(
+    reader: &mut Reader<'_>,
+    row: &nb::Bfd,
+) -> Result<(Ends, Vec<NodeName>), (&'static str, &'static str)> {
+    let port = reader.first(cell::RouterPortsNamed(Arc::from(row.logical_port.as_str())));
+    let router_port = port.and_then(|it| reader.read(cell::RouterPort(it)).cloned());
+    let (port, router_port) = port
+        .zip(router_port)
+        .ok_or(("logical_port", "no router has this port; correct the name"))?;
+    let peer = row.dst_ip.parse().map_err(|_| {
+        let remedy =
+            "Open vSwitch speaks BFD only over IPv4; write the IPv4 address of that router";
+        ("dst_ip", remedy)
+    })?;
+    let networks = reader.read(cell::Connected(port)).cloned();
+    let own = networks
+        .unwrap_or_default()
+        .iter()
+        .find_map(|it| match it.addr() {
+            IpAddr::V4(own) if own != peer && it.contains(&IpAddr::V4(peer)) => Some(own),
+            _ => None,
+        });
+    let own = own.ok_or(("dst_ip", "write another host in a network of the port"))?;
+    let nodes = homes_of_port(reader, &router_port);
+    if nodes.is_empty() {
+        let remedy = "the port is on every node; make it a gateway port";
+        return Err(("logical_port", remedy));
+    }
+    Ok((Ends { port, own, peer }, nodes))
+}
+
+/// OVN's default, and the limits, in milliseconds.
+const INTERVAL_MS: i64 = 1_000;
+const LEAST_MS: i64 = 50;
+const MOST_MS: i64 = 60_000;

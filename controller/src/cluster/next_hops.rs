@@ -1,0 +1,149 @@
+//! Writes the `status` of `BFD` rows, from what the switches report of their sessions.
+//!
+//! A row is `up` if a node that runs its session says so. It is `down` if the others say no, are
+//! unreachable, or do not exist.
+//!
+//! Invariant: a restart of the controller changes no row. A row keeps its state while one of its
+//! nodes is connected or being dialled, and has not reported.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use uuid::Uuid;
+use weft_compiler::NodeName;
+use weft_compiler::internal::bfd_row;
+use weft_ovsdb::Operation;
+use weft_schema::internal::ExtraChange;
+use weft_schema::{Table as _, nb};
+
+use super::Cluster;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct NextHops {
+    rows: BTreeMap<Uuid, nb::Bfd>,
+    /// The nodes that run the session of each compiled row.
+    nodes: BTreeMap<Uuid, Vec<NodeName>>,
+    /// The sessions that are up on each connected node. `None` until it has reported.
+    up: BTreeMap<NodeName, Option<BTreeSet<Uuid>>>,
+    /// Rows that may need a write.
+    stale: BTreeSet<Uuid>,
+}
+
+impl NextHops {
+    pub(super) fn set_row(&mut self, change: &ExtraChange) {
+        match change.row.as_ref().and_then(|it| it.typed()) {
+            Some(row) => {
+                self.rows.insert(change.uuid, row);
+                self.stale.insert(change.uuid);
+            }
+            None => drop(self.rows.remove(&change.uuid)),
+        }
+    }
+
+    fn touch(&mut self, node: &NodeName) {
+        let rows = self.nodes.iter().filter(|(_, nodes)| nodes.contains(node));
+        self.stale.extend(rows.map(|(row, _)| row));
+    }
+
+    /// Returns the operations for outdated rows. Returns them again until the rows have changed.
+    fn write_back(&mut self, is_pending: impl Fn(&NodeName) -> bool) -> Vec<Operation> {
+        let mut operations = Vec::new();
+        self.stale.retain(|uuid| {
+            let Some((row, nodes)) = self.rows.get(uuid).zip(self.nodes.get(uuid)) else {
+                return false;
+            };
+            let says = |node| match self.up.get(node) {
+                Some(up) => Some(up.as_ref()?.contains(uuid)),
+                None => (!is_pending(node)).then_some(false),
+            };
+            let all = Vec::from_iter(nodes.iter().map(says));
+            let status = match (all.contains(&Some(true)), all.contains(&None)) {
+                (true, _) => "up",
+                (false, true) => return true,
+                (false, false) => "down",
+            };
+            let mut wanted = row.clone();
+            wanted.status = Some(status.to_owned());
+            operations.extend(wanted.update_from(row));
+            wanted != *row
+        });
+        operations
+    }
+}
+
+impl Cluster {
+    /// Takes the nodes of the rows that a compilation has changed.
+    pub(crate) fn set_next_hops(&mut self, changes: BTreeMap<Uuid, Option<Vec<NodeName>>>) {
+        for (row, nodes) in changes {
+            self.next_hops.stale.insert(row);
+            match nodes {
+                Some(nodes) => self.next_hops.nodes.insert(row, nodes),
+                None => self.next_hops.nodes.remove(&row),
+            };
+        }
+    }
+
+    /// Notes that the session with a node's database has begun or ended. Returns whether a row may
+    /// have to be written.
+    pub(crate) fn set_watching(&mut self, node: &NodeName, is_connected: bool) -> bool {
+        let all = &mut self.next_hops;
+        match is_connected {
+            true => drop(all.up.entry(node.clone()).or_default()),
+            false => drop(all.up.remove(node)),
+        }
+        all.touch(node);
+        !all.stale.is_empty()
+    }
+
+    /// Takes the verdicts about next hops out of those of a node. Returns whether a row may have to
+    /// be written.
+    pub(crate) fn take_next_hop_verdicts(
+        &mut self,
+        node: &NodeName,
+        verdicts: &mut BTreeMap<NodeName, bool>,
+    ) -> bool {
+        let own = verdicts.extract_if(.., |watched, _| bfd_row(watched).is_some());
+        let up = own.filter(|it| it.1).filter_map(|it| bfd_row(&it.0));
+        let all = &mut self.next_hops;
+        all.up.insert(node.clone(), Some(up.collect()));
+        all.touch(node);
+        !all.stale.is_empty()
+    }
+
+    pub(super) fn write_next_hops(&mut self) -> Vec<Operation> {
+        let is_pending = |node: &NodeName| self.members.get(node).is_some_and(|it| it.is_pending());
+        self.next_hops.write_back(is_pending)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_is_down_only_when_no_node_may_still_report_it_up() {
+        let (uuid, [a, b]) = (Uuid::from_u128(1), ["a", "b"].map(NodeName::from));
+        let (up, down) = (Some(BTreeSet::from([uuid])), Some(BTreeSet::new()));
+        for (case, of_a, is_pending, writes) in [
+            ("the holder says up", Some(up), false, false),
+            ("it says down", Some(down.clone()), false, true),
+            ("it has not reported", Some(None), false, false),
+            ("it is being dialled", None, true, false),
+            ("it is unreachable", None, false, true),
+        ] {
+            let row = nb::Bfd {
+                uuid,
+                status: Some("up".to_owned()),
+                ..nb::Bfd::default()
+            };
+            let mut all = NextHops {
+                rows: [(uuid, row)].into(),
+                nodes: [(uuid, vec![a.clone(), b.clone()])].into(),
+                up: [(b.clone(), down.clone())].into(),
+                stale: [uuid].into(),
+            };
+            all.up.extend(of_a.map(|it| (a.clone(), it)));
+            assert_eq!(!all.write_back(|_| is_pending).is_empty(), writes, "{case}");
+        }
+    }
+}
