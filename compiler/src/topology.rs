@@ -16,6 +16,7 @@
 //! and the `first` of them gets the value.
 
 pub(crate) mod domain;
+pub(crate) mod external;
 pub(crate) mod flood;
 pub(crate) mod listed;
 pub(crate) mod localnet;

@@ -474,8 +474,12 @@ impl Northbound {
             let port = Port {
                 row: Arc::clone(row),
                 stored_up: None,
-                // Always up, as in OVN: a router port is on no node.
-                up: (row.kind == ROUTER).then_some(true).or(up),
+                // These two have no interface to wait for.
+                up: match row.kind.as_str() {
+                    ROUTER => Some(true),
+                    "external" => Some(row.ha_chassis_group.is_some()),
+                    _ => up,
+                },
             };
             self.ports.insert(uuid, port);
         }

@@ -15,9 +15,10 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
+use weft_cni::netns::Netns;
 use weft_fabric::{patience::scaled, pod::Pod};
 
-/// dhclient on `eth0` of a pod. It ends when this is dropped.
+/// dhclient on one interface. It ends when this is dropped.
 #[derive(Debug)]
 pub struct Dhclient {
     _child: Child,
@@ -31,6 +32,18 @@ impl Dhclient {
     /// # Errors
     /// If the program is missing.
     pub fn start(pod: &Pod, options: &[&str], leases: &str) -> anyhow::Result<Dhclient> {
+        Dhclient::start_on((pod.netns(), "eth0"), options, leases)
+    }
+
+    /// Like [`Dhclient::start`], on an interface of any namespace.
+    ///
+    /// # Errors
+    /// If the program is missing.
+    pub fn start_on(
+        (netns, interface): (&Netns, &str),
+        options: &[&str],
+        leases: &str,
+    ) -> anyhow::Result<Dhclient> {
         let folder = tempfile::tempdir_in("/run")?;
         let mut command = Command::new("dhclient");
         command.args(["-d", "-v"]).args(options);
@@ -46,13 +59,13 @@ impl Dhclient {
             command.arg(option).arg(path);
         }
         command
-            .arg("eth0")
+            .arg(interface)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(fs::File::create(folder.path().join("log"))?)
             .kill_on_drop(true);
         let runtime = tokio::runtime::Handle::current();
-        let child = pod.netns().run(|| {
+        let child = netns.run(|| {
             let _entered = runtime.enter();
             command.spawn()
         })?;

@@ -1,4 +1,5 @@
-//! The flows that send a port's DHCP requests to the controller. Only the port's node has them.
+//! The flows that send a port's DHCP requests to the controller. Only the port's node has them,
+//! or the nodes that serve an [external port](crate::topology::external).
 //!
 //! They are in `ls_in_arp_rsp`, so a request has passed port security and the port's `from-lport`
 //! ACLs, as in OVN. It reaches no other port. Their logical form describes the reply, for traces.
@@ -15,9 +16,11 @@ use super::{row, v4, v6, value};
 use crate::acl::step::Step;
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, Scope};
-use crate::model::SwitchPort;
+use crate::model::{PortKind, SwitchPort};
 use crate::packet::kind::REQUESTS;
 use crate::pipeline::{Stage, priority};
+use crate::topology::external::servers;
+use crate::topology::localport::places;
 use crate::topology::switch_port::diagnostic;
 use crate::unit::draft::{Draft, NewFlow, Target};
 use crate::unit::responder::to_asker;
@@ -29,7 +32,14 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let (Some(row), Some(port)) = (row, port) else {
         return;
     };
-    let place = reader.read(cell::Place(uuid)).cloned();
+    let (priority, entrances) = match port.kind {
+        PortKind::External => (priority::ANSWER_EXTERNAL, servers(reader, (&row, &port))),
+        _ => {
+            let places = places(reader, uuid).into_iter();
+            let entrances = places.map(|place| (port.name.clone(), place));
+            (priority::ANSWER_DHCP, entrances.collect())
+        }
+    };
     for (column, options) in [(COLUMN4, row.dhcpv4_options), (COLUMN6, row.dhcpv6_options)] {
         let Some(options) = options else { continue };
         let Some(subnet) = reader.read(cell::DhcpSubnet(options)).cloned() else {
@@ -44,18 +54,22 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
             continue;
         }
         let leases = leases(reader, (&row, &port), column, &subnet);
-        let Some(place) = &place else { continue };
+        if entrances.is_empty() {
+            continue;
+        }
         draft.own(nb::DhcpOptions::NAME, options, "");
-        for (mac, lease) in leases {
-            let (request, reply) = exchange(&lease);
-            let request = inport(port.name.clone()) & Symbol::EthSrc.is(mac) & request;
+        let leases = leases.iter();
+        let all = leases.flat_map(|lease| entrances.iter().map(move |it| (lease, it)));
+        for ((mac, lease), (entrance, place)) in all {
+            let (request, reply) = exchange(lease);
+            let request = inport(entrance.clone()) & Symbol::EthSrc.is(*mac) & request;
             let datapath = Datapath::One(DatapathRef::switch(port.switch));
             let here = Scope::At(place.node.clone());
             skip_receivers_acls(draft, (datapath, &here), request.clone());
             let flow = NewFlow {
                 datapath,
                 stage: Stage::LsInArpRsp,
-                priority: priority::ANSWER_DHCP,
+                priority,
                 matches: request,
                 actions: reply,
                 scope: &here,

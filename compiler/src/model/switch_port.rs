@@ -89,6 +89,8 @@ pub(crate) enum PortKind {
     Localport,
     /// A port of type `virtual`, whose address moves between other ports.
     Virtual,
+    /// A port of type `external`, for a machine on a physical network.
+    External,
     /// A port of type `router`, which joins the switch to a router port.
     Router,
     /// A port of type `localnet`, which joins the switch to a physical network.
@@ -98,7 +100,10 @@ pub(crate) enum PortKind {
 impl PortKind {
     /// Returns true for the kinds that are never bound to one interface, and ignore `unknown`.
     pub(crate) fn is_placeless(self) -> bool {
-        matches!(self, PortKind::Localport | PortKind::Virtual)
+        matches!(
+            self,
+            PortKind::Localport | PortKind::Virtual | PortKind::External
+        )
     }
 }
 

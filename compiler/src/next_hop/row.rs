@@ -2,6 +2,7 @@
 //!
 //! Must not: withdraw a route because its row is invalid. No session could ever bring it back.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,7 +51,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Session>>
     Some(Arc::new(Session { ends, nodes }))
 }
 
-/// Returns whether a route or policy with this row has to be left out.
+/// Returns whether a route with this row has to be left out.
 pub(crate) fn is_down(reader: &mut Reader<'_>, uuid: Uuid) -> bool {
     let session = reader.read(cell::NextHopSession(uuid));
     session.is_some_and(|it| it.ends.is_some()) && {
@@ -58,6 +59,15 @@ pub(crate) fn is_down(reader: &mut Reader<'_>, uuid: Uuid) -> bool {
         let row = row.and_then(|it| it.typed::<nb::Bfd>());
         row.is_some_and(|it| it.status.as_deref() != Some("up"))
     }
+}
+
+/// Returns the next hops of those rows that are down.
+pub(crate) fn down_hops(reader: &mut Reader<'_>, rows: &BTreeSet<Uuid>) -> Vec<IpAddr> {
+    let down = rows.iter().filter_map(|row| {
+        let peer = reader.read(cell::NextHopSession(*row))?.ends?.peer;
+        is_down(reader, *row).then_some(peer.into())
+    });
+    down.collect()
 }
 
 fn read(

@@ -164,6 +164,7 @@ priorities! {
         TAGGED_UNANSWERED   120 "passes all frames with a VLAN tag";
         ND_UNANSWERED       110 "passes a solicitation without a MAC to its target";
         ANSWER_NETWORK      105 "answers a physical network, for a router on this node";
+        ANSWER_EXTERNAL     105 "sends the DHCP requests of an external port to the controller";
         UNANSWERED          100 "passes requests from a physical network, or for the sender itself";
         ANSWER_DHCP          70 "sends a port's DHCP requests to the controller";
         ASK_DNS              70 "sends DNS queries there, if the switch has records";

@@ -22,6 +22,7 @@ use super::model::{Effect, Policy, Reroute, Rule, Verdict};
 use crate::cell::{self, Contribution, Reader};
 use crate::compilation::unit::Unit;
 use crate::diagnostic::Diagnostic;
+use crate::next_hop::row::down_hops;
 use crate::route::model::NextHop;
 use crate::route::row::port_to;
 use crate::rule_match;
@@ -188,7 +189,13 @@ fn effect(
                 true => matches & Predicate::Ip4,
                 false => matches & Predicate::Ip6,
             };
-            Verdict::Reroute(connected_hops(reader, (row, router), &hops)?)
+            let mut hops = connected_hops(reader, (row, router), &hops)?;
+            let down = down_hops(reader, &row.bfd_sessions);
+            match hops.iter().all(|hop| down.contains(&hop.address)) {
+                true => matches = Expr::False,
+                false => hops.retain(|hop| !down.contains(&hop.address)),
+            }
+            Verdict::Reroute(hops)
         }
     };
     let mark = row.options.get(MARK).and_then(|text| {

@@ -327,7 +327,8 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                     all.push(Emission::demand(cell::PlacedUnit(Unit::Port(row.uuid))));
                 }
             }
-            if row.kind.is_empty() && row.dhcpv4_options.or(row.dhcpv6_options).is_some() {
+            let may_ask = ["", "external"].contains(&row.kind.as_str());
+            if may_ask && row.dhcpv4_options.or(row.dhcpv6_options).is_some() {
                 all.push(Emission::demand(cell::PlacedUnit(Unit::Dhcp(row.uuid))));
             }
             if !row.mirror_rules.is_empty() {

@@ -121,6 +121,7 @@ fn kind(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<PortKind
     match row.kind.as_str() {
         "" => Some(PortKind::Interface),
         "localport" => Some(PortKind::Localport),
+        "external" => Some(PortKind::External),
         "virtual" => Some(PortKind::Virtual),
         "router" => {
             check_peer(reader, row);
@@ -134,7 +135,7 @@ fn kind(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<PortKind
 
 /// Returns true if ports of a type are not supported.
 pub(super) fn is_unserved(kind: &str) -> bool {
-    !["", "router", "localnet", "localport", "virtual"].contains(&kind)
+    !["", "router", "localnet", "localport", "virtual", "external"].contains(&kind)
 }
 
 /// Adds one warning for all ports of an unsupported type. It names none of them, so it does not
@@ -445,13 +446,6 @@ pub(crate) fn derived_port(reader: &mut Reader<'_>, port: &SwitchPort) -> Option
 }
 
 /// Types of ovn-nb(5) that are not supported yet.
-const TYPES_TO_COME: &[&str] = &[
-    "external",
-    "l2gateway",
-    "remote",
-    "switch",
-    "vtep",
-    "l3gateway",
-];
+const TYPES_TO_COME: &[&str] = &["l2gateway", "remote", "switch", "vtep", "l3gateway"];
 /// OVN's option for the kind of VLAN tag on a localnet port.
 const ETHERTYPE: &str = "ethtype";

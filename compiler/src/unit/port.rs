@@ -59,6 +59,8 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
         return match switch_port.kind {
             PortKind::Localport => localport::compile_shared(reader, draft, port, &switch_port),
             PortKind::Virtual => virtual_port::compile(reader, draft, port, &switch_port),
+            // Its machine answers ARP itself, and routers learn the MAC from that.
+            PortKind::External => {}
             _ => responder::unbound(reader, draft, port, &switch_port),
         };
     };

@@ -268,7 +268,6 @@ fn an_unsupported_port_type_gets_one_warning_for_all_its_ports() {
     for (kind, why) in [
         ("vtep", "is not supported yet"),
         ("l2gateway", "is not supported yet"),
-        ("external", "is not supported yet"),
         ("remote", "is not supported yet"),
         ("patch", "is unknown"),
     ] {

@@ -13,6 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 use tokio::time::timeout;
 use weft_cni::netns::Netns;
+use weft_e2e::internal::Dhclient;
 use weft_fabric::internal::{await_alive, set_silent};
 use weft_fabric::patience::scaled;
 
@@ -230,6 +231,41 @@ pub(super) async fn a_route_applies_only_while_bird_answers_its_bfd() -> Result<
     .await
 }
 
+pub(super) async fn a_machine_on_the_physical_network_gets_its_lease_from_either_node() -> Result<()>
+{
+    lab::run(3, "", async |lab| {
+        let segment = Segment::build(lab).await?;
+        let mac = segment.host("host7").await?.mac;
+        lab.nbctl(&format!(
+            "ls-add metal\nlsp-add metal ln\nlsp-set-type ln localnet\n\
+             lsp-set-addresses ln unknown\nlsp-set-options ln network_name=physnet1\n\
+             set Logical_Switch_Port ln tag_request=7\n\
+             lsp-add metal server\nlsp-set-type server external\n\
+             lsp-set-addresses server \"{mac} 10.82.0.60\"\n\
+             --id=@n1 create HA_Chassis chassis_name=n1 priority=2\n\
+             --id=@n2 create HA_Chassis chassis_name=n2 priority=1\n\
+             --id=@group create HA_Chassis_Group name=metal ha_chassis=@n1,@n2\n\
+             --id=@dhcp create DHCP_Options cidr=10.82.0.0/24 options:server_id=10.82.0.1 \
+             options:lease_time=600 options:server_mac={FLOATING_MAC}\n\
+             set Logical_Switch_Port server ha_chassis_group=@group dhcpv4_options=@dhcp"
+        ))
+        .await?;
+        let host = lab.fabric.nodes()[2].clone();
+        for dead in ["n1", "n2"] {
+            lab.flows_are_as_computed().await?;
+            set_dead(lab, dead, true).await?;
+            let mut client = Dhclient::start_on((host.netns(), "host7"), &[], "")?;
+            let bound = ["reason=BOUND", "new_ip_address=10.82.0.60"];
+            client.wait(&bound).await.context(dead)?;
+            set_dead(lab, dead, false).await?;
+        }
+        lab.nbctl("ls-del metal\nha-chassis-group-del metal\n--all destroy DHCP_Options")
+            .await?;
+        nothing_is_connected(&segment).await
+    })
+    .await
+}
+
 async fn has_status(lab: &Lab, wanted: &str) -> Result<()> {
     eventually(async || {
         let status = lab.nbctl("--bare --columns=status list BFD").await?;
@@ -241,7 +277,7 @@ async fn has_status(lab: &Lab, wanted: &str) -> Result<()> {
 
 /// Cuts a node off the underlay and the segment, or connects it again. Its links stay up, so the
 /// segment keeps the MACs that it has learned there.
-async fn set_dead(lab: &Lab, name: &str, is_dead: bool) -> Result<()> {
+pub(super) async fn set_dead(lab: &Lab, name: &str, is_dead: bool) -> Result<()> {
     let node = lab.fabric.node(name).context("no such node")?;
     let words: &[&str] = match is_dead {
         true => &["add-flow", "br-eth1", "priority=9,actions=drop"],

@@ -309,6 +309,7 @@ cases! {
     localnet::a_physical_network_connects_its_nodes_with_and_without_a_vlan on both,
     gateways::a_gateway_port_fails_over_with_and_without_a_controller,
     gateways::a_route_applies_only_while_bird_answers_its_bfd,
+    gateways::a_machine_on_the_physical_network_gets_its_lease_from_either_node,
     gateways::routers_on_one_physical_network_reach_each_others_addresses,
     nat::pods_leave_through_one_node_and_are_reached_at_a_floating_address on both,
     nat::a_router_resolves_neighbours_in_both_families_and_follows_a_changed_mac,

@@ -8,6 +8,7 @@
 //!
 //! Neutron is slow to start, so this is one case with several steps.
 
+mod bare_metal;
 mod ipv6;
 mod live_migration;
 mod machine;
@@ -84,6 +85,7 @@ async fn steps(lab: &mut Lab, neutron: &Neutron) -> Result<()> {
     let migration = live_migration::migrate(lab, neutron, &a).await;
     migration.context("live migration")?;
     routing::router(lab, neutron, &a).await.context("router")?;
+    bare_metal::boot(lab, neutron).await.context("bare metal")?;
     a.remove(neutron).await?;
     b.remove(neutron).await
 }

@@ -105,7 +105,7 @@ impl Site<'_> {
         for (address, port) in [("10.92.0.9", 3), ("10.92.0.100", 4)] {
             let frames = self.send(self.y, address, port).await?;
             let counts = Vec::from_iter(frames.iter().map(Vec::len));
-            let is_shared = matches!(counts[..], [0, x @ 1.., y @ 1..] if x + y == SENT);
+            let is_shared = matches!(counts[..], [0, x, y] if x * y > 0 && x + y == SENT);
             ensure!(is_shared, "to {address}: {counts:?}");
         }
         Ok(())

@@ -10,13 +10,15 @@ use std::net::{IpAddr, SocketAddr, TcpListener};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use weft_fabric::{probe::ask, responder::Transport};
+use weft_fabric::{internal::await_alive, probe::ask, responder::Transport};
 
 use super::{
     machine::{Machine, address},
     server::{Neutron, path},
 };
-use crate::cases::{inspect::eventually, lab::Lab, localnet::Segment, nat::connect_from_host};
+use crate::cases::{
+    gateways::set_dead, inspect::eventually, lab::Lab, localnet::Segment, nat::connect_from_host,
+};
 
 /// Connects n1 and n2 to the physical network, and offers them as gateways.
 pub(super) async fn prepare_gateways(lab: &Lab) -> Result<()> {
@@ -50,7 +52,15 @@ pub(super) async fn router(lab: &mut Lab, neutron: &Neutron, a: &Machine) -> Res
     leaves_as(lab, a, shared).await?;
     leaves_as(lab, &c, shared).await?;
     a.reaches(c.address, 80, "c").await?;
-    gateway_port_is_bound(neutron).await?;
+    let holder = host_of_gateway_port(neutron, &["n1", "n2"]).await?;
+    for node in &lab.fabric.nodes()[..2] {
+        await_alive(node, 1).await?;
+    }
+    set_dead(lab, holder, true).await?;
+    leaves_as(lab, &c, shared).await.context("failover")?;
+    host_of_gateway_port(neutron, &[if holder == "n1" { "n2" } else { "n1" }]).await?;
+    set_dead(lab, holder, false).await?;
+    host_of_gateway_port(neutron, &[holder]).await?;
 
     let rule = json!({
         "security_group_id": c.port["security_groups"][0], "direction": "ingress",
@@ -64,6 +74,20 @@ pub(super) async fn router(lab: &mut Lab, neutron: &Neutron, a: &Machine) -> Res
     leaves_as(lab, &c, own).await?;
     neutron.delete("floatingips", &floating).await?;
     leaves_as(lab, &c, shared).await?;
+
+    // The node of a has the physical network, so it translates with the MAC of the address.
+    let floating = json!({"floating_network_id": public["id"], "port_id": a.port["id"]});
+    let floating = neutron.create("floatingips", floating).await?;
+    let own = address(&floating["floating_ip_address"])?;
+    leaves_as(lab, a, own).await?;
+    let mac = lab.nbctl("--bare --columns=external_mac find NAT type=dnat_and_snat");
+    let (mac, host) = (mac.await?, &lab.fabric.nodes()[2]);
+    let seen = host.run("ip", &["neigh", "show", &own.to_string()]).await?;
+    ensure!(
+        mac.contains(':') && seen.contains(mac.trim()),
+        "{seen} lacks {mac:?}"
+    );
+    neutron.delete("floatingips", &floating).await?;
 
     let floating = json!({"floating_network_id": public["id"]});
     let floating = neutron.create("floatingips", floating).await?;
@@ -91,17 +115,19 @@ async fn public_network(neutron: &Neutron) -> Result<Value> {
     Ok(network)
 }
 
-/// Waits until Neutron has learned the node of the router from the southbound view.
-async fn gateway_port_is_bound(neutron: &Neutron) -> Result<()> {
+/// Waits until Neutron has learned from the southbound view that one of these nodes is the holder.
+async fn host_of_gateway_port(neutron: &Neutron, nodes: &[&'static str]) -> Result<&'static str> {
+    let mut holder = None;
     eventually(async || {
         let ports = neutron.list("ports").await?;
         let is_gateway = |port: &&Value| port["device_owner"] == "network:router_gateway";
         let port = ports.iter().find(is_gateway).context("no gateway port")?;
-        let is_bound = matches!(port["binding:host_id"].as_str(), Some("n1" | "n2"));
-        ensure!(is_bound && port["status"] == "ACTIVE", "{port}");
+        holder = nodes.iter().find(|it| port["binding:host_id"] == **it);
+        ensure!(holder.is_some() && port["status"] == "ACTIVE", "{port}");
         Ok(())
     })
-    .await
+    .await?;
+    holder.copied().context("no holder")
 }
 
 /// Waits until the host sees connections of a machine from this address.

@@ -183,7 +183,7 @@ tables! {
         "output_port"          Served  "";
         "nexthop"              Served  "";
         "nexthops"             Served  "at most 256";
-        "bfd_sessions"         Refused "switches watch the candidates of an egress address instead";
+        "bfd_sessions"         Served  "a next hop is used while [its row](routers.md#watched-next-hops) is `up`; not for egress addresses";
         "options"              Keys    "";
         "options"["pkt_mark"]  Served  "not with an egress address";
         "external_ids"         Idle    "free for clients";
@@ -265,7 +265,7 @@ tables! {
     }
     "Logical_Switch_Port" {
         "name"                                      Served  "";
-        "type"                                      Served  "only interfaces (empty), `router`, `localnet`, [`localport` and `virtual`](switches.md); a message reports other types";
+        "type"                                      Served  "only interfaces (empty), `router`, `localnet`, [`localport`, `virtual` and `external`](switches.md); a message reports other types";
         "parent_name"                               Served  "";
         "tag_request"                               Served  "";
         "tag"                                       Served  "";
@@ -277,7 +277,7 @@ tables! {
         "dhcpv4_options"                            Served  "[by the controller](dhcp.md)";
         "dhcpv6_options"                            Served  "[by the controller](dhcp.md)";
         "mirror_rules"                              Served  "[at most 7](mirrors.md)";
-        "ha_chassis_group"                          Idle    "for ports of type `external`";
+        "ha_chassis_group"                          Served  "the nodes that serve an [external port](switches.md#external-ports)";
         "peer"                                      Idle    "for ports of type `switch`";
         "health_checks"                             Refused "ports are not probed; `Load_Balancer.health_check` probes endpoints";
         "options"                                   Keys    "";

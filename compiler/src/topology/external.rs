@@ -1,0 +1,39 @@
+//! Finds the nodes that serve an *external* port: a machine on a physical network, with no
+//! interface on any node.
+//!
+//! All nodes of the port's `ha_chassis_group` reply to its DHCP requests. The replies are equal and
+//! keep no state, so they need no holder.
+
+use std::sync::Arc;
+
+use weft_schema::nb;
+
+use super::localport::interface;
+use super::switch_port::diagnostic;
+use crate::cell::{self, Reader};
+use crate::holder;
+use crate::model::{Place, SwitchPort};
+
+/// Returns the localnet port and its patch port on each node of the group that has one.
+pub(crate) fn servers(
+    reader: &mut Reader<'_>,
+    (row, port): (&nb::LogicalSwitchPort, &SwitchPort),
+) -> Vec<(Arc<str>, Place)> {
+    let report = |reader: &mut Reader<'_>, message| {
+        reader.diagnose(diagnostic(row, "ha_chassis_group", message));
+    };
+    let group = row.ha_chassis_group;
+    let group = group.and_then(|it| reader.read(cell::HaChassisGroupRow(it)).cloned());
+    let members = group.map_or_else(Vec::new, |it| holder::row::members(reader, &it));
+    if members.is_empty() {
+        let message = "the port gets no DHCP reply: name a group of nodes on its physical network";
+        report(reader, message.to_owned());
+    }
+    let nodes = holder::row::ranked(reader, members, report).into_iter();
+    let servers = nodes.filter_map(|node| {
+        let localnet = reader.first(cell::Uplink(port.switch, node.clone()))?;
+        let name = Arc::clone(&reader.read(cell::SwitchPort(localnet))?.name);
+        interface(reader, &name, &node).map(|place| (name, place))
+    });
+    servers.collect()
+}
