@@ -11,12 +11,13 @@
 //! random ones). It is sorted and has no duplicates. If it is not very long, no member covers
 //! another. Its size, and the time to compute it, are limited.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
 use crate::conjunct::{Conjunct, Masked, Reference, minimized};
 use crate::eval::{NoSets, Packet, Sets};
 use crate::expr::{Constant, Expr, Operand, PortOperand, Relation};
-use crate::symbol::{Part, PortSymbol, Predicate, ones};
+use crate::symbol::{Part, PortSymbol, Predicate, Symbol, ones};
 use crate::type_check::{TypeError, check_comparison, check_predicate};
 
 /// The reason why an expression has no normal form.
@@ -561,6 +562,12 @@ fn factor_product(
         || dimensions.len() > 1 && dimensions.iter().flatten().any(has_set);
     if is_conjunctive || dimensions.len() > 1 && product > sum && product > SMALL_PRODUCT {
         bounded(sum)?;
+        if let Some(families) = open_families(&dimensions, &common) {
+            return families.into_iter().try_for_each(|family| {
+                let fixed = [vec![family], vec![common.clone()]];
+                factor_product([&dimensions[..], &fixed].concat(), form)
+            });
+        }
         dimensions.sort();
         form.products.push(Product { common, dimensions });
         return Ok(());
@@ -574,12 +581,34 @@ fn factor_product(
     Ok(())
 }
 
+/// Returns the values of `eth.type` by which a product has to be split. A switch refuses a flow that
+/// tests a field of IP without it, even if another dimension has it. `None` if no member does that.
+fn open_families(dimensions: &[Vec<Conjunct>], common: &Conjunct) -> Option<BTreeSet<Conjunct>> {
+    let kind = Symbol::EthType.whole();
+    let is_open = |member: &Conjunct| {
+        let tests = |symbol: &Symbol| member.field(symbol.whole().field()).is_some();
+        let mut dependent = Symbol::ALL
+            .iter()
+            .filter(|it| it.info().prerequisite.is_some());
+        member.field(kind.field()).is_none() && dependent.any(tests)
+    };
+    let mut members = dimensions.iter().flatten().chain([common]);
+    members.find(|member| is_open(member))?;
+    let family = |member: &Conjunct| {
+        let Masked { value, mask } = member.field(kind.field())?;
+        Some(Conjunct::part(kind, value, mask))
+    };
+    dimensions
+        .iter()
+        .find_map(|it| it.iter().map(family).collect())
+}
+
 /// Finds two dimensions that test the same field, apart from the tests in `common`.
 fn overlapping(dimensions: &[Vec<Conjunct>], common: &Conjunct) -> Option<(usize, usize)> {
     for (one, left) in dimensions.iter().enumerate() {
         for (other, right) in dimensions.iter().enumerate().skip(one.saturating_add(1)) {
             let tests = |member: &Conjunct| member.tested_beyond(common);
-            let left_tests: std::collections::BTreeSet<_> = left.iter().flat_map(tests).collect();
+            let left_tests: BTreeSet<_> = left.iter().flat_map(tests).collect();
             if right
                 .iter()
                 .flat_map(tests)
