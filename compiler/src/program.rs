@@ -8,8 +8,8 @@ use crate::diagnostic::Diagnostic;
 use crate::dns;
 use crate::engine::{Consequence, Kind, Program};
 use crate::topology::{
-    domain, flood, localnet, localport, named_sets, neighbour, place, residence, router_port, row,
-    switch_port, unserved,
+    domain, external, flood, localnet, localport, named_sets, neighbour, place, residence,
+    router_port, row, switch_port, unserved,
 };
 use crate::unit;
 use crate::{

@@ -36,11 +36,12 @@ impl Networkd {
         Ok(Networkd { child, log })
     }
 
-    /// Returns its file of state, which has the DNS settings that it has learned.
+    /// Returns its files of state, which have the DNS settings that it has learned on each link.
     #[must_use]
     pub fn state(&self) -> String {
-        let path = format!("/proc/{}/root/run/systemd/netif/state", self.child.id());
-        fs::read_to_string(path).unwrap_or_default()
+        let folder = format!("/proc/{}/root/run/systemd/netif/links", self.child.id());
+        let files = fs::read_dir(folder).into_iter().flatten().flatten();
+        files.flat_map(|it| fs::read_to_string(it.path())).collect()
     }
 
     /// Returns what it has logged.

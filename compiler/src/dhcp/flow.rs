@@ -33,7 +33,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
         return;
     };
     let (priority, entrances) = match port.kind {
-        PortKind::External => (priority::ANSWER_EXTERNAL, servers(reader, (&row, &port))),
+        PortKind::External => (priority::ANSWER_EXTERNAL, servers(reader, uuid, &port)),
         _ => {
             let places = places(reader, uuid).into_iter();
             let entrances = places.map(|place| (port.name.clone(), place));

@@ -18,12 +18,13 @@ use weft_expr::{Action, Symbol, inport, outport};
 
 use super::flow::{datapath_of, is_held};
 use super::model::Floating;
-use crate::cell::{self, Reader};
+use crate::cell::{self, Obstacle, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::Link;
 use crate::nat::model::{Nat, Others};
 use crate::nat::row::{gateway_port, remark};
 use crate::pipeline::{DatapathKind, Stage, priority, register, table};
+use crate::rule_match::again;
 use crate::topology::connected_to;
 use crate::topology::residence::{homes_of_port, split};
 use crate::unit::draft::{
@@ -80,7 +81,10 @@ fn obstacle(
         "the address is in no network of the gateway port"
     } else if inside_port.is_none_or(|it| !homes_of_port(reader, &it).is_empty()) {
         "the inside address is behind a physical network or another router"
-    } else if reader.read(cell::AskingNodes(switch)).is_some() {
+    } else if reader
+        .members(cell::Obstacles(switch))
+        .contains(&Obstacle::UnknownAddresses)
+    {
         "ports of the outside switch have addresses that they do not list"
     } else {
         return None;
@@ -102,7 +106,6 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: &Nat, flo
         return;
     };
     let here = Scope::At(node.clone());
-    let again = |stage: Stage| Action::next_stage(stage.pipeline(), stage.number());
     let (gateway, hold) = (&router_port.name, || is_held().set(1u8));
     let mut add = draft.flows(datapath_of(nat.router), &here);
     let stage = Stage::LrInAdmission;

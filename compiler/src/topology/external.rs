@@ -6,19 +6,20 @@
 
 use std::sync::Arc;
 
-use weft_schema::nb;
+use uuid::Uuid;
 
+use super::domain::nodes_of_domain;
 use super::localport::interface;
 use super::switch_port::diagnostic;
 use crate::cell::{self, Reader};
 use crate::holder;
 use crate::model::{Place, SwitchPort};
+use crate::node::NodeName;
 
-/// Returns the localnet port and its patch port on each node of the group that has one.
-pub(crate) fn servers(
-    reader: &mut Reader<'_>,
-    (row, port): (&nb::LogicalSwitchPort, &SwitchPort),
-) -> Vec<(Arc<str>, Place)> {
+/// Returns the known nodes of a port's group, and adds them to the domain of its switch.
+pub(crate) fn nodes(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[NodeName]>> {
+    let row = &reader.read(cell::SwitchPortRow(uuid)).cloned()?;
+    let switch = reader.read(cell::SwitchPort(uuid))?.switch;
     let report = |reader: &mut Reader<'_>, message| {
         reader.diagnose(diagnostic(row, "ha_chassis_group", message));
     };
@@ -29,11 +30,28 @@ pub(crate) fn servers(
         let message = "the port gets no DHCP reply: name a group of nodes on its physical network";
         report(reader, message.to_owned());
     }
-    let nodes = holder::row::ranked(reader, members, report).into_iter();
-    let servers = nodes.filter_map(|node| {
+    let nodes = holder::row::ranked(reader, members, report);
+    let domain = nodes_of_domain(reader, switch);
+    for node in &nodes {
+        reader.put(domain.clone(), node.clone());
+    }
+    Some(nodes.into())
+}
+
+/// Returns the localnet port and its patch port on each of these nodes that has one.
+pub(crate) fn servers(
+    reader: &mut Reader<'_>,
+    uuid: Uuid,
+    port: &SwitchPort,
+) -> Vec<(Arc<str>, Place)> {
+    let nodes = reader
+        .read(cell::ExternalNodes(uuid))
+        .cloned()
+        .unwrap_or_default();
+    let servers = nodes.iter().filter_map(|node| {
         let localnet = reader.first(cell::Uplink(port.switch, node.clone()))?;
         let name = Arc::clone(&reader.read(cell::SwitchPort(localnet))?.name);
-        interface(reader, &name, &node).map(|place| (name, place))
+        interface(reader, &name, node).map(|place| (name, place))
     });
     servers.collect()
 }

@@ -21,7 +21,7 @@ use super::egress::exchange;
 use super::inspect::{answers, eventually};
 use super::lab::{self, Lab, PATIENCE};
 use super::localnet::{Segment, nothing_is_connected};
-use super::model::{joined, pod, without};
+use super::model::{joined, pod, quoted, without};
 use super::southbound;
 use super::witness::{Over, Witness, ask, is_seen};
 
@@ -53,6 +53,7 @@ fn rows() -> String {
         "lsp-add outer ln\nlsp-set-type ln localnet\nlsp-set-addresses ln unknown\n\
          lsp-set-options ln network_name=physnet1\n\
          lr-nat-add gw snat 10.81.0.1 10.83.0.0/24\nlr-nat-add gw snat fd81::1 fd83::/64\n\
+         lr-nat-add gw snat 10.81.0.1 10.84.0.0/24\n\
          lr-nat-add gw dnat 10.81.0.12 10.83.0.2\n\
          lr-nat-add gw dnat_and_snat 10.81.0.11 10.83.0.3 hand_b {FLOATING_MAC}\n\
          lr-nat-add gw dnat_and_snat fd81::11 fd83::3 hand_b {FLOATING_MAC}\n\
@@ -236,12 +237,13 @@ pub(super) async fn a_machine_on_the_physical_network_gets_its_lease_from_either
     lab::run(3, "", async |lab| {
         let segment = Segment::build(lab).await?;
         let mac = segment.host("host7").await?.mac;
+        let addresses = quoted(&format!("{mac} 10.82.0.60"));
         lab.nbctl(&format!(
             "ls-add metal\nlsp-add metal ln\nlsp-set-type ln localnet\n\
              lsp-set-addresses ln unknown\nlsp-set-options ln network_name=physnet1\n\
              set Logical_Switch_Port ln tag_request=7\n\
              lsp-add metal server\nlsp-set-type server external\n\
-             lsp-set-addresses server \"{mac} 10.82.0.60\"\n\
+             lsp-set-addresses server {addresses}\n\
              --id=@n1 create HA_Chassis chassis_name=n1 priority=2\n\
              --id=@n2 create HA_Chassis chassis_name=n2 priority=1\n\
              --id=@group create HA_Chassis_Group name=metal ha_chassis=@n1,@n2\n\
@@ -268,7 +270,9 @@ pub(super) async fn a_machine_on_the_physical_network_gets_its_lease_from_either
 
 async fn has_status(lab: &Lab, wanted: &str) -> Result<()> {
     eventually(async || {
-        let status = lab.nbctl("--bare --columns=status list BFD").await?;
+        let status = lab
+            .nbctl_with(&["--bare"], "--columns=status list BFD")
+            .await?;
         ensure!(status.trim() == wanted, "{status:?} is not {wanted}");
         Ok(())
     })

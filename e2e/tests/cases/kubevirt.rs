@@ -15,10 +15,7 @@ use super::live_migration::{Download, count_copies};
 
 pub(super) async fn a_machine_of_kubevirt_gets_its_address_by_dhcp_and_keeps_it_on_other_nodes()
 -> Result<()> {
-    let namespaces = [
-        ("vms", &[("weft.dev/subnets", "10.7.0.0/24")][..]),
-        ("shop", &[]),
-    ];
+    let namespaces = [("vms", &[("subnets", "10.7.0.0/24")][..]), ("shop", &[])];
     let pods = [("shop/a", "n1"), ("shop/b", "n2"), ("vms/c", "n3")];
     let cluster = format!("{}\n---\n{POLICY}", manifests(&namespaces, &pods));
     lab::run(3, &cluster, async |lab| {
@@ -46,7 +43,7 @@ pub(super) async fn a_machine_of_kubevirt_gets_its_address_by_dhcp_and_keeps_it_
         count_copies(&guest, &senders, [1, 0]).await?;
         answers("status", 0, &["vms_VM-db is migrating from n1 to n2"]).await?;
         answers(
-            "trace shop/a vms/VM-db udp:9",
+            "trace shop/a vms/VM-db --probe udp:9",
             0,
             &["Delivered to vms/VM-db on n1"],
         )

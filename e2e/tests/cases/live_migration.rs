@@ -22,6 +22,7 @@ use super::southbound;
 pub(super) async fn a_machine_migrates_with_its_connections_and_without_the_controller()
 -> Result<()> {
     lab::run(3, "", async |lab| {
+        lab.programs.add_controller_option("--nb-db=/run/weft/nb.db");
         southbound::serve(lab)?;
         lab.nbctl(&rows()).await?;
         let senders = lab.pods(SENDERS).await?;
@@ -44,7 +45,7 @@ pub(super) async fn a_machine_migrates_with_its_connections_and_without_the_cont
         lab.restart_weft()?;
         answers("status", 0, &["Port vm is migrating from n1 to n2."]).await?;
         let verdict = ["Delivered to vm on n1", "n2 drops them until"];
-        answers("trace hand/far3 vm udp:9", 0, &verdict).await?;
+        answers("trace hand/far3 vm --probe udp:9", 0, &verdict).await?;
         southbound::shows("n1 hand_far1, n1 hand_lan1, n1 vm, n2 hand_far2, n2 hand_lan2, n3 hand_far3, n3 hand_lan3").await?;
         let n2 = southbound::sbctl("get Chassis n2 _uuid").await?;
         let columns = "get Port_Binding vm additional_chassis requested_additional_chassis";

@@ -31,6 +31,9 @@ pub(super) async fn qos_policies_forwarding_groups_and_mirrors_apply_to_real_pac
         text += "lsp-set-port-security hand_x\nlsp-set-port-security hand_y";
         lab.nbctl(&text).await?;
         let [a, b, x, y] = &lab.pods(PODS).await?;
+        // A new namespace may inherit this setting, and y would then pass the packets for x on.
+        y.netns()
+            .run(|| std::fs::write("/proc/sys/net/ipv4/ip_forward", "0"))??;
         let site = Site { lab, a, b, x, y };
         site.qos().await?;
         site.policies_and_groups().await?;

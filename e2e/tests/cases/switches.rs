@@ -32,7 +32,8 @@ const LOCAL: &str = "10.85.0.2";
 const VIRTUAL: &str = "10.85.0.99";
 
 pub(super) async fn each_node_has_its_own_server_on_a_localport() -> Result<()> {
-    lab::run(2, "", async |lab| {
+    let apart = Setting::Apart(Database::Weft, Reach::Sockets);
+    lab::run_as(apart, 2, "", async |lab| {
         let ports = pod("lan", "a", "n1", A) + &pod("lan", "b", "n2", B);
         let addresses = quoted(&format!("{LOCAL_MAC} {LOCAL}"));
         let local = format!(
@@ -169,7 +170,7 @@ pub(super) async fn dns_records_are_answered_and_other_names_need_no_controller(
             ask(server, "inner.test", &inner).await?;
             ask(server, "outer.test", of_server).await?;
         }
-        let trace = ["trace", "hand_a", "10.85.0.12:53/udp"];
+        let trace = ["trace", "hand_a", "hand_b", "--probe=udp:53"];
         answers_to(&trace, 0, &["Switch lan has DNS records"]).await?;
 
         lab.kill_weft()?;

@@ -80,7 +80,10 @@ pub(super) async fn router(lab: &mut Lab, neutron: &Neutron, a: &Machine) -> Res
     let floating = neutron.create("floatingips", floating).await?;
     let own = address(&floating["floating_ip_address"])?;
     leaves_as(lab, a, own).await?;
-    let mac = lab.nbctl("--bare --columns=external_mac find NAT type=dnat_and_snat");
+    let mac = lab.nbctl_with(
+        &["--bare"],
+        "--columns=external_mac find NAT type=dnat_and_snat",
+    );
     let (mac, host) = (mac.await?, &lab.fabric.nodes()[2]);
     let seen = host.run("ip", &["neigh", "show", &own.to_string()]).await?;
     ensure!(
