@@ -98,7 +98,7 @@ impl Site<'_> {
         self.change(
             "lr-policy-add r 1 udp.dst==1 drop
              lr-policy-add r 2 udp.dst==2 reroute 10.92.0.3
-             lr-policy-add r 3 udp.dst==3 reroute 10.92.0.2,10.92.0.3 pkt_mark=5
+             lr-policy-add r 3 udp.dst==3 reroute 10.92.0.2,10.92.0.3
              fwd-group-add both far 10.92.0.100 0a:00:00:00:92:64 hand_x hand_y",
         )
         .await?;
