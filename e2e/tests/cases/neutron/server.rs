@@ -112,6 +112,8 @@ impl Neutron {
             .args(["--unix-socket", &format!("{FOLDER}/api.sock")])
             .args(["--max-time", &scaled(4 * PATIENCE).as_secs().to_string()])
             .args(["--header", "Content-Type: application/json"])
+            // Only a service, as Nova is, may write the binding of a port.
+            .args(["--header", "X-Roles: admin,service"])
             .args(body.iter().flat_map(|it| ["--data".into(), it.to_string()]))
             .arg(format!("http://localhost/v2.0/{path}"));
         let output = curl.output().await.context("curl")?;

@@ -50,9 +50,10 @@ pub(super) async fn virtual_port(lab: &mut Lab, neutron: &Neutron) -> Result<()>
     Ok(())
 }
 
-/// A machine resolves the name of another one, at a server that does not exist.
+/// A machine resolves the name of another one, at a server that knows no names.
 pub(super) async fn names(neutron: &Neutron, client: &Machine, of: &Machine) -> Result<()> {
-    let name = json!({"dns_name": "db"});
+    // Neutron writes no record for a port without a device.
+    let name = json!({"dns_name": "db", "device_id": "db"});
     neutron.update("ports", &of.port, name).await?;
     let IpAddr::V4(address) = of.address else {
         anyhow::bail!("{} is not IPv4", of.address);
