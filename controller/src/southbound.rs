@@ -12,6 +12,7 @@
 //! Must not: influence a flow, or the northbound database.
 
 mod feed;
+mod handover;
 mod news;
 mod port;
 mod view;
@@ -87,8 +88,13 @@ impl Southbound {
             if !view.has_started() {
                 continue;
             }
-            if let Err(error) = write(&database, view.take_rows()).await {
-                tracing::error!(%error, "the southbound view misses a change; please report this");
+            loop {
+                if let Err(error) = write(&database, view.take_rows()).await {
+                    tracing::error!(%error, "the southbound view misses a change; please report this");
+                }
+                if !view.has_next_step() {
+                    break;
+                }
             }
             if let Some(filled) = filled.take() {
                 let _caller_is_gone = filled.send(());

@@ -18,6 +18,7 @@ use weft_schema::internal::southbound::{
 use weft_schema::nb::Change;
 use weft_schema::{RowId, Table, keys};
 
+use super::handover::Handovers;
 use super::news::{Global, News, Node};
 use super::port::{self, Port, Role};
 use crate::chassis::CMS_OPTIONS;
@@ -45,6 +46,7 @@ pub(super) struct View {
     bindings: HashMap<Arc<str>, NodeName>,
     /// The nodes that ports migrate to.
     targets: HashMap<Arc<str>, NodeName>,
+    handovers: Handovers,
     up: HashSet<Uuid>,
     /// The dependencies of each `Port_Binding`, by its name.
     reads: HashMap<Arc<str>, Vec<Read>>,
@@ -173,11 +175,19 @@ impl View {
         }
         for name in dirty.ports {
             let mut reads = Vec::new();
-            let row = self.port_binding(&name, &mut reads);
+            let mut row = self.port_binding(&name, &mut reads);
+            if self.handovers.delay(&name, row.as_mut()) {
+                self.dirty.ports.insert(Arc::clone(&name));
+            }
             rows.ports.insert(id::<PortBinding>(&name), row);
             self.set_reads(name, reads);
         }
         rows
+    }
+
+    /// Returns whether [`View::take_rows`] has left rows for a transaction of their own.
+    pub(super) fn has_next_step(&self) -> bool {
+        !self.dirty.ports.is_empty()
     }
 
     fn set_row(&mut self, change: Change) {
