@@ -8,7 +8,10 @@ use weft_fabric::internal::Guest;
 use weft_fabric::patience::scaled;
 use weft_fabric::pod::{Pod, PodSpec};
 
-use super::{machine::Machine, server::Neutron};
+use super::{
+    machine::Machine,
+    server::{Neutron, path},
+};
 use crate::cases::inspect::eventually;
 use crate::cases::lab::{Lab, PATIENCE};
 use crate::cases::live_migration::Download;
@@ -33,6 +36,9 @@ pub(super) async fn migrate(lab: &Lab, neutron: &Neutron, server: &Machine) -> R
     lab.flows_are_as_computed().await?;
     let mut download = Download::open(guest.pod(), &server.pod).await?;
 
+    let bindings = format!("{}/bindings", path("ports", &port));
+    let binding = json!({"binding": {"host": "n3"}});
+    neutron.request("POST", &bindings, Some(binding)).await?;
     let profile = json!({"binding:profile": {"migrating_to": "n3"}});
     neutron.update("ports", &port, profile).await?;
     let spec = PodSpec {
@@ -57,8 +63,8 @@ pub(super) async fn migrate(lab: &Lab, neutron: &Neutron, server: &Machine) -> R
     download.transfer().await.context("after the move")?;
 
     guest.pod().stop().await?;
-    let binding = json!({"binding:host_id": "n3", "binding:profile": {}});
-    neutron.update("ports", &port, binding).await?;
+    let activate = format!("{bindings}/n3/activate");
+    neutron.request("PUT", &activate, None).await?;
     let columns = format!("get Port_Binding {id} chassis requested_chassis additional_chassis");
     prints(&columns, &format!("{chassis}\n{chassis}\n[]")).await?;
     eventually(async || {
