@@ -71,23 +71,7 @@ pub(crate) fn rows(
     let mut rows = Vec::new();
     let mut operations = Vec::new();
     for switch in 0..switches {
-        let name = format!("lr-ls{switch}");
-        let router_port = LogicalRouterPort {
-            uuid: RowId::<LogicalRouterPort>::derived(&name).uuid(),
-            mac: mac_text(gateway_mac(switch)),
-            networks: [format!("10.0.{switch}.1/24")].into(),
-            name: name.clone(),
-            ..LogicalRouterPort::default()
-        };
-        let side = format!("ls{switch}-lr");
-        let side = LogicalSwitchPort {
-            uuid: RowId::<LogicalSwitchPort>::derived(&side).uuid(),
-            name: side,
-            kind: "router".to_owned(),
-            addresses: ["router".to_owned()].into(),
-            options: [("router-port".to_owned(), name)].into(),
-            ..LogicalSwitchPort::default()
-        };
+        let (router_port, side) = link(switch);
         router.ports.push(router_port.uuid);
         rows.push(LogicalSwitch {
             uuid: switch_uuid(switch),
@@ -108,11 +92,37 @@ pub(crate) fn rows(
     operations
 }
 
-fn switch_uuid(switch: usize) -> Uuid {
+/// Returns the router's port and the switch's port that join a switch to its router.
+pub(crate) fn link(switch: usize) -> (LogicalRouterPort, LogicalSwitchPort) {
+    let name = format!("lr-ls{switch}");
+    let side = router_side(format!("ls{switch}-lr"), &name);
+    let router_port = LogicalRouterPort {
+        uuid: RowId::<LogicalRouterPort>::derived(&name).uuid(),
+        mac: mac_text(gateway_mac(switch)),
+        networks: [format!("10.0.{switch}.1/24")].into(),
+        name,
+        ..LogicalRouterPort::default()
+    };
+    (router_port, side)
+}
+
+/// Returns the port of a switch that leads to a port of a router.
+pub(crate) fn router_side(name: String, router_port: &str) -> LogicalSwitchPort {
+    LogicalSwitchPort {
+        uuid: RowId::<LogicalSwitchPort>::derived(&name).uuid(),
+        name,
+        kind: "router".to_owned(),
+        addresses: ["router".to_owned()].into(),
+        options: [("router-port".to_owned(), router_port.to_owned())].into(),
+        ..LogicalSwitchPort::default()
+    }
+}
+
+pub(crate) fn switch_uuid(switch: usize) -> Uuid {
     RowId::<LogicalSwitch>::derived(&format!("ls{switch}")).uuid()
 }
 
-fn pod_port(pod: usize, address: Address) -> LogicalSwitchPort {
+pub(crate) fn pod_port(pod: usize, address: Address) -> LogicalSwitchPort {
     let addresses = format!("{} {}", mac_text(address.mac()), address.ip());
     port(&port_name(pod), addresses)
 }

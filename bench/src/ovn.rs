@@ -20,6 +20,7 @@ mod packets;
 mod results;
 mod switches;
 mod system;
+mod tenants;
 mod turn;
 mod workload;
 

@@ -6,7 +6,7 @@ use anyhow::{Result, bail, ensure};
 use clap::{Args, value_parser};
 use weft_fabric::sandbox;
 
-use super::workload::{Layout, Workload};
+use super::workload::{Layout, TENANT_PODS, Workload};
 
 /// Give weft and OVN the same work on real switches, and print the ratios; needs root
 ///
@@ -15,7 +15,8 @@ use super::workload::{Layout, Workload};
 #[derive(Debug, Args)]
 #[command(after_help = r#"Examples:
   make bench-ovn
-      20 nodes and 2,000 pods, then with 1,000 Services and 1,000 ACLs
+      20 nodes and 2,000 pods, then with 1,000 Services and 1,000 ACLs,
+      then as 200 tenants of Neutron
   OVN="--nodes 3 --pods 30 --added 20 --rounds 1" make bench-ovn
       a quick trial
   OVN="--json ovn.json --svg ovn.svg" make bench-ovn
@@ -42,6 +43,15 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u16).range(..=10_000))]
     acls: Option<u16>,
 
+    /// Tenants of the third workload, each with a router, a gateway, a security group and 10 ports
+    /// with DHCP. 0 skips it [default: a tenth as many as pods, at most 250]
+    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u8).range(..=250))]
+    tenants: Option<u8>,
+
+    /// Measure only the third workload
+    #[arg(long, conflicts_with_all = ["services", "acls", "switch_per"])]
+    only_tenants: bool,
+
     /// Which pods share a logical switch
     #[arg(long, value_enum, default_value_t = Layout::Namespace)]
     switch_per: Layout,
@@ -55,7 +65,7 @@ pub(crate) struct Arguments {
     pub(super) rounds: u8,
 
     /// Time after which the measurement ends with the figures so far
-    #[arg(long, default_value_t = 40, value_name = "MINUTES", value_parser = value_parser!(u16).range(1..))]
+    #[arg(long, default_value_t = 60, value_name = "MINUTES", value_parser = value_parser!(u16).range(1..))]
     pub(super) time_limit: u16,
 
     /// The program to measure
@@ -75,7 +85,7 @@ pub(crate) struct Arguments {
     pub(super) svg: Option<PathBuf>,
 
     /// Measure nothing, and read the figures from a file of --json
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "pods", "services", "acls", "switch_per", "added", "rounds", "dry_run"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "pods", "services", "acls", "tenants", "only_tenants", "switch_per", "added", "rounds", "dry_run"])]
     pub(super) from: Option<PathBuf>,
 
     /// Only check the options, and print the workloads
@@ -106,18 +116,24 @@ impl Arguments {
         }
         let weft = self.weft.display();
         ensure!(self.weft.is_file(), "{weft} does not exist; run make build");
-        let workload = self.workloads()[0];
         ensure!(
-            workload.pods >= 2 * workload.nodes,
+            self.pods >= 2 * u16::from(self.nodes),
             "each node needs two pods; give --pods {} or more",
-            2 * workload.nodes
+            2 * u16::from(self.nodes)
         );
-        // Two series of pods are added, and then one pod on each node.
-        let pods = workload.pods + 2 * usize::from(self.added) + workload.nodes;
+        let workloads = self.workloads();
         ensure!(
-            (0..pods).all(|pod| workload.address(pod).host < 255),
-            "with the added pods, a switch would have more pods than its /24 holds; lower --added, or with --switch-per node give more --nodes"
+            !workloads.is_empty(),
+            "nothing to measure; give --tenants 1 or more"
         );
+        for workload in workloads {
+            // Two series of pods are added, and then one pod on each node.
+            let pods = workload.pods + 2 * usize::from(self.added) + workload.nodes;
+            ensure!(
+                (0..pods).all(|pod| workload.address(pod).host < 255),
+                "with the added pods, a switch would have more pods than its /24 holds; lower --added, or with --switch-per node give more --nodes"
+            );
+        }
         Ok(())
     }
 
@@ -138,6 +154,16 @@ impl Arguments {
         };
         let mut workloads = vec![plain, full];
         workloads.dedup();
+        if self.only_tenants {
+            workloads.clear();
+        }
+        let tenants = self.tenants.map(usize::from);
+        let tenants = tenants.unwrap_or(250.min(plain.pods / TENANT_PODS));
+        workloads.extend((tenants > 0).then_some(Workload {
+            pods: tenants * TENANT_PODS,
+            switch_per: Layout::Tenant,
+            ..plain
+        }));
         workloads
     }
 }

@@ -13,7 +13,10 @@ use crate::picture::{self, Area, GREY, INK, RULE, WEFT, number, text};
 
 /// Returns the SVG text.
 pub(super) fn draw(results: &Results) -> Result<String> {
-    let workloads = results.workloads();
+    // Tenants differ in the size that the title states, and a third column would not fit.
+    let mut workloads = results.workloads();
+    let has_tenants = workloads.first().is_some_and(|it| it.has_tenants());
+    workloads.retain(|it| it.has_tenants() == has_tenants);
     let size = workloads
         .first()
         .context("there is nothing to draw")?

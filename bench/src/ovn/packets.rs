@@ -17,8 +17,7 @@ use super::workload::{OPEN_PORT, Workload, service_ip};
 use crate::network::{self, Address};
 
 pub(super) async fn check(workload: &Workload, node: &Node) -> Result<()> {
-    // The node's last pod, which is in another namespace if there are several.
-    let sender = (workload.pods - 1) / workload.nodes * workload.nodes;
+    let sender = workload.sender();
     let (from, to) = (workload.address(sender), workload.address(0));
     let gateway = network::gateway_mac(from.switch);
     let next_hop = if from.switch == to.switch {

@@ -71,6 +71,14 @@ impl Figure {
     pub(super) fn label(self) -> &'static str {
         ROWS[self as usize].1
     }
+
+    fn target_with_tenants(self) -> Option<f64> {
+        match self {
+            Figure::PodMedian | Figure::RowMedian => Some(10.0),
+            Figure::Memory => Some(20.0),
+            _ => None,
+        }
+    }
 }
 
 /// One figure of both systems with one workload.
@@ -165,10 +173,11 @@ impl Results {
             text += &line("---", ["---:"; 5].map(String::from));
             for (figure, label, target) in ROWS.iter().filter(|row| !row.1.is_empty()) {
                 if let Some(comparison) = self.compare(&workload, *figure) {
-                    text += &line(
-                        label,
-                        cells(&comparison, target.filter(|_| workload.is_plain())),
-                    );
+                    let target = match workload.has_tenants() {
+                        true => figure.target_with_tenants(),
+                        false => target.filter(|_| workload.is_plain()),
+                    };
+                    text += &line(label, cells(&comparison, target));
                 }
             }
         }

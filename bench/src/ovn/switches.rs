@@ -58,6 +58,21 @@ impl Switch {
         })
     }
 
+    /// Adds a bridge for a physical network.
+    pub(super) fn add_physical_network(&self, name: &str) {
+        let mapping = format!("external_ids:{}={name}:br-ex", keys::OVN_BRIDGE_MAPPINGS);
+        let words = [
+            "add-br",
+            "br-ex",
+            "--",
+            "set",
+            "Open_vSwitch",
+            ".",
+            &mapping,
+        ];
+        block_in_place(|| self.node.vsctl(&words));
+    }
+
     pub(super) fn chassis(&self) -> Chassis {
         Chassis {
             name: self.node.name.clone(),

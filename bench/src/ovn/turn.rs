@@ -23,7 +23,7 @@ use super::results::{Figure, Figures};
 use super::switches::{PATIENCE, Stage, Switch, connect, next_rows};
 use super::system::{ControlPlane, System};
 use super::workload::Workload;
-use super::{Arguments, packets};
+use super::{Arguments, packets, tenants};
 use crate::picture::number;
 use crate::process;
 use crate::report::percentile;
@@ -38,6 +38,11 @@ pub(super) async fn measure(
     let mut switches = Vec::new();
     for node in 0..workload.nodes {
         switches.push(Switch::start(node).await?);
+    }
+    if workload.has_tenants() {
+        for switch in switches.iter().take(tenants::GATEWAYS) {
+            switch.add_physical_network(tenants::PHYSICAL_NETWORK);
+        }
     }
     let directory = TempDir::with_prefix("weft-bench-")?;
     let chassis = switches.iter().map(Switch::chassis).collect();

@@ -4,12 +4,14 @@
 //! has the pods of one application as endpoints, and applies to all switches. The ACLs of a
 //! namespace are like those of NetworkPolicies: the first one opens port 80, the second one drops
 //! everything else, and each further one lets an application reach a port of another one.
+//! With [`Layout::Tenant`], a namespace stands for a tenant, and [`tenants`] has its rows.
 //!
 //! Must not: depend on chance, or on the system.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::Ipv4Addr;
+use std::ops::Range;
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
@@ -17,6 +19,8 @@ use weft_ovsdb::{Condition, Datum, Mutation, Mutator, Operation};
 use weft_schema::nb::{Acl, LoadBalancer, LoadBalancerGroup, PortGroup};
 use weft_schema::{RowId, Table as _};
 
+use super::tenants;
+use crate::controller::add_port;
 use crate::network::{self, Address};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +42,9 @@ pub(super) enum Layout {
     Namespace,
     /// Those of a node, as with ovn-kubernetes
     Node,
+    /// Those of a tenant, as with Neutron. `--tenants` selects it.
+    #[value(skip)]
+    Tenant,
 }
 
 impl Workload {
@@ -45,6 +52,7 @@ impl Workload {
     pub(super) fn title(&self) -> String {
         match self.is_plain() {
             true => "only pods".to_owned(),
+            false if self.has_tenants() => format!("{} tenants of Neutron", self.namespaces()),
             false => format!("with {} Services and {} ACLs", self.services, self.acls),
         }
     }
@@ -54,24 +62,41 @@ impl Workload {
         let owner = match self.switch_per {
             Layout::Namespace => "namespace",
             Layout::Node => "node",
+            Layout::Tenant => "tenant",
         };
         let Workload { nodes, pods, .. } = self;
         format!("{nodes} nodes, {pods} pods, a switch for each {owner}")
     }
 
     pub(super) fn is_plain(&self) -> bool {
-        self.services == 0 && self.acls == 0
+        self.services == 0 && self.acls == 0 && !self.has_tenants()
+    }
+
+    pub(super) fn has_tenants(&self) -> bool {
+        self.switch_per == Layout::Tenant
+    }
+
+    /// Returns another pod that is on the node of pod 0, and can reach it.
+    pub(super) fn sender(&self) -> usize {
+        match self.has_tenants() {
+            true => 1,
+            // The node's last pod, which is in another namespace if there are several.
+            false => (self.pods - 1) / self.nodes * self.nodes,
+        }
     }
 
     /// Returns the node of a pod, from 0. Consecutive pods are on consecutive nodes.
     pub(super) fn node(&self, pod: usize) -> usize {
-        pod % self.nodes
+        match pod == self.sender() {
+            true => 0,
+            false => pod % self.nodes,
+        }
     }
 
     pub(super) fn address(&self, pod: usize) -> Address {
         match self.switch_per {
             Layout::Node => Address::among(self.nodes, pod),
-            Layout::Namespace => {
+            Layout::Namespace | Layout::Tenant => {
                 let (switch, rank) = self.membership(pod);
                 let host = rank + 2;
                 Address { switch, host }
@@ -81,11 +106,16 @@ impl Workload {
 
     /// Returns whether ACLs drop packets to pod 0 for all ports but [`OPEN_PORT`].
     pub(super) fn is_isolated(&self) -> bool {
-        self.acls > self.namespaces()
+        self.acls > self.namespaces() || self.has_tenants()
     }
 
     /// Returns the operations that fill an empty database.
     pub(super) fn rows(&self) -> Vec<Operation> {
+        let switches = match self.switch_per {
+            Layout::Namespace => self.namespaces(),
+            Layout::Node => self.nodes,
+            Layout::Tenant => return tenants::rows(self),
+        };
         let mut operations = Vec::new();
         let mut group = LoadBalancerGroup {
             // If the UUID followed from the name, weft's northd would own the group and delete it.
@@ -99,10 +129,6 @@ impl Workload {
         }
         let balancers = (self.services > 0).then_some(group.uuid);
         operations.extend(balancers.map(|_| group.insert()));
-        let switches = match self.switch_per {
-            Layout::Namespace => self.namespaces(),
-            Layout::Node => self.nodes,
-        };
         let pods = (0..self.pods).map(|pod| (pod, self.address(pod)));
         operations.extend(network::rows(switches, pods, balancers));
         let mut groups: BTreeMap<String, PortGroup> = BTreeMap::new();
@@ -130,7 +156,14 @@ impl Workload {
 
     /// Returns the operations that add a pod to its switch and its port groups.
     pub(super) fn add_pod(&self, pod: usize) -> Vec<Operation> {
-        let mut operations = network::add_pod(pod, self.address(pod));
+        let address = self.address(pod);
+        let mut operations = match self.has_tenants() {
+            true => add_port(
+                network::switch_uuid(address.switch),
+                &tenants::port(self, pod),
+            ),
+            false => network::add_pod(pod, address),
+        };
         let port = Datum::scalar(network::port_uuid(pod));
         operations.extend(self.groups(pod).iter().map(|name| Operation::Mutate {
             table: PortGroup::NAME.into(),
@@ -140,23 +173,35 @@ impl Workload {
         operations
     }
 
-    fn namespaces(&self) -> usize {
-        self.pods.div_ceil(NAMESPACE_PODS)
+    pub(super) fn namespaces(&self) -> usize {
+        self.pods.div_ceil(self.namespace_pods())
+    }
+
+    /// Returns the numbers of the pods that a namespace has at the start.
+    pub(super) fn members(&self, namespace: usize) -> Range<usize> {
+        let first = namespace * self.namespace_pods();
+        first..self.pods.min(first + self.namespace_pods())
+    }
+
+    fn namespace_pods(&self) -> usize {
+        match self.has_tenants() {
+            true => TENANT_PODS,
+            false => NAMESPACE_PODS,
+        }
     }
 
     /// Returns a pod's namespace, and its number there. Added pods join the namespaces in turn.
     fn membership(&self, pod: usize) -> (usize, usize) {
-        let namespaces = self.namespaces();
+        let (namespaces, each) = (self.namespaces(), self.namespace_pods());
         match pod.checked_sub(self.pods) {
-            None => (pod / NAMESPACE_PODS, pod % NAMESPACE_PODS),
-            Some(added) => (added % namespaces, NAMESPACE_PODS + added / namespaces),
+            None => (pod / each, pod % each),
+            Some(added) => (added % namespaces, each + added / namespaces),
         }
     }
 
     /// Returns the numbers of the pods that an application has at the start. `application` wraps.
-    fn application(&self, namespace: usize, application: usize) -> std::ops::Range<usize> {
-        let first = namespace * NAMESPACE_PODS;
-        let end = self.pods.min(first + NAMESPACE_PODS);
+    fn application(&self, namespace: usize, application: usize) -> Range<usize> {
+        let Range { start: first, end } = self.members(namespace);
         let applications = (end - first).div_ceil(APPLICATION_PODS);
         let first = first + application % applications * APPLICATION_PODS;
         first..end.min(first + APPLICATION_PODS)
@@ -168,10 +213,13 @@ impl Workload {
 
     /// Returns the names of a pod's port groups. Without ACLs there are none.
     fn groups(&self, pod: usize) -> Vec<String> {
+        let (namespace, rank) = self.membership(pod);
+        if self.has_tenants() {
+            return tenants::groups(namespace);
+        }
         if self.acls == 0 {
             return Vec::new();
         }
-        let (namespace, rank) = self.membership(pod);
         let application = self.application_group(namespace, rank / APPLICATION_PODS);
         vec![format!("ns{namespace}"), application]
     }
@@ -239,6 +287,7 @@ pub(super) fn service_ip(number: usize) -> Ipv4Addr {
 
 /// The TCP port of Services and their endpoints, which no ACL closes.
 pub(super) const OPEN_PORT: u16 = 80;
+pub(super) const TENANT_PODS: usize = 10;
 const NAMESPACE_PODS: usize = 40;
 const APPLICATION_PODS: usize = 5;
 
@@ -258,7 +307,7 @@ pub(super) mod tests {
 
     #[test]
     fn each_pod_has_its_own_address() {
-        for switch_per in [Layout::Namespace, Layout::Node] {
+        for switch_per in [Layout::Namespace, Layout::Node, Layout::Tenant] {
             let workload = Workload { switch_per, ..FULL };
             let addresses = (0..2_220).map(|pod| workload.address(pod).ip());
             assert_eq!(BTreeSet::from_iter(addresses).len(), 2_220);
@@ -274,9 +323,8 @@ pub(super) mod tests {
     #[test]
     fn an_added_pod_joins_groups_that_exist_even_in_an_incomplete_namespace() {
         let workload = Workload { pods: 47, ..FULL };
-        let groups = |pods: std::ops::Range<usize>| {
-            BTreeSet::from_iter(pods.flat_map(|pod| workload.groups(pod)))
-        };
+        let groups =
+            |pods: Range<usize>| BTreeSet::from_iter(pods.flat_map(|pod| workload.groups(pod)));
         assert_eq!(groups(47..200), groups(0..47));
     }
 }
