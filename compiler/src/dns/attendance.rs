@@ -1,11 +1,11 @@
 //! The flow by which a switch knows that a controller replies to DNS queries.
 //!
-//! The session makes the switch learn this flow again and again. It expires when the controller
+//! The session adds this flow again and again. It expires when the controller
 //! ends, hangs or is cut off, and queries then go straight to their server.
 
 use std::time::Duration;
 
-use openflow_rs::{Action, EncodedKey, Field, Learn, LearnPart, LearnSource, Subfield};
+use openflow_rs::{Action, EncodedKey, Field, FlowCommand, FlowMod};
 
 use crate::pipeline::table;
 
@@ -19,20 +19,21 @@ impl Attendance {
     /// Lifetime of the flow in seconds. It is the time after which glibc repeats a query.
     const LIFETIME: u16 = 5;
     /// The bit of `reg0` that the flow sets.
-    pub(super) const BIT: u16 = 31;
+    pub(super) const FLAG: u32 = 1 << 31;
 
-    /// Returns the action that installs or renews the flow.
+    /// Returns the command that installs or renews the flow. A `learn` action in a packet-out would
+    /// leave the datapath with the flows that pass queries on, for as long as they are used.
     #[must_use]
-    pub fn renewal() -> Action {
-        Action::Learn(Box::new(Learn {
-            table: table::ATTENDANCE.get(),
-            hard_timeout: Attendance::LIFETIME,
-            parts: vec![LearnPart::Load {
-                destination: Subfield::new(Field::Reg(0), Attendance::BIT, 1),
-                source: LearnSource::Value(1),
-            }],
-            ..Learn::default()
-        }))
+    pub fn renewal() -> FlowMod {
+        let mut command = FlowMod::new(FlowCommand::Add);
+        command.hard_timeout = Attendance::LIFETIME;
+        command.flow.table = table::ATTENDANCE.get();
+        command.flow.actions = vec![Action::SetField {
+            field: Field::Reg(0),
+            value: Attendance::FLAG.into(),
+            mask: Attendance::FLAG.into(),
+        }];
+        command
     }
 
     /// Returns whether the flow with this key needs it.

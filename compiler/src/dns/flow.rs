@@ -43,7 +43,7 @@ pub(crate) fn compile_switch(reader: &mut Reader<'_>, draft: &mut Draft, switch:
         let clear = OfAction::SetField {
             field: Field::Reg(0),
             value: 0,
-            mask: IS_ATTENDED.into(),
+            mask: Attendance::FLAG.into(),
         };
         let [look_up, decide] = [table::ATTENDANCE, table::DNS_QUERY].map(resubmit);
         let (stage, actions) = (Stage::LsInArpRsp.table(), vec![clear, look_up, decide]);
@@ -78,7 +78,7 @@ pub(crate) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uui
         }),
         resubmit(Stage::LsInL2Lkup.table()),
     ];
-    let attended = from.masked(Field::Reg(0), IS_ATTENDED, IS_ATTENDED);
+    let attended = from.masked(Field::Reg(0), Attendance::FLAG, Attendance::FLAG);
     let pause = physical_flow(table::DNS_QUERY, priority::ENTRY, attended, actions);
     draft.physical(&here, pause);
     let datapath = Datapath::One(DatapathRef::switch(port.switch));
@@ -87,6 +87,5 @@ pub(crate) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uui
     draft.stand_in(&here, at, query, vec![Action::next()]);
 }
 
-const IS_ATTENDED: u32 = 1 << Attendance::BIT;
 const UDP: u8 = 17;
 const PORT: u16 = 53;

@@ -92,13 +92,11 @@ impl Sender for Dns {
     fn run(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if self.due.is_some_and(|due| due <= now) {
             self.due = Some(now + Attendance::INTERVAL);
-            // The action needs a packet, which goes nowhere.
-            let renewal = packet_out(vec![Attendance::renewal()], vec![0; ETHERNET_HEADER]);
-            effects.extend(renewal.map(Effect::Send));
+            let renewal = Message::FlowMod(Box::new(Attendance::renewal())).encode(0);
+            effects.extend(renewal.ok().map(Effect::Send));
         }
     }
 }
 
 /// Queries per second of one node. Enough for ten ports that use their whole meter and its burst.
 const QUERIES_MAX: usize = 10_000;
-const ETHERNET_HEADER: usize = 14;
