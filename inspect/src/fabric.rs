@@ -27,6 +27,9 @@ pub struct Fabric {
     /// The policy that would allow it, as YAML.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) remedy: Option<String>,
+    /// Where the port of a query is, if a port of its type has no single interface.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) whereabouts: Option<String>,
     pub(crate) columns: Vec<Column>,
     pub(crate) rows: Vec<Row>,
     /// Number of switches without a row.

@@ -51,7 +51,8 @@ pub mod internal {
     pub use crate::directory::policy_of;
     pub use crate::encryption::{ENCRYPTION_FAULT, EncryptionFacts, NodeEncryption};
     pub use crate::holders::NextHops;
-    pub use crate::live_migration::{Migration, set_migrations};
+    pub use crate::live_migration::Migration;
+    pub use crate::observer::set_migrations;
     pub use crate::placement::with_nodes;
     pub use crate::trace::offline::{Fate, Opening, trace_all};
     pub use crate::words::{count, duration, list};

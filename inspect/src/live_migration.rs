@@ -6,7 +6,6 @@ use weft_schema::keys;
 use weft_schema::nb::LogicalSwitchPort;
 use weft_untrusted::printable;
 
-use crate::Snapshot;
 use crate::document::{Finding, Level};
 
 /// A port with an interface on two nodes.
@@ -18,12 +17,6 @@ pub struct Migration {
     pub source: String,
     /// The node that it moves to.
     pub target: String,
-}
-
-/// Sets the migrations of a snapshot.
-pub fn set_migrations(snapshot: &mut Snapshot, migrations: impl Iterator<Item = Migration>) {
-    snapshot.fabric.migrations = migrations.collect();
-    snapshot.fabric.migrations.sort();
 }
 
 /// Returns the lines of `weft status`.

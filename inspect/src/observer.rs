@@ -18,6 +18,7 @@ use weft_compiler::{Compilation, Compiler, Diagnostic, Input, NodeName};
 use crate::directory::{Directory, name_of};
 use crate::exam::{Exam, Step};
 use crate::holders::{self, Held, Holders, NextHops};
+use crate::live_migration::Migration;
 use crate::metrics::Totals;
 use crate::query::Query;
 use crate::record::Record;
@@ -25,6 +26,7 @@ use crate::snapshot::{
     Counters, DropReason, LISTED, Node, Problem, ProblemKind, SILENT_SWITCH, Snapshot,
 };
 use crate::trace;
+use crate::words::whereabouts;
 use crate::words::{count, duration};
 use journal::Journal;
 
@@ -371,6 +373,7 @@ impl Observer {
                     snapshot.changes = self.journal.latest(3, is_about);
                     snapshot.subjects = Some([pod.name.clone()].into());
                     snapshot.pod = Some(pod);
+                    snapshot.fabric.whereabouts = whereabouts(&port.kind).map(str::to_owned);
                 }
                 Err(failure) => snapshot.failure = Some(failure),
             },
@@ -461,4 +464,10 @@ impl Observer {
             }
         }
     }
+}
+
+/// Sets the migrations of a snapshot.
+pub fn set_migrations(snapshot: &mut Snapshot, migrations: impl Iterator<Item = Migration>) {
+    snapshot.fabric.migrations = migrations.collect();
+    snapshot.fabric.migrations.sort();
 }

@@ -26,6 +26,7 @@ use crate::directory::{Directory, Named, name_of};
 use crate::holders::Held;
 use crate::query;
 use crate::snapshot::{Failure, Path, Snapshot, Traced};
+use crate::words::whereabouts;
 
 /// A packet, and the port that sends it.
 struct Sending<'a> {
@@ -217,6 +218,10 @@ fn locate(
         _ => None,
     };
     let unattached = || {
+        if let Some(place) = whereabouts(&port.kind) {
+            let end = format!("Not known: {name} has no node of its own.");
+            return Unsent::Open(end, place.to_owned());
+        }
         let node = port
             .options
             .get(keys::REQUESTED_CHASSIS)

@@ -5,6 +5,16 @@ pub fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
+/// Where a switch port of this type is, if it has no single interface.
+pub(crate) fn whereabouts(kind: &str) -> Option<&'static str> {
+    match kind {
+        "virtual" => Some("A virtual port is at the parent that has announced its address last."),
+        "external" => Some("An external port is a machine on the switch's physical network."),
+        "localport" => Some("A localport is on each node that has an interface for it."),
+        _ => None,
+    }
+}
+
 /// `18,204`.
 pub(crate) fn grouped(number: u64) -> String {
     match number / 1000 {

@@ -22,6 +22,10 @@ pub(super) fn answer(pod: &Pod, snapshot: &Snapshot, now_ms: u64) -> Answer {
             format!("{name} is on {on}, which {}.", node.predicate()),
         )
         .with(node.details()),
+        None if snapshot.fabric.whereabouts.is_some() => {
+            Finding::new(Level::Unknown, format!("{name} has no node of its own."))
+                .with(&snapshot.fabric.whereabouts)
+        }
         None if pod.ofport.is_none() && !pod.refused_claims.is_empty() => {
             Finding::new(Level::Problem, format!("{name} is not attached."))
                 .with(&pod.refused_claims)

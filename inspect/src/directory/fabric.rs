@@ -83,6 +83,7 @@ impl Directory {
         }
         rows.sort_by(|one, two| (&one.routers, &one.switch).cmp(&(&two.routers, &two.switch)));
         Fabric {
+            whereabouts: None,
             denial: None,
             remedy: None,
             encryption: None,

@@ -17,7 +17,7 @@ use crate::directory::{
 };
 use crate::query::{self, Name, Receiver, Unresolved};
 use crate::snapshot::{Failure, LISTED, Snapshot};
-use crate::words::count;
+use crate::words::{count, whereabouts};
 
 pub(super) struct Ends<'a, 'b> {
     pub(super) directory: &'a Directory,
@@ -213,7 +213,9 @@ impl<'a> Ends<'a, '_> {
             Named::Port(port) => {
                 *port = directory.port_towards(port, &ips_of(from)).unwrap_or(port);
                 subjects.insert(name_of(port));
-                locate(self.compiler, port)?;
+                if whereabouts(&port.kind).is_none() {
+                    locate(self.compiler, port)?;
+                }
             }
             Named::Service(rows) => subjects.extend(rows.first().map(|it| balancer_name(it))),
             Named::Address(_) => {}

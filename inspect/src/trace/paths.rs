@@ -148,6 +148,16 @@ impl<'a> Walk<'a> {
                     ..at.path.clone()
                 });
             }
+            Event::Dropped(_)
+                if at.stage == Some(Stage::LsInL2Lkup) && self.virtual_port().is_some() =>
+            {
+                return Some(Path {
+                    is_open: true,
+                    end: "Not known: the sender finds the MAC by itself.".to_owned(),
+                    notes: Vec::from_iter(self.virtual_port()),
+                    ..at.path.clone()
+                });
+            }
             Event::Missed(stage) => {
                 at.stage = Some(*stage);
                 return Some(self.stopped(at, "Dropped", None));
@@ -367,7 +377,7 @@ impl<'a> Walk<'a> {
             ),
             _ if at.has_drop_policy => (
                 format!("a policy of router {} drops it", at.datapath),
-                Some("To list the policies, run: weft nbctl lr-policy-list ROUTER".to_owned()),
+                Some("To list the policies, run: weft lr-policy-list ROUTER".to_owned()),
             ),
             (_, Some(row), _) if is_balancing && !admits(row, &self.sending.packet) => (
                 format!("{} does not admit this source", balancer_title(row)),
