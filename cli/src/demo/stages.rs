@@ -504,7 +504,13 @@ impl Stages {
         else {
             bail!("{name} has no address of a family that {} has", peer.name());
         };
-        let rtt = reach(peer, added, Probe::Icmp, family).await;
+        let mut rtt = reach(peer, added, Probe::Icmp, family).await;
+        if rtt.is_none() {
+            // A pod starts when its own node has the flows. Another node may need some too, if
+            // this is the namespace's first pod there.
+            weft.settle().await?;
+            rtt = reach(peer, added, Probe::Icmp, family).await;
+        }
         let first_ping = begin.elapsed();
         if rtt.is_none() {
             bail!(
