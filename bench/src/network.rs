@@ -130,3 +130,6 @@ pub(crate) fn pod_port(pod: usize, address: Address) -> LogicalSwitchPort {
 fn mac_text(mac: [u8; 6]) -> String {
     mac.map(|byte| format!("{byte:02x}")).join(":")
 }
+
+/// The TCP port of Services and their endpoints, which no ACL closes.
+pub(crate) const OPEN_PORT: u16 = 80;

@@ -5,9 +5,10 @@
 //!
 //! ```text
 //! input     Name(fields) -> type of its value;                set by the controller
-//! number    Name(fields) -> type of its value;                assigned to a row that requests one, see `Context`
-//! relation  Name(fields) -> type of its members;              a set that other cells put members into
-//! computed  Name(fields) -> type of its value = function;     computed by this function
+//! number    Name(fields) -> type of its value;                assigned to a row that requests one,
+//! see `Context` relation  Name(fields) -> type of its members;              a set that other cells
+//! put members into computed  Name(fields) -> type of its value = function;     computed by this
+//! function
 //! ```
 //!
 //! **The order matters.** A cell reads only cells above it in the table, and puts members only into
@@ -151,7 +152,8 @@ macro_rules! table {
     /// The interface of a switch port on the node that it migrates to.
     input TargetBinding(port: Arc<str>) -> node::Binding;
     /// The port of a node's bridge that connects the physical network of a localnet port, by the
-    /// localnet port's name. For a localport, its interface on the node. Also the interfaces of mirrors, by names that no port can have.
+    /// localnet port's name. For a localport, its interface on the node. Also the interfaces of
+    /// mirrors, by names that no port can have.
     input Plug(node: NodeName, port: Arc<str>) -> Ofport;
     /// The networks for which a node's host passes ARP and neighbour discovery to its switch.
     input Uplinks(node: NodeName) -> holder::Uplinks;

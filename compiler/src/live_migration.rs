@@ -15,6 +15,5 @@
 
 pub(crate) mod activation;
 pub(crate) mod flow;
-pub(crate) mod model;
 pub(crate) mod row;
 pub(crate) mod tracking;

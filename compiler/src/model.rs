@@ -7,6 +7,7 @@
 //!   model (values)  ◀──  cell (the table)  ◀──  topology (computes them)  ◀──  unit (makes flows of them)
 //! ```
 
+mod activation;
 pub(crate) mod address;
 mod derived;
 mod location;
@@ -15,11 +16,12 @@ mod router_port;
 mod switch_port;
 mod unserved;
 
+pub(crate) use activation::Activation;
 pub(crate) use derived::{DERIVED_MAC_HIGH, Derived, derived_mac, encoded_address};
 pub(crate) use location::{Fact, LocationChange, Locations};
 pub(crate) use place::{FloodReach, Place, SubnetPlacement};
 pub(crate) use router_port::{HostRoutes, Link, ParsedRouterPort, PlainRouter, RouterPort};
 pub(crate) use switch_port::{
-    Localnet, Nest, ParsedSwitchPort, PortKind, ProbeOptions, SwitchPort,
+    Localnet, Nest, ParsedSwitchPort, PortKind, ProbeOptions, QOS_MAX_RATE, SwitchPort,
 };
 pub(crate) use unserved::UnservedSettings;

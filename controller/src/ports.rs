@@ -286,7 +286,8 @@ impl Ports {
         self.changed.extend(changed);
     }
 
-    /// Returns the port that an `iface-id` claims. The name of a port takes precedence over an alias.
+    /// Returns the port that an `iface-id` claims. The name of a port takes precedence over an
+    /// alias.
     pub(crate) fn port_of<'a>(&'a self, iface_id: &'a Arc<str>) -> &'a Arc<str> {
         let aliased = self.aliases.ports_with(iface_id).next();
         let aliased = aliased.filter(|_| self.terms.get(iface_id).is_none());
@@ -327,7 +328,7 @@ impl Ports {
         decisions
     }
 
-    /// Returns the ports whose target has changed since the last call. `None`: it has none now.
+    /// Returns the ports with a changed target since the last call. `None`: it has none now.
     pub(crate) fn take_targets(&mut self) -> BTreeMap<Arc<str>, Option<Bound>> {
         std::mem::take(&mut self.changed_targets)
     }

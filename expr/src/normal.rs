@@ -581,8 +581,9 @@ fn factor_product(
     Ok(())
 }
 
-/// Returns the values of `eth.type` by which a product has to be split. A switch refuses a flow that
-/// tests a field of IP without it, even if another dimension has it. `None` if no member does that.
+/// Returns the values of `eth.type` by which a product has to be split. A switch refuses a flow
+/// that tests a field of IP without it, even if another dimension has it. `None` if no member does
+/// that.
 fn open_families(dimensions: &[Vec<Conjunct>], common: &Conjunct) -> Option<BTreeSet<Conjunct>> {
     let kind = Symbol::EthType.whole();
     let is_open = |member: &Conjunct| {

@@ -66,7 +66,8 @@ impl Guest {
         &self.pod
     }
 
-    /// Takes the interface of a pod on another node as a further wire. Stopping that pod removes it.
+    /// Takes the interface of a pod on another node as a further wire. Stopping that pod removes
+    /// it.
     ///
     /// # Errors
     /// If `ip` fails.

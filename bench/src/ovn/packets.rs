@@ -13,8 +13,8 @@ use anyhow::{Result, ensure};
 use tokio::task::block_in_place;
 use weft_e2e::stand_in::Node;
 
-use super::workload::{OPEN_PORT, Workload, service_ip};
-use crate::network::{self, Address};
+use super::workload::{Workload, service_ip};
+use crate::network::{self, Address, OPEN_PORT};
 
 pub(super) async fn check(workload: &Workload, node: &Node) -> Result<()> {
     let sender = workload.sender();

@@ -16,11 +16,19 @@ use weft_schema::nb::{
 };
 use weft_schema::{RowId, Table, keys};
 
-use super::workload::{OPEN_PORT, Workload};
-use crate::network;
+use crate::network::{self, Address, OPEN_PORT};
 
-/// Returns the operations that fill an empty database.
-pub(super) fn rows(workload: &Workload) -> Vec<Operation> {
+/// The port of a machine. The switch of its address is its tenant.
+#[derive(Clone, Copy)]
+pub(super) struct Machine {
+    pub pod: usize,
+    pub address: Address,
+    /// Number of its node, from 0.
+    pub node: usize,
+}
+
+/// Returns the operations that fill an empty database. `machines` are ordered by tenant.
+pub(super) fn rows(machines: &[Machine], nodes: usize) -> Vec<Operation> {
     let uplink = LogicalSwitchPort {
         uuid: id::<LogicalSwitchPort>("uplink"),
         name: "uplink".to_owned(),
@@ -36,18 +44,18 @@ pub(super) fn rows(workload: &Workload) -> Vec<Operation> {
         ..LogicalSwitch::default()
     };
     let mut operations = vec![uplink.insert()];
-    for tenant in 0..workload.namespaces() {
-        let pods = Vec::from_iter(workload.members(tenant));
+    let tenants = machines.chunk_by(|one, next| one.address.switch == next.address.switch);
+    for (tenant, members) in tenants.enumerate() {
         let (inner, side) = network::link(tenant);
         let switch = LogicalSwitch {
             uuid: network::switch_uuid(tenant),
             name: format!("ls{tenant}"),
-            ports: [ports(pods.iter().copied()), vec![side.uuid]].concat(),
+            ports: [ports(members), vec![side.uuid]].concat(),
             ..LogicalSwitch::default()
         };
-        operations.extend(pods.iter().map(|pod| port(workload, *pod).insert()));
+        operations.extend(members.iter().map(|it| port(*it).insert()));
         operations.extend([side.insert(), switch.insert(), dhcp(tenant).insert()]);
-        let chassis = tenant % workload.nodes.min(GATEWAYS) + 1;
+        let chassis = tenant % nodes.min(GATEWAYS) + 1;
         provider
             .ports
             .push(add_router(tenant, inner, chassis, &mut operations));
@@ -60,20 +68,19 @@ pub(super) fn rows(workload: &Workload) -> Vec<Operation> {
                 format!("ip4.src == ${name}_ip4 && tcp.dst == {OPEN_PORT}"),
             ),
         ];
-        let members = ports(pods.into_iter());
+        let members = ports(members);
         operations.extend(group(&name, members, (1002, "allow-related"), &rules));
     }
     let rules = ["from-lport", "to-lport"].map(|direction| (direction, "ip".to_owned()));
-    let all = ports(0..workload.pods);
+    let all = ports(machines);
     operations.extend(group(DROP_GROUP, all, (1001, "drop"), &rules));
     operations.push(provider.insert());
     operations
 }
 
 /// Returns the port of a machine, which is bound to its node.
-pub(super) fn port(workload: &Workload, pod: usize) -> LogicalSwitchPort {
-    let address = workload.address(pod);
-    let node = format!("n{}", workload.node(pod) + 1);
+pub(super) fn port(Machine { pod, address, node }: Machine) -> LogicalSwitchPort {
+    let node = format!("n{}", node + 1);
     LogicalSwitchPort {
         dhcpv4_options: Some(id::<DhcpOptions>(&address.switch.to_string())),
         options: map([(keys::REQUESTED_CHASSIS, &node)]),
@@ -195,8 +202,11 @@ fn security_group(tenant: usize) -> String {
     format!("pg{tenant}")
 }
 
-fn ports(pods: impl Iterator<Item = usize>) -> Vec<Uuid> {
-    pods.map(network::port_uuid).collect()
+fn ports(machines: &[Machine]) -> Vec<Uuid> {
+    machines
+        .iter()
+        .map(|it| network::port_uuid(it.pod))
+        .collect()
 }
 
 fn id<T: Table>(name: &str) -> Uuid {

@@ -19,9 +19,9 @@ use weft_ovsdb::{Condition, Datum, Mutation, Mutator, Operation};
 use weft_schema::nb::{Acl, LoadBalancer, LoadBalancerGroup, PortGroup};
 use weft_schema::{RowId, Table as _};
 
-use super::tenants;
+use super::tenants::{self, Machine};
 use crate::controller::add_port;
-use crate::network::{self, Address};
+use crate::network::{self, Address, OPEN_PORT};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -114,7 +114,10 @@ impl Workload {
         let switches = match self.switch_per {
             Layout::Namespace => self.namespaces(),
             Layout::Node => self.nodes,
-            Layout::Tenant => return tenants::rows(self),
+            Layout::Tenant => {
+                let machines = Vec::from_iter((0..self.pods).map(|pod| self.machine(pod)));
+                return tenants::rows(&machines, self.nodes);
+            }
         };
         let mut operations = Vec::new();
         let mut group = LoadBalancerGroup {
@@ -160,7 +163,7 @@ impl Workload {
         let mut operations = match self.has_tenants() {
             true => add_port(
                 network::switch_uuid(address.switch),
-                &tenants::port(self, pod),
+                &tenants::port(self.machine(pod)),
             ),
             false => network::add_pod(pod, address),
         };
@@ -173,12 +176,17 @@ impl Workload {
         operations
     }
 
-    pub(super) fn namespaces(&self) -> usize {
+    fn machine(&self, pod: usize) -> Machine {
+        let (address, node) = (self.address(pod), self.node(pod));
+        Machine { pod, address, node }
+    }
+
+    fn namespaces(&self) -> usize {
         self.pods.div_ceil(self.namespace_pods())
     }
 
     /// Returns the numbers of the pods that a namespace has at the start.
-    pub(super) fn members(&self, namespace: usize) -> Range<usize> {
+    fn members(&self, namespace: usize) -> Range<usize> {
         let first = namespace * self.namespace_pods();
         first..self.pods.min(first + self.namespace_pods())
     }
@@ -285,8 +293,6 @@ pub(super) fn service_ip(number: usize) -> Ipv4Addr {
     Ipv4Addr::new(10, 96, (number / 250) as u8, (number % 250 + 1) as u8)
 }
 
-/// The TCP port of Services and their endpoints, which no ACL closes.
-pub(super) const OPEN_PORT: u16 = 80;
 pub(super) const TENANT_PODS: usize = 10;
 const NAMESPACE_PODS: usize = 40;
 const APPLICATION_PODS: usize = 5;

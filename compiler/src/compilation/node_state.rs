@@ -214,8 +214,8 @@ impl NodeState {
         }
     }
 
-    /// Updates the meters after changes to these flows, and returns the meters that are new, changed
-    /// or no longer used.
+    /// Updates the meters after changes to these flows, and returns the meters that are new,
+    /// changed or no longer used.
     fn count_meters(&mut self, touched: &TouchedFlows, layers: &Layers) -> Vec<MeterChange> {
         let mut shifts: BTreeMap<u32, isize> = BTreeMap::new();
         let of_layers = self.layer_ids.iter().flat_map(|id| layers.meters(*id));

@@ -57,7 +57,8 @@ pub struct Watch {
     pub interval: Option<Duration>,
 }
 
-/// The watches of a node, by gateway, or by the [`BFD` row](crate::internal::bfd_row) of a next hop.
+/// The watches of a node, by gateway, or by the [`BFD` row](crate::internal::bfd_row) of a next
+/// hop.
 pub type Watches = BTreeMap<NodeName, Watch>;
 
 impl Watch {

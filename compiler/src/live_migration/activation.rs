@@ -1,8 +1,9 @@
 //! The flows that keep a port closed on its target node until the machine announces itself there.
 //!
-//! A packet from or to the interface gets the bit [`CLOSED`] beside its OpenFlow port, and the first
-//! stage of either pipeline drops packets with that bit. The announcement makes the switch learn a
-//! flow in the table `activated`, which clears the bit. Nested ports open with their parent.
+//! A packet from or to the interface gets the bit [`CLOSED`] beside its OpenFlow port, and the
+//! first stage of either pipeline drops packets with that bit. The announcement makes the switch
+//! learn a flow in the table `activated`, which clears the bit. Nested ports open with their
+//! parent.
 //!
 //! Invariant: the switch deletes the learned flow together with the flows that learn it, so the
 //! next migration starts closed.

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use weft_schema::internal::live_migration::{ACTIVATION_STRATEGY, listed_nodes, requested_nodes};
 use weft_schema::{keys, nb};
 
-use super::model::Activation;
 use crate::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
+use crate::model::Activation;
 use crate::model::{Place, SwitchPort};
 use crate::node::NodeName;
 

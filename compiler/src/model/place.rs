@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::live_migration::model::Activation;
+use super::activation::Activation;
 use crate::node::{NodeName, Ofport};
 
 /// The node and the OpenFlow port that a logical switch port is bound to.

@@ -7,8 +7,8 @@ use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::Mac;
 
+use super::activation::Activation;
 use super::address::Security;
-use crate::live_migration::model::Activation;
 
 /// A switch port for an interface or a physical network, with its MACs and IP addresses.
 #[derive(Clone, PartialEq, Debug)]
@@ -125,3 +125,6 @@ pub(crate) struct Localnet {
     /// Ethernet type of the tag.
     pub(crate) ethertype: u16,
 }
+
+/// The option that limits the rate at which a port sends.
+pub(crate) const QOS_MAX_RATE: &str = "qos_max_rate";

@@ -14,15 +14,14 @@ use super::flow::{metering, nodes_of_port};
 use crate::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::logical_flow::{Datapath, DatapathRef};
+use crate::model::QOS_MAX_RATE;
 use crate::pipeline::meter::Bandwidth;
 use crate::pipeline::{Stage, priority};
 use crate::rule_match::again;
 use crate::unit::draft::{Draft, NewFlow, Target};
 
-/// Option with the rate, in bits per second. 0 means no limit.
-pub(crate) const MAX_RATE: &str = "qos_max_rate";
-
-/// Stands for the table in the owner of the flow, so that traces can tell it from the port's others.
+/// Stands for the table in the owner of the flow, so that traces can tell it from the port's
+/// others.
 pub(crate) const OWNER: &str = "Logical_Switch_Port.options";
 
 /// Writes the flow that limits the rate of a port.
@@ -64,7 +63,10 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
 /// Describes the limit of a port for traces. `None` if it has none.
 pub(crate) fn describe(row: &nb::LogicalSwitchPort) -> Option<String> {
     let rate = read(row).ok()??.rate;
-    Some(format!("{MAX_RATE} of {}, at most {rate} kbit/s", row.name))
+    Some(format!(
+        "{QOS_MAX_RATE} of {}, at most {rate} kbit/s",
+        row.name
+    ))
 }
 
 /// Returns the limit of a port. The error is a message for the user.
@@ -77,7 +79,7 @@ fn read(row: &nb::LogicalSwitchPort) -> Result<Option<Bandwidth>, String> {
         let kilobits = u32::try_from(bits.div_ceil(1000)).unwrap_or(u32::MAX);
         Ok::<_, String>((kilobits > 0).then_some(kilobits))
     };
-    let (rate, burst) = (kilobits(MAX_RATE)?, kilobits("qos_burst")?);
+    let (rate, burst) = (kilobits(QOS_MAX_RATE)?, kilobits("qos_burst")?);
     if rate.is_some() && row.kind == "router" {
         return Err("the port leads to a router; use a QoS rule".to_owned());
     }

@@ -2,7 +2,8 @@
 //!
 //! By default every node runs a router for its own packets. That does not work for NAT and load
 //! balancers. Only the node that translated the first packet of a connection knows the connection,
-//! so all its packets have to pass that node. The nodes that may translate are the router's *homes*:
+//! so all its packets have to pass that node. The nodes that may translate are the router's
+//! *homes*:
 //!
 //! | router | homes | other nodes |
 //! | --- | --- | --- |

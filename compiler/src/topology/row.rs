@@ -337,7 +337,7 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                 all.push(Emission::demand(cell::MirrorsOf(row.uuid)));
                 all.push(Emission::demand(cell::PlacedUnit(Unit::Mirrored(row.uuid))));
             }
-            if row.options.contains_key(crate::qos::port::MAX_RATE) {
+            if row.options.contains_key(crate::model::QOS_MAX_RATE) {
                 all.push(Emission::Contribution(Contribution::Rule(row.uuid)));
                 all.push(Emission::demand(cell::PlacedUnit(Unit::PortRate(row.uuid))));
             }

@@ -59,9 +59,9 @@ pub(super) fn networks(
     all.map(|network| network.trunc()).collect()
 }
 
-/// Returns the nodes on which a router port sends ARP and ND requests, each with the switch's egress
-/// port for them. They are flooded if neighbours may be behind ports, and otherwise go to the
-/// physical network.
+/// Returns the nodes on which a router port sends ARP and ND requests, each with the switch's
+/// egress port for them. They are flooded if neighbours may be behind ports, and otherwise go to
+/// the physical network.
 fn asking(reader: &mut Reader<'_>, port: Uuid, router_port: &RouterPort) -> Vec<(Scope, PortKey)> {
     let Link::Switch { switch, .. } = router_port.link else {
         return Vec::new();

@@ -19,7 +19,7 @@ use super::Cluster;
 use super::bound_ports::{BoundPort, Stage};
 use crate::ports::Bound;
 
-/// The installed interfaces of the ports whose target has changed, before the change.
+/// The installed interfaces of the ports with a changed target, before the change.
 #[derive(Default)]
 pub(super) struct Installed(BTreeMap<Arc<str>, Vec<BoundPort>>);
 

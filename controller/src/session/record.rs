@@ -64,7 +64,7 @@ pub(super) struct Record {
     pub(super) tally: Option<Tally>,
 }
 
-/// Messages whose barrier is not answered yet.
+/// Messages with an unanswered barrier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Exchange {
     Bundle { is_committed: bool },

@@ -1,8 +1,8 @@
 //! Virtual machines of KubeVirt that keep their address while their pods come and go.
 //!
 //! A machine runs in a *launcher* pod, and has two of them during a live migration. The other
-//! sub-indexes see none of these. They see one pod for the machine, with a name and a UID that never
-//! change, so it gets one address and one port:
+//! sub-indexes see none of these. They see one pod for the machine, with a name and a UID that
+//! never change, so it gets one address and one port:
 //!
 //! ```text
 //!   shop/virt-launcher-db-x7k2p on n1 ─┬─▶ shop/VM-db ─▶ port shop_VM-db: requested-chassis=n1,n2
@@ -11,7 +11,8 @@
 //!
 //! The assignment is stored on each launcher, with the launcher's own UID.
 //!
-//! Invariant: the nodes of a port follow from the launchers that exist, in whatever order they came.
+//! Invariant: the nodes of a port follow from the launchers that exist, in whatever order they
+//! came.
 //! Must not: read KubeVirt's own objects, or change anything for a pod that is no launcher.
 
 pub(super) mod launcher;

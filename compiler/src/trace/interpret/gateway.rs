@@ -64,7 +64,8 @@ impl Run<'_> {
             && !self.is_from_distributed_router(at, packet)
     }
 
-    /// Returns whether only this node runs a router port of the switch with the packet's source MAC.
+    /// Returns whether only this node runs a router port of the switch with the packet's source
+    /// MAC.
     fn has_resident(&self, at: &Place, packet: &Packet) -> bool {
         let ports = self.network.ports(at.datapath).into_iter();
         let mut outlets = ports.filter_map(|port| self.network.outlet(at.datapath, &port));

@@ -15,7 +15,7 @@ fn effects(packets: &mut Packets, packet: &PacketIn2, now: Instant) -> Vec<Effec
 fn packet_in(userdata: Bytes) -> PacketIn2 {
     let packet = [
         &[2, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 2, 8, 0][..],
-        // 10.0.0.2 to 10.1.0.2, a datagram whose TTL is 1.
+        // 10.0.0.2 to 10.1.0.2, a datagram with a TTL of 1.
         &[
             0x45, 0, 0, 28, 0, 0, 0, 0, 1, 17, 0xa5, 0xcd, 10, 0, 0, 2, 10, 1, 0, 2,
         ],
