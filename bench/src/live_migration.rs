@@ -5,18 +5,15 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use anyhow::{Context as _, Result, ensure};
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
-use tokio::process::Command;
+use anyhow::{Context as _, Result};
 use weft_fabric::fabric::{Fabric, FabricConfig};
 use weft_fabric::internal::Guest;
-use weft_fabric::pod::{Pod, PodSpec};
 
 use crate::report::{Report, milliseconds, percentile};
-use crate::running::{DIRECTORY, PATIENCE, Running};
+use crate::rows::{await_reply, launch, nbctl};
+use crate::running::Running;
 
 /// Moves a machine back and forth between two nodes.
 pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
@@ -28,6 +25,7 @@ pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
     nbctl(ROWS).await?;
     let mut source = Arc::new(launch(&fabric, "n1").await?);
     let guest = Guest::boot(Arc::clone(&source))?;
+    let address = guest.pod().addresses().pop().context("no address")?;
     let mut times = Vec::new();
     for [from, to] in [["n1", "n2"], ["n2", "n1"]]
         .into_iter()
@@ -39,10 +37,10 @@ pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
         let target = Arc::new(launch(&fabric, to).await?);
         guest.prepare(&target)?;
         nbctl("sync").await?;
-        await_reply(&client, &guest).await?;
+        await_reply(&client, address).await?;
         let paused = Instant::now();
         guest.migrate(from, to)?;
-        tokio::try_join!(guest.announce(to), await_reply(&client, &guest))?;
+        tokio::try_join!(guest.announce(to), await_reply(&client, address))?;
         times.push(paused.elapsed());
         std::mem::replace(&mut source, target).stop().await?;
         nbctl(&format!("{request}={to}")).await?;
@@ -52,47 +50,6 @@ pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
     report.line("silence", format_args!("median {median}, worst {worst}"))?;
     source.stop().await?;
     running.stop().await;
-    Ok(())
-}
-
-/// Sends a ping every millisecond until one is answered.
-async fn await_reply(client: &Pod, guest: &Guest) -> Result<()> {
-    let address = guest.pod().addresses().pop().context("no address")?;
-    let mut ticks = tokio::time::interval(Duration::from_millis(1));
-    let mut pings = FuturesUnordered::new();
-    let reply = async {
-        loop {
-            tokio::select! {
-                _ = ticks.tick() => pings.push(client.ping(address)),
-                Some(Some(_)) = pings.next() => break,
-            }
-        }
-    };
-    let reply = tokio::time::timeout(PATIENCE, reply).await;
-    reply.context("the machine does not reply")
-}
-
-/// Attaches an interface for the machine's port.
-async fn launch(fabric: &Fabric, node: &str) -> Result<Pod> {
-    let spec = PodSpec {
-        name: "vm".to_owned(),
-        port: "vm".to_owned(),
-        uid: "vm".to_owned(),
-        container_ports: Vec::new(),
-    };
-    Pod::start(fabric.node(node).context("no such node")?, spec, PATIENCE).await
-}
-
-/// Runs `ovn-nbctl`, and waits for all nodes. A `+` stands for a space within a word.
-async fn nbctl(words: &str) -> Result<()> {
-    let status = Command::new("ovn-nbctl")
-        .arg(format!("--db=unix:{DIRECTORY}/nb.sock"))
-        .args(["--wait=hv", "--timeout=60"])
-        .args(words.split_whitespace().map(|word| word.replace('+', " ")))
-        .status()
-        .await
-        .context("ovn-nbctl")?;
-    ensure!(status.success(), "ovn-nbctl {words}: {status}");
     Ok(())
 }
 

@@ -21,6 +21,7 @@ mod connections;
 mod controller;
 mod domain_names;
 mod failover;
+mod gateway_port;
 #[cfg(test)]
 mod guards;
 mod inputs;
@@ -39,6 +40,7 @@ mod process;
 mod record;
 mod report;
 mod routes;
+mod rows;
 mod running;
 mod services;
 mod size;
@@ -153,6 +155,9 @@ enum Measurement {
     DomainNames,
     /// Time until a LoadBalancer address works again after its node has fallen silent; needs root
     Failover,
+    /// Time until a machine reaches a physical network again after its gateway's node has died;
+    /// needs root and ovn-nbctl
+    GatewayPort,
     /// Time for which a machine is silent after a live migration; needs root and ovn-nbctl
     LiveMigration,
     /// Time until a BGP router has or lacks a route; needs root
@@ -188,6 +193,9 @@ fn main() -> Result<ExitCode> {
                 None if arguments.only == [Measurement::Failover] => {
                     failover::measure(weft, &mut report).await
                 }
+                None if arguments.only == [Measurement::GatewayPort] => {
+                    gateway_port::measure(weft, &mut report).await
+                }
                 None if arguments.only == [Measurement::LiveMigration] => {
                     live_migration::measure(weft, &mut report).await
                 }
@@ -215,6 +223,7 @@ fn main() -> Result<ExitCode> {
         (Measurement::Record, "record"),
         (Measurement::DomainNames, "domain-names"),
         (Measurement::Failover, "failover"),
+        (Measurement::GatewayPort, "gateway-port"),
         (Measurement::LiveMigration, "live-migration"),
         (Measurement::Routes, "routes"),
         (Measurement::Watchers, "watchers"),
