@@ -63,12 +63,13 @@ pub(super) async fn measure(
     }
     turn.prepare().await?;
     let northbound = turn.start().await?;
-    progress.begin("checking with packets");
-    packets::check(workload, &turn.cluster.switches[0].node).await?;
     for series in [Series::RowAndInterface, Series::RowOnly] {
         turn.add_pods(&northbound, series, arguments.added).await?;
     }
     turn.restart_switch().await?;
+    // Packets add flows to weft's record of connections, which a restarted switch would not get.
+    progress.begin("checking with packets");
+    packets::check(workload, &turn.cluster.switches[0].node).await?;
     drop(northbound);
     turn.restart().await?;
     Ok(turn.figures)
