@@ -203,6 +203,7 @@ case $jobs in *" kind "*)
     done
     install_helm
     want bird bird2
+    want ovn-sbctl ovn-common
     ;;
 esac
 case $jobs in *" images "* | *" kind "*)

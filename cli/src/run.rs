@@ -104,7 +104,11 @@ fn southbound(sessions: &Sessions, certificates: &Certificates) -> Result<Southb
             )?),
             false => None,
         };
-    Ok(SouthboundConfig { listen, tls })
+    Ok(SouthboundConfig {
+        listen,
+        tls,
+        loopback_port: None,
+    })
 }
 
 fn cluster_config(arguments: Run) -> Result<ClusterConfig> {

@@ -51,8 +51,8 @@ impl Southbound {
         }
     }
 
-    /// Creates a link to a view that leaves `nb_cfg` at 0. With Kubernetes, each change of an object
-    /// has a new `nb_cfg`, and would write a row of every node.
+    /// Creates a link to a view that leaves `nb_cfg` at 0. With Kubernetes, each change of an
+    /// object has a new `nb_cfg`, and would write a row of every node.
     #[must_use]
     pub fn without_progress() -> Southbound {
         Southbound {

@@ -71,6 +71,8 @@ pub struct InForce {
     pub migrate_from: Vec<IpNet>,
     /// The settings that northd reads as they are.
     pub features: Features,
+    /// Port of the southbound view on the node's loopback address.
+    pub southbound_port: Option<u16>,
 }
 
 /// Reads and watches the ConfigMap.
@@ -288,6 +290,7 @@ impl Settings {
             configuration,
             migrate_from,
             features: values.features,
+            southbound_port: values.southbound_port.map(Into::into),
         }))
     }
 

@@ -215,7 +215,11 @@ async fn run_parts(
     controller.problems = Some(known_problems);
     controller.next_hops = Some(bgp.next_hops);
     controller.paused = Some(paused);
-    controller.southbound = (view.clone()).start(&mut tasks, Southbound::without_progress());
+    let view = SouthboundConfig {
+        loopback_port: in_force.southbound_port,
+        ..view.clone()
+    };
+    controller.southbound = view.start(&mut tasks, Southbound::without_progress());
     controller.others = Some(Others {
         own: own_sender,
         theirs,

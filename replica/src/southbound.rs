@@ -3,10 +3,12 @@
 //! Invariant: it listens only once the view is filled. Neutron would take the missing rows of a
 //! controller that starts for removed nodes, and move their gateways.
 
+use std::time::Duration;
+
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use weft_controller::internal::Southbound;
-use weft_ovsdb::{Connection, Database, ListenOptions, Passive, Server};
+use weft_ovsdb::{Connection, Database, ListenOptions, Listening, Passive, Server};
 use weft_schema::internal::southbound;
 use weft_stream::Tls;
 
@@ -20,12 +22,14 @@ pub struct SouthboundConfig {
     pub listen: Vec<Passive>,
     /// Certificates for `pssl:` addresses.
     pub tls: Option<Tls>,
+    /// A further port on the loopback address, which another replica on the node may have.
+    pub loopback_port: Option<u16>,
 }
 
 impl SouthboundConfig {
     /// Starts the view, if it has an address. Returns `link` for the controller in that case.
     pub(crate) fn start(self, tasks: &mut Tasks, link: Southbound) -> Option<Southbound> {
-        if self.listen.is_empty() {
+        if self.listen.is_empty() && self.loopback_port.is_none() {
             return None;
         }
         let server = Server::new(vec![Database::new(southbound::database_schema())]);
@@ -54,9 +58,37 @@ impl SouthboundConfig {
             tls: self.tls,
             ..ListenOptions::default()
         };
-        for listening in northbound::listen(&server, self.listen, &options, &cancel).await? {
+        let mut all = northbound::listen(&server, self.listen, &options, &cancel).await?;
+        if let Some(port) = self.loopback_port {
+            let waiting = listen_when_free(&server, port, &cancel);
+            all.extend(cancel.run_until_cancelled(waiting).await);
+        }
+        for listening in all {
             listening.join().await;
         }
         Ok(())
     }
 }
+
+/// Listens on a port of the loopback address. During an update, the replica that this one replaces
+/// still has it, and ends only when this one is ready.
+async fn listen_when_free(server: &Server, port: u16, cancel: &CancellationToken) -> Listening {
+    let text = format!("ptcp:{port}:127.0.0.1");
+    let address: Passive = text.parse().expect("the text has this form for any port");
+    let mut is_reported = false;
+    loop {
+        let options = ListenOptions::default();
+        match server
+            .listen_with(address.clone(), options, cancel.clone())
+            .await
+        {
+            Ok(listening) => return listening,
+            Err(_) if is_reported => {}
+            Err(error) => tracing::info!(%error, "the southbound view waits for its port"),
+        }
+        is_reported = true;
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+const RETRY_PAUSE: Duration = Duration::from_secs(1);

@@ -20,6 +20,7 @@ mod previews;
 mod privileges;
 mod repairs;
 mod shop;
+mod southbound;
 mod speed;
 mod strangers;
 mod tenants;
@@ -123,6 +124,7 @@ const USUAL: &[Case] = cases![
     speed::a_pod_needs_one_request_to_the_api_server,
     speed::two_hundred_pods_at_once,
     faults::a_leader_crash_while_pods_start_affects_no_pod,
+    southbound::ovn_sbctl_shows_the_nodes_and_their_pods,
     // These must be last and in this order, because the first one removes the network.
     install::removal_leaves_nothing_on_the_nodes,
     install::a_reinstallation_with_helm_attaches_running_pods_again,

@@ -10,6 +10,7 @@
 //!
 //! Must not: check that networks fit together, or fill in defaults that depend on the cluster.
 
+use std::num::NonZeroU16;
 use std::ops::RangeInclusive;
 
 use ipnet::IpNet;
@@ -32,6 +33,7 @@ pub struct Values {
     pub mtu: Option<u16>,
     pub datapath: Option<String>,
     pub api_server: Option<String>,
+    pub southbound_port: Option<NonZeroU16>,
     pub authorities: String,
     pub features: Features,
 }
@@ -590,6 +592,26 @@ pub const SETTINGS: &[Setting] = &[
         meaning: "the API server that the controllers use",
         default: "they [find it](../design/kubernetes.md#connection-to-the-api-server)",
         example: "https://192.0.2.1:6443",
+        ..PLAIN
+    },
+    Setting {
+        key: "southboundPort",
+        parser: Text(|it, text| {
+            it.southbound_port = text
+                .trim()
+                .parse()
+                .ok()
+                .filter(|it: &NonZeroU16| it.get() >= 1024);
+            require(
+                it.southbound_port.is_some(),
+                text,
+                "a port from 1024 to 65535",
+            )
+        }),
+        meaning: "TCP port of the [southbound view](southbound.md#on-kubernetes), on the loopback \
+            address of each node with a replica",
+        default: "none",
+        example: "6642",
         ..PLAIN
     },
     Setting {
