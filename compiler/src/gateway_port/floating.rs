@@ -50,7 +50,11 @@ pub(crate) fn read(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Floating> {
         reader.diagnose(remark(&row, &nat, "external_mac", message));
         return None;
     }
-    let inside = reader.first(cell::SwitchPortsNamed(name))?;
+    let Some(inside) = reader.first(cell::SwitchPortsNamed(name.clone())) else {
+        let message = format!("the router's holder translates: no port is named {name:?}");
+        reader.diagnose(remark(&row, &nat, "logical_port", message));
+        return None;
+    };
     let node = reader.read(cell::Place(inside))?.node.clone();
     reader.first(cell::Uplink(switch, node.clone()))?;
     reader.put(cell::FloatingNodes(port), node.clone());

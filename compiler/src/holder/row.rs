@@ -237,6 +237,20 @@ pub(crate) fn ranked(
     nodes
 }
 
+/// Reports the first member that is no known node, unless none is known.
+pub(crate) fn report_unknown(
+    reader: &mut Reader<'_>,
+    members: &[Member],
+    report: impl Fn(&mut Reader<'_>, String),
+) {
+    let names = members.iter().take(CANDIDATES_MAX).map(|it| &it.1);
+    let (found, unknown): (Vec<_>, Vec<_>) = names.partition(|it| known(reader, it).is_some());
+    if let (Some(name), false) = (unknown.iter().min(), found.is_empty()) {
+        let message = format!("{name:?} is left out: no such node is known; correct the name");
+        report(reader, message);
+    }
+}
+
 /// Removes the candidates that clients would not reach at an address. If any node has a subnet with
 /// the address, the clients are there, and all candidates need that subnet too, unless routers
 /// send them the packets.

@@ -10,6 +10,7 @@ use crate::diagnostic::Diagnostic;
 use crate::model::Activation;
 use crate::model::{Place, SwitchPort};
 use crate::node::NodeName;
+use crate::topology::residence::known;
 
 /// Returns how a port is opened on its target node. `None` unless the row requests two nodes.
 pub(crate) fn activation(
@@ -17,6 +18,8 @@ pub(crate) fn activation(
     row: &nb::LogicalSwitchPort,
 ) -> Option<Activation> {
     let requested = row.options.get(keys::REQUESTED_CHASSIS)?;
+    let target = requested_nodes(requested).1;
+    let unknown_target = target.filter(|it| known(reader, it).is_none());
     let mut report = |message| {
         reader.diagnose(Diagnostic {
             table: "Logical_Switch_Port",
@@ -32,7 +35,13 @@ pub(crate) fn activation(
             keys::REQUESTED_CHASSIS
         ));
     }
-    requested_nodes(requested).1?;
+    target?;
+    if let Some(target) = unknown_target {
+        report(format!(
+            "the port cannot migrate to {target:?}: no such node is known; correct {}",
+            keys::REQUESTED_CHASSIS
+        ));
+    }
     let mut activation = Activation::default();
     let strategies = row.options.get(ACTIVATION_STRATEGY).into_iter();
     let mut unknown = None;

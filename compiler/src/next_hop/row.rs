@@ -23,23 +23,23 @@ pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Session>>
     let (ends, nodes) = match read(reader, &row) {
         Ok(found) => found,
         Err((column, message)) => {
-            reader.diagnose(Diagnostic {
-                table: nb::Bfd::NAME,
-                uuid,
-                name: format!("{} {}", row.logical_port, row.dst_ip),
-                column,
-                message: format!("the next hop is not watched, and keeps its routes: {message}"),
-            });
+            let message = format!("the next hop is not watched, and keeps its routes: {message}");
+            report(reader, &row, column, message);
             return Some(Arc::default());
         }
     };
     // Open vSwitch has one interval here. BFD allows both ends to ask for a longer one.
     let ms = [row.min_tx, row.min_rx].map(|it| it.unwrap_or(INTERVAL_MS));
-    let ms = ms[0].max(ms[1]).clamp(LEAST_MS, MOST_MS).unsigned_abs();
+    let (wanted, column) = (ms[0], "min_tx").max((ms[1], "min_rx"));
+    let ms = wanted.clamp(LEAST_MS, MOST_MS);
+    if ms != wanted {
+        let message = format!("the interval is {ms} ms; write {LEAST_MS} to {MOST_MS}");
+        report(reader, &row, column, message);
+    }
     let name = watch_name(uuid);
     reader.put(
         cell::WatchIntervals(name.clone()),
-        Duration::from_millis(ms),
+        Duration::from_millis(ms.unsigned_abs()),
     );
     reader.demand(cell::Gateway(name.clone()));
     reader.demand(cell::PlacedUnit(Unit::NextHop(uuid)));
@@ -80,8 +80,12 @@ fn read(
         .zip(router_port)
         .ok_or(("logical_port", "no router has this port; correct the name"))?;
     let peer = row.dst_ip.parse().map_err(|_| {
-        let remedy =
-            "Open vSwitch speaks BFD only over IPv4; write the IPv4 address of that router";
+        let remedy = match row.dst_ip.parse::<IpAddr>() {
+            Ok(_) => {
+                "Open vSwitch speaks BFD only over IPv4; write the IPv4 address of that router"
+            }
+            Err(_) => "this is no address; write the IPv4 address of that router",
+        };
         ("dst_ip", remedy)
     })?;
     let networks = reader.read(cell::Connected(port)).cloned();
@@ -99,6 +103,16 @@ fn read(
         return Err(("logical_port", remedy));
     }
     Ok((Ends { port, own, peer }, nodes))
+}
+
+fn report(reader: &mut Reader<'_>, row: &nb::Bfd, column: &'static str, message: String) {
+    reader.diagnose(Diagnostic {
+        table: nb::Bfd::NAME,
+        uuid: row.uuid,
+        name: format!("{} {}", row.logical_port, row.dst_ip),
+        column,
+        message,
+    });
 }
 
 /// OVN's default, and the limits, in milliseconds.

@@ -26,11 +26,15 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[NodeName
     let group = row.ha_chassis_group;
     let group = group.and_then(|it| reader.read(cell::HaChassisGroupRow(it)).cloned());
     let members = group.map_or_else(Vec::new, |it| holder::row::members(reader, &it));
-    if members.is_empty() {
+    holder::row::report_unknown(reader, &members, report);
+    let nodes = holder::row::ranked(reader, members, report);
+    if nodes.is_empty() {
         let message = "the port gets no DHCP reply: name a group of nodes on its physical network";
         report(reader, message.to_owned());
+    } else if reader.is_empty(cell::LocalnetsOf(switch)) {
+        let message = "the port gets no DHCP reply: add a localnet port to its switch";
+        reader.diagnose(diagnostic(row, "type", message.to_owned()));
     }
-    let nodes = holder::row::ranked(reader, members, report);
     let domain = nodes_of_domain(reader, switch);
     for node in &nodes {
         reader.put(domain.clone(), node.clone());

@@ -192,6 +192,19 @@ fn the_floating_address_of_an_endpoint_stays_on_the_holder_and_is_reported() {
 }
 
 #[test]
+fn an_unknown_candidate_and_an_unknown_port_of_a_floating_address_are_reported() {
+    let mut network = split();
+    float(&mut network);
+    for row in network.nats.values_mut() {
+        row.logical_port = row.logical_port.take().map(|_| "nobody".to_owned());
+    }
+    network.gateway("lrp-outer", "n9", 1);
+    let compiler = network.compile();
+    let found = BTreeSet::from_iter(compiler.diagnostics().map(|it| it.column));
+    assert_eq!(found, ["gateway_chassis", "logical_port"].into());
+}
+
+#[test]
 fn each_gateway_port_has_its_own_source_for_one_prefix() {
     let mut network = split();
     for (node, priority) in [("n1", 20), ("n2", 10)] {

@@ -135,6 +135,14 @@ fn a_third_node_and_an_unknown_strategy_are_reported() {
     }
 }
 
+#[test]
+fn an_unknown_target_is_reported() {
+    let mut network = network(OWN);
+    request(&mut network, "n1,n9", "rarp");
+    let messages = messages(&network.compile()).join("\n");
+    assert!(messages.contains(r#"cannot migrate to "n9""#), "{messages}");
+}
+
 const ROUTER: &str = "0a:00:00:00:00:01";
 const OWN: &str = "fa:16:3e:00:00:09";
 const DERIVED: &str = "0a:58:0a:00:00:09";
