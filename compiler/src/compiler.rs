@@ -272,6 +272,12 @@ pub fn layered(state: &NodeState) -> (NodeDelta, Arc<NodeLayers>) {
     (state.own(), Arc::clone(state.layers()))
 }
 
+/// Returns whether a meter is one of QoS.
+#[must_use]
+pub const fn is_bandwidth_meter(id: u32) -> bool {
+    id > crate::pipeline::meter::BANDWIDTHS
+}
+
 /// Encodes a meter of QoS, with a rate in kilobits per second and a burst in kilobits.
 #[must_use]
 pub fn bandwidth_meter(id: u32, rate: u32, burst: u32) -> Option<crate::CompiledMeter> {

@@ -95,8 +95,8 @@ pub mod internal {
     };
     pub use crate::compilation::shared_map::{Difference, Packed, SHARDS, SharedMap};
     pub use crate::compiler::{
-        apply_extra, bandwidth_meter, compile_layered, layered, take_assignments,
-        take_holder_changes, take_inherited, take_reused,
+        apply_extra, bandwidth_meter, compile_layered, is_bandwidth_meter, layered,
+        take_assignments, take_holder_changes, take_inherited, take_reused,
     };
     pub use crate::dhcp::dhcp_reply;
     pub use crate::direct::flow::sends_directly;

@@ -6,7 +6,7 @@
 //! | `OFPMP_TABLE_STATS` | look-ups minus matches: packets that no flow of a table accepts |
 //! | `OFPMP_FLOW_DESC` of two small tables | packets that ACLs deny |
 //! | `OFPMP_PORT_STATS` | traffic of the tunnel port, or of a pod |
-//! | `OFPMP_METER_STATS` | packets that were sent to the controller, or limited |
+//! | `OFPMP_METER_STATS` | packets that were sent to the controller, or dropped by a limit |
 //!
 //! Requests have transaction ID 0, which no request of a session has. A switch answers in order, so
 //! the meters end a round.
@@ -16,6 +16,7 @@ use openflow_rs::internal::Statistics;
 use openflow_rs::{
     ALL_METERS, FlowRequest, Message, MultipartReply, MultipartRequest, Part, PortNo,
 };
+use weft_compiler::internal::is_bandwidth_meter;
 use weft_compiler::pipeline::{Stage, TUNNEL_OFPORT, table};
 use weft_inspect::snapshot::{Counters, DropReason, PacketKind, Traffic};
 
@@ -89,7 +90,13 @@ impl CounterReader {
             }
             Statistics::Meters(meters) => {
                 for (meter, all, limited) in meters {
-                    if let Some(kind) = PacketKind::of_meter(meter) {
+                    let kind = PacketKind::of_meter(meter);
+                    if is_bandwidth_meter(meter) {
+                        round.add_dropped(DropReason::RateLimit, limited);
+                    } else if let Some(PacketKind::Dhcp | PacketKind::Dns) = kind {
+                        round.add_dropped(DropReason::RequestLimit, limited);
+                    }
+                    if let Some(kind) = kind {
                         let [sent, dropped] = round.metered.entry(kind).or_default();
                         *sent = sent.saturating_add(all.saturating_sub(limited));
                         *dropped = dropped.saturating_add(limited);
@@ -147,13 +154,19 @@ mod tests {
             let (all, limited) = (all.to_be_bytes(), limited.to_be_bytes());
             [&head[..], &all, &[0; 16], &limited, &[0; 8]].concat()
         };
-        let meters = [(0x3_0001, 30, 10), (0x3_0002, 5, 1), (0x4_0001, 7, 0)];
+        let meters = [
+            (0x3_0001, 30, 10),
+            (0x3_0002, 5, 1),
+            (0x4_0001, 7, 0),
+            (0x100_0001, 9, 4),
+        ];
         let (kind, body) = (METER_STATS, meters.map(meter).concat().into());
         let reply = Message::MultipartReply(Part::last(MultipartReply::Unknown { kind, body }));
         let mut reader = CounterReader::default();
         reader.begin();
         let metered = [(PacketKind::Dhcp, [24, 11]), (PacketKind::Dns, [7, 0])].into();
         let expected = Counters {
+            dropped: [(DropReason::RateLimit, 4), (DropReason::RequestLimit, 11)].into(),
             metered,
             ..Counters::default()
         };

@@ -4,6 +4,7 @@
 //! which are rare, search.
 
 mod fabric;
+mod gateways;
 pub(crate) mod names;
 mod pod;
 mod titles;
@@ -21,9 +22,11 @@ use weft_schema::internal::holder::EGRESS_IP;
 use weft_schema::keys;
 use weft_schema::nb::{self, Change, LoadBalancer, LogicalSwitchPort};
 
+use crate::gateways::NextHop;
 use crate::snapshot::ChangeKind;
 use crate::words::{count, list};
 
+pub(crate) use gateways::networks_of;
 pub(crate) use names::Named;
 
 type Rows<T> = FxHashMap<Uuid, Arc<T>>;
@@ -37,6 +40,9 @@ pub(crate) struct Directory {
     pub(crate) balancers: Rows<LoadBalancer>,
     pub(crate) acls: Rows<nb::Acl>,
     groups: Rows<nb::PortGroup>,
+    nats: Rows<nb::Nat>,
+    /// The `BFD` rows.
+    pub(crate) next_hops: BTreeMap<Uuid, NextHop>,
     /// The same rows as `ports`, by name.
     by_name: FxHashMap<Box<str>, Arc<LogicalSwitchPort>>,
     pub(crate) bindings: FxHashMap<Arc<str>, Binding>,
@@ -121,6 +127,10 @@ impl Directory {
                 network("router port", &row.name, verb)
             }
             Change::PortGroup(uuid, row) => self.apply_group(*uuid, row.as_ref()),
+            Change::Nat(uuid, row) => {
+                replace(&mut self.nats, *uuid, row.as_ref());
+                self.apply_other(change)
+            }
             _ => self.apply_other(change),
         }
     }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::bgp::BgpSession;
 use crate::connections::Connections;
 use crate::encryption::EncryptionFacts;
+use crate::gateways::{Floating, NextHop};
 use crate::holders::Held;
 use crate::live_migration::Migration;
 use crate::policy::denial::Denial;
@@ -38,6 +39,11 @@ pub struct Fabric {
     pub(crate) rest: Vec<Cell>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) addresses: Vec<Held>,
+    /// All floating addresses, or those of the port of a query.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) floating: Vec<Floating>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) next_hops: Vec<NextHop>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) sessions: Vec<BgpSession>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

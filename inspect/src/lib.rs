@@ -23,6 +23,7 @@ pub mod document;
 mod encryption;
 pub mod exam;
 mod fabric;
+mod gateways;
 mod holders;
 mod live_migration;
 pub mod metrics;

@@ -131,9 +131,11 @@ fn of_nodes(out: &mut Output<'_>, snapshot: &Snapshot) -> fmt::Result {
     out.add("weft_node_flows_repaired", help, repaired)?;
     let counted = || nodes().filter_map(|(name, node)| Some((name, node.counters.as_ref()?)));
     let dropped = counted().flat_map(|(name, counters)| {
-        DropReason::ALL.iter().map(move |(reason, label)| {
-            let packets = counters.dropped.get(reason).copied().unwrap_or(0);
-            ([name, ("reason", *label)], ConstCounter::new(packets))
+        DropReason::ALL.iter().filter_map(move |(reason, label)| {
+            // Nodes without such meters get no series for them.
+            let packets = counters.dropped.get(reason).copied();
+            let packets = packets.or((!reason.is_limit()).then_some(0))?;
+            Some(([name, ("reason", *label)], ConstCounter::new(packets)))
         })
     });
     out.add(

@@ -290,7 +290,12 @@ impl Observer {
         // The first read is only the base, because another replica may have reported these packets.
         if let Some((before, at_ms)) = &node.counters {
             let rates = counters.dropped.iter().filter_map(|(reason, now)| {
-                let dropped = rise(*now, before.dropped.get(reason).copied().unwrap_or(0));
+                let before = before.dropped.get(reason).copied().unwrap_or(0);
+                // The sum of all meters also falls when one of them is removed.
+                let dropped = match reason.is_limit() {
+                    true => now.saturating_sub(before),
+                    false => rise(*now, before),
+                };
                 let rate = dropped
                     .saturating_mul(60_000)
                     .checked_div(now_ms.saturating_sub(*at_ms))?;
@@ -339,6 +344,9 @@ impl Observer {
             (Query::Status, _) => {
                 self.count_pods(&mut snapshot);
                 self.add_services(&mut snapshot, LISTED);
+                snapshot.fabric.floating = self.directory.floating();
+                snapshot.fabric.next_hops = self.directory.next_hops.values().cloned().collect();
+                snapshot.fabric.next_hops.sort();
             }
             (Query::Metrics, _) => {
                 self.add_services(&mut snapshot, 0);
@@ -373,6 +381,7 @@ impl Observer {
                     snapshot.changes = self.journal.latest(3, is_about);
                     snapshot.subjects = Some([pod.name.clone()].into());
                     snapshot.pod = Some(pod);
+                    snapshot.fabric.floating = self.directory.floating_to(port);
                     snapshot.fabric.whereabouts = whereabouts(&port.kind).map(str::to_owned);
                 }
                 Err(failure) => snapshot.failure = Some(failure),

@@ -161,6 +161,10 @@ labels! {
         Policy "policy",
         /// No port has their next hop.
         UnknownDestination "unknown_destination",
+        /// They exceed the rate of a QoS rule or of a port.
+        RateLimit "rate_limit",
+        /// They are DHCP or DNS requests, and exceed the limit of their port.
+        RequestLimit "request_limit",
     }
     /// Why a switch sends packets to the controller.
     PacketKind {
@@ -403,6 +407,13 @@ impl Problem {
     /// those in the `spec` of a Node, which only affect the addresses that its pods get.
     pub(crate) fn is_failure(&self) -> bool {
         self.object.starts_with("Node ") && !self.message.starts_with("spec.")
+    }
+}
+
+impl DropReason {
+    /// Returns whether a meter drops such packets. They cannot be sampled.
+    pub(crate) fn is_limit(self) -> bool {
+        matches!(self, DropReason::RateLimit | DropReason::RequestLimit)
     }
 }
 

@@ -12,6 +12,8 @@ mod listing;
 pub(crate) mod offline;
 mod packet;
 mod paths;
+mod physical;
+mod routing;
 pub(crate) mod verdict;
 
 use weft_compiler::internal::{trace_domain_names, trace_with_holders};
@@ -38,7 +40,7 @@ struct Sending<'a> {
     packet: Packet,
     /// True if the packet is a ping only because the request names no port.
     is_ping_by_default: bool,
-    /// A client outside the cluster. The host `from` forwards its packet.
+    /// A client outside the cluster. `from` is a host or a localnet port.
     client: Option<std::net::IpAddr>,
 }
 

@@ -54,6 +54,9 @@ pub const SERVICE_NETWORKS: &str = "weft-service-networks";
 /// by spaces. An empty value admits no client. Without the key, all clients are admitted.
 pub const SOURCE_RANGES: &str = "weft-source-ranges";
 
+/// Key of `Logical_Switch.other_config`: `true` if the switch carries frames with a VLAN tag.
+pub const PASSTHRU: &str = "vlan-passthru";
+
 /// Source addresses that Istio's ambient mode gives the kubelet's probes. They count as the
 /// host's own, so hosts forward no packet from them to pods.
 pub const MESH_PROBES: [IpAddr; 2] = [

@@ -107,15 +107,15 @@ pub(crate) const SEEN: TableId = TableId(127);
 pub(crate) const SAMPLE: TableId = TableId(128);
 /// Lists the domain names of ports for the controller. No packet enters it.
 pub(crate) const DOMAIN_NAMES: TableId = TableId(130);
-/// Has a flow for as long as a controller replies to DNS queries. The switch itself learns it.
+/// Has a flow for as long as a controller replies to DNS queries. Its session renews it.
 pub(crate) const ATTENDANCE: TableId = TableId(150);
 /// Follows [`ATTENDANCE`]: pauses a DNS query for the controller, or passes it on.
 pub(crate) const DNS_QUERY: TableId = TableId(151);
 /// Lists the DNS records of switches for the controller. No packet enters it.
 pub(crate) const DNS_RECORDS: TableId = TableId(152);
 
-/// Returns true if a switch learns the flows of this table by itself. weft does not know them, so
-/// it neither compares nor removes them.
+/// Returns true if the flows of this table are learned or expire. The compiler does not know them,
+/// so weft neither compares nor removes them.
 #[must_use]
 pub const fn is_learnt(number: u8) -> bool {
     number == AFFINITY.0 || number == NEIGHBOUR.0 || number == ATTENDANCE.0 || number == ACTIVATED.0
@@ -281,7 +281,7 @@ pub const ALL: &[PhysicalTable] = &[
     PhysicalTable {
         id: ATTENDANCE,
         name: "attendance",
-        job: "called from ls_in_arp_rsp for a DNS query: has a flow while a controller replies to queries; the switch learns it from that controller, and it expires",
+        job: "called from ls_in_arp_rsp for a DNS query: has a flow while a controller replies to queries; that controller renews it, or else it expires",
     },
     PhysicalTable {
         id: DNS_QUERY,

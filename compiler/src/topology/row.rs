@@ -16,7 +16,7 @@ use ipnet::IpNet;
 use rustc_hash::FxHashSet;
 use uuid::Uuid;
 use weft_schema::internal::holder::addresses_in;
-use weft_schema::internal::{SERVICE_NETWORKS, direct, vxlan};
+use weft_schema::internal::{PASSTHRU, SERVICE_NETWORKS, direct, vxlan};
 use weft_schema::{Table as _, keys, nb};
 
 use super::residence::chassis;
@@ -466,8 +466,6 @@ pub(crate) fn passes_tags(reader: &mut Reader<'_>, switch: Uuid) -> bool {
     let row = reader.read(cell::SwitchRow(switch));
     row.is_some_and(|row| keys::is_true(&row.other_config, PASSTHRU))
 }
-
-const PASSTHRU: &str = "vlan-passthru";
 
 /// Returns true if a router exists and is enabled.
 pub(crate) fn router_is_on(reader: &mut Reader<'_>, router: Uuid) -> bool {

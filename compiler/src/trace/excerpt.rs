@@ -42,6 +42,7 @@ pub struct Excerpt<'a> {
     written: RefCell<BTreeMap<Unit, Rc<[LogicalFlow]>>>,
     states: &'a [CtState],
     holders: BTreeMap<IpAddr, NodeName>,
+    assumes_neighbours: bool,
     /// The labels of the domain names that the sender has resolved to the destination.
     resolved: Vec<u32>,
 }
@@ -62,6 +63,7 @@ impl Compiler {
             written: RefCell::default(),
             states: &[],
             holders: BTreeMap::new(),
+            assumes_neighbours: false,
             resolved: Vec::new(),
         }
     }
@@ -87,13 +89,7 @@ impl Compiler {
         packet: &Packet,
         states: &[CtState],
     ) -> Outcome {
-        trace_with_holders(
-            self,
-            BTreeMap::new(),
-            (node, datapath, port),
-            packet,
-            states,
-        )
+        self.excerpt().send((node, datapath, port), packet, states)
     }
 
     /// Returns the ACLs that can apply to a switch port. Its node may have thousands of others,
@@ -123,7 +119,7 @@ impl Compiler {
 }
 
 /// Like [`Compiler::trace_as`], with the node that holds each egress or gateway address now. For
-/// other addresses, the first candidate is assumed.
+/// other addresses, the first candidate is assumed. So are neighbours on physical networks.
 pub fn trace_with_holders(
     compiler: &mut Compiler,
     holders: BTreeMap<IpAddr, NodeName>,
@@ -132,7 +128,7 @@ pub fn trace_with_holders(
     states: &[CtState],
 ) -> Outcome {
     let mut excerpt = compiler.excerpt();
-    excerpt.holders = holders;
+    (excerpt.holders, excerpt.assumes_neighbours) = (holders, true);
     excerpt.send(entrance, packet, states)
 }
 
@@ -157,7 +153,7 @@ pub fn trace_domain_names(
             .filter_map(pattern),
     );
     let mut excerpt = compiler.excerpt();
-    excerpt.holders = holders;
+    (excerpt.holders, excerpt.assumes_neighbours) = (holders, true);
     let trace = |pattern: Pattern| {
         assume_resolved(&mut excerpt, [pattern.clone()]);
         (pattern, excerpt.send(entrance, packet, states))
@@ -324,6 +320,10 @@ impl Network for Excerpt<'_> {
 
     fn node_with_mac(&self, port: &str, mac: Mac) -> Option<NodeName> {
         self.read(|view| view.node_with_mac_among(port, mac, &self.holders))
+    }
+
+    fn assumes_neighbours(&self) -> bool {
+        self.assumes_neighbours
     }
 
     fn floods_to_others(&self, datapath: DatapathRef) -> bool {

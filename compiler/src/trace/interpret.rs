@@ -166,8 +166,7 @@ impl Run<'_> {
         }
         let network = self.network;
         let Some((flow, is_ambiguous)) = Self::best(network, at, stage, packet) else {
-            trace.leaf(Event::Missed(stage));
-            return;
+            return self.miss(at, stage, packet, trace);
         };
         let branch = trace.branch(Event::Matched {
             stage,

@@ -1,17 +1,18 @@
 //! DHCP, with a real client and with frames made by hand.
 
 use std::net::Ipv4Addr;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use tokio::process::Command;
 use weft_cni::link::Mac;
 use weft_e2e::internal::Dhclient;
 use weft_fabric::patience::scaled;
 use weft_fabric::tap::{Direction, Tap};
 
 use super::errors::output_of;
-use super::inspect::{answers, answers_to};
-use super::lab::{self, Lab, PATIENCE};
+use super::inspect::{answers, answers_to, eventually};
+use super::lab::{self, Lab, PATIENCE, weft};
 use super::model::{joined, pod, quoted, without};
 use super::packet::{BROADCAST, IPV4, contains, ethernet, udp_between};
 use super::programs::{Database, Reach, Setting};
@@ -100,6 +101,11 @@ pub(super) async fn dhclient_gets_renews_and_changes_its_lease_through_port_secu
 pub(super) async fn a_flood_of_requests_and_a_bad_row_harm_no_other_port() -> Result<()> {
     lab::run(1, "", async |lab| {
         lab.expect("mtu=\"large\" is ignored");
+        // Counters are read every three intervals.
+        let interval = scaled(Duration::from_secs(2)).as_secs().to_string();
+        lab.programs
+            .set_controller_options(&["--probe-interval", &interval]);
+        lab.restart_weft()?;
         let ports = pod("lan", "a", "n1", A) + &pod("lan", "b", "n1", B);
         let nested = quoted("fa:16:3e:00:00:04 10.81.0.4");
         let nested = format!("lsp-add lan hand_c hand_b 7\nlsp-set-addresses hand_c {nested}");
@@ -137,6 +143,21 @@ pub(super) async fn a_flood_of_requests_and_a_bad_row_harm_no_other_port() -> Re
             (1..=most).contains(&offers),
             "{offers} offers, {most} allowed"
         );
+
+        eventually(async || {
+            for _ in 0..10 {
+                flooding.send(&flood).await?;
+            }
+            let status = Command::from(weft(&["status"])).output().await?.stdout;
+            let warning = b"A port on n1 sends more DHCP or DNS requests than its limit";
+            ensure!(
+                contains(&status, warning),
+                "{}",
+                String::from_utf8_lossy(&status)
+            );
+            Ok(())
+        })
+        .await?;
 
         let mut tagged = discover("fa:16:3e:00:00:04".parse()?, *b"nest");
         tagged.splice(12..12, [0x81, 0, 0, 7]);

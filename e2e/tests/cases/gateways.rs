@@ -94,6 +94,22 @@ pub(super) async fn a_gateway_port_fails_over_with_and_without_a_controller() ->
         ensure!(neighbours.contains(FLOATING_MAC), "{neighbours}");
         let held = ["The preferred node announces 10.81.0.1 (router gw) on n1"];
         answers("status", 0, &held).await?;
+        answers("status", 0, &["Routers translate 10.81.0.11 to 10.83.0.3"]).await?;
+        answers("pod 10.81.0.11", 0, &["hand/b", "10.81.0.11 (floating)"]).await?;
+        let out = [
+            "Leaves weft's network by ln on n1",
+            "is 10.81.0.50",
+            "source 10.81.0.1",
+        ];
+        answers("trace 10.83.0.2 10.81.0.50:80", 0, &out).await?;
+        let out = ["by ln on n2", "source 10.81.0.11"];
+        answers("trace 10.83.0.3 10.81.0.50:80", 0, &out).await?;
+        let inwards = [
+            "Delivered to hand/b on n2",
+            "ln on n2",
+            "destination 10.83.0.3",
+        ];
+        answers("trace 10.81.0.50 10.81.0.11:80", 0, &inwards).await?;
         let mut connections = connect(a.netns(), outside, hosts).await?;
 
         // Only the host sends, so only an announcement can move the MAC in the segment.
@@ -110,6 +126,8 @@ pub(super) async fn a_gateway_port_fails_over_with_and_without_a_controller() ->
         )
         .await?;
         answers("trace 10.83.0.2 10.81.0.11:8080", 0, &["tunnel to n2"]).await?;
+        let inwards = ["Delivered to hand/a on n3", "ln on n2"];
+        answers("trace 198.51.100.7 10.81.0.12:80", 0, &inwards).await?;
         set_dead(lab, "n1", false).await?;
         all_watches_are_up(lab).await?;
         is_seen(outside, Over::Tcp, to_a, host).await?;
@@ -198,6 +216,14 @@ pub(super) async fn a_route_applies_only_while_bird_answers_its_bfd() -> Result<
         let [a, ..] = &lab.pods(["hand/a", "hand/b", "hand/c"]).await?;
         all_watches_are_up(lab).await?;
         has_status(lab, "down").await?;
+        answers(
+            "status",
+            0,
+            &["BFD is down with 10.81.0.50 (port gw-outer)"],
+        )
+        .await?;
+        let withdrawn = ["has no route", "BFD is down with 10.81.0.50"];
+        answers("trace 10.83.0.2 203.0.113.9", 1, &withdrawn).await?;
 
         let configuration = "router id 10.81.0.50; protocol device {} \
              protocol bfd { interface \"host0\" { interval 1 s; }; neighbor 10.81.0.1; }";
@@ -216,6 +242,8 @@ pub(super) async fn a_route_applies_only_while_bird_answers_its_bfd() -> Result<
             bird.kill_on_drop(true).spawn()
         })??;
         has_status(lab, "up").await?;
+        let hop = ["The next hop of router gw is 10.81.0.50"];
+        answers("trace 10.83.0.2 203.0.113.9", 0, &hop).await?;
         is_seen(a.netns(), Over::Tcp, (far, PORT), ips(["10.81.0.1"])).await?;
         lab.restart_weft()?;
         lab.audit().await?;

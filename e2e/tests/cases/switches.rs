@@ -173,11 +173,15 @@ pub(super) async fn dns_records_are_answered_and_other_names_need_no_controller(
         let trace = ["trace", "hand_a", "hand_b", "--probe=udp:53"];
         answers_to(&trace, 0, &["Switch lan has DNS records"]).await?;
 
-        lab.kill_weft()?;
-        ask("10.85.0.12:53", "inner.test", of_server).await?;
-        lab.restart_weft()?;
-        ask("10.85.0.12:53", "inner.test", &inner).await?;
-        lab.nbctl("lb-del dns\n--all destroy DNS").await?;
+        // Without connection tracking, all queries of the client share one cached flow.
+        for removal in ["acl-del lan\nlb-del dns", "--all destroy DNS"] {
+            ask("10.85.0.12:53", "inner.test", &inner).await?;
+            lab.kill_weft()?;
+            ask("10.85.0.12:53", "inner.test", of_server).await?;
+            lab.restart_weft()?;
+            ask("10.85.0.12:53", "inner.test", &inner).await?;
+            lab.nbctl(removal).await?;
+        }
         without(lab, &["lan"], &["r"]).await
     })
     .await

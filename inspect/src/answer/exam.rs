@@ -120,11 +120,12 @@ fn drops(snapshot: &Snapshot) -> Answer {
         .first()
         .and_then(|(node, reason, rate, _)| Some((node, reason, rate.filter(|it| *it > 0)?)))
         .map(|(node, reason, rate)| {
+            let remedy = format!("To see the pods, run: weft drops {node} --sample");
             Finding::new(
                 Level::Problem,
                 format!("{node} drops {rate} packets per minute: {}.", why(*reason)),
             )
-            .with([format!("To see the pods, run: weft drops {node} --sample")])
+            .with((!reason.is_limit()).then_some(remedy))
         });
     let facts = rows.iter().map(|(node, reason, rate, total)| json!({ "node": node, "reason": reason, "per_minute": rate, "total": total }));
     let facts = json!({ "drops": Vec::from_iter(facts) });
@@ -218,6 +219,8 @@ fn why(reason: DropReason) -> &'static str {
         DropReason::FalseSource => "source address is not the pod's own",
         DropReason::Policy => "denied by a policy",
         DropReason::UnknownDestination => "no port has the destination",
+        DropReason::RateLimit => "above the rate of a QoS rule or a port",
+        DropReason::RequestLimit => "too many DHCP or DNS requests from a port",
     }
 }
 
@@ -228,7 +231,7 @@ fn remedy(sample: &Sample) -> String {
             "For refused pods and unreachable nodes, run: weft status".to_owned()
         }
         DropReason::FalseSource => format!("For its addresses, run: weft pod {from}"),
-        DropReason::Policy | DropReason::UnknownDestination => {
+        _ => {
             let probe = String::from_iter(sample.probe.iter().map(|it| format!(" --probe {it}")));
             let is_ipv6 = sample.to.address.is_some_and(|it| it.is_ipv6());
             let family = if is_ipv6 { " --family ipv6" } else { "" };

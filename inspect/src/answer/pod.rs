@@ -61,8 +61,13 @@ pub(super) fn answer(pod: &Pod, snapshot: &Snapshot, now_ms: u64) -> Answer {
         vec![verdict],
         json!({ "pod": pod, "node": node, "changes": snapshot.changes }),
     );
+    let floating = snapshot.fabric.floating.iter();
+    let floating = floating.map(|it| format!("{} (floating)", it.address));
     answer.blocks.push(Block::Fields(vec![
-        ("addresses", list(&pod.addresses)),
+        (
+            "addresses",
+            list(pod.addresses.iter().cloned().chain(floating)),
+        ),
         ("MTU", list(pod.mtu)),
         ("routed to", list(&pod.routed_to)),
         ("policies", list(&pod.policies)),

@@ -5,9 +5,9 @@ use serde_json::json;
 use super::nodes::{self, State};
 use super::{Answer, NOT_READY, caveats, warnings};
 use crate::document::{Finding, Level};
-use crate::snapshot::{ProblemKind, Snapshot};
+use crate::snapshot::{DropReason, ProblemKind, Snapshot};
 use crate::words::{count, list};
-use crate::{bgp, holders, live_migration};
+use crate::{bgp, gateways, holders, live_migration};
 
 pub(super) fn answer(snapshot: &Snapshot) -> Answer {
     let mut findings = Vec::from_iter(caveats(snapshot));
@@ -28,6 +28,9 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
     let failures = snapshot.failures();
     let mut of_addresses = holders::findings(&snapshot.fabric.addresses);
     of_addresses.extend(bgp::findings(&snapshot.fabric.sessions));
+    let fabric = &snapshot.fabric;
+    of_addresses.extend(gateways::findings(&fabric.floating, &fabric.next_hops));
+    of_addresses.extend(floods(snapshot));
     let encryption = snapshot.fabric.encryption.as_ref().map(|it| it.finding());
     let of_fabric = || of_addresses.iter().chain(&encryption);
     let at = |level| of_fabric().filter(|it| it.level == level).count();
@@ -102,14 +105,26 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
         ));
     }
     let mut facts = json!({ "problems": problems, "warnings": refused, "nodes": nodes, "pods": pods, "services": services });
-    if let (Some(facts), [_, ..]) = (facts.as_object_mut(), &snapshot.fabric.addresses[..]) {
-        facts.insert("addresses".to_owned(), json!(snapshot.fabric.addresses));
-    }
-    if let (Some(facts), [_, ..]) = (facts.as_object_mut(), &snapshot.fabric.sessions[..]) {
-        facts.insert("bgp_sessions".to_owned(), json!(snapshot.fabric.sessions));
-    }
-    if let (Some(facts), [_, ..]) = (facts.as_object_mut(), &snapshot.fabric.migrations[..]) {
-        facts.insert("migrations".to_owned(), json!(snapshot.fabric.migrations));
+    let lists = [
+        ("addresses", json!(fabric.addresses)),
+        ("floating_addresses", json!(fabric.floating)),
+        ("next_hops", json!(fabric.next_hops)),
+        ("bgp_sessions", json!(fabric.sessions)),
+        ("migrations", json!(fabric.migrations)),
+    ];
+    if let Some(facts) = facts.as_object_mut() {
+        let lists = lists.into_iter().filter(|it| it.1 != json!([]));
+        facts.extend(lists.map(|(key, list)| (key.to_owned(), list)));
     }
     Answer::of(findings, facts)
+}
+
+/// Returns a warning if nodes have dropped requests for the controller since their last counters.
+fn floods(snapshot: &Snapshot) -> Option<Finding> {
+    let nodes = snapshot.nodes.iter();
+    let nodes = nodes.filter(|(_, node)| node.drop_rates.contains_key(&DropReason::RequestLimit));
+    let nodes = list(nodes.map(|(name, _)| name));
+    let summary = format!("A port on {nodes} sends more DHCP or DNS requests than its limit.");
+    let details = "Its switch drops the rest, and other ports are not affected.";
+    (!nodes.is_empty()).then(|| Finding::new(Level::Warning, summary).with([details]))
 }

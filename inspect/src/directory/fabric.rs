@@ -88,6 +88,8 @@ impl Directory {
             remedy: None,
             encryption: None,
             addresses: Vec::new(),
+            floating: Vec::new(),
+            next_hops: Vec::new(),
             sessions: Vec::new(),
             migrations: Vec::new(),
             connections: None,

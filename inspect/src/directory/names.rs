@@ -52,14 +52,23 @@ impl Name {
 }
 
 impl Directory {
-    /// Finds a pod, a node's host or a port, by name or by address.
+    /// Finds a pod, a node's host or a port, by name, address or floating address.
     pub(crate) fn find_port(&self, name: &Name) -> Result<&LogicalSwitchPort, Failure> {
         let Ok(address) = name.text.parse::<IpAddr>() else {
             let unknown = || self.unknown(name, "pod or port", Vec::new());
             return self.port_named(name).ok_or_else(unknown);
         };
-        let none = || format!("No pod or port has the address {address}.").into();
-        self.port_with(address)?.ok_or_else(none)
+        let none = || {
+            let port = self.router_port_with(address);
+            match port.and_then(|it| Some((&it.name, &self.router_of(it)?.name))) {
+                Some((port, router)) => format!("{address} is port {port} of router {router}."),
+                None => format!("No pod or port has the address {address}."),
+            }
+        };
+        let port = self.port_with(address)?;
+        Ok(port
+            .or_else(|| self.port_behind(address))
+            .ok_or_else(none)?)
     }
 
     /// The port with an address. Fails if there are several.

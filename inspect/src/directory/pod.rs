@@ -13,10 +13,7 @@ use crate::snapshot::Pod;
 impl Directory {
     pub(crate) fn describe(&self, port: &LogicalSwitchPort) -> Pod {
         let binding = self.bindings.get(port.name.as_str());
-        let switch = self
-            .switches
-            .values()
-            .find(|it| it.ports.contains(&port.uuid));
+        let switch = self.switch_of(port);
         let groups = self
             .groups
             .values()

@@ -1,4 +1,4 @@
-//! Describes changes of routes, NAT and other rows that no query reads.
+//! Describes changes of routes, NAT and other rows that have no name in queries.
 
 use uuid::Uuid;
 use weft_compiler::internal::ExtraInput;
@@ -17,9 +17,10 @@ impl Directory {
 
     /// Describes a row of an extra table by the table's name and its own.
     pub(crate) fn apply_extra(&mut self, input: &ExtraInput) -> Option<(ChangeKind, String)> {
-        let ExtraInput::Nb(ExtraChange { uuid, row }) = input else {
+        let ExtraInput::Nb(change @ ExtraChange { uuid, row }) = input else {
             return None;
         };
+        self.apply_next_hop(change);
         let title = row.as_ref().map(|row| match row.name.as_str() {
             "" => format!("{} {uuid}", row.table),
             name => format!("{} {name}", row.table),

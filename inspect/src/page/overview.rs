@@ -10,6 +10,7 @@ use crate::bgp::BgpSession;
 use crate::document::{Finding, Level};
 use crate::exam::Exam;
 use crate::fabric::{Cell, Column, Fabric};
+use crate::gateways::Floating;
 use crate::holders::{Held, State};
 use crate::words::{count, list};
 use crate::{Answer, Query, Snapshot};
@@ -60,6 +61,7 @@ pub(super) async fn page(request: &Request<'_, impl Source>) -> Content {
                 @if !shown.is_empty() { h2 { "Needs attention" } (findings(shown)) }
                 @if !more.is_empty() { p.sub { code { "weft status" } " lists more." } }
                 (addresses(&snapshot.fabric.addresses))
+                (floating(&snapshot.fabric.floating))
                 (sessions(&snapshot.fabric.sessions))
                 h2 { "Latest changes" }
                 (table(&changes, None))
@@ -108,6 +110,26 @@ fn addresses(all: &[Held]) -> Markup {
                         td { (text(&held.owner)) }
                         td { @for node in &held.holders { (link("/node", node)) " " } }
                         td { (text(&list(&held.candidates))) }
+                    }
+                }
+            }
+            @if all.len() > FINDINGS { p.sub { code { "weft status --json" } " lists all " (all.len()) "." } }
+        }
+    }
+}
+
+/// The floating addresses, each with a link to its port.
+fn floating(all: &[Floating]) -> Markup {
+    html! {
+        @if !all.is_empty() {
+            h2 { "Floating addresses" }
+            table.list {
+                tr { @for heading in ["address", "inside", "router"] { th scope="col" { (heading) } } }
+                @for it in all.iter().take(FINDINGS) {
+                    tr {
+                        td { (link("/pod", &it.address.to_string())) }
+                        td { (it.inside) }
+                        td { (text(&it.router)) }
                     }
                 }
             }

@@ -6,12 +6,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 
 use weft_compiler::Compiler;
-use weft_expr::Symbol;
+use weft_expr::{Mac, Symbol};
 use weft_schema::nb::LogicalSwitchPort;
 use weft_schema::service::{NODE_PORTS, host_port};
 
 use super::packet::{self, Transport};
-use super::{Sending, Unsent, locate};
+use super::{Sending, Unsent, locate, physical};
 use crate::directory::{
     Directory, Named, balancer_name, host_of, ips_of, name_of, service_of, socket_of,
 };
@@ -198,6 +198,11 @@ impl<'a> Ends<'a, '_> {
         (mut to, transport): (Named<'a>, Transport),
         is_ipv4: Option<bool>,
     ) -> Result<Sending<'a>, Unsent> {
+        if let (Sender::Outside(client), Named::Address(address)) = (sender, &to)
+            && let Some(sending) = self.of_physical_client(client, *address, transport)
+        {
+            return Ok(sending);
+        }
         let directory = self.directory;
         let (from, typed, client) = match sender {
             Sender::Port(port, typed) => (port, typed, None),
@@ -266,6 +271,34 @@ impl<'a> Ends<'a, '_> {
         })
     }
 
+    /// Returns the packet of a client, if a node answers for its receiver on a physical network.
+    fn of_physical_client(
+        &mut self,
+        client: IpAddr,
+        address: IpAddr,
+        (protocol, port): Transport,
+    ) -> Option<Sending<'a>> {
+        if self.request.via.is_some() || client.is_ipv4() != address.is_ipv4() {
+            return None;
+        }
+        let held = &self.snapshot.fabric.addresses;
+        let at = physical::arrival(self.directory, self.compiler, held, address)?;
+        let target = packet::target(at.port, &Named::Address(address), (protocol, port), None);
+        self.notes.push(format!(
+            "No port has {client}. It counts as a client on the physical network, where {} answers for {address}.",
+            at.node
+        ));
+        Some(Sending {
+            packet: packet::opening((CLIENT_MAC, client), at.mac, target.ok()?),
+            from: at.port,
+            switch: at.switch,
+            node: at.node,
+            to: Some(Named::Address(address)),
+            is_ping_by_default: protocol.is_none() && port.is_none(),
+            client: Some(client),
+        })
+    }
+
     /// Returns the host that forwards a client's packet. If the receiver is a node, replaces it by
     /// the address of node ports.
     fn entrance(
@@ -314,7 +347,7 @@ impl<'a> Ends<'a, '_> {
         });
         match (hosts.first(), &self.request.via) {
             (None, _) => Err(wrong(&format!(
-                "No pod or port has the address {client}, and no host forwards for outside clients. For a physical network, write a microflow."
+                "No pod or port has the address {client}, and no host forwards for outside clients. From a physical network, name a floating address, or write a microflow."
             ))),
             (Some((node, _)), Some(via)) if *node != via => Err(Unsent::Failure(Failure {
                 nearest: hosts.iter().take(3).map(|it| it.0.clone()).collect(),
@@ -386,3 +419,5 @@ fn wrong(sentence: &str) -> Unsent {
 
 const VIA_NEEDS_CLIENT: &str =
     "--via needs a sender outside the cluster: an address that no pod has.";
+/// Stands for the unknown MAC of a client on a physical network.
+const CLIENT_MAC: Mac = Mac([2, 0, 0, 0, 0, 1]);

@@ -93,7 +93,10 @@ impl Listing<'_> {
     fn events<'a>(&mut self, trace: &'a Trace, outer: Place<'a>) {
         for (event, below) in &trace.events {
             let mut at = outer;
-            self.event(event, at);
+            match event {
+                Event::Missed(_) if !below.events.is_empty() => self.line(at.depth, LEARNED),
+                _ => self.event(event, at),
+            }
             match event {
                 Event::Matched { flow, .. } => at.is_direct |= sends_directly(flow),
                 Event::Tunnelled { .. } => at.is_direct = false,
@@ -245,3 +248,5 @@ fn is_trivial(flow: &LogicalFlow) -> bool {
 /// Fields of packets, in the order in which a router changes them.
 const HEADERS: &str = "ip.ttl eth.src eth.dst vlan.tci ip4.src ip4.dst ip6.src ip6.dst ip.proto ip.dscp arp.op arp.tha arp.sha arp.tpa arp.spa \
     icmp4.type icmp4.code icmp6.type icmp6.code nd.target nd.sll nd.tll tcp.src tcp.dst tcp.flags udp.src udp.dst sctp.src sctp.dst";
+
+const LEARNED: &str = "/* the switch sets eth.dst to the MAC that it learns for the next hop */";

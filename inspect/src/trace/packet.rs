@@ -110,9 +110,9 @@ pub(super) fn first_packet(
     directory: &Directory,
     (from, switch): (&LogicalSwitchPort, DatapathRef),
     typed: Option<IpAddr>,
-    (target, protocol, port): Target<'_>,
+    to: Target<'_>,
 ) -> Result<Packet, Unsent> {
-    let name = name_of(from);
+    let (name, target) = (name_of(from), to.0);
     if addresses_of(from).next().is_none() {
         return Err(
             Failure::from(format!("{name} has no fixed address; write a microflow.")).into(),
@@ -128,6 +128,15 @@ pub(super) fn first_packet(
     let (mac, source) = source.ok_or_else(|| no_address(&name))?;
     let first_hop = first_hop(directory, (from, switch), source, target)
         .ok_or_else(|| no_first_hop(directory, (from, switch), source, target))?;
+    Ok(opening((mac, source), first_hop, to))
+}
+
+/// Returns the first packet of a connection.
+pub(super) fn opening(
+    (mac, source): (Mac, IpAddr),
+    first_hop: Mac,
+    (target, protocol, port): Target<'_>,
+) -> Packet {
     let mut packet = Packet::new();
     packet.set(Symbol::EthSrc, mac);
     packet.set(Symbol::EthDst, first_hop);
@@ -160,7 +169,7 @@ pub(super) fn first_packet(
     for (field, value) in fields {
         packet.set(*field, *value);
     }
-    Ok(packet)
+    packet
 }
 
 /// Returns the destination MAC that the sender uses: the receiver's within a subnet, else that of

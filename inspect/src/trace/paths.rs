@@ -11,12 +11,13 @@ use weft_compiler::internal::{advertises, sends_directly};
 use weft_compiler::interpret::{Event, Outcome, Trace};
 use weft_compiler::pipeline::{DatapathKind, Stage};
 use weft_compiler::tap::SynProbe;
-use weft_expr::{Action, Backend, Field, Packet, Pipeline, Replacement, Symbol};
-use weft_schema::internal::SOURCE_RANGES;
-use weft_schema::nb::{Acl, DhcpOptions, LoadBalancer, LogicalRouterPolicy};
+use weft_expr::{Action, Backend, NatSide, Packet, Pipeline, Replacement, Symbol};
+use weft_schema::internal::{PASSTHRU, SOURCE_RANGES};
+use weft_schema::nb::{Acl, DhcpOptions, LoadBalancer, LogicalRouterPolicy, Nat};
 use weft_schema::{Table as _, keys, tier};
 
 use super::Sending;
+use super::routing::{self, NextHop};
 use crate::directory::{
     Directory, Named, balancer_name, balancer_title, host_of, ips_of, name_of, policy_of,
     service_of, socket_of,
@@ -24,6 +25,7 @@ use crate::directory::{
 use crate::holders::Held;
 use crate::live_migration;
 use crate::snapshot::{DIRECT_HOP, Path, TUNNEL_HOP};
+use crate::words::list;
 
 /// Returns at least one path.
 pub(super) fn of(
@@ -71,6 +73,9 @@ struct Position<'a> {
     stage: Option<Stage>,
     balancer: Option<&'a LoadBalancer>,
     endpoint: Option<Backend>,
+    /// The destination after the last translation by a `NAT` row.
+    translated: Option<IpAddr>,
+    next_hop: NextHop,
     denied_by: Option<&'a Acl>,
     /// True if a router's policy drops the packet, because its egress address has no candidate.
     lacks_holder: bool,
@@ -131,13 +136,15 @@ impl<'a> Walk<'a> {
                 return Some(self.delivered(at, node.as_str(), port));
             }
             Event::Made(with) => return Some(self.answered(at, *with, below)),
+            Event::Missed(_) if !below.events.is_empty() => self.asks_for_next_hop(at),
             // In northd's networks, ports list all addresses.
             Event::Missed(Stage::LrInArpResolve)
                 if !self.sending.from.external_ids.contains_key(keys::OWNER) =>
             {
                 let end = format!(
-                    "Not known: no port lists the next hop of router {}.",
-                    at.datapath
+                    "Not known: no port lists the next hop of router {}, {}.",
+                    at.datapath,
+                    self.next_hop(at)
                 );
                 let mut notes = vec!["The packet arrives only if the router learns its MAC by ARP or neighbour discovery.".to_owned()];
                 notes.extend(self.virtual_port());
@@ -175,7 +182,12 @@ impl<'a> Walk<'a> {
         at.stage = Some(flow.stage);
         at.is_direct |= sends_directly(flow);
         if at.stage == Stage::first(DatapathKind::Router, Pipeline::Ingress) {
+            // A router may run its first stage twice.
             at.path.hops.push(format!("router {}", at.datapath));
+            at.path.hops.dedup();
+        }
+        if flow.stage.kind() == DatapathKind::Router {
+            at.next_hop = routing::next_hop(flow).unwrap_or(at.next_hop);
         }
         if advertises(flow) {
             at.reply = Some("a router advertisement");
@@ -192,7 +204,16 @@ impl<'a> Walk<'a> {
         if owner.table == LogicalRouterPolicy::NAME {
             let drops = flow.actions == [Action::Drop];
             (at.lacks_holder, at.has_drop_policy) = (drops && rule.is_none(), drops);
-            at.path.hops.extend(self.egress_address(flow));
+            let egress = routing::translation(flow);
+            at.path.hops.extend(egress.map(|it| self.source(it.1)));
+        }
+        match routing::translation(flow).filter(|_| owner.table == Nat::NAME) {
+            Some((NatSide::Source, address)) => at.path.hops.push(self.source(address)),
+            Some((NatSide::Destination, address)) => {
+                at.translated = Some(address);
+                at.path.hops.push(format!("destination {address}"));
+            }
+            None => {}
         }
         if owner.table != Acl::NAME {
             at.path.rules.extend(rule.map(str::to_owned));
@@ -228,20 +249,40 @@ impl<'a> Walk<'a> {
         ))
     }
 
-    /// Describes the egress address that a flow makes the source, if it does.
-    fn egress_address(&self, flow: &LogicalFlow) -> Option<String> {
-        let Action::Assign { destination, value } = flow.actions.first()? else {
-            return None;
-        };
-        let address: IpAddr = match destination.field() {
-            Field::Ip4Src => Ipv4Addr::from_bits((*value).try_into().ok()?).into(),
-            Field::Ip6Src => Ipv6Addr::from_bits(*value).into(),
-            _ => return None,
-        };
-        Some(match self.held.iter().find(|it| it.address == address) {
+    /// Describes a new source address.
+    fn source(&self, address: IpAddr) -> String {
+        match self.held.iter().find(|it| it.address == address) {
             Some(held) => format!("source {address} ({})", held.owner),
             None => format!("source {address}"),
-        })
+        }
+    }
+
+    /// Returns the destination that the packet has here.
+    fn destination(&self, at: &Position<'_>) -> Option<IpAddr> {
+        let changed = at.endpoint.map(|it| it.address).or(at.translated);
+        changed.or(destination(&self.sending.packet))
+    }
+
+    fn next_hop(&self, at: &Position<'_>) -> String {
+        match at.next_hop {
+            NextHop::Router(address) => address.to_string(),
+            NextHop::Destination => list(self.destination(at)),
+        }
+    }
+
+    /// Notes that a router looks for its next hop on a physical network.
+    fn asks_for_next_hop(&self, at: &mut Position<'_>) {
+        let (router, hop) = (at.datapath, self.next_hop(at));
+        let behind = self.destination(at).and_then(|address| {
+            let port = name_of(self.directory.port_behind(address)?);
+            Some(format!(
+                "{address} is a floating address of {port}. For the rest of the path, trace from the packet's last source."
+            ))
+        });
+        let note = format!(
+            "The next hop of router {router} is {hop}, which has to answer ARP or neighbour discovery."
+        );
+        at.path.notes.push(behind.unwrap_or(note));
     }
 
     fn delivered(&self, at: &Position<'_>, node: &str, port: &str) -> Path {
@@ -258,10 +299,7 @@ impl<'a> Walk<'a> {
             ));
             return path;
         }
-        let destination = at
-            .endpoint
-            .map(|it| it.address)
-            .or(destination(&self.sending.packet));
+        let destination = self.destination(at);
         let is_own = destination.is_some_and(|it| row.is_some_and(|row| ips_of(row).contains(&it)));
         let host = row.and_then(host_of);
         path.end = if let Some(reply) = reply {
@@ -394,6 +432,10 @@ impl<'a> Walk<'a> {
                 path.empty_service = service_of(row).map(|_| balancer_name(row));
                 (format!("{} has no endpoints", balancer_title(row)), None)
             }
+            (_, _, Some(reason)) if self.is_to_localport() && reason.contains("not bound") => (
+                "the localport has no interface on this node".to_owned(),
+                Some("Each node needs an interface of its own for it.".to_owned()),
+            ),
             (_, _, Some(reason)) => (reason.to_owned(), None),
             _ => self.cause_in_stage(at),
         };
@@ -403,6 +445,15 @@ impl<'a> Walk<'a> {
         path.end = format!("{verb} on {node}: {cause}.");
         path.notes.extend(remedy);
         path
+    }
+
+    fn is_to_localport(&self) -> bool {
+        let address = destination(&self.sending.packet);
+        let switch = self.directory.switches.get(&self.sending.switch.uuid);
+        let mut ports = switch
+            .into_iter()
+            .flat_map(|it| self.directory.ports_of(it));
+        ports.any(|it| it.kind == "localport" && address.is_some_and(|to| ips_of(it).contains(&to)))
     }
 
     fn has_endpoints(&self, row: &LoadBalancer) -> bool {
@@ -419,11 +470,13 @@ impl<'a> Walk<'a> {
             })
     }
 
+    fn passes_tags(&self) -> bool {
+        let switch = self.directory.switches.get(&self.sending.switch.uuid);
+        switch.is_some_and(|it| keys::is_true(&it.other_config, PASSTHRU))
+    }
+
     fn cause_in_stage(&self, at: &Position<'_>) -> (String, Option<String>) {
-        let address = at
-            .endpoint
-            .map(|it| it.address)
-            .or(destination(&self.sending.packet));
+        let address = self.destination(at);
         let address = address.map_or_else(|| "the destination".to_owned(), |it| it.to_string());
         let elsewhere = match (&self.sending.to, at.endpoint) {
             (_, Some(_)) => Some("The Service lists an endpoint that is not attached."),
@@ -432,10 +485,19 @@ impl<'a> Walk<'a> {
             }
             _ => None,
         };
+        let down = list(self.directory.down_hops_of(at.datapath));
+        let withdrawn = format!("BFD is down with {down}, so the routes there do not apply.");
+        let is_tagged = self.sending.packet.get(Symbol::VlanTci) != 0;
         let (cause, remedy) = match at.stage {
+            Some(Stage::LsInCheckPortSec) if is_tagged && !self.passes_tags() => (
+                format!("switch {} carries no frames with a VLAN tag", at.datapath),
+                Some("For a trunk, add a nested port. Or set other_config:vlan-passthru=true."),
+            ),
             Some(Stage::LrInIpRouting) => (
                 format!("router {} has no route to {address}", at.datapath),
-                elsewhere,
+                (!down.is_empty())
+                    .then_some(withdrawn.as_str())
+                    .or(elsewhere),
             ),
             Some(Stage::LrOutLocate | Stage::LrInIpTtl)
                 if self.sending.packet.get(Symbol::IpTtl) < 2 =>

@@ -9,6 +9,7 @@ use super::{Event, Outlet, Place, Run, Trace, bare, entering};
 use crate::gateway_port::flow::is_held;
 use crate::logical_flow::DatapathRef;
 use crate::node::NodeName;
+use crate::pipeline::Stage;
 
 impl Run<'_> {
     /// Returns the localnet port through which `packet` reaches another node. `None` if the nodes
@@ -52,6 +53,21 @@ impl Run<'_> {
         entering.set(is_held(), 1u8);
         let port = packet.port(PortSymbol::Inport);
         self.enter(&Place { node, ..at.clone() }, port, entering, trace);
+    }
+
+    /// Ends a packet that no flow matches, unless its next hop is assumed to be a neighbour.
+    pub(super) fn miss(&mut self, at: &Place, stage: Stage, packet: &Packet, trace: &mut Trace) {
+        let (network, below) = (self.network, trace.branch(Event::Missed(stage)));
+        if stage == Stage::LrInArpResolve
+            && network.assumes_neighbours()
+            && let Some(Outlet::Joined { datapath, .. }) =
+                network.outlet(at.datapath, packet.port(PortSymbol::Outport))
+            && network.uplink(datapath, &at.node).is_some()
+        {
+            let mut packet = packet.clone();
+            packet.set(Symbol::EthDst, 0u8);
+            self.output(at, &packet, below);
+        }
     }
 
     /// Returns whether a packet may enter a physical network. It must come from a port of this

@@ -68,6 +68,12 @@ pub trait Network {
     fn node_with_mac(&self, _port: &str, _mac: Mac) -> Option<NodeName> {
         None
     }
+    /// Returns whether a packet continues if its next hop may be on a physical network. It gets
+    /// the MAC 0, because only the switch learns the real one.
+    #[doc(hidden)]
+    fn assumes_neighbours(&self) -> bool {
+        false
+    }
     /// Returns whether the floods of a switch reach other nodes than the sender's.
     #[doc(hidden)]
     fn floods_to_others(&self, _datapath: DatapathRef) -> bool {

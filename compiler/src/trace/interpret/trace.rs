@@ -36,7 +36,7 @@ pub enum Event {
     /// Several flows of the highest priority matched, and their actions differ. Open vSwitch may
     /// run any of them.
     Ambiguous,
-    /// No flow matched the packet, so it was dropped.
+    /// No flow matched the packet. It was dropped, unless further events follow.
     Missed(Stage),
     /// The packet's hash may select this choice. The other choices have events of their own.
     Chosen {

@@ -1,0 +1,119 @@
+//! Finds floating addresses, watched next hops, and the routers that they belong to.
+
+use std::net::IpAddr;
+
+use weft_schema::internal::ExtraChange;
+use weft_schema::keys;
+use weft_schema::nb::{
+    Bfd, LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort, Nat,
+};
+
+use super::{Directory, ips_of};
+use crate::gateways::{Floating, NextHop};
+
+impl Directory {
+    /// Notes a changed row, if it is or was a `BFD` row with an address.
+    pub(super) fn apply_next_hop(&mut self, ExtraChange { uuid, row }: &ExtraChange) {
+        let hop = row
+            .as_ref()
+            .and_then(|it| it.typed::<Bfd>())
+            .and_then(|it| {
+                Some(NextHop {
+                    address: it.dst_ip.parse().ok()?,
+                    is_up: it.status.as_deref() == Some("up"),
+                    port: it.logical_port,
+                })
+            });
+        match hop {
+            Some(hop) => self.next_hops.insert(*uuid, hop),
+            None => self.next_hops.remove(uuid),
+        };
+    }
+
+    /// All floating addresses, sorted.
+    pub(crate) fn floating(&self) -> Vec<Floating> {
+        let routers = self.routers.values();
+        let mut all = Vec::from_iter(routers.flat_map(|it| self.floating_of(it)));
+        all.sort();
+        all
+    }
+
+    /// The floating addresses that lead to a port.
+    pub(crate) fn floating_to(&self, port: &LogicalSwitchPort) -> Vec<Floating> {
+        let ips = ips_of(port);
+        let gateways = self.switch_of(port).map(|it| self.gateways(it));
+        let routers = gateways.into_iter().flatten();
+        let routers = routers.filter_map(|it| self.router_of(it));
+        let all = routers.flat_map(|it| self.floating_of(it));
+        all.filter(|it| ips.contains(&it.inside)).collect()
+    }
+
+    /// The port that a floating address leads to. Other tenants may have its inside address too.
+    pub(crate) fn port_behind(&self, address: IpAddr) -> Option<&LogicalSwitchPort> {
+        let floating = self.floating().into_iter();
+        let inside = floating
+            .into_iter()
+            .find(|it| it.address == address)?
+            .inside;
+        let ports = self.ports.values().map(AsRef::as_ref);
+        let mut ports = ports.filter(|it| ips_of(it).contains(&inside));
+        ports.find(|port| {
+            self.floating_to(port)
+                .iter()
+                .any(|it| it.address == address)
+        })
+    }
+
+    /// The router port with an address.
+    pub(crate) fn router_port_with(&self, address: IpAddr) -> Option<&LogicalRouterPort> {
+        let ports = self.router_ports.values().map(AsRef::as_ref);
+        let ports = ports.filter(|port| networks_of(port).any(|it| it.addr() == address));
+        ports.min_by_key(|it| &it.name)
+    }
+
+    pub(crate) fn router_of(&self, port: &LogicalRouterPort) -> Option<&LogicalRouter> {
+        let mut routers = self.routers.values().map(AsRef::as_ref);
+        routers.find(|it| it.ports.contains(&port.uuid))
+    }
+
+    pub(crate) fn switch_of(&self, port: &LogicalSwitchPort) -> Option<&LogicalSwitch> {
+        let mut switches = self.switches.values().map(AsRef::as_ref);
+        switches.find(|it| it.ports.contains(&port.uuid))
+    }
+
+    /// The switch that a router port is joined to.
+    pub(crate) fn switch_at(&self, port: &LogicalRouterPort) -> Option<&LogicalSwitch> {
+        let mut ports = self.ports.values();
+        self.switch_of(ports.find(|it| it.options.get(keys::ROUTER_PORT) == Some(&port.name))?)
+    }
+
+    pub(crate) fn nats_of(&self, router: &LogicalRouter) -> impl Iterator<Item = &Nat> {
+        let rows = router.nat.iter().filter_map(|it| self.nats.get(it));
+        rows.map(AsRef::as_ref)
+    }
+
+    /// The next hops of the routers with this name whose sessions are down.
+    pub(crate) fn down_hops_of(&self, router: &str) -> Vec<IpAddr> {
+        let routers = self.routers.values().filter(|it| it.name == router);
+        let ports = routers.flat_map(|it| &it.ports);
+        let ports = Vec::from_iter(ports.filter_map(|it| Some(&self.router_ports.get(it)?.name)));
+        let hops = self.next_hops.values();
+        let down = hops.filter(|it| !it.is_up && ports.contains(&&it.port));
+        down.map(|it| it.address).collect()
+    }
+
+    fn floating_of(&self, router: &LogicalRouter) -> impl Iterator<Item = Floating> {
+        let rows = self.nats_of(router).filter(|it| it.kind != "snat");
+        rows.filter_map(|it| {
+            Some(Floating {
+                address: it.external_ip.parse().ok()?,
+                inside: it.logical_ip.parse().ok()?,
+                router: router.name.clone(),
+            })
+        })
+    }
+}
+
+pub(crate) fn networks_of(port: &LogicalRouterPort) -> impl Iterator<Item = ipnet::IpNet> {
+    port.networks.iter().filter_map(|it| it.parse().ok())
+}
