@@ -275,6 +275,7 @@ fn rows_may_name_a_node_by_its_system_id() {
     by_group.group_gateways("lrp-outer");
     for network in [by_option, by_port, by_group] {
         let mut compiler = network.compile();
+        compiler.apply(Input::SystemId(node_name(2), Some(Arc::from("id-n2"))));
         for id in [Some("other"), Some("id-n1"), None] {
             compiler.apply(Input::SystemId(node_name(1), id.map(Arc::from)));
             compiler.compile();

@@ -198,7 +198,9 @@ fn an_unknown_candidate_and_an_unknown_port_of_a_floating_address_are_reported()
     for row in network.nats.values_mut() {
         row.logical_port = row.logical_port.take().map(|_| "nobody".to_owned());
     }
-    network.gateway("lrp-outer", "n9", 1);
+    network.gateway("lrp-outer", "n9", 30);
+    let (request, left) = (from(ENDS[1], HOST4), ["ln on n1: 192.0.2.11 -> 192.0.2.50"]);
+    check(&network, ("b", 2), &request, &left, Connections::default());
     let compiler = network.compile();
     let found = BTreeSet::from_iter(compiler.diagnostics().map(|it| it.column));
     assert_eq!(found, ["gateway_chassis", "logical_port"].into());

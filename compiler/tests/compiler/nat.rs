@@ -44,7 +44,7 @@ pub(crate) fn by_gateway_port() -> Network {
     let mut network = gateway();
     let router = network.routers.values_mut().next().expect("one");
     router.options.clear();
-    for (chassis, priority) in [("n2", 10), ("n1", 20), ("n9", 30)] {
+    for (chassis, priority) in [("n2", 10), ("n1", 20)] {
         network.gateway("lrp-outer", chassis, priority);
     }
     network

@@ -20,8 +20,9 @@ pub(super) fn next_hop(flow: &LogicalFlow) -> Option<NextHop> {
         Action::Assign { value, .. } if *action == Symbol::XxReg0.set(value) => {
             Some(NextHop::Router(Ipv6Addr::from_bits(value).into()))
         }
-        Action::Assign { value, .. } if *action == Symbol::Reg0.set(value) => {
-            Some(NextHop::Router(ipv4(value)?))
+        Action::Assign { value, .. } => {
+            let address = ipv4(value)?;
+            (*action == Symbol::Reg0.set(value)).then_some(NextHop::Router(address))
         }
         _ => {
             let copies = [
