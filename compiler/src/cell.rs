@@ -45,7 +45,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ipnet::IpNet;
-use rustc_hash::FxHashMap;
 use uuid::Uuid;
 use weft_expr::Mac;
 use weft_schema::nb::{self, support::Setting};
@@ -323,7 +322,7 @@ macro_rules! table {
     /// Networks that are connected to a router by a port.
     computed Connected(port: Uuid) -> Arc<Vec<IpNet>> = router_port::connected;
     /// The component that each joined datapath is in, named by its lowest datapath.
-    computed Components -> Arc<FxHashMap<Uuid, Uuid>> = domain::components;
+    computed Components -> Arc<model::Domains> = domain::components;
     /// A QoS rule.
     computed QosRule(rule: Uuid) -> Arc<qos::Rule> = qos::row::parse;
     /// Warns that a setting has no effect. Holds the row that the message names.
@@ -344,6 +343,8 @@ macro_rules! table {
     relation LocalnetsOf(switch: Uuid) -> Uuid;
     /// The component that a datapath is in.
     computed Component(datapath: Uuid) -> Uuid = domain::component;
+    /// The router with the lowest UUID in a domain.
+    computed FirstRouter(component: Uuid) -> Uuid = domain::first_router;
     /// Networks that are connected to a switch, longest first.
     computed Subnets(switch: Uuid) -> Arc<Vec<ConnectedNetwork>> = domain::subnets;
     /// The router port with host routes to the addresses of a switch. `None` if there is none.

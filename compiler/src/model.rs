@@ -20,7 +20,9 @@ pub(crate) use activation::Activation;
 pub(crate) use derived::{DERIVED_MAC_HIGH, Derived, derived_mac, encoded_address};
 pub(crate) use location::{Fact, LocationChange, Locations};
 pub(crate) use place::{FloodReach, Place, SubnetPlacement};
-pub(crate) use router_port::{HostRoutes, Link, ParsedRouterPort, PlainRouter, RouterPort};
+pub(crate) use router_port::{
+    Domains, HostRoutes, Link, ParsedRouterPort, PlainRouter, RouterPort,
+};
 pub(crate) use switch_port::{
     Localnet, Nest, ParsedSwitchPort, PortKind, ProbeOptions, QOS_MAX_RATE, SwitchPort,
 };

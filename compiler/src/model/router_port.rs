@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
+use rustc_hash::FxHashMap;
 use uuid::Uuid;
 use weft_expr::Mac;
 
@@ -70,6 +71,15 @@ pub(crate) enum Link {
         /// Its port.
         port: Uuid,
     },
+}
+
+/// The domains of a network (see `topology/domain.rs`).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Domains {
+    /// The domain of each datapath with a link.
+    pub(crate) components: FxHashMap<Uuid, Uuid>,
+    /// The router with the lowest UUID in each domain.
+    pub(crate) first_routers: FxHashMap<Uuid, Uuid>,
 }
 
 /// The only router of a switch in a plain domain (see `topology/domain.rs`).

@@ -14,6 +14,7 @@
 //!   of the connected networks.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -25,13 +26,14 @@ use uuid::Uuid;
 
 use super::residence::chassis;
 use crate::cell::{self, ConnectedNetwork, Joined, Reader};
-use crate::model::{Link, PlainRouter};
+use crate::model::{Domains, Link, PlainRouter};
 
-/// Maps each datapath with a link to its domain. A domain is named by the lowest UUID in it.
-pub(crate) fn components(reader: &mut Reader<'_>) -> Arc<FxHashMap<Uuid, Uuid>> {
-    let mut graph = UnGraphMap::<Uuid, ()>::new();
-    for Joined(left, right) in reader.each(cell::Links) {
-        graph.add_edge(*left, *right, ());
+/// Finds the domain of each datapath with a link. A domain is named by the lowest UUID in it.
+pub(crate) fn components(reader: &mut Reader<'_>) -> Arc<Domains> {
+    let (mut graph, mut routers) = (UnGraphMap::<Uuid, ()>::new(), BTreeSet::new());
+    for Joined(router, other) in reader.each(cell::Links) {
+        graph.add_edge(*router, *other, ());
+        routers.insert(*router);
     }
     let mut datapaths: Vec<Uuid> = graph.nodes().collect();
     datapaths.sort();
@@ -45,13 +47,25 @@ pub(crate) fn components(reader: &mut Reader<'_>) -> Arc<FxHashMap<Uuid, Uuid>> 
             components.insert(datapath, first);
         }
     }
-    Arc::new(components)
+    // The lowest router comes last, and stays.
+    let routers = routers.into_iter().rev();
+    let routers = routers.filter_map(|it| Some((*components.get(&it)?, it)));
+    Arc::new(Domains {
+        first_routers: routers.collect(),
+        components,
+    })
+}
+
+/// Returns the router with the lowest UUID in a domain. `None` for a datapath without links.
+pub(crate) fn first_router(reader: &mut Reader<'_>, component: Uuid) -> Option<Uuid> {
+    let domains = reader.read(cell::Components)?;
+    domains.first_routers.get(&component).copied()
 }
 
 /// Returns the name of a datapath's domain. A datapath without links is a domain of its own.
 pub(crate) fn component(reader: &mut Reader<'_>, datapath: Uuid) -> Uuid {
     let components = reader.read(cell::Components);
-    let component = components.and_then(|components| components.get(&datapath));
+    let component = components.and_then(|it| it.components.get(&datapath));
     component.copied().unwrap_or(datapath)
 }
 

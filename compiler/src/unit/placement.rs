@@ -102,16 +102,13 @@ fn layer_of(reader: &mut Reader<'_>, set: &NodeSet) -> Option<NodeSet> {
     }
 }
 
-/// Returns a stable name for the layer of a datapath's domain. A switch uses its router, so that
-/// all switches of the router share a layer. Other datapaths use their own UUID. The domain's usual
-/// name is its lowest UUID, which a new switch could change.
+/// Returns a stable name for the layer of a datapath's domain: its first router, so that a node has
+/// one layer however many routers share a switch. The domain's usual name is its lowest UUID, which
+/// a new switch could change.
 fn name_of_domain(reader: &mut Reader<'_>, datapath: Uuid) -> Uuid {
-    let port = reader.each(cell::RouterPortsOn(datapath)).next().copied();
-    let router = port.and_then(|port| Some(reader.read(cell::RouterPort(port))?.router));
-    let mut component = |datapath| reader.read(cell::Component(datapath)).copied();
-    let is_joined =
-        |router: &Uuid| component(*router).is_some_and(|it| component(datapath) == Some(it));
-    router.filter(is_joined).unwrap_or(datapath)
+    let component = reader.read(cell::Component(datapath)).copied();
+    let router = component.and_then(|it| reader.read(cell::FirstRouter(it)).copied());
+    router.unwrap_or(datapath)
 }
 
 fn part_of<'a, 'b>(scopes: &'b mut Vec<(&'a Scope, Part)>, scope: &'a Scope) -> &'b mut Part {

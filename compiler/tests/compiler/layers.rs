@@ -77,6 +77,26 @@ fn a_node_has_the_same_own_flows_among_any_number_of_nodes_and_services() {
 }
 
 #[test]
+fn a_node_has_the_same_layers_with_any_number_of_routers_on_one_switch() {
+    let counts = [2, 20].map(|routers| {
+        let mut network = cluster(2, 0);
+        let switch = network.switch_named("shop");
+        for number in 0..routers {
+            let router = network.router(&format!("r{number}"));
+            let (mac, own) = (
+                format!("0a:57:00:00:01:{number:02}"),
+                format!("10.9.{number}.1/24"),
+            );
+            network.join(router, switch, &mac, [own.as_str()]);
+            let inner = network.switch(&format!("s{number}"));
+            network.join(router, inner, &mac, ["10.8.0.1/24"]);
+        }
+        layered(state(&network.compile(), 1)).1.flows.len()
+    });
+    assert_eq!(counts[0], counts[1]);
+}
+
+#[test]
 fn a_new_service_changes_no_own_flow_of_any_node() {
     let mut network = cluster(20, 3);
     let listed = network
