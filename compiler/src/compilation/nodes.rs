@@ -43,7 +43,8 @@ impl Nodes {
         state.contributor(key).or_else(|| {
             let mut layers = state.layers().flows.iter();
             let layer = layers.find(|layer| layer.get(key).is_some())?;
-            Some(&*self.layers.flows.of(key, layer.id).first()?.unit)
+            let (_, offers) = self.layers.flows.of(key).find(|it| it.0 == layer.id)?;
+            Some(&*offers.first()?.unit)
         })
     }
 

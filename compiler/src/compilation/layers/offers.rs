@@ -148,9 +148,11 @@ impl<V: Encoded> Offers<V> {
         self.all.contains_key(key)
     }
 
-    /// Returns the offers for a key in a layer, in their order of precedence.
-    pub(crate) fn of(&self, key: &V::Key, layer: LayerId) -> &[Offer<V>] {
-        self.all.get(key).map_or(&[], |it| in_layer(it, layer))
+    /// Returns for each layer with a key its offers, in their order of precedence.
+    pub(crate) fn of(&self, key: &V::Key) -> impl Iterator<Item = (LayerId, &[Offer<V>])> + Clone {
+        let offers = self.all.get(key).map_or(&[][..], Vec::as_slice);
+        let layers = offers.chunk_by(|one, next| one.layer == next.layer);
+        layers.map(|offers| (offers[0].layer, offers))
     }
 
     /// Returns whether an offer for a key leaves a node out.

@@ -87,13 +87,14 @@ impl NodeState {
         if let Some((contributor, flow)) = self.borrowed.remove(key) {
             self.remove(&contributor, &flow);
         }
-        let offered = layers.iter().map(|layer| offers.of(key, layer.id));
-        let offered = offered.filter(|offers| !offers.is_empty());
+        // A node may have a layer for each of hundreds of subnets, and few layers have the key.
+        let offered = offers.of(key);
+        let offered = offered.filter(|(id, _)| layer::find(layers, *id).is_some());
         let is_irregular = self.flows.get(key).is_some()
             || offers.excepts(node, key)
             || offered.clone().count() > 1;
         if is_irregular {
-            let applying = offered.filter_map(|offers| {
+            let applying = offered.filter_map(|(_, offers)| {
                 let mut offers = offers.iter();
                 offers.find(|offer| offer.except.as_ref() != Some(node))
             });
@@ -104,8 +105,10 @@ impl NodeState {
                 self.borrowed.insert(key.clone(), borrowed);
             }
         }
+        let having = offers.of(key).map(|(id, _)| id);
+        let having = Vec::from_iter(having.filter(|_| is_irregular));
         for layer in layers {
-            let is_hidden = is_irregular && layer.entries.get(key).is_some();
+            let is_hidden = having.binary_search(&layer.id).is_ok();
             match (layer.hidden.contains(key), is_hidden) {
                 (false, true) => Arc::make_mut(&mut layer.hidden).insert(key.clone()),
                 (true, false) => Arc::make_mut(&mut layer.hidden).remove(key),
