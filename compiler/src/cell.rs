@@ -407,6 +407,8 @@ macro_rules! table {
     computed ResidentNode(router: Uuid) -> () = place::resident_node;
     /// Adds the candidates of a split router to the nodes of its domain.
     computed PlacedCandidates(router: Uuid) -> () = gateway_port::row::place;
+    /// Router ports on a switch that need a flow for each other one. `None` if all do.
+    computed StaticRouterPortsOn(switch: Uuid) -> Arc<[Uuid]> = gateway_port::row::static_ports;
     /// Candidates that the nodes of a domain have to watch.
     relation GatewaysOfDomain(component: Uuid) -> NodeName;
     /// Prefixes of a router's static routes that may forward packets.

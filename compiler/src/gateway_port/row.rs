@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_schema::nb;
+use weft_schema::{keys, nb};
 
 use super::model::Candidates;
 use crate::cell::{self, Contribution, Reader};
@@ -87,6 +87,20 @@ pub(crate) fn domain_watches(reader: &mut Reader<'_>, component: Uuid) {
     for user in reader.members(cell::NodesOfDomain(component)) {
         holder::row::watch_from(reader, &user, &gateways);
     }
+}
+
+/// Returns the router ports on a switch, without the gateway ports of routers with
+/// `dynamic_neigh_routers`. `None` if there is no such port.
+pub(crate) fn static_ports(reader: &mut Reader<'_>, switch: Uuid) -> Option<Arc<[Uuid]>> {
+    let mut ports = reader.members(cell::RouterPortsOn(switch));
+    let count = ports.len();
+    ports.retain(|port| {
+        let port = reader.read(cell::RouterPort(*port));
+        let router = port.filter(|it| it.is_gateway).map(|it| it.router);
+        let row = router.and_then(|it| reader.read(cell::RouterRow(it)));
+        !row.is_some_and(|it| keys::is_true(&it.options, "dynamic_neigh_routers"))
+    });
+    (ports.len() < count).then(|| ports.into())
 }
 
 /// Returns the candidates that one port lists. Its nodes may be empty.

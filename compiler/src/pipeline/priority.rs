@@ -352,7 +352,7 @@ priorities! {
     "resolved" {
         RESOLVED            110 "continues with a learned MAC";
         ASSUMED             105 "continues with a configured MAC";
-        OF_OTHER_ROUTER     104 "continues with the MAC of an address that another router translates";
+        OF_OTHER_ROUTER     104 "continues with the MAC of an address that another router has or translates";
         UNRESOLVED_FLOATING 101 "like UNRESOLVED, with a floating address as the sender";
         UNRESOLVED          100 "asks the controller for an ARP or ND request";
     }

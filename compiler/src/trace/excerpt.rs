@@ -322,6 +322,10 @@ impl Network for Excerpt<'_> {
         self.read(|view| view.node_with_mac_among(port, mac, &self.holders))
     }
 
+    fn router_with(&self, switch: DatapathRef, address: IpAddr) -> Option<Mac> {
+        self.read(|view| view.router_with(switch, address))
+    }
+
     fn assumes_neighbours(&self) -> bool {
         self.assumes_neighbours
     }

@@ -344,6 +344,12 @@ impl Network for View<'_> {
         self.node_with_mac_among(port, mac, &BTreeMap::new())
     }
 
+    fn router_with(&self, switch: DatapathRef, address: IpAddr) -> Option<Mac> {
+        let claims = cell::AddressClaims(switch.uuid, address);
+        let claim = self.compiler.engine().all(claims).next()?;
+        Some(self.get(cell::ParsedRouterPort(claim.port()))?.mac)
+    }
+
     fn floods_to_others(&self, datapath: DatapathRef) -> bool {
         self.get(cell::FloodReach(datapath.uuid)) != Some(&crate::model::FloodReach::OwnNode)
     }

@@ -77,9 +77,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, ne
         resolve_computed(draft, &router_port, network, &domain);
     }
     if !is_plain {
-        for other in neighbours(reader, &router_port, port) {
-            resolve(draft, &other, router_port.mac, own.addr(), &domain);
-        }
+        introduce(reader, draft, (port, &router_port), own.addr());
     }
     if let Link::Switch { switch, .. } = &router_port.link
         && is_located
@@ -202,7 +200,6 @@ fn secondary(
         return;
     };
     let router = router_port.router;
-    let domain = on(NodeSet::Domain(router));
     for own in addresses.iter().filter(|own| own.trunc() == network) {
         let own = own.addr();
         if let Link::Switch { switch, .. } = router_port.link {
@@ -216,9 +213,7 @@ fn secondary(
             own_sources(draft, datapath, router_port, own.into(), switch);
         }
         local(reader, draft, router, own, None);
-        for other in neighbours(reader, router_port, port) {
-            resolve(draft, &other, router_port.mac, own, &domain);
-        }
+        introduce(reader, draft, (port, router_port), own);
     }
 }
 
@@ -270,7 +265,10 @@ pub(crate) fn local(
             vec![answer.clone()],
         );
     }
-    add(stage, priority, matches, vec![answer]);
+    // A ping may come from another router of this node. If the reply kept the request's connection,
+    // that router would not translate it back.
+    let actions = translates.then_some(Action::CtClear).into_iter();
+    add(stage, priority, matches, actions.chain([answer]).collect());
 }
 
 /// Adds the flow that delivers routed packets to the derived ports in `network`, on the
@@ -376,6 +374,30 @@ pub(crate) fn own_sources(
     let scope = on(NodeSet::Unguarded(switch));
     let stage = Stage::LrInIpInput;
     draft.flows(router, &scope)(stage, priority::BAD_ADDRESS, matches, vec![Action::Drop]);
+}
+
+/// Gives neighbouring routers the MAC of a port's address. Hundreds of routers may share a physical
+/// network, so those with `dynamic_neigh_routers` share one flow there.
+fn introduce(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (port, router_port): (Uuid, &RouterPort),
+    own: IpAddr,
+) {
+    let others = if let Link::Switch { switch, .. } = router_port.link
+        && !reader.is_empty(cell::LocalnetsOf(switch))
+        && let Some(others) = reader.read(cell::StaticRouterPortsOn(switch)).cloned()
+    {
+        neighbour::tell_routers(reader, draft, switch, (router_port.mac, own));
+        let others = others.iter().filter(|other| **other != port);
+        Vec::from_iter(others.filter_map(|it| reader.read(cell::RouterPort(*it)).cloned()))
+    } else {
+        neighbours(reader, router_port, port)
+    };
+    let domain = on(NodeSet::Domain(router_port.router));
+    for other in others {
+        resolve(draft, &other, router_port.mac, own, &domain);
+    }
 }
 
 /// Returns the other router ports on the same switch, or the peer of this port. Their routers get

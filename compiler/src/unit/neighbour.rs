@@ -124,8 +124,8 @@ pub(super) fn assume(
     }
 }
 
-/// Gives all routers on a switch the MAC of an address that one of them translates. Their requests
-/// go to the physical network, so no router on their own node would answer.
+/// Gives all routers on a switch the MAC of an address that one of them has or translates. Their
+/// requests go to the physical network, so no router on their own node would answer.
 pub(crate) fn tell_routers(
     reader: &mut Reader<'_>,
     draft: &mut Draft,

@@ -250,6 +250,37 @@ fn more_routers_with_a_gateway_port_can_translate_than_with_a_chassis() {
     assert_eq!(BTreeSet::from_iter(zones).len(), 200);
 }
 
+#[test]
+fn each_further_router_on_a_physical_network_adds_the_same_number_of_flows() {
+    let with_routers = |count: u8| {
+        let mut network = split();
+        let outer = network.switch_named("outer");
+        for number in 100..100 + count {
+            let router = network.router(&format!("t{number}"));
+            let (mac, own) = (
+                format!("0a:00:00:00:03:{number:x}"),
+                format!("192.0.2.{number}/24"),
+            );
+            network.join_as(&mac, (router, outer), &mac, [own.as_str()]);
+            network.gateway(&format!("lrp-{mac}"), "n1", 1);
+        }
+        for row in network.routers.values_mut() {
+            (row.options).insert("dynamic_neigh_routers".into(), "true".into());
+        }
+        network.compile()
+    };
+    let [few, some, many] = [2, 4, 6].map(|count| dump(&with_routers(count), &node_name(1)));
+    let [few, some, many] = [few, some, many].map(|it| it.lines().count());
+    assert_eq!(some - few, many - some);
+    let ping = from(ENDS[0], "192.0.2.100");
+    let outcome = send(&with_routers(1), ("a", 1), &ping, Connections::default());
+    assert!(
+        outcome.trace.to_string().contains("(\"t100\""),
+        "{}",
+        outcome.trace
+    );
+}
+
 /// Returns [`split`] with the features that have their bit in `chosen`.
 fn with_features(chosen: u16) -> Network {
     let mut network = split();

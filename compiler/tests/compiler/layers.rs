@@ -87,7 +87,7 @@ fn a_node_has_the_same_layers_with_any_number_of_routers_on_one_switch() {
                 format!("0a:57:00:00:01:{number:02}"),
                 format!("10.9.{number}.1/24"),
             );
-            network.join(router, switch, &mac, [own.as_str()]);
+            network.join_as(&mac, (router, switch), &mac, [own.as_str()]);
             let inner = network.switch(&format!("s{number}"));
             network.join(router, inner, &mac, ["10.8.0.1/24"]);
         }

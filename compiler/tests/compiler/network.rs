@@ -198,6 +198,17 @@ impl Network {
         networks: [&str; N],
     ) -> Uuid {
         let name = self.switches[&switch].name.clone();
+        self.join_as(&name, (router, switch), mac, networks)
+    }
+
+    /// Like [`Network::join`], with the ports `lrp-NAME` and `rtr-NAME`.
+    pub(crate) fn join_as<const N: usize>(
+        &mut self,
+        name: &str,
+        (router, switch): (Uuid, Uuid),
+        mac: &str,
+        networks: [&str; N],
+    ) -> Uuid {
         let router_port = self.router_port(router, &format!("lrp-{name}"), mac, networks);
         let side = format!("rtr-{name}");
         let uuid = RowId::<LogicalSwitchPort>::derived(&side).uuid();

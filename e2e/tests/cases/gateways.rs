@@ -18,6 +18,7 @@ use weft_fabric::internal::{await_alive, set_silent};
 use weft_fabric::patience::scaled;
 
 use super::egress::exchange;
+use super::errors::output_of;
 use super::inspect::{answers, eventually};
 use super::lab::{self, Lab, PATIENCE};
 use super::localnet::{Segment, nothing_is_connected};
@@ -180,6 +181,7 @@ pub(super) async fn routers_on_one_physical_network_reach_each_others_addresses(
             text += &pod(&switch, name, "n3", "0a:00:00:00:83:02 10.83.0.2");
             text += &format!(
                 "lr-nat-add {router} dnat_and_snat 10.81.0.1{number} 10.83.0.2\n\
+                 set Logical_Router {router} options:dynamic_neigh_routers=true\n\
                  lrp-set-gateway-chassis {router}-outer n1\n"
             );
         }
@@ -188,6 +190,8 @@ pub(super) async fn routers_on_one_physical_network_reach_each_others_addresses(
         let _witness = Witness::start(b.netns(), "b", PORT)?;
         let (to, source) = ((ips(["10.81.0.12"]), PORT), ips(["10.81.0.11"]));
         is_seen(a.netns(), Over::Tcp, to, source).await?;
+        let pinged = output_of(a, "ping", "-c1 -w30 10.81.0.2").await?;
+        ensure!(pinged.contains("bytes from 10.81.0.2"), "{pinged}");
         lab.nbctl("lrp-set-gateway-chassis r2-outer n2 9\nlrp-del-gateway-chassis r2-outer n1")
             .await?;
         lab.flows_are_as_computed().await?;

@@ -94,7 +94,7 @@ impl Listing<'_> {
         for (event, below) in &trace.events {
             let mut at = outer;
             match event {
-                Event::Missed(_) if !below.events.is_empty() => self.line(at.depth, LEARNED),
+                Event::Missed(_) if !below.events.is_empty() => self.line(at.depth, NEIGHBOUR),
                 _ => self.event(event, at),
             }
             match event {
@@ -249,4 +249,4 @@ fn is_trivial(flow: &LogicalFlow) -> bool {
 const HEADERS: &str = "ip.ttl eth.src eth.dst vlan.tci ip4.src ip4.dst ip6.src ip6.dst ip.proto ip.dscp arp.op arp.tha arp.sha arp.tpa arp.spa \
     icmp4.type icmp4.code icmp6.type icmp6.code nd.target nd.sll nd.tll tcp.src tcp.dst tcp.flags udp.src udp.dst sctp.src sctp.dst";
 
-const LEARNED: &str = "/* the switch sets eth.dst to the MAC that it learns for the next hop */";
+const NEIGHBOUR: &str = "/* the switch sets eth.dst to the MAC of the next hop */";

@@ -273,6 +273,12 @@ impl<'a> Walk<'a> {
     /// Notes that a router looks for its next hop on a physical network.
     fn asks_for_next_hop(&self, at: &mut Position<'_>) {
         let (router, hop) = (at.datapath, self.next_hop(at));
+        if hop
+            .parse()
+            .is_ok_and(|it| self.directory.router_port_with(it).is_some())
+        {
+            return;
+        }
         let behind = self.destination(at).and_then(|address| {
             let port = name_of(self.directory.port_behind(address)?);
             Some(format!(

@@ -1,6 +1,7 @@
 //! The steps of a packet at the edge: to the node that runs a router port, to the holder of a split
 //! router, and into a physical network. Switches take them by physical flows.
 
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use weft_expr::{Mac, Packet, PortSymbol, Symbol};
@@ -55,17 +56,18 @@ impl Run<'_> {
         self.enter(&Place { node, ..at.clone() }, port, entering, trace);
     }
 
-    /// Ends a packet that no flow matches, unless its next hop is assumed to be a neighbour.
+    /// Ends a packet that no flow matches, unless physical flows may know its next hop.
     pub(super) fn miss(&mut self, at: &Place, stage: Stage, packet: &Packet, trace: &mut Trace) {
         let (network, below) = (self.network, trace.branch(Event::Missed(stage)));
         if stage == Stage::LrInArpResolve
-            && network.assumes_neighbours()
             && let Some(Outlet::Joined { datapath, .. }) =
                 network.outlet(at.datapath, packet.port(PortSymbol::Outport))
             && network.uplink(datapath, &at.node).is_some()
+            && let Some(mac) = (network.router_with(datapath, next_hop(packet)))
+                .or(network.assumes_neighbours().then_some(Mac([0; 6])))
         {
             let mut packet = packet.clone();
-            packet.set(Symbol::EthDst, 0u8);
+            packet.set(Symbol::EthDst, mac);
             self.output(at, &packet, below);
         }
     }
@@ -109,5 +111,16 @@ impl Run<'_> {
         let inport = packet.port(PortSymbol::Inport);
         let outlet = self.network.outlet(at.datapath, inport);
         matches!(outlet, Some(Outlet::Joined { .. }))
+    }
+}
+
+/// Returns the next hop that a route has chosen for a packet.
+fn next_hop(packet: &Packet) -> IpAddr {
+    match (
+        packet.get(Symbol::EthType),
+        packet.get(Symbol::Reg0).try_into(),
+    ) {
+        (0x0800, Ok(bits)) => Ipv4Addr::from_bits(bits).into(),
+        _ => Ipv6Addr::from_bits(packet.get(Symbol::XxReg0)).into(),
     }
 }

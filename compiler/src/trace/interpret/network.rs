@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use weft_expr::{Mac, Packet, Pipeline, Sets};
@@ -66,6 +67,11 @@ pub trait Network {
     /// floating address. `None` if it has the MAC on every node, or on none.
     #[doc(hidden)]
     fn node_with_mac(&self, _port: &str, _mac: Mac) -> Option<NodeName> {
+        None
+    }
+    /// The MAC of the router port that has an address on a switch.
+    #[doc(hidden)]
+    fn router_with(&self, _switch: DatapathRef, _address: IpAddr) -> Option<Mac> {
         None
     }
     /// Returns whether a packet continues if its next hop may be on a physical network. It gets

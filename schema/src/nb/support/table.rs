@@ -168,7 +168,7 @@ tables! {
         "options"["mcast_relay" = "false"]        Refused "routers drop multicast";
         "options"["snat-ct-zone"]                 Refused "weft assigns the conntrack zones of routers";
         "options"["ct-zone-limit"]                Refused "conntrack zones have no limit";
-        "options"["dynamic_neigh_routers"]        Idle    "routers know the addresses of their neighbours from the rows";
+        "options"["dynamic_neigh_routers"]        Served  "[one flow for each neighbouring router](routers.md#neighbours)";
         "options"["always_learn_from_arp_request"] Idle   "a router that asks for neighbours also learns from their requests";
         "options"["mac_binding_age_threshold"]    Idle    "a neighbour is forgotten after four hours without a packet to it";
         "options"["requested-tnl-key"]            Idle    "keys follow from the rows' UUIDs";
