@@ -88,12 +88,12 @@ fn layer_of(reader: &mut Reader<'_>, set: &NodeSet) -> Option<NodeSet> {
     match set {
         NodeSet::Known | NodeSet::Balanced(_) | NodeSet::Policed => Some(set.clone()),
         NodeSet::Domain(datapath) => Some(NodeSet::Domain(name_of_domain(reader, *datapath))),
-        // Most subnets are the block of one node, and need no layer. A subnet that spans nodes has
-        // flows for each port on each node, which are worth sharing.
+        // Most subnets are the block of one node, and need no layer. A subnet that spans many
+        // nodes has flows for each port on each node, which are worth sharing.
         NodeSet::Subnets(..) | NodeSet::Apart(..) => {
             let relations = relations_of(set, |_| None).into_iter();
             let nodes = relations.map(|relation| reader.relation(relation).len());
-            (nodes.sum::<usize>() > 1).then(|| set.clone())
+            (nodes.sum::<usize>() > UNSHARED_MAX).then(|| set.clone())
         }
         NodeSet::Switch(_)
         | NodeSet::Unguarded(_)
@@ -318,3 +318,7 @@ mod tests {
         assert!(numbered(&unit, |_| Some(number)).is_none(), "nothing to do");
     }
 }
+
+/// Most nodes of a subnet without a layer. A node may have machines of hundreds of small networks,
+/// and each layer adds to the cost of every change on it.
+const UNSHARED_MAX: usize = 16;
