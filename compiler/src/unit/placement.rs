@@ -242,6 +242,10 @@ fn without_exception(mut nodes: BTreeSet<NodeName>, scope: &Scope) -> BTreeSet<N
     nodes
 }
 
+/// Most nodes of a subnet without a layer. A node may have machines of hundreds of small networks,
+/// and each layer adds to the cost of every change on it.
+const UNSHARED_MAX: usize = 16;
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -318,7 +322,3 @@ mod tests {
         assert!(numbered(&unit, |_| Some(number)).is_none(), "nothing to do");
     }
 }
-
-/// Most nodes of a subnet without a layer. A node may have machines of hundreds of small networks,
-/// and each layer adds to the cost of every change on it.
-const UNSHARED_MAX: usize = 16;
