@@ -448,7 +448,11 @@ fn an_event_visits_only_the_ports_that_it_changes() {
         visits
     };
     let visits = visits_among(1_000);
-    assert_eq!(visits[..2], [0, 3], "no port waits: only n1 is looked up");
+    assert_eq!(
+        visits[..2],
+        [0, 4],
+        "no port waits: only n1 is looked up, also as a target"
+    );
     assert_eq!(visits, visits_among(10));
 }
 

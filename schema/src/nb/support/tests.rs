@@ -81,14 +81,17 @@ fn found<T: Table + Fields>(row: &T) -> Vec<String> {
 fn columns_and_options_without_effect_are_found() {
     let mut route = LogicalRouterStaticRoute::default();
     assert_eq!(found(&route), [""; 0]);
-    route.bfd = Some(uuid::Uuid::from_u128(1));
+    let router = nb::LogicalRouter {
+        copp: Some(uuid::Uuid::from_u128(1)),
+        ..nb::LogicalRouter::default()
+    };
     let options = [("ecmp_symmetric_reply", "true"), ("weft-node", "n1")];
     route.options = options
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .into();
-    let messages = found(&route);
+    let messages = [found(&router), found(&route)].concat();
     let starts = [
-        "bfd: the column has no effect: ",
+        "copp: the column has no effect: ",
         "options: ecmp_symmetric_reply has no effect: ",
     ];
     assert!(
