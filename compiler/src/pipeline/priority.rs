@@ -310,6 +310,7 @@ priorities! {
         ENCRYPTED_TUNNEL    120 "finds the node that an encrypted packet comes from";
         PLAIN_TUNNEL        110 "drops plain tunnel packets while encryption is on";
         INGRESS_PORT        100 "finds the port or node that a packet comes from";
+        FOREIGN_VLAN         10 "drops a frame of a VLAN that no switch has, without counting it";
     }
     "tunnel_in" {
         MIRRORED            310 "delivers the copy of a mirror to its sink";
@@ -336,6 +337,7 @@ priorities! {
         EGRESS_BY_SENDER    110 "makes an exception to the next two, by the packet's origin";
         EGRESS_BY_NETWORK   105 "reaches a port by the physical network instead of the tunnel";
         EGRESS_PORT         100 "sends to a port or group";
+        FOREIGN_FRAME        10 "drops a frame of a physical network that no port wants, without counting it";
         TAP_RECEIVED          1 "copies the packets to a port, for a capture";
     }
     "holder" {

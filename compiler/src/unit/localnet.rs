@@ -144,6 +144,17 @@ fn connect(
             classify(in_vlan(0), untag);
         }
     }
+    // Most frames of a physical network are for other hosts. A miss would count them as lost.
+    let foreign = physical_flow(table::CLASSIFY, priority::FOREIGN_VLAN, from(), Vec::new());
+    draft.physical(&here, foreign);
+    let of_switch = Match::new().exact(Field::Metadata, datapath.get());
+    let unwanted = physical_flow(
+        table::OUTPUT,
+        priority::FOREIGN_FRAME,
+        of_switch,
+        Vec::new(),
+    );
+    draft.physical(&here, from_port(unwanted, port));
     let mut actions = vec![set_ofport];
     actions.extend(start(Pipeline::Egress));
     let leave = port_flow(table::OUTPUT, datapath, port, actions);
