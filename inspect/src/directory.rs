@@ -43,6 +43,8 @@ pub(crate) struct Directory {
     nats: Rows<nb::Nat>,
     /// The `BFD` rows.
     pub(crate) next_hops: BTreeMap<Uuid, NextHop>,
+    /// The MAC and the address of each forwarding group.
+    pub(crate) forwarding: BTreeMap<Uuid, (Mac, IpAddr)>,
     /// The same rows as `ports`, by name.
     by_name: FxHashMap<Box<str>, Arc<LogicalSwitchPort>>,
     pub(crate) bindings: FxHashMap<Arc<str>, Binding>,

@@ -17,6 +17,7 @@ use weft_compiler::{Compilation, Compiler, Diagnostic, Input, NodeName};
 
 use crate::directory::{Directory, name_of};
 use crate::exam::{Exam, Step};
+use crate::gateways::NextHop;
 use crate::holders::{self, Held, Holders, NextHops};
 use crate::live_migration::Migration;
 use crate::metrics::Totals;
@@ -258,6 +259,16 @@ impl Observer {
         }
     }
 
+    /// Returns the next hops with a session, sorted. Invalid rows have none, and their own warning.
+    fn watched_hops(&self) -> Vec<NextHop> {
+        let diagnostics = self.diagnostics.iter();
+        let invalid = diagnostics.filter(|it| matches!(it.column, "logical_port" | "dst_ip"));
+        let invalid = BTreeSet::from_iter(invalid.map(|it| &it.uuid));
+        let rows = self.directory.next_hops.iter();
+        let hops = rows.filter(|it| !invalid.contains(it.0)).map(|it| it.1);
+        BTreeSet::from_iter(hops).into_iter().cloned().collect()
+    }
+
     fn held(&self) -> Vec<Held> {
         self.holders.all(|name| self.is_reachable(name))
     }
@@ -345,8 +356,7 @@ impl Observer {
                 self.count_pods(&mut snapshot);
                 self.add_services(&mut snapshot, LISTED);
                 snapshot.fabric.floating = self.directory.floating();
-                snapshot.fabric.next_hops = self.directory.next_hops.values().cloned().collect();
-                snapshot.fabric.next_hops.sort();
+                snapshot.fabric.next_hops = self.watched_hops();
             }
             (Query::Metrics, _) => {
                 self.add_services(&mut snapshot, 0);

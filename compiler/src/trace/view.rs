@@ -19,6 +19,7 @@ use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner, Scope};
 use crate::model::{Link, SwitchPort};
 use crate::node::NodeName;
 use crate::pipeline::{DatapathKind, Stage};
+use crate::route::model::Side;
 use crate::topology::constant;
 use crate::trace::interpret::{Network, Outlet};
 use crate::unit::{is_on, nodes_of};
@@ -345,9 +346,21 @@ impl Network for View<'_> {
     }
 
     fn router_with(&self, switch: DatapathRef, address: IpAddr) -> Option<Mac> {
-        let claims = cell::AddressClaims(switch.uuid, address);
-        let claim = self.compiler.engine().all(claims).next()?;
-        Some(self.get(cell::ParsedRouterPort(claim.port()))?.mac)
+        let engine = self.compiler.engine();
+        if let Some(claim) = engine.all(cell::AddressClaims(switch.uuid, address)).next() {
+            return Some(self.get(cell::ParsedRouterPort(claim.port()))?.mac);
+        }
+        engine
+            .all(cell::RouterPortsOn(switch.uuid))
+            .find_map(|port| {
+                let port = self.get(cell::ParsedRouterPort(*port))?;
+                let nat = self.first(cell::NatClaims(
+                    port.router,
+                    Side::Destination,
+                    address.into(),
+                ))?;
+                Some(self.get(cell::Floating(nat)).map_or(port.mac, |it| it.mac))
+            })
     }
 
     fn floods_to_others(&self, datapath: DatapathRef) -> bool {

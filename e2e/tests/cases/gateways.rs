@@ -190,6 +190,27 @@ pub(super) async fn routers_on_one_physical_network_reach_each_others_addresses(
         let _witness = Witness::start(b.netns(), "b", PORT)?;
         let (to, source) = ((ips(["10.81.0.12"]), PORT), ips(["10.81.0.11"]));
         is_seen(a.netns(), Over::Tcp, to, source).await?;
+        answers(
+            "trace hand_a 10.81.0.12:80",
+            0,
+            &["Delivered to hand/b", "router r2"],
+        )
+        .await?;
+        answers(
+            "trace 10.81.0.50 10.81.0.2",
+            0,
+            &["Answered by the logical network"],
+        )
+        .await?;
+        answers("trace 10.81.0.50 10.81.0.2:80", 1, &["no NAT row"]).await?;
+        // Requests for other hosts, also in a VLAN without a switch, are no drops.
+        let host = &lab.fabric.nodes()[2];
+        let ping = "ping -w2 10.81.0.77 & ping -w2 10.82.0.77; wait";
+        let mut sample = Command::from(lab::weft(&["drops", "n1", "--sample", "--seconds=2"]));
+        let words = ["-c", ping];
+        let (_, sample) = tokio::join!(host.run("sh", &words), sample.output());
+        let sample = String::from_utf8(sample?.stdout)?;
+        ensure!(!sample.is_empty() && !sample.contains(".77"), "{sample}");
         let pinged = output_of(a, "ping", "-c1 -w30 10.81.0.2").await?;
         ensure!(pinged.contains("bytes from 10.81.0.2"), "{pinged}");
         lab.nbctl("lrp-set-gateway-chassis r2-outer n2 9\nlrp-del-gateway-chassis r2-outer n1")

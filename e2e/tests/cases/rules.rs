@@ -13,7 +13,7 @@ use weft_fabric::{pod::Pod, probe::Family, tap::Direction};
 use weft_schema::nb::{Mirror, MirrorRule};
 use weft_schema::{RowId, Table as _};
 
-use super::inspect::{answers_to, eventually};
+use super::inspect::{answers, answers_to, eventually};
 use super::lab::{self, Lab, Watch, token};
 use super::model::{Outside, joined, pod, quoted, without};
 use super::packet::{IPV4, contains, ethernet, udp_between};
@@ -105,6 +105,9 @@ impl Site<'_> {
         self.must_arrive(self.x, "10.92.0.2", 1, [0, 0, 0]).await?;
         self.must_arrive(self.y, "10.92.0.2", 2, [0, 0, SENT])
             .await?;
+        // A member may be chosen for its own packet.
+        let by_mac = ["1 of 2 paths", "to hand/y", "forwarding group both"];
+        answers("trace hand_x 10.92.0.100", 1, &by_mac).await?;
         for (address, port) in [("10.92.0.9", 3), ("10.92.0.100", 4)] {
             let frames = self.send(self.y, address, port).await?;
             let counts = Vec::from_iter(frames.iter().map(Vec::len));

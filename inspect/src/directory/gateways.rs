@@ -5,29 +5,44 @@ use std::net::IpAddr;
 use weft_schema::internal::ExtraChange;
 use weft_schema::keys;
 use weft_schema::nb::{
-    Bfd, LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort, Nat,
+    Bfd, ForwardingGroup, LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort, Nat,
 };
 
 use super::{Directory, ips_of};
 use crate::gateways::{Floating, NextHop};
 
 impl Directory {
-    /// Notes a changed row, if it is or was a `BFD` row with an address.
-    pub(super) fn apply_next_hop(&mut self, ExtraChange { uuid, row }: &ExtraChange) {
-        let hop = row
-            .as_ref()
-            .and_then(|it| it.typed::<Bfd>())
-            .and_then(|it| {
-                Some(NextHop {
-                    address: it.dst_ip.parse().ok()?,
-                    is_up: it.status.as_deref() == Some("up"),
-                    port: it.logical_port,
-                })
-            });
-        match hop {
-            Some(hop) => self.next_hops.insert(*uuid, hop),
-            None => self.next_hops.remove(uuid),
-        };
+    /// Notes a changed row, if it is or was a `BFD` row or a forwarding group.
+    pub(super) fn apply_address(&mut self, ExtraChange { uuid, row }: &ExtraChange) {
+        self.next_hops.remove(uuid);
+        self.forwarding.remove(uuid);
+        let Some(row) = row else { return };
+        if let Some(it) = row.typed::<Bfd>()
+            && let Ok(address) = it.dst_ip.parse()
+        {
+            let (is_up, port) = (it.status.as_deref() == Some("up"), it.logical_port);
+            self.next_hops.insert(
+                *uuid,
+                NextHop {
+                    address,
+                    port,
+                    is_up,
+                },
+            );
+        } else if let Some(it) = row.typed::<ForwardingGroup>()
+            && let (Ok(mac), Ok(address)) = (it.vmac.parse(), it.vip.parse())
+        {
+            self.forwarding.insert(*uuid, (mac, address));
+        }
+    }
+
+    /// Returns whether a router has or translates an address.
+    pub(crate) fn is_of_router(&self, address: IpAddr) -> bool {
+        self.router_port_with(address).is_some()
+            || self
+                .nats
+                .values()
+                .any(|it| it.external_ip.parse() == Ok(address))
     }
 
     /// All floating addresses, sorted.

@@ -20,7 +20,7 @@ impl Directory {
         let ExtraInput::Nb(change @ ExtraChange { uuid, row }) = input else {
             return None;
         };
-        self.apply_next_hop(change);
+        self.apply_address(change);
         let title = row.as_ref().map(|row| match row.name.as_str() {
             "" => format!("{} {uuid}", row.table),
             name => format!("{} {name}", row.table),

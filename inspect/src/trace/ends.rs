@@ -34,6 +34,18 @@ enum Sender<'a> {
     Outside(IpAddr),
 }
 
+impl Sender<'_> {
+    /// Returns the source of its packets to an address, unless it is attached to a node.
+    fn outside(self, to: IpAddr) -> Option<IpAddr> {
+        let sources = match self {
+            Sender::Outside(client) => vec![client],
+            Sender::Port(port, _) if port.kind != "external" => Vec::new(),
+            Sender::Port(port, typed) => typed.map_or_else(|| ips_of(port), |it| vec![it]),
+        };
+        sources.into_iter().find(|it| it.is_ipv4() == to.is_ipv4())
+    }
+}
+
 impl<'a> Ends<'a, '_> {
     pub(super) fn sendings(&mut self) -> Result<Vec<Sending<'a>>, Unsent> {
         let (from, to, probe, is_ipv4) = match &self.request.packet {
@@ -198,7 +210,8 @@ impl<'a> Ends<'a, '_> {
         (mut to, transport): (Named<'a>, Transport),
         is_ipv4: Option<bool>,
     ) -> Result<Sending<'a>, Unsent> {
-        if let (Sender::Outside(client), Named::Address(address)) = (sender, &to)
+        if let Named::Address(address) = &to
+            && let Some(client) = sender.outside(*address)
             && let Some(sending) = self.of_physical_client(client, *address, transport)
         {
             return Ok(sending);
@@ -278,14 +291,11 @@ impl<'a> Ends<'a, '_> {
         address: IpAddr,
         (protocol, port): Transport,
     ) -> Option<Sending<'a>> {
-        if self.request.via.is_some() || client.is_ipv4() != address.is_ipv4() {
-            return None;
-        }
         let held = &self.snapshot.fabric.addresses;
         let at = physical::arrival(self.directory, self.compiler, held, address)?;
         let target = packet::target(at.port, &Named::Address(address), (protocol, port), None);
         self.notes.push(format!(
-            "No port has {client}. It counts as a client on the physical network, where {} answers for {address}.",
+            "{client} counts as a client on the physical network, where {} answers for {address}.",
             at.node
         ));
         Some(Sending {

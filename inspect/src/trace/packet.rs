@@ -203,7 +203,10 @@ fn first_hop(
         .any(|it| it.parse().ok() == Some(IpNet::from(source)));
     let is_neighbour = !is_alone && gateway.is_none_or(|(network, _)| network.contains(&target));
     let ports = directory.ports_of(switch).filter(|_| is_neighbour);
-    let neighbour = ports.flat_map(addresses_of).find(|(_, ip)| *ip == target);
+    let groups = switch.forwarding_groups.iter().filter(|_| is_neighbour);
+    let groups = groups.filter_map(|it| directory.forwarding.get(it).copied());
+    let mut neighbours = ports.flat_map(addresses_of).chain(groups);
+    let neighbour = neighbours.find(|(_, ip)| *ip == target);
     neighbour
         .map(|(mac, _)| mac)
         .or(gateway.map(|(_, mac)| mac))

@@ -137,6 +137,15 @@ impl<'a> Walk<'a> {
             }
             Event::Made(with) => return Some(self.answered(at, *with, below)),
             Event::Missed(_) if !below.events.is_empty() => self.asks_for_next_hop(at),
+            Event::Missed(Stage::LrInArpResolve)
+                if (self.next_hop(at).parse()).is_ok_and(|it| self.directory.is_of_router(it)) =>
+            {
+                let reason = format!(
+                    "no NAT row or load balancer of router {} takes it",
+                    at.datapath
+                );
+                return Some(self.stopped(at, "Dropped", Some(&reason)));
+            }
             // In northd's networks, ports list all addresses.
             Event::Missed(Stage::LrInArpResolve)
                 if !self.sending.from.external_ids.contains_key(keys::OWNER) =>
@@ -147,7 +156,7 @@ impl<'a> Walk<'a> {
                     self.next_hop(at)
                 );
                 let mut notes = vec!["The packet arrives only if the router learns its MAC by ARP or neighbour discovery.".to_owned()];
-                notes.extend(self.virtual_port());
+                notes.extend(self.virtual_port(at));
                 return Some(Path {
                     is_open: true,
                     end,
@@ -156,12 +165,12 @@ impl<'a> Walk<'a> {
                 });
             }
             Event::Dropped(_)
-                if at.stage == Some(Stage::LsInL2Lkup) && self.virtual_port().is_some() =>
+                if at.stage == Some(Stage::LsInL2Lkup) && self.virtual_port(at).is_some() =>
             {
                 return Some(Path {
                     is_open: true,
                     end: "Not known: the sender finds the MAC by itself.".to_owned(),
-                    notes: Vec::from_iter(self.virtual_port()),
+                    notes: Vec::from_iter(self.virtual_port(at)),
                     ..at.path.clone()
                 });
             }
@@ -239,8 +248,8 @@ impl<'a> Walk<'a> {
     }
 
     /// Describes a virtual port with the packet's destination address, if there is one.
-    fn virtual_port(&self) -> Option<String> {
-        let address = destination(&self.sending.packet)?;
+    fn virtual_port(&self, at: &Position<'_>) -> Option<String> {
+        let address = self.destination(at)?;
         let ports = self.directory.ports.values();
         let ports = ports.filter(|it| it.kind == "virtual" && ips_of(it).contains(&address));
         let name = ports.map(|it| &it.name).min()?;
@@ -270,25 +279,14 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Notes that a router looks for its next hop on a physical network.
+    /// Notes that a router looks for its next hop on a physical network, unless that is a router.
     fn asks_for_next_hop(&self, at: &mut Position<'_>) {
         let (router, hop) = (at.datapath, self.next_hop(at));
-        if hop
-            .parse()
-            .is_ok_and(|it| self.directory.router_port_with(it).is_some())
-        {
-            return;
+        if !hop.parse().is_ok_and(|it| self.directory.is_of_router(it)) {
+            at.path.notes.push(format!(
+                "The next hop of router {router} is {hop}, which has to answer ARP or neighbour discovery."
+            ));
         }
-        let behind = self.destination(at).and_then(|address| {
-            let port = name_of(self.directory.port_behind(address)?);
-            Some(format!(
-                "{address} is a floating address of {port}. For the rest of the path, trace from the packet's last source."
-            ))
-        });
-        let note = format!(
-            "The next hop of router {router} is {hop}, which has to answer ARP or neighbour discovery."
-        );
-        at.path.notes.push(behind.unwrap_or(note));
     }
 
     fn delivered(&self, at: &Position<'_>, node: &str, port: &str) -> Path {
@@ -308,8 +306,13 @@ impl<'a> Walk<'a> {
         let destination = self.destination(at);
         let is_own = destination.is_some_and(|it| row.is_some_and(|row| ips_of(row).contains(&it)));
         let host = row.and_then(host_of);
+        let receiver = self.packet_at(port).and_then(self::destination);
+        let is_answer = row.is_some_and(|it| it.kind == "localnet")
+            && receiver.is_some_and(|it| Some(it) == self.sending.client);
         path.end = if let Some(reply) = reply {
             format!("Answered by the controller with {reply}, on {node}.")
+        } else if is_answer {
+            format!("Answered by the logical network on {node}.")
         } else if !is_own && (host.is_some() || row.is_some_and(|it| it.kind == "localnet")) {
             path.notes
                 .push("weft does not know the routes and firewalls beyond.".to_owned());
@@ -438,6 +441,10 @@ impl<'a> Walk<'a> {
                 path.empty_service = service_of(row).map(|_| balancer_name(row));
                 (format!("{} has no endpoints", balancer_title(row)), None)
             }
+            _ if self.sending.from.kind == "localport" && at.stage == Some(Stage::LsInL2Lkup) => (
+                "a localport reaches only the other ports of its node".to_owned(),
+                None,
+            ),
             (_, _, Some(reason)) if self.is_to_localport() && reason.contains("not bound") => (
                 "the localport has no interface on this node".to_owned(),
                 Some("Each node needs an interface of its own for it.".to_owned()),

@@ -65,6 +65,8 @@ impl Run<'_> {
             && network.uplink(datapath, &at.node).is_some()
             && let Some(mac) = (network.router_with(datapath, next_hop(packet)))
                 .or(network.assumes_neighbours().then_some(Mac([0; 6])))
+            // A router does not send to itself.
+            && u128::from(mac.to_bits()) != packet.get(Symbol::EthSrc)
         {
             let mut packet = packet.clone();
             packet.set(Symbol::EthDst, mac);

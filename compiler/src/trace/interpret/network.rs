@@ -69,7 +69,7 @@ pub trait Network {
     fn node_with_mac(&self, _port: &str, _mac: Mac) -> Option<NodeName> {
         None
     }
-    /// The MAC of the router port that has an address on a switch.
+    /// The MAC of the router that has or translates an address on a switch.
     #[doc(hidden)]
     fn router_with(&self, _switch: DatapathRef, _address: IpAddr) -> Option<Mac> {
         None
