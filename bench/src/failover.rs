@@ -15,7 +15,7 @@ use weft_fabric::internal::{
     Client, POOLS, await_watches, remove_flows, set_silent, set_up_host, write_flows,
 };
 
-use crate::report::{Report, milliseconds, percentile};
+use crate::report::Report;
 use crate::running::Running;
 
 /// Measures failovers among three nodes.
@@ -40,9 +40,7 @@ pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
         for _ in 0..ROUNDS {
             times.push(fail_over(&fabric, &client, flows).await?);
         }
-        times.sort_unstable();
-        let [median, worst] = [50, 100].map(|percent| milliseconds(percentile(&times, percent)));
-        report.line(name, format_args!("median {median}, worst {worst}"))?;
+        report.worst(name, times)?;
     }
     running.stop().await;
     Ok(())

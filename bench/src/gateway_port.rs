@@ -14,7 +14,7 @@ use weft_fabric::fabric::{Fabric, FabricConfig, SEGMENT_INTERFACE};
 use weft_fabric::internal::{await_watches, set_silent};
 use weft_fabric::node::Datapath;
 
-use crate::report::{Report, milliseconds, percentile};
+use crate::report::Report;
 use crate::rows::{await_reply, launch, nbctl};
 use crate::running::Running;
 
@@ -61,15 +61,13 @@ pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
         holder.run("ovs-ofctl", &restore).await?;
         set_silent(&fabric, holder.name(), false)?;
     }
-    times.sort_unstable();
-    let [median, worst] = [50, 100].map(|percent| milliseconds(percentile(&times, percent)));
-    report.line("silence", format_args!("median {median}, worst {worst}"))?;
+    report.worst("silence", times)?;
     machine.stop().await?;
     running.stop().await;
     Ok(())
 }
 
-/// A pod, whose start shows that the database is there.
+/// The start of this pod shows that the database is there.
 const MANIFESTS: &str = "\
 {apiVersion: v1, kind: Namespace, metadata: {name: shop}}
 ---

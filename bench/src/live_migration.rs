@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result};
 use weft_fabric::fabric::{Fabric, FabricConfig};
 use weft_fabric::internal::Guest;
 
-use crate::report::{Report, milliseconds, percentile};
+use crate::report::Report;
 use crate::rows::{await_reply, launch, nbctl};
 use crate::running::Running;
 
@@ -45,9 +45,7 @@ pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
         std::mem::replace(&mut source, target).stop().await?;
         nbctl(&format!("{request}={to}")).await?;
     }
-    times.sort_unstable();
-    let [median, worst] = [50, 100].map(|percent| milliseconds(percentile(&times, percent)));
-    report.line("silence", format_args!("median {median}, worst {worst}"))?;
+    report.worst("silence", times)?;
     source.stop().await?;
     running.stop().await;
     Ok(())

@@ -30,6 +30,13 @@ impl Report {
         Ok(writeln!(stdout(), "  {name:<44} {value}")?)
     }
 
+    /// Prints the median and the longest of a short series of times.
+    pub(crate) fn worst(&mut self, name: &str, mut times: Vec<Duration>) -> Result<()> {
+        times.sort_unstable();
+        let [median, worst] = [50, 100].map(|percent| milliseconds(percentile(&times, percent)));
+        self.line(name, format_args!("median {median}, worst {worst}"))
+    }
+
     /// Prints a series of times.
     pub(crate) fn times(&mut self, name: &str, mut times: Vec<Duration>) -> Result<()> {
         times.sort_unstable();

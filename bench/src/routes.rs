@@ -17,7 +17,7 @@ use weft_fabric::internal::{
 };
 use weft_fabric::node::underlay_ipv4;
 
-use crate::report::{Report, milliseconds, percentile};
+use crate::report::Report;
 use crate::running::{DIRECTORY, PATIENCE, Running, write_manifests};
 
 /// Measures routes through three nodes.
@@ -61,10 +61,8 @@ pub(crate) async fn measure(weft: &Path, report: &mut Report) -> Result<()> {
         "it is removed",
         "a next hop is cut off",
     ];
-    for (cause, mut times) in causes.into_iter().zip(times) {
-        times.sort_unstable();
-        let [median, worst] = [50, 100].map(|percent| milliseconds(percentile(&times, percent)));
-        report.line(cause, format_args!("median {median}, worst {worst}"))?;
+    for (cause, times) in causes.into_iter().zip(times) {
+        report.worst(cause, times)?;
     }
     running.stop().await;
     Ok(())
