@@ -4,11 +4,10 @@
 //! has read changes. Each row of the table is one kind of cell, in one of four forms:
 //!
 //! ```text
-//! input     Name(fields) -> type of its value;                set by the controller
-//! number    Name(fields) -> type of its value;                assigned to a row that requests one,
-//! see `Context` relation  Name(fields) -> type of its members;              a set that other cells
-//! put members into computed  Name(fields) -> type of its value = function;     computed by this
-//! function
+//! input     Name(fields) -> value;             set by the controller
+//! number    Name(fields) -> value;             assigned to a row that requests one, see `Context`
+//! relation  Name(fields) -> member;            a set that other cells put members into
+//! computed  Name(fields) -> value = function;  computed by this function
 //! ```
 //!
 //! **The order matters.** A cell reads only cells above it in the table, and puts members only into

@@ -1,7 +1,7 @@
 //! The flow by which a switch knows that a controller replies to DNS queries.
 //!
-//! The session adds this flow again and again. It expires when the controller
-//! ends, hangs or is cut off, and queries then go straight to their server.
+//! The session adds this flow again and again. It expires when the controller ends, hangs or is cut
+//! off, and queries then go straight to their server.
 
 use std::time::Duration;
 

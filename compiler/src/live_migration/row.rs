@@ -7,8 +7,7 @@ use weft_schema::{keys, nb};
 
 use crate::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
-use crate::model::Activation;
-use crate::model::{Place, SwitchPort};
+use crate::model::{Activation, Place, SwitchPort};
 use crate::node::NodeName;
 use crate::topology::residence::known;
 
