@@ -27,8 +27,7 @@ use crate::snapshot::{
     Counters, DropReason, LISTED, Node, Problem, ProblemKind, SILENT_SWITCH, Snapshot,
 };
 use crate::trace;
-use crate::words::whereabouts;
-use crate::words::{count, duration};
+use crate::words::{count, duration, whereabouts};
 use journal::Journal;
 
 /// See the [module](self).

@@ -83,20 +83,11 @@ impl Directory {
         }
         rows.sort_by(|one, two| (&one.routers, &one.switch).cmp(&(&two.routers, &two.switch)));
         Fabric {
-            whereabouts: None,
-            denial: None,
-            remedy: None,
-            encryption: None,
-            addresses: Vec::new(),
-            floating: Vec::new(),
-            next_hops: Vec::new(),
-            sessions: Vec::new(),
-            migrations: Vec::new(),
-            connections: None,
             columns,
             rows,
             folded: folded.len(),
             rest,
+            ..Fabric::default()
         }
     }
 

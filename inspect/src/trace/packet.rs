@@ -14,7 +14,7 @@ use weft_schema::{keys, service};
 
 use super::Unsent;
 use crate::directory::{
-    Directory, Named, addresses_of, balancer_title, ips_of, name_of, socket_of,
+    Directory, Named, addresses_of, balancer_title, ips_of, name_of, networks_of, socket_of,
 };
 use crate::query::Name;
 use crate::snapshot::Failure;
@@ -182,8 +182,7 @@ fn first_hop(
 ) -> Option<Mac> {
     let switch = directory.switches.get(&switch.uuid)?;
     let networks = directory.gateways(switch).into_iter().flat_map(|port| {
-        let networks = port.networks.iter();
-        networks.filter_map(|it| it.parse::<IpNet>().ok().zip(port.mac.parse::<Mac>().ok()))
+        networks_of(port).filter_map(|it| Some((it, port.mac.parse::<Mac>().ok()?)))
     });
     let subnet = networks
         .filter(|it| it.0.contains(&source))

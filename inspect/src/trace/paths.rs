@@ -137,9 +137,7 @@ impl<'a> Walk<'a> {
             }
             Event::Made(with) => return Some(self.answered(at, *with, below)),
             Event::Missed(_) if !below.events.is_empty() => self.asks_for_next_hop(at),
-            Event::Missed(Stage::LrInArpResolve)
-                if (self.next_hop(at).parse()).is_ok_and(|it| self.directory.is_of_router(it)) =>
-            {
+            Event::Missed(Stage::LrInArpResolve) if self.is_next_hop_a_router(at) => {
                 let reason = format!(
                     "no NAT row or load balancer of router {} takes it",
                     at.datapath
@@ -153,7 +151,7 @@ impl<'a> Walk<'a> {
                 let end = format!(
                     "Not known: no port lists the next hop of router {}, {}.",
                     at.datapath,
-                    self.next_hop(at)
+                    list(self.next_hop(at))
                 );
                 let mut notes = vec!["The packet arrives only if the router learns its MAC by ARP or neighbour discovery.".to_owned()];
                 notes.extend(self.virtual_port(at));
@@ -165,12 +163,13 @@ impl<'a> Walk<'a> {
                 });
             }
             Event::Dropped(_)
-                if at.stage == Some(Stage::LsInL2Lkup) && self.virtual_port(at).is_some() =>
+                if at.stage == Some(Stage::LsInL2Lkup)
+                    && let Some(note) = self.virtual_port(at) =>
             {
                 return Some(Path {
                     is_open: true,
                     end: "Not known: the sender finds the MAC by itself.".to_owned(),
-                    notes: Vec::from_iter(self.virtual_port(at)),
+                    notes: vec![note],
                     ..at.path.clone()
                 });
             }
@@ -272,17 +271,22 @@ impl<'a> Walk<'a> {
         changed.or(destination(&self.sending.packet))
     }
 
-    fn next_hop(&self, at: &Position<'_>) -> String {
+    fn next_hop(&self, at: &Position<'_>) -> Option<IpAddr> {
         match at.next_hop {
-            NextHop::Router(address) => address.to_string(),
-            NextHop::Destination => list(self.destination(at)),
+            NextHop::Router(address) => Some(address),
+            NextHop::Destination => self.destination(at),
         }
+    }
+
+    fn is_next_hop_a_router(&self, at: &Position<'_>) -> bool {
+        let hop = self.next_hop(at);
+        hop.is_some_and(|it| self.directory.is_of_router(it))
     }
 
     /// Notes that a router looks for its next hop on a physical network, unless that is a router.
     fn asks_for_next_hop(&self, at: &mut Position<'_>) {
-        let (router, hop) = (at.datapath, self.next_hop(at));
-        if !hop.parse().is_ok_and(|it| self.directory.is_of_router(it)) {
+        if !self.is_next_hop_a_router(at) {
+            let (router, hop) = (at.datapath, list(self.next_hop(at)));
             at.path.notes.push(format!(
                 "The next hop of router {router} is {hop}, which has to answer ARP or neighbour discovery."
             ));
@@ -498,20 +502,22 @@ impl<'a> Walk<'a> {
             }
             _ => None,
         };
-        let down = list(self.directory.down_hops_of(at.datapath));
-        let withdrawn = format!("BFD is down with {down}, so the routes there do not apply.");
         let is_tagged = self.sending.packet.get(Symbol::VlanTci) != 0;
         let (cause, remedy) = match at.stage {
             Some(Stage::LsInCheckPortSec) if is_tagged && !self.passes_tags() => (
                 format!("switch {} carries no frames with a VLAN tag", at.datapath),
                 Some("For a trunk, add a nested port. Or set other_config:vlan-passthru=true."),
             ),
-            Some(Stage::LrInIpRouting) => (
-                format!("router {} has no route to {address}", at.datapath),
-                (!down.is_empty())
-                    .then_some(withdrawn.as_str())
-                    .or(elsewhere),
-            ),
+            Some(Stage::LrInIpRouting) => {
+                let cause = format!("router {} has no route to {address}", at.datapath);
+                let down = list(self.directory.down_hops_of(at.datapath));
+                if !down.is_empty() {
+                    let note =
+                        format!("BFD is down with {down}, so the routes there do not apply.");
+                    return (cause, Some(note));
+                }
+                (cause, elsewhere)
+            }
             Some(Stage::LrOutLocate | Stage::LrInIpTtl)
                 if self.sending.packet.get(Symbol::IpTtl) < 2 =>
             {
