@@ -60,8 +60,12 @@ spec:
     for namespace in MANY {
         cluster.wait(&format!("rollout status -n {namespace} deployment/many"))?;
     }
-    let now = cluster.kubectl(leader)?;
-    ensure!(now != before, "{before} is still the leader");
+    // The pods may be ready before the Lease expires.
+    eventually(|| {
+        let now = cluster.kubectl(leader)?;
+        ensure!(now != before, "{before} is still the leader");
+        Ok(())
+    })?;
     let times = speed::ready_times(cluster, "many")?;
     tell(&format!(
         "pod created → ready, during a leader crash: {times}"
