@@ -429,6 +429,10 @@ impl Node {
                 links.up("lo").await?;
                 if is_kernel {
                     links.set_mac(interface, mac).await?;
+                } else {
+                    // The kernel would also answer ARP for the bridge's address with the MAC of
+                    // the uplink. Other switches learn that MAC, and their tunnel packets get lost.
+                    fs::write(format!("/proc/sys/net/ipv4/conf/{UPLINK}/arp_ignore"), "1")?;
                 }
                 links.set_mtu(interface, mtu).await?;
                 links.set_addresses(interface, &addresses).await?;
