@@ -80,6 +80,9 @@ impl Unserved {
             (Some(unknown), _) => {
                 format!("{unknown} has no effect: weft knows no such key of this column")
             }
+            (None, Some(key)) if self.setting.support == Support::Served => {
+                format!("{key} has no effect: write true or false")
+            }
             (None, Some(key)) => format!("{key} has no effect: {text}"),
             (None, None) => format!("the column has no effect: {text}"),
         }
@@ -114,7 +117,7 @@ pub fn unserved(table: &str, row: &impl Fields) -> Vec<Unserved> {
     found
 }
 
-/// Returns the refused keys of a map, and one unknown key.
+/// Returns the keys of a map that are refused or have no valid value, and one unknown key.
 fn keys(
     settings: &'static [Setting],
     map: &'static Setting,
@@ -125,10 +128,7 @@ fn keys(
     for (key, value) in pairs {
         let is_it = |setting: &&Setting| setting.column == map.column && setting.key == Some(key);
         match settings.iter().find(is_it) {
-            Some(setting)
-                if setting.support == Support::Refused
-                    && !value.eq_ignore_ascii_case(setting.default) =>
-            {
+            Some(setting) if is_without_effect(setting, value) => {
                 found.push(Unserved {
                     setting,
                     unknown: None,
@@ -144,6 +144,15 @@ fn keys(
         unknown: Some(key.clone()),
     }));
     found
+}
+
+fn is_without_effect(setting: &Setting, value: &str) -> bool {
+    let is = |word| value.eq_ignore_ascii_case(word);
+    match setting.support {
+        Support::Refused => !is(setting.default),
+        Support::Served => !(setting.default.is_empty() || is("true") || is("false")),
+        Support::Idle | Support::Keys => false,
+    }
 }
 
 #[cfg(test)]

@@ -9,6 +9,8 @@
 //!   "TABLE": "reason";                                 no row of the table has an effect
 //! ```
 //!
+//! A served key with such a value takes only `true` and `false`, and other values are reported.
+//!
 //! [`Support`] explains the words. A text follows "has no effect:" in a message, and says what to
 //! do instead if there is something.
 
@@ -56,8 +58,8 @@ tables! {
         "sample_est"                       Refused "only new connections are sampled; use sample_new";
         "network_function_group"           Refused "packets pass no network functions";
         "options"                          Keys    "";
-        "options"["apply-after-lb"]        Served  "";
-        "options"["log-related"]           Served  "needs `log`, and a `label` that no other ACL has";
+        "options"["apply-after-lb" = "false"] Served  "";
+        "options"["log-related" = "false"] Served  "needs `log`, and a `label` that no other ACL has";
         "options"["persist-established" = "false"] Refused "a new ACL also applies to established connections";
         "external_ids"                     Served  "free for clients; with `weft-domain-name`, the ACL [allows a domain name](../design/domain-names.md#rows)";
     }
@@ -88,7 +90,7 @@ tables! {
     "DNS" {
         "records"               Served "[A, AAAA and PTR](switches.md#dns-records)";
         "options"               Keys   "";
-        "options"["ovn-owned"]  Served "";
+        "options"["ovn-owned" = "false"] Served "";
         "external_ids"          Idle   "free for clients";
     }
     "Forwarding_Group" {
@@ -124,9 +126,9 @@ tables! {
         "ip_port_mappings"                  Served  "";
         "selection_fields"                  Served  "";
         "options"                           Keys    "";
-        "options"["reject"]                 Served  "";
+        "options"["reject" = "false"]       Served  "";
         "options"["hairpin_snat_ip"]        Served  "";
-        "options"["skip_snat"]              Served  "";
+        "options"["skip_snat" = "false"]    Served  "";
         "options"["neighbor_responder"]     Served  "";
         "options"["affinity_timeout"]       Served  "";
         "options"["add_route" = "false"]    Refused "other routers need a route to the address";
@@ -168,7 +170,7 @@ tables! {
         "options"["mcast_relay" = "false"]        Refused "routers drop multicast";
         "options"["snat-ct-zone"]                 Refused "weft assigns the conntrack zones of routers";
         "options"["ct-zone-limit"]                Refused "conntrack zones have no limit";
-        "options"["dynamic_neigh_routers"]        Served  "[one flow for each neighbouring router](routers.md#neighbours)";
+        "options"["dynamic_neigh_routers" = "false"] Served  "[one flow for each neighbouring router](routers.md#neighbours)";
         "options"["always_learn_from_arp_request"] Idle   "a router that asks for neighbours also learns from their requests";
         "options"["mac_binding_age_threshold"]    Idle    "a neighbour is forgotten after four hours without a packet to it";
         "options"["requested-tnl-key"]            Idle    "keys follow from the rows' UUIDs";
@@ -253,7 +255,7 @@ tables! {
         "other_config"["mcast_eth_src"]                 Idle    "for mcast_snoop";
         "other_config"["mcast_ip4_src"]                 Idle    "for mcast_snoop";
         "other_config"["mcast_ip6_src"]                 Idle    "for mcast_snoop";
-        "other_config"["vlan-passthru"]                 Served  "[frames with one tag](switches.md#vlan-tags)";
+        "other_config"["vlan-passthru" = "false"]       Served  "[frames with one tag](switches.md#vlan-tags)";
         "other_config"["dhcp_relay_port"]               Refused "DHCP is not relayed";
         "other_config"["ct-zone-limit"]                 Refused "conntrack zones have no limit";
         "other_config"["interconn-ts"]                  Refused "weft does not connect the switches of several deployments";
@@ -288,7 +290,7 @@ tables! {
         "options"["iface-id-ver"]                   Served  "";
         "options"["activation-strategy"]            Served  "`rarp`, `garp` or `na`, or several of them";
         "options"["nat-addresses"]                  Served  "`router` announces the addresses that lie in a network of the router port";
-        "options"["exclude-lb-vips-from-garp"]      Served  "";
+        "options"["exclude-lb-vips-from-garp" = "false"] Served  "";
         "options"["arp_proxy"]                      Served  "[addresses and networks of both families, and a MAC](switches.md#proxy-arp)";
         "options"["enable_router_port_acl" = "false"] Refused "ACLs do not apply to ports of routers";
         "options"["qos_min_rate" = "0"]             Refused "a guarantee needs queues on the node's physical interface, which weft does not configure";
@@ -297,7 +299,7 @@ tables! {
         "options"["ct-zone-limit"]                  Refused "conntrack zones have no limit";
         "options"["pkt_clone_type"]                 Refused "packets to a port are not copied to others";
         "options"["disable_arp_nd_rsp" = "false"]   Refused "the switch answers ARP and neighbour discovery for all known addresses";
-        "options"["disable_garp_rarp"]              Served  "a pod still announces itself when it starts";
+        "options"["disable_garp_rarp" = "false"]    Served  "a pod still announces itself when it starts";
         "options"["force_fdb_lookup"]               Idle    "switches learn no MAC addresses";
         "options"["localnet_learn_fdb"]             Idle    "switches learn no MAC addresses";
         "options"["hostname"]                       Served  "for DHCPv4";
@@ -354,7 +356,7 @@ tables! {
         "priority"                        Served  "";
         "match"                           Served  "";
         "options"                         Keys    "";
-        "options"["stateless"]            Served  "for `dnat_and_snat`; other types ignore it";
+        "options"["stateless" = "false"]  Served  "for `dnat_and_snat`; other types ignore it";
         "options"["add_route" = "false"]  Refused "other routers need a route to the address";
         "external_ids"                    Idle    "free for clients";
     }
@@ -371,12 +373,12 @@ tables! {
         "ipsec"                                    Served  "each node has to run strongSwan with weft's configuration";
         "options"                                  Keys    "";
         "options"["mac_prefix"]                    Idle    "allocated MAC addresses start with 0a:58";
-        "options"["default_acl_drop"]              Served  "";
+        "options"["default_acl_drop" = "false"]    Served  "";
         "options"["always_tunnel" = "false"]       Refused "ports on nodes with the same physical network reach each other through it";
         "options"["controller_event" = "false"]    Refused "no event reports a load balancer without endpoints";
         "options"["debug_drop_collector_set"]      Refused "dropped packets are not sampled; use weft trace";
         "options"["debug_drop_domain_id"]          Idle    "for debug_drop_collector_set";
-        "options"["ignore_lsp_down"]               Served  "ARP for a pod of northd is answered only once the pod is on its node";
+        "options"["ignore_lsp_down" = "true"]      Served  "ARP for a pod of northd is answered only once the pod is on its node";
         "options"["vxlan_mode"]                    Idle    "the setting `encapsulation` chooses the tunnels";
         "options"["use_ct_inv_match"]              Idle    "for hardware offload";
         "options"["use_common_zone"]               Idle    "for hardware offload";

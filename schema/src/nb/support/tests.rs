@@ -115,6 +115,16 @@ fn an_option_with_its_default_value_is_not_reported() {
 }
 
 #[test]
+fn a_served_flag_is_reported_unless_it_is_true_or_false() {
+    let mut switch = LogicalSwitch::default();
+    let message = "other_config: vlan-passthru has no effect: write true or false";
+    for (value, expected) in [("True", &[][..]), ("false", &[]), ("yes", &[message])] {
+        switch.other_config = [("vlan-passthru".to_owned(), value.to_owned())].into();
+        assert_eq!(found(&switch), expected, "{value}");
+    }
+}
+
+#[test]
 fn unknown_options_are_reported_once_for_each_map_and_free_maps_have_none() {
     let pairs = ["no-such", "nor-this"].map(|key| (key.to_owned(), "1".to_owned()));
     let port = LogicalSwitchPort {
