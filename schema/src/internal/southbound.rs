@@ -210,8 +210,14 @@ const MAC_BINDING: &str = "MAC_Binding";
 /// `MAC_Binding`, and `ovn-sbctl` warns if any of the others is missing.
 const EMPTY: &[(&str, &str)] = &[
     ("Connection", "target"),
-    ("Gateway_Chassis", "name"),
-    ("HA_Chassis_Group", "name"),
+    (
+        "Gateway_Chassis",
+        "name chassis priority options external_ids",
+    ),
+    (
+        "HA_Chassis_Group",
+        "name ha_chassis ref_chassis external_ids",
+    ),
     ("IP_Multicast", "datapath seq_no"),
     (
         "Load_Balancer",
