@@ -361,7 +361,11 @@ macro_rules! table {
     computed Route(route: Uuid) -> Arc<route::Route> = route::row::parse;
     /// A policy of a router.
     computed RouterPolicy(policy: Uuid) -> Arc<router_policy::Policy> = router_policy::row::parse;
-    /// Requests a number for a chain of policies, by the UUID that follows from its name.
+    /// Policies in a chain, by the UUID that follows from its name.
+    relation PoliciesOfChain(chain: Uuid) -> Uuid;
+    /// Policies that jump to a chain.
+    relation JumpsTo(chain: Uuid) -> Uuid;
+    /// Requests a number for a chain of policies, and reports jumps to an empty one.
     computed PolicyChain(chain: Uuid) -> () = router_policy::row::chain;
     /// Number of a row with a meter, of a policy with several next hops, or of a chain of policies.
     number RuleNumber(rule: Uuid) -> u32;

@@ -10,7 +10,7 @@ use uuid::Uuid;
 use weft_expr::{Action, Expr, PortOperand, PortSymbol, parse_match};
 
 use crate::acl::row::listed_sets;
-use crate::cell::Reader;
+use crate::cell::{self, Reader};
 use crate::logical_flow::{NodeSet, Scope};
 use crate::pipeline::Stage;
 use crate::topology::residence::{nodes_of, residence};
@@ -28,6 +28,24 @@ pub(crate) fn parse(text: &str) -> Result<Expr, String> {
 pub(crate) fn parse_with_members(reader: &mut Reader<'_>, text: &str) -> Result<Expr, String> {
     let matches = parse(text)?.with_members(&listed_sets(reader));
     matches.map_err(|error| error.to_string())
+}
+
+/// Returns a message about the first port in a match that no switch or router has.
+pub(crate) fn unknown_port(reader: &mut Reader<'_>, matches: &Expr) -> Option<String> {
+    match matches {
+        Expr::And(members) | Expr::Or(members) => {
+            members.iter().find_map(|it| unknown_port(reader, it))
+        }
+        Expr::Not(inner) => unknown_port(reader, inner),
+        Expr::Port { operands, .. } => {
+            let name = names(operands).find(|name| {
+                reader.is_empty(cell::SwitchPortsNamed(Arc::clone(name)))
+                    && reader.is_empty(cell::RouterPortsNamed(Arc::clone(name)))
+            })?;
+            Some(format!("no port is named {name:?}; correct the name"))
+        }
+        _ => None,
+    }
 }
 
 /// Returns what remains of a match if `inport` or `outport` is the port `name`.

@@ -14,7 +14,7 @@ use crate::cell::{self, Contribution, Obstacle, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::model::{Link, RouterPort};
 use crate::pipeline::meter::Bandwidth;
-use crate::rule_match::{at_port, parse_with_members};
+use crate::rule_match::{at_port, parse_with_members, unknown_port};
 
 /// Parses a row, and requests the number of its meter.
 pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Rule>> {
@@ -25,10 +25,15 @@ pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Rule>> {
             uuid,
             name: String::new(),
             column,
-            message: format!("the rule is ignored: {message}"),
+            message,
         });
     };
-    let rule = read(reader, &row).map_err(|it| report(reader, it)).ok()?;
+    let ignored = |(column, message)| (column, format!("the rule is ignored: {message}"));
+    let rule = read(reader, &row).map_err(ignored);
+    let rule = rule.map_err(|it| report(reader, it)).ok()?;
+    if let Some(message) = unknown_port(reader, &rule.matches) {
+        report(reader, ("match", message));
+    }
     if rule.limit.is_some() {
         reader.contribute(Contribution::Rule(uuid));
     }

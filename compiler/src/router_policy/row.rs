@@ -54,6 +54,12 @@ pub(crate) fn parse(reader: &mut Reader<'_>, policy: Uuid) -> Option<Arc<Policy>
 /// Requests the number of a chain. Many policies may name it, so none of them does that itself.
 pub(crate) fn chain(reader: &mut Reader<'_>, chain: Uuid) {
     reader.contribute(Contribution::Rule(chain));
+    if reader.is_empty(cell::PoliciesOfChain(chain)) {
+        for policy in reader.members(cell::JumpsTo(chain)) {
+            let message = "no policy of the router is in this chain; correct the name";
+            report(reader, policy, "jump_chain", message.to_owned());
+        }
+    }
 }
 
 /// Returns true if a router has a policy that egress addresses do not explain.
@@ -169,12 +175,20 @@ fn effect(
 ) -> Result<Effect, Fault> {
     let mut matches = rule_match::parse(&row.match_expression).map_err(|it| ("match", it))?;
     let chain = chain_named(reader, router, row.chain.as_deref());
+    if let Some(chain) = chain {
+        reader.put(cell::PoliciesOfChain(chain), row.uuid);
+    }
+    if let Some(message) = rule_match::unknown_port(reader, &matches) {
+        report(reader, row.uuid, "match", message);
+    }
     let verdict = match row.action.as_str() {
         "allow" => Verdict::Allow,
         "drop" => Verdict::Drop,
         "jump" => {
             let target = chain_named(reader, router, row.jump_chain.as_deref());
-            Verdict::Jump(target.ok_or(("jump_chain", "it names no chain".to_owned()))?)
+            let target = target.ok_or(("jump_chain", "it names no chain".to_owned()))?;
+            reader.put(cell::JumpsTo(target), row.uuid);
+            Verdict::Jump(target)
         }
         _ => {
             let hops = next_hops(row).map_err(|message| ("nexthops", message))?;

@@ -135,6 +135,7 @@ fn a_bad_rule_or_option_is_reported_and_harms_no_other() {
     mark(&mut rules, "a", (FROM, "ip"), 64);
     mark(&mut rules, "a", (FROM, "outport == \"a2\""), 2);
     mark(&mut rules, "a", (FROM, "ip4.dst == $gone"), 3);
+    mark(&mut rules, "a", (FROM, "inport == \"a9\""), 5);
     let mut row = rule(&rules, FROM, 4, "ip");
     row.bandwidth.insert("burst".to_owned(), 1);
     list(&mut rules, "a", &row);
@@ -145,6 +146,7 @@ fn a_bad_rule_or_option_is_reported_and_harms_no_other() {
         "dscp=64",
         "only in to-lport",
         "gone",
+        "no port is named \"a9\"",
         "no rate",
         "qos_max_rate=\"-1\"",
     ] {

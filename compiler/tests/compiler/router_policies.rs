@@ -146,3 +146,16 @@ fn bad_policies_and_a_bare_allow_change_no_flow() {
     }
     assert_eq!(dumps(&compiler), dumps(&Rules::new().compile()));
 }
+
+#[test]
+fn a_policy_with_an_unknown_port_or_chain_is_reported() {
+    let mut rules = Rules::new();
+    add(&mut rules, ("", 1), "inport == \"lrp-x\"", "jump second");
+    let found = messages(&rules.compile());
+    for part in ["no port is named \"lrp-x\"", "jump_chain: no policy"] {
+        assert!(found.contains(part), "{part}: {found}");
+    }
+    add(&mut rules, ("second", 1), "udp", "drop");
+    let found = messages(&rules.compile());
+    assert!(!found.contains("jump_chain"), "{found}");
+}
