@@ -120,7 +120,6 @@ fn of_port(reader: &mut Reader<'_>, port: &nb::LogicalRouterPort) -> Candidates 
             (members.collect(), &port.external_ids)
         }
     };
-    holder::row::report_unknown(reader, &members, report);
     Candidates {
         port: port.uuid,
         nodes: holder::row::ranked(reader, members, report),

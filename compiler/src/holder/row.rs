@@ -100,7 +100,8 @@ pub(crate) fn resolve(reader: &mut Reader<'_>, group: Uuid) -> Option<Arc<Holder
         return None;
     }
     let members = members(reader, &row);
-    let mut candidates = ranked(reader, members, |reader, it| report(reader, &row, it));
+    // northd lists nodes that have not connected yet, so an unknown one is no error here.
+    let (mut candidates, _) = rank(reader, members, |reader, it| report(reader, &row, it));
     for address in &addresses {
         keep_able(reader, &row, (*address, duty), &mut candidates);
     }
@@ -218,37 +219,42 @@ pub(crate) fn members(reader: &mut Reader<'_>, row: &nb::HaChassisGroup) -> Vec<
     members.collect()
 }
 
-/// Returns the known nodes among these members, the preferred one first.
-pub(crate) fn ranked(
+/// Returns the known nodes among these members, the preferred one first, and the first name of an
+/// unknown one.
+fn rank(
     reader: &mut Reader<'_>,
     mut members: Vec<Member>,
     report: impl Fn(&mut Reader<'_>, String),
-) -> Vec<NodeName> {
+) -> (Vec<NodeName>, Option<String>) {
     members.sort();
     if members.len() > CANDIDATES_MAX {
         let message = format!("only the first {CANDIDATES_MAX} nodes are candidates; list fewer");
         report(reader, message);
     }
-    let mut nodes = Vec::new();
-    for (_, name) in members.iter().take(CANDIDATES_MAX) {
-        let node = known(reader, name).map(NodeName::from);
-        nodes.extend(node.filter(|node| !nodes.contains(node)));
+    let (mut nodes, mut unknown) = (Vec::new(), None);
+    for (_, name) in members.into_iter().take(CANDIDATES_MAX) {
+        match known(reader, &name).map(NodeName::from) {
+            Some(node) if nodes.contains(&node) => {}
+            Some(node) => nodes.push(node),
+            None => unknown = unknown.or(Some(name)),
+        }
     }
-    nodes
+    (nodes, unknown)
 }
 
-/// Reports the first member that is no known node, unless none is known.
-pub(crate) fn report_unknown(
+/// Returns the known nodes among these members, the preferred one first. Reports an unknown member,
+/// unless none is known.
+pub(crate) fn ranked(
     reader: &mut Reader<'_>,
-    members: &[Member],
+    members: Vec<Member>,
     report: impl Fn(&mut Reader<'_>, String),
-) {
-    let names = members.iter().take(CANDIDATES_MAX).map(|it| &it.1);
-    let (found, unknown): (Vec<_>, Vec<_>) = names.partition(|it| known(reader, it).is_some());
-    if let (Some(name), false) = (unknown.iter().min(), found.is_empty()) {
+) -> Vec<NodeName> {
+    let (nodes, unknown) = rank(reader, members, &report);
+    if let Some(name) = unknown.filter(|_| !nodes.is_empty()) {
         let message = format!("{name:?} is left out: no such node is known; correct the name");
         report(reader, message);
     }
+    nodes
 }
 
 /// Removes the candidates that clients would not reach at an address. If any node has a subnet with

@@ -26,7 +26,6 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[NodeName
     let group = row.ha_chassis_group;
     let group = group.and_then(|it| reader.read(cell::HaChassisGroupRow(it)).cloned());
     let members = group.map_or_else(Vec::new, |it| holder::row::members(reader, &it));
-    holder::row::report_unknown(reader, &members, report);
     let nodes = holder::row::ranked(reader, members, report);
     if nodes.is_empty() {
         let message = "the port gets no DHCP reply: name a group of nodes on its physical network";
