@@ -16,28 +16,29 @@ use openflow_rs::internal::Statistics;
 use openflow_rs::{
     ALL_METERS, FlowRequest, Message, MultipartReply, MultipartRequest, Part, PortNo,
 };
-use weft_compiler::internal::is_bandwidth_meter;
+use weft_compiler::internal::{is_bandwidth_meter, ofport_of_meter};
 use weft_compiler::pipeline::{Stage, TUNNEL_OFPORT, table};
+use weft_inspect::internal::DroppedRequests;
 use weft_inspect::snapshot::{Counters, DropReason, PacketKind, Traffic};
 
 /// The round in progress.
 #[derive(Debug, Default)]
 pub(crate) struct CounterReader {
-    round: Option<Counters>,
+    round: Option<(Counters, DroppedRequests)>,
 }
 
 /// The meaning of a reply to one of these requests.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Counted {
     Incomplete,
-    Round(Counters),
+    Round(Counters, DroppedRequests),
     Port(u32, Traffic),
 }
 
 impl CounterReader {
     /// Starts a round, and returns its requests.
     pub(crate) fn begin(&mut self) -> Bytes {
-        self.round = Some(Counters::default());
+        self.round = Some(Default::default());
         let denied = |table: table::TableId| {
             encode(MultipartRequest::Flows(FlowRequest {
                 table: table.get(),
@@ -58,8 +59,8 @@ impl CounterReader {
         let (0, Message::MultipartReply(part)) = (xid, message) else {
             return None;
         };
-        let mut unrequested = Counters::default();
-        let round = self.round.as_mut().unwrap_or(&mut unrequested);
+        let mut unrequested = Default::default();
+        let (round, requests) = self.round.as_mut().unwrap_or(&mut unrequested);
         if let MultipartReply::Flows(flows) = &part.body {
             for drop in flows.iter().filter(|it| it.flow.actions.is_empty()) {
                 round.add_dropped(DropReason::Policy, drop.stats.packets.unwrap_or(0));
@@ -95,6 +96,10 @@ impl CounterReader {
                         round.add_dropped(DropReason::RateLimit, limited);
                     } else if let Some(PacketKind::Dhcp | PacketKind::Dns) = kind {
                         round.add_dropped(DropReason::RequestLimit, limited);
+                        if limited > 0 {
+                            let of_port = requests.entry(ofport_of_meter(meter)).or_default();
+                            *of_port = of_port.saturating_add(limited);
+                        }
                     }
                     if let Some(kind) = kind {
                         let [sent, dropped] = round.metered.entry(kind).or_default();
@@ -102,8 +107,8 @@ impl CounterReader {
                         *dropped = dropped.saturating_add(limited);
                     }
                 }
-                if let Some(round) = self.round.take_if(|_| !part.more) {
-                    return Some(Counted::Round(round));
+                if let Some((round, requests)) = self.round.take_if(|_| !part.more) {
+                    return Some(Counted::Round(round, requests));
                 }
             }
         }
@@ -170,7 +175,8 @@ mod tests {
             metered,
             ..Counters::default()
         };
-        assert_eq!(reader.take(0, &reply), Some(Counted::Round(expected)));
+        let expected = Counted::Round(expected, [(1, 10), (2, 1)].into());
+        assert_eq!(reader.take(0, &reply), Some(expected));
     }
 
     #[test]
@@ -186,7 +192,7 @@ mod tests {
             assert!(reader.take(0, &reply(PORT_STATS)).is_some());
             assert_eq!(reader.take(7, &reply(METER_STATS)), None);
             let last = reply(METER_STATS);
-            assert!(matches!(reader.take(0, &last), Some(Counted::Round(_))));
+            assert!(matches!(reader.take(0, &last), Some(Counted::Round(..))));
             assert_eq!(reader.take(0, &last), Some(Counted::Incomplete));
         }
     }

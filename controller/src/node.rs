@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 use weft_compiler::NodeName;
 use weft_compiler::internal::Uplinks;
+use weft_inspect::internal::DroppedRequests;
 use weft_inspect::snapshot::{Counters, Traffic};
 use weft_schema::health_check::Endpoint;
 use weft_schema::internal::encryption::Step;
@@ -87,7 +88,7 @@ pub(crate) enum Report {
     /// What a probe of the node's host has shown.
     Host(HostStatus),
     /// The counters of the switch, every few probe intervals.
-    Counters(Counters),
+    Counters(Counters, DroppedRequests),
     /// News of the record of connections, and the queries that have waited for it.
     Record(Tally, Readers),
     /// The names that pods have resolved. Sent before the counts of their connections.

@@ -8,6 +8,7 @@ mod gateways;
 pub(crate) mod names;
 mod pod;
 mod titles;
+mod unknown_names;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -42,7 +43,10 @@ pub(crate) struct Directory {
     groups: Rows<nb::PortGroup>,
     nats: Rows<nb::Nat>,
     /// The `BFD` rows.
-    pub(crate) next_hops: BTreeMap<Uuid, NextHop>,
+    next_hops: BTreeMap<Uuid, NextHop>,
+    /// Those of them that the compiler has rejected.
+    invalid_hops: BTreeSet<Uuid>,
+    of_nodes: unknown_names::OfNodes,
     /// The MAC and the address of each forwarding group.
     pub(crate) forwarding: BTreeMap<Uuid, (Mac, IpAddr)>,
     /// The same rows as `ports`, by name.
@@ -58,6 +62,7 @@ impl Directory {
     /// Applies an input, and describes it. `None` if it only follows from another change, as a
     /// switch's list of ports does.
     pub(crate) fn apply(&mut self, input: &Input) -> Option<(ChangeKind, String)> {
+        self.of_nodes.apply(input);
         match input {
             Input::Nb(change) => self.apply_row(change),
             Input::Binding(port, Some(binding)) => {

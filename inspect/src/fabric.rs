@@ -44,6 +44,9 @@ pub struct Fabric {
     pub(crate) floating: Vec<Floating>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) next_hops: Vec<NextHop>,
+    /// The ports that exceed their limit of requests, each with its node.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) flooding: BTreeSet<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) sessions: Vec<BgpSession>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

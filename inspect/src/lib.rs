@@ -53,6 +53,7 @@ pub mod internal {
     pub use crate::encryption::{ENCRYPTION_FAULT, EncryptionFacts, NodeEncryption};
     pub use crate::holders::NextHops;
     pub use crate::live_migration::Migration;
+    pub use crate::observer::floods::{DroppedRequests, dropped_requests};
     pub use crate::observer::set_migrations;
     pub use crate::placement::with_nodes;
     pub use crate::trace::offline::{Fate, Opening, trace_all};

@@ -5,6 +5,7 @@
 
 pub(crate) mod connections;
 mod exam;
+pub(crate) mod floods;
 mod journal;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +18,6 @@ use weft_compiler::{Compilation, Compiler, Diagnostic, Input, NodeName};
 
 use crate::directory::{Directory, name_of};
 use crate::exam::{Exam, Step};
-use crate::gateways::NextHop;
 use crate::holders::{self, Held, Holders, NextHops};
 use crate::live_migration::Migration;
 use crate::metrics::Totals;
@@ -60,6 +60,7 @@ struct Observed {
     counters: Option<(Counters, u64)>,
     drops_per_minute: Option<u64>,
     drop_rates: BTreeMap<DropReason, u64>,
+    floods: floods::Floods,
     repaired: usize,
     faults: Vec<String>,
     connections: Option<[u64; 2]>,
@@ -189,6 +190,7 @@ impl Observer {
     pub fn compiled(&mut self, compilation: &Compilation, took: Duration) {
         self.is_ready = true;
         self.totals.compilations.observe(took.as_secs_f64());
+        self.directory.compiled(compilation);
         for diagnostic in &compilation.diagnostics_removed {
             self.diagnostics.remove(diagnostic);
         }
@@ -256,16 +258,6 @@ impl Observer {
             self.totals.failovers = self.totals.failovers.saturating_add(1);
             self.journal.note(holders::failover(name, taken), now_ms);
         }
-    }
-
-    /// Returns the next hops with a session, sorted. Invalid rows have none, and their own warning.
-    fn watched_hops(&self) -> Vec<NextHop> {
-        let diagnostics = self.diagnostics.iter();
-        let invalid = diagnostics.filter(|it| matches!(it.column, "logical_port" | "dst_ip"));
-        let invalid = BTreeSet::from_iter(invalid.map(|it| &it.uuid));
-        let rows = self.directory.next_hops.iter();
-        let hops = rows.filter(|it| !invalid.contains(it.0)).map(|it| it.1);
-        BTreeSet::from_iter(hops).into_iter().cloned().collect()
     }
 
     fn held(&self) -> Vec<Held> {
@@ -355,7 +347,9 @@ impl Observer {
                 self.count_pods(&mut snapshot);
                 self.add_services(&mut snapshot, LISTED);
                 snapshot.fabric.floating = self.directory.floating();
-                snapshot.fabric.next_hops = self.watched_hops();
+                let hops = self.directory.watched_hops().into_iter();
+                snapshot.fabric.next_hops = hops.cloned().collect();
+                snapshot.fabric.flooding = self.flooding_ports();
             }
             (Query::Metrics, _) => {
                 self.add_services(&mut snapshot, 0);
@@ -420,7 +414,7 @@ impl Observer {
         if let Some(failure) = &snapshot.failure {
             snapshot.subjects = Some(failure.unknown.iter().cloned().collect());
         }
-        self.add_problems(&mut snapshot);
+        self.add_problems(query, &mut snapshot);
         snapshot
     }
 
@@ -467,8 +461,14 @@ impl Observer {
             .collect();
     }
 
-    fn add_problems(&self, snapshot: &mut Snapshot) {
-        for diagnostic in &self.diagnostics {
+    fn add_problems(&self, query: &Query, snapshot: &mut Snapshot) {
+        let is_asked = self.is_ready && matches!(query, Query::Status | Query::Pod(_));
+        let unknown = is_asked.then(|| {
+            let nodes = self.nodes.iter();
+            let nodes = nodes.map(|(name, node)| (name.as_str(), node.is_kept));
+            self.directory.unknown_names(&nodes.collect())
+        });
+        for diagnostic in self.diagnostics.iter().chain(unknown.iter().flatten()) {
             let Diagnostic { uuid, name, .. } = diagnostic;
             let is_wanted = snapshot.subjects.as_ref().is_none_or(|subjects| {
                 let port = self.directory.ports.get(uuid);

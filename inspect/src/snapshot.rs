@@ -373,6 +373,7 @@ impl Snapshot {
                 all.source_trouble = all.source_trouble.or(other.source_trouble);
             }
             all.fabric.sessions.extend(other.fabric.sessions);
+            all.fabric.flooding.extend(other.fabric.flooding);
             if let Some(theirs) = other.fabric.connections {
                 // A workload that has ended is only known to the replicas that have its lines.
                 all.failure = all.failure.filter(|_| theirs.connections.is_empty());

@@ -56,6 +56,8 @@ pub const SOURCE_RANGES: &str = "weft-source-ranges";
 
 /// Key of `Logical_Switch.other_config`: `true` if the switch carries frames with a VLAN tag.
 pub const PASSTHRU: &str = "vlan-passthru";
+/// Option of a virtual port: the ports that may have its address.
+pub const VIRTUAL_PARENTS: &str = "virtual-parents";
 
 /// Source addresses that Istio's ambient mode gives the kubelet's probes. They count as the
 /// host's own, so hosts forward no packet from them to pods.

@@ -164,6 +164,13 @@ impl PortMeters {
     }
 }
 
+/// Returns the OpenFlow port of a meter that a port has for itself.
+#[must_use]
+pub const fn ofport_of_meter(id: u32) -> u16 {
+    let [_, _, high, low] = id.to_be_bytes();
+    u16::from_be_bytes([high, low])
+}
+
 /// A meter of a switch. Several kinds may share one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Meter {

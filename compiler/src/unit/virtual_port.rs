@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use uuid::Uuid;
+use weft_schema::internal::VIRTUAL_PARENTS;
 
 use super::draft::{Draft, datapath_key, port_key};
 use super::neighbour;
@@ -34,8 +35,8 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, po
     let Some(switch) = datapath_key(reader, port.switch).filter(|_| has_routers) else {
         return;
     };
-    // Clients may name a parent before they create it, so an unknown name is no error.
-    let parents = option(PARENTS).split(',').filter_map(|name| {
+    // Clients may name a parent before they create it, so only `weft status` reports that.
+    let parents = option(VIRTUAL_PARENTS).split(',').filter_map(|name| {
         let parent = reader.first(cell::SwitchPortsNamed(Arc::from(name.trim())))?;
         port_key(reader, port.switch, parent)
     });
@@ -47,4 +48,3 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, po
 }
 
 const ADDRESS: &str = "virtual-ip";
-const PARENTS: &str = "virtual-parents";

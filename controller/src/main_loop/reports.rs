@@ -60,7 +60,10 @@ impl Main {
                     self.handle(Event::Tick);
                 }
             }
-            Report::Counters(counters) => self.observer.counted(&node, counters, now().epoch_ms),
+            Report::Counters(counters, requests) => {
+                self.observer.counted(&node, counters, now().epoch_ms);
+                weft_inspect::internal::dropped_requests(&mut self.observer, &node, requests);
+            }
             Report::Record(tally, readers) => {
                 self.take_tally(&node, &tally);
                 for reader in readers {

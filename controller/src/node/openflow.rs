@@ -338,7 +338,10 @@ impl Task {
     async fn pass_on(&self, counted: Counted, asked: &mut TrafficRequests) {
         match counted {
             Counted::Incomplete => {}
-            Counted::Round(counters) => self.reporter.report(Report::Counters(counters)).await,
+            Counted::Round(counters, requests) => {
+                let report = Report::Counters(counters, requests);
+                self.reporter.report(report).await;
+            }
             Counted::Port(port, traffic) => {
                 for (_, reply) in asked.extract_if(.., |(wanted, _)| *wanted == port) {
                     let _caller_is_gone = reply.send(traffic);

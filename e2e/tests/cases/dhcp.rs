@@ -149,7 +149,7 @@ pub(super) async fn a_flood_of_requests_and_a_bad_row_harm_no_other_port() -> Re
                 flooding.send(&flood).await?;
             }
             let status = Command::from(weft(&["status"])).output().await?.stdout;
-            let warning = b"A port on n1 sends more DHCP or DNS requests than its limit";
+            let warning = b"Too many DHCP or DNS requests come from hand/a on n1.";
             ensure!(
                 contains(&status, warning),
                 "{}",

@@ -121,11 +121,7 @@ fn drops(snapshot: &Snapshot) -> Answer {
         .and_then(|(node, reason, rate, _)| Some((node, reason, rate.filter(|it| *it > 0)?)))
         .map(|(node, reason, rate)| {
             let remedy = format!("To see the pods, run: weft drops {node} --sample");
-            Finding::new(
-                Level::Problem,
-                format!("{node} drops {rate} packets per minute: {}.", why(*reason)),
-            )
-            .with((!reason.is_limit()).then_some(remedy))
+            rate_finding(node, *reason, rate).with((!reason.is_limit()).then_some(remedy))
         });
     let facts = rows.iter().map(|(node, reason, rate, total)| json!({ "node": node, "reason": reason, "per_minute": rate, "total": total }));
     let facts = json!({ "drops": Vec::from_iter(facts) });
@@ -163,6 +159,7 @@ fn samples(snapshot: &Snapshot, seconds: u16) -> Answer {
         );
         Finding::new(Level::Problem, summary).with([remedy(it)])
     });
+    let worst = worst.or_else(|| limited(snapshot));
     let unknown = Vec::from_iter(snapshot.nodes.keys().filter(|it| !snapshot.exam.covers(it)));
     let cells = samples.iter().map(|it| {
         vec![
@@ -186,6 +183,21 @@ fn samples(snapshot: &Snapshot, seconds: u16) -> Answer {
         &["node", "why", "from", "to", "caught", "packet"],
         cells.collect(),
     )
+}
+
+/// Returns a finding about the highest rate of drops by meters, which no sample catches.
+fn limited(snapshot: &Snapshot) -> Option<Finding> {
+    let rates = snapshot.nodes.iter().flat_map(|(name, node)| {
+        let rates = node.drop_rates.iter().filter(|it| it.0.is_limit());
+        rates.map(move |(reason, rate)| (*rate, name, *reason))
+    });
+    let (rate, node, reason) = rates.max()?;
+    Some(rate_finding(node, reason, rate).with(["A sample cannot catch these packets."]))
+}
+
+fn rate_finding(node: &str, reason: DropReason, rate: u64) -> Finding {
+    let summary = format!("{node} drops {rate} packets per minute: {}.", why(reason));
+    Finding::new(Level::Problem, summary)
 }
 
 fn with_table(

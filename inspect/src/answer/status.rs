@@ -5,7 +5,7 @@ use serde_json::json;
 use super::nodes::{self, State};
 use super::{Answer, NOT_READY, caveats, warnings};
 use crate::document::{Finding, Level};
-use crate::snapshot::{DropReason, ProblemKind, Snapshot};
+use crate::snapshot::{ProblemKind, Snapshot};
 use crate::words::{count, list};
 use crate::{bgp, gateways, holders, live_migration};
 
@@ -119,12 +119,10 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
     Answer::of(findings, facts)
 }
 
-/// Returns a warning if nodes have dropped requests for the controller since their last counters.
+/// Returns a warning if meters have dropped requests for the controller since the last counters.
 fn floods(snapshot: &Snapshot) -> Option<Finding> {
-    let nodes = snapshot.nodes.iter();
-    let nodes = nodes.filter(|(_, node)| node.drop_rates.contains_key(&DropReason::RequestLimit));
-    let nodes = list(nodes.map(|(name, _)| name));
-    let summary = format!("A port on {nodes} sends more DHCP or DNS requests than its limit.");
-    let details = "Its switch drops the rest, and other ports are not affected.";
-    (!nodes.is_empty()).then(|| Finding::new(Level::Warning, summary).with([details]))
+    let ports = list(&snapshot.fabric.flooding);
+    let summary = format!("Too many DHCP or DNS requests come from {ports}.");
+    let details = "Its switch drops those above the limit, and other ports are not affected.";
+    (!ports.is_empty()).then(|| Finding::new(Level::Warning, summary).with([details]))
 }

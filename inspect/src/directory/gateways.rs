@@ -1,12 +1,14 @@
 //! Finds floating addresses, watched next hops, and the routers that they belong to.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use weft_compiler::{Compilation, Diagnostic};
 use weft_schema::internal::ExtraChange;
-use weft_schema::keys;
 use weft_schema::nb::{
     Bfd, ForwardingGroup, LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort, Nat,
 };
+use weft_schema::{Table as _, keys};
 
 use super::{Directory, ips_of};
 use crate::gateways::{Floating, NextHop};
@@ -34,6 +36,25 @@ impl Directory {
         {
             self.forwarding.insert(*uuid, (mac, address));
         }
+    }
+
+    /// Notes which `BFD` rows have no session.
+    pub(crate) fn compiled(&mut self, compilation: &Compilation) {
+        let rejects = |it: &&Diagnostic| {
+            it.table == Bfd::NAME && matches!(it.column, "logical_port" | "dst_ip")
+        };
+        for diagnostic in compilation.diagnostics_removed.iter().filter(rejects) {
+            self.invalid_hops.remove(&diagnostic.uuid);
+        }
+        let added = compilation.diagnostics_added.iter().filter(rejects);
+        self.invalid_hops.extend(added.map(|it| it.uuid));
+    }
+
+    /// The next hops with a session, sorted. Invalid rows have none, and their own warning.
+    pub(crate) fn watched_hops(&self) -> BTreeSet<&NextHop> {
+        let rows = self.next_hops.iter();
+        let valid = rows.filter(|it| !self.invalid_hops.contains(it.0));
+        valid.map(|it| it.1).collect()
     }
 
     /// Returns whether a router has or translates an address.
@@ -112,7 +133,7 @@ impl Directory {
         let routers = self.routers.values().filter(|it| it.name == router);
         let ports = routers.flat_map(|it| &it.ports);
         let ports = Vec::from_iter(ports.filter_map(|it| Some(&self.router_ports.get(it)?.name)));
-        let hops = self.next_hops.values();
+        let hops = self.watched_hops().into_iter();
         let down = hops.filter(|it| !it.is_up && ports.contains(&&it.port));
         down.map(|it| it.address).collect()
     }

@@ -7,6 +7,7 @@ mod map;
 mod monitoring;
 mod network;
 mod pages;
+mod ports;
 
 /// A name with markup, an escape sequence, a quote and a line feed.
 const HOSTILE: &str = "<script>\u{1b}[2J\u{9b}\"\n✓";

@@ -1,0 +1,107 @@
+//! Finds options of switch ports that name a node, a port or a network that does not exist.
+//!
+//! Clients write such a name before its object, and nodes connect after the controller starts. So
+//! the compiler does not log these, and only a query reports those that are left.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use weft_compiler::{Diagnostic, Input, NodeName};
+use weft_schema::internal::VIRTUAL_PARENTS;
+use weft_schema::internal::live_migration::requested_node;
+use weft_schema::nb::LogicalSwitchPort;
+use weft_schema::{Table as _, keys};
+
+use super::Directory;
+
+/// The names that only nodes know.
+#[derive(Debug, Default)]
+pub(super) struct OfNodes {
+    system_ids: BTreeMap<NodeName, Arc<str>>,
+    /// For each localnet port or localport, the nodes that have connected it.
+    plugs: BTreeMap<Arc<str>, BTreeSet<NodeName>>,
+}
+
+impl OfNodes {
+    pub(super) fn apply(&mut self, input: &Input) {
+        match input {
+            Input::SystemId(node, Some(id)) => {
+                self.system_ids.insert(node.clone(), Arc::clone(id));
+            }
+            Input::SystemId(node, None) => drop(self.system_ids.remove(node)),
+            Input::Plug(node, port, ofport) => {
+                let nodes = self.plugs.entry(Arc::clone(port)).or_default();
+                match ofport {
+                    Some(_) => nodes.insert(node.clone()),
+                    None => nodes.remove(node),
+                };
+                if nodes.is_empty() {
+                    self.plugs.remove(port);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Directory {
+    /// Returns a message for each such port, sorted. `nodes` has true for those that this replica
+    /// keeps. Ports of northd are left out, because their objects have the reason.
+    pub(crate) fn unknown_names(&self, nodes: &BTreeMap<&str, bool>) -> BTreeSet<Diagnostic> {
+        let ids = self.of_nodes.system_ids.values().map(AsRef::as_ref);
+        let ids = BTreeSet::from_iter(ids);
+        let is_node = |name: &str| nodes.contains_key(name) || ids.contains(name);
+        // Another replica's nodes may have a physical network.
+        let knows_networks = nodes.values().all(|is_kept| *is_kept);
+        let ports = self.ports.values().filter(|_| !nodes.is_empty());
+        let ports = ports.filter(|port| !port.external_ids.contains_key(keys::OWNER));
+        let found = ports.filter_map(|port| {
+            let message = match port.kind.as_str() {
+                "" => self.unknown_node(port, is_node),
+                "localnet" if knows_networks => self.unknown_network(port),
+                "virtual" => self.unknown_parent(port),
+                _ => None,
+            }?;
+            Some(Diagnostic {
+                table: LogicalSwitchPort::NAME,
+                uuid: port.uuid,
+                name: port.name.clone(),
+                column: "options",
+                message,
+            })
+        });
+        found.collect()
+    }
+
+    fn unknown_node(
+        &self,
+        port: &LogicalSwitchPort,
+        is_node: impl Fn(&str) -> bool,
+    ) -> Option<String> {
+        let is_bound = self.bindings.contains_key(port.name.as_str());
+        let node = requested_node(port).filter(|it| !(is_bound || it.is_empty() || is_node(it)))?;
+        Some(format!(
+            "the port cannot be on {node:?}: no such node is known; correct {}",
+            keys::REQUESTED_CHASSIS
+        ))
+    }
+
+    fn unknown_network(&self, port: &LogicalSwitchPort) -> Option<String> {
+        let is_plugged = self.of_nodes.plugs.contains_key(port.name.as_str());
+        let network = port.options.get(keys::NETWORK_NAME);
+        let network = network.filter(|it| !(is_plugged || it.is_empty()))?;
+        Some(format!(
+            "no node is connected to the network {network:?}; add it to {} of a node, or correct {}",
+            keys::OVN_BRIDGE_MAPPINGS,
+            keys::NETWORK_NAME
+        ))
+    }
+
+    fn unknown_parent(&self, port: &LogicalSwitchPort) -> Option<String> {
+        let mut parents = port.options.get(VIRTUAL_PARENTS)?.split(',').map(str::trim);
+        let name = parents.find(|it| !it.is_empty() && self.port(it).is_none())?;
+        Some(format!(
+            "no port is named {name:?}; correct {VIRTUAL_PARENTS}"
+        ))
+    }
+}
