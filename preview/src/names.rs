@@ -1,10 +1,9 @@
 //! The names of sets of ends: complete for scripts, and short for a terminal.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use weft_inspect::internal::list;
 
-use crate::cluster::WorkloadId;
 use crate::ends::{End, Ends, Kind};
 
 /// Names sets in which all ends are of one kind.
@@ -13,8 +12,11 @@ pub(crate) struct Names<'a> {
     pods: Vec<usize>,
     nodes: usize,
     outside: Vec<usize>,
-    /// The number of classes of each workload.
-    classes: BTreeMap<&'a WorkloadId, usize>,
+    /// The name of each workload and the number of its classes, sorted by namespace and name.
+    workloads: Vec<(String, usize)>,
+    /// For each class, the position of its workload. A set may have thousands of classes, and
+    /// positions sort faster than names.
+    positions: Vec<usize>,
 }
 
 impl<'a> Names<'a> {
@@ -24,35 +26,45 @@ impl<'a> Names<'a> {
             pods: ends.those(End::is_pods),
             nodes: ends.those(End::is_node).len(),
             outside: ends.those(End::is_outside),
-            classes: BTreeMap::new(),
+            workloads: Vec::new(),
+            positions: vec![0; ends.classes.len()],
         };
-        for class in &ends.classes {
-            *names.classes.entry(&class.workload).or_default() += 1;
+        let mut classes = Vec::from_iter(ends.classes.iter().map(|it| &it.workload).zip(0..));
+        classes.sort();
+        for of_workload in classes.chunk_by(|one, other| one.0 == other.0) {
+            for (_, class) in of_workload {
+                names.positions[*class] = names.workloads.len();
+            }
+            let name = of_workload[0].0.to_string();
+            names.workloads.push((name, of_workload.len()));
         }
         names
     }
 
     /// Returns `shop/web`, `pod/shop/db-0`, `node/n1`, `nodes`, `192.0.2.0/24` or `outside`.
     pub(crate) fn complete(&self, set: &[usize]) -> Vec<String> {
-        let (mut workloads, mut nodes) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let (mut classes, mut nodes) = (Vec::new(), Vec::new());
         let (mut ranges, mut names) = (Vec::new(), Vec::new());
         for end in set {
             match &self.ends.all[*end].kind {
-                Kind::Pods(class, _) => {
-                    let class = &self.ends.classes[*class];
-                    workloads.entry(&class.workload).or_default().push(class);
-                }
+                Kind::Pods(class, _) => classes.push(*class),
                 Kind::Node(name, _) => nodes.push(format!("node/{name}")),
                 Kind::Outside(range) => ranges.push(*range),
                 Kind::Domain(name) => names.push(name.to_string()),
                 Kind::Twin | Kind::Resolved => {}
             }
         }
-        for (id, classes) in workloads {
-            let pods = classes.iter().flat_map(|it| &it.pods);
-            match self.classes.get(id) == Some(&classes.len()) {
-                true => names.push(id.to_string()),
-                false => names.extend(pods.map(|pod| format!("pod/{}/{pod}", id.namespace))),
+        let position = |class: &usize| self.positions[*class];
+        classes.sort_by_key(position);
+        for own in classes.chunk_by(|one, other| position(one) == position(other)) {
+            let (name, count) = &self.workloads[position(&own[0])];
+            if own.len() == *count {
+                names.push(name.clone());
+                continue;
+            }
+            for class in own.iter().map(|it| &self.ends.classes[*it]) {
+                let namespace = &class.workload.namespace;
+                names.extend(class.pods.iter().map(|it| format!("pod/{namespace}/{it}")));
             }
         }
         // A pod's own node is never in the set.
