@@ -145,7 +145,8 @@ pub(super) async fn a_flood_of_requests_and_a_bad_row_harm_no_other_port() -> Re
         );
 
         eventually(async || {
-            for _ in 0..10 {
+            // More than the burst, however long the command takes.
+            for _ in 0..50 {
                 flooding.send(&flood).await?;
             }
             let status = Command::from(weft(&["status"])).output().await?.stdout;

@@ -155,9 +155,12 @@ pub(super) async fn count_copies(
             socket.send_to(token, (address, 9))?;
         }
         for (at, tap) in open() {
+            // In the kernel datapath, the last one may overtake the second.
+            let mut has_last = false;
             let count = |frame: &[u8]| {
                 copies[at] += usize::from(contains(frame, &counted));
-                contains(frame, &last)
+                has_last |= contains(frame, &last);
+                has_last && copies[at] > 0
             };
             let received = tap.receive(scaled(PATIENCE), count).await;
             received.context("a datagram was lost")?;
