@@ -279,7 +279,7 @@ fn rows_may_name_a_node_by_its_system_id() {
         for id in [Some("other"), Some("id-n1"), None] {
             compiler.apply(Input::SystemId(node_name(1), id.map(Arc::from)));
             compiler.compile();
-            let translates = dump(&compiler, &node_name(1)).contains("ct(");
+            let translates = dump(&compiler, &node_name(1)).contains("zone=");
             assert_eq!(translates, id == Some("id-n1"));
             assert_eq!(translates, compiler.diagnostics().count() == 0);
         }

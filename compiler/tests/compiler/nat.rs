@@ -232,7 +232,7 @@ fn only_the_routers_node_has_its_nat_flows() {
     let network = gateway();
     let (compiler, _) = network.compile_with(Options::default());
     let texts = [1, 2].map(|node| dump(&compiler, &node_name(node)));
-    let count = |text: &str| text.lines().filter(|line| line.contains("ct(")).count();
+    let count = |text: &str| text.lines().filter(|line| line.contains("zone=")).count();
     assert!(count(&texts[0]) >= 4, "{}", texts[0]);
     assert_eq!(count(&texts[1]), 0, "{}", texts[1]);
     insta::assert_snapshot!("nat_n1", texts[0]);
@@ -258,7 +258,7 @@ fn a_gateway_port_lists_its_known_nodes_by_rows_or_by_a_group() {
     }
     compiler.compile();
     let text = dump(&compiler, &node_name(2));
-    assert!(text.contains("ct("), "{text}");
+    assert!(text.contains("zone="), "{text}");
     assert_eq!(text, dump(&rest.compile(), &node_name(2)));
 }
 
@@ -277,7 +277,7 @@ fn removing_a_nat_row_keeps_the_others_of_its_router() {
     let node = node_name(1);
     assert_eq!(dump(&compiler, &node), dump(&rest.compile(), &node));
     assert_eq!(compiler.diagnostics().count(), 0);
-    assert!(dump(&compiler, &node).contains("ct("));
+    assert!(dump(&compiler, &node).contains("zone="));
 }
 
 #[test]
@@ -364,7 +364,7 @@ fn an_invalid_nat_row_is_reported_and_the_others_keep_working() {
             .iter()
             .all(|one| one.message.contains("options:chassis"))
     );
-    assert!(!dump(&compiler, &node_name(1)).contains("ct("));
+    assert!(!dump(&compiler, &node_name(1)).contains("zone="));
 }
 
 #[test]

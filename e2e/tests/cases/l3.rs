@@ -87,7 +87,10 @@ pub(super) async fn a_router_decrements_the_ttl_and_drops_expired_packets() -> a
 }
 
 pub(super) async fn the_router_answers_ping_arp_and_nd_on_every_switch() -> anyhow::Result<()> {
-    lab::run(2, &cluster(), async |lab| {
+    // These pods accept the router's replies only as a part of their own connections.
+    let closed = "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\n\
+                  metadata: {namespace: shop, name: closed}\nspec: {podSelector: {}}\n";
+    lab::run(2, &format!("{}\n---\n{closed}", cluster()), async |lab| {
         let pods = lab.pods(PODS).await?;
         for pod in &pods {
             // This call fails if the router does not answer ARP.
