@@ -17,6 +17,7 @@ pub(crate) mod announce;
 pub(crate) mod defaults;
 mod derived;
 pub(crate) mod draft;
+mod echo_reply;
 pub(crate) mod fragments;
 pub(crate) mod gateway;
 mod groups;

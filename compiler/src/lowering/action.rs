@@ -46,23 +46,7 @@ fn lower_list(
             false => lowered.append(&mut one),
         }
     }
-    if actions.iter().any(makes_echo_reply)
-        && let Some(last) = lowered.last_mut()
-        && let OfAction::Resubmit { table } = *last
-    {
-        *last = super::conntrack::leave_slow_path(table);
-    }
     Ok(lowered)
-}
-
-fn makes_echo_reply(action: &Action) -> bool {
-    let Action::Assign { destination, value } = action else {
-        return false;
-    };
-    matches!(
-        (destination.field(), value),
-        (Field::Icmp4Type, 0) | (Field::Icmp6Type, 129)
-    )
 }
 
 /// Returns true if an action passes the packet to another table, a group or the tunnel.

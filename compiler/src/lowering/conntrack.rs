@@ -32,18 +32,6 @@ pub(crate) fn look_up(table: TableId) -> OfAction {
     })
 }
 
-/// Continues in `table` after a recirculation, for a packet whose ICMP type a flow has set.
-///
-/// The kernel cannot set that field. So `ovs-vswitchd` runs the packet's actions one by one, and
-/// the result of the next `ct` is lost before its recirculation. This look-up takes that place, so
-/// that those of NAT and ACLs count. It changes no packet, and commits nothing.
-pub(super) fn leave_slow_path(table: u8) -> OfAction {
-    OfAction::Ct(Ct {
-        table: Some(table),
-        ..Ct::default()
-    })
-}
-
 /// Commits the packet's connection, and records whether an ACL blocks it. If `label` is set, its
 /// value is copied into the connection's label.
 pub(super) fn keep(zone: Zone, is_blocked: bool, label: Option<Part>) -> OfAction {

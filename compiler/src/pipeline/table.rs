@@ -107,6 +107,10 @@ pub(crate) const SEEN: TableId = TableId(127);
 pub(crate) const SAMPLE: TableId = TableId(128);
 /// Lists the domain names of ports for the controller. No packet enters it.
 pub(crate) const DOMAIN_NAMES: TableId = TableId(130);
+/// Follows the recirculation of a router's reply to a ping.
+pub(crate) const ECHO_ROUTED: TableId = TableId(148);
+/// The same for a link-local address of a router, for which a switch replies.
+pub(crate) const ECHO_SWITCHED: TableId = TableId(149);
 /// Has a flow for as long as a controller replies to DNS queries. Its session renews it.
 pub(crate) const ATTENDANCE: TableId = TableId(150);
 /// Follows [`ATTENDANCE`]: pauses a DNS query for the controller, or passes it on.
@@ -277,6 +281,16 @@ pub const ALL: &[PhysicalTable] = &[
         id: DOMAIN_NAMES,
         name: "domain_names",
         job: "no packet enters it: its notes tell the controller which domain names the ACLs of a port allow",
+    },
+    PhysicalTable {
+        id: ECHO_ROUTED,
+        name: "echo_routed",
+        job: "takes a router's reply to a ping after its recirculation: clears the connection state of the request, and continues in lr_in_ip_routing",
+    },
+    PhysicalTable {
+        id: ECHO_SWITCHED,
+        name: "echo_switched",
+        job: "the same for the link-local address of a router: continues in table output",
     },
     PhysicalTable {
         id: ATTENDANCE,

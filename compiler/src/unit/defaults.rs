@@ -12,7 +12,7 @@ use openflow_rs::{Action as OfAction, Field, Match, Subfield};
 use weft_expr::{Action, Constant, Expr, Pipeline, Predicate, Replacement, Symbol, outport, reply};
 
 use super::draft::{Draft, physical_flow, tunnel};
-use super::packet_length;
+use super::{echo_reply, packet_length};
 use crate::logical_flow::{Datapath, Scope};
 use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, PortKey, Stage, priority, register, table};
 
@@ -285,6 +285,9 @@ fn physical(draft: &mut Draft, mut deliver: Vec<OfAction>) {
     let far = Match::new().masked(Field::Reg(register::OUTPORT), register::FAR, register::FAR);
     let send = [resubmit(table::SENDER)].into_iter().chain(tunnel());
     add(table::OUTPUT, priority::FAR_PORT, far, send.collect());
+    for (table, actions) in echo_reply::landings() {
+        add(table, priority::DEFAULT, Match::new(), actions);
+    }
     add(table::COPY, priority::DEFAULT, Match::new(), tunnel());
     let ofport = Subfield::new(Field::Reg(register::OFPORT), 0, 16);
     deliver.push(OfAction::OutputField(ofport));

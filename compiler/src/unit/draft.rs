@@ -294,7 +294,8 @@ impl Finish<'_> {
             reader.contribute(Contribution::Conjunction(conjunction.identity));
         }
         let conjunctions = lowered.conjunctions;
-        for lowered in lowered.flows {
+        for mut lowered in lowered.flows {
+            super::echo_reply::divert(&flow.actions, &mut lowered.actions);
             let first = self.unit.flows.len();
             let number = number_of(&lowered);
             match target {
@@ -306,7 +307,6 @@ impl Finish<'_> {
                     self.flow(reader, flow.scope.clone(), Flow { actions, ..lowered });
                 }
                 Target::After(first) => {
-                    let mut lowered = lowered;
                     // The clauses of a conjunctive match have no other actions.
                     if !matches!(lowered.actions[..], [OfAction::Conjunction { .. }]) {
                         lowered.actions.splice(..0, first.iter().cloned());
