@@ -115,8 +115,7 @@ pub mod internal {
     pub use crate::input::extra::ExtraInput;
     pub use crate::mirror::model::Tunnels as MirrorTunnels;
     pub use crate::next_hop::model::bfd_row;
-    pub use crate::packet::kind::ofport_of_meter;
-    pub use crate::packet::kind::{Kind, Limit};
+    pub use crate::packet::kind::{Kind, Limit, ofport_of_meter};
     pub use crate::packet::{Ethernet, Ip};
     pub use crate::record::model::{Pattern, Point, Transport};
     pub use crate::tap::direct_probe::{

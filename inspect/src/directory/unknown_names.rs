@@ -48,12 +48,15 @@ impl Directory {
     /// Returns a message for each such port, sorted. `nodes` has true for those that this replica
     /// keeps. Ports of northd are left out, because their objects have the reason.
     pub(crate) fn unknown_names(&self, nodes: &BTreeMap<&str, bool>) -> BTreeSet<Diagnostic> {
+        if nodes.is_empty() {
+            return BTreeSet::new();
+        }
         let ids = self.of_nodes.system_ids.values().map(AsRef::as_ref);
         let ids = BTreeSet::from_iter(ids);
         let is_node = |name: &str| nodes.contains_key(name) || ids.contains(name);
         // Another replica's nodes may have a physical network.
         let knows_networks = nodes.values().all(|is_kept| *is_kept);
-        let ports = self.ports.values().filter(|_| !nodes.is_empty());
+        let ports = self.ports.values();
         let ports = ports.filter(|port| !port.external_ids.contains_key(keys::OWNER));
         let found = ports.filter_map(|port| {
             let message = match port.kind.as_str() {

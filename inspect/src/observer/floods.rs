@@ -38,6 +38,9 @@ impl Observer {
         let nodes =
             nodes.filter(|(_, it)| !it.floods.ports.is_empty() && !it.drop_rates.is_empty());
         let nodes = BTreeMap::from_iter(nodes.map(|(name, it)| (name, &it.floods.ports)));
+        if nodes.is_empty() {
+            return BTreeSet::new();
+        }
         let bindings = self.directory.bindings.iter();
         let names = bindings.filter_map(|(port, binding)| {
             nodes.get(&binding.node)?.get(&binding.ofport.get())?;
