@@ -35,10 +35,17 @@ use crate::cluster::Cluster;
 pub(crate) struct Group {
     /// The start of the names of its cases. Empty if the suite has no other group.
     pub prefix: &'static str,
-    /// Creates the cluster.
-    pub start: fn() -> Result<Cluster>,
+    start: fn() -> Result<Cluster>,
     pub cases: &'static [Case],
     pub after_failure: AfterFailure,
+}
+
+impl Group {
+    /// Creates the cluster for its cases.
+    pub(crate) fn create_cluster(&self) -> Result<Cluster> {
+        shop::forget();
+        (self.start)()
+    }
 }
 
 /// Effect of a failed case on the later ones of its group.
@@ -82,7 +89,8 @@ const fn alone(start: fn() -> Result<Cluster>, cases: &'static [Case]) -> Group 
     }
 }
 
-const SUITES: &[(&str, &[Group])] = &[
+/// The names of the suites, with their groups.
+pub(crate) const SUITES: &[(&str, &[Group])] = &[
     ("usual", &[alone(Cluster::on_kind, USUAL)]),
     ("faults", &[alone(Cluster::on_kind, FAULTS)]),
     ("upgrade", &[alone(Cluster::previous_on_kind, UPGRADE)]),
@@ -181,6 +189,12 @@ const MACHINES: &[Group] = &[
         after_failure: AfterFailure::Continue,
     },
     Group {
+        prefix: "underlay::",
+        start: machines::kubeadm,
+        cases: UNDERLAY,
+        after_failure: AfterFailure::Continue,
+    },
+    Group {
         prefix: "managed::",
         start: machines::managed,
         cases: ON_MANAGED,
@@ -206,17 +220,22 @@ const ON_KUBEADM: &[Case] = cases![
     life::static_pods_have_a_network,
     life::pods_get_an_interface_on_every_requested_network,
     tenants::pods_of_a_tenant_are_ready_resolve_names_and_are_isolated,
+    distributions::a_restart_of_networkd_leaves_all_routes,
+    distributions::without_weft0_no_packet_follows_the_default_route,
+    maintenance::a_replaced_open_vswitch_serves_the_running_pods,
+    maintenance::a_rebooted_worker_is_unavailable_until_it_is_set_up,
+    maintenance::a_rebooted_control_plane_node_is_unavailable_until_it_is_set_up,
+    machines::removal_leaves_nothing_on_the_machines,
+];
+
+/// These have a cluster of their own, so that each group ends within an hour without KVM.
+const UNDERLAY: &[Case] = cases![
     pools::an_address_of_a_metallb_pool_is_reached_from_outside_without_a_route,
     pools::an_address_moves_when_its_node_falls_silent,
     bgp::a_router_reaches_a_service_by_bgp_also_after_the_replicas_have_restarted,
     underlay::with_encryption_no_byte_of_a_pod_is_on_the_wire,
     underlay::pods_cross_nodes_without_a_tunnel_and_in_vxlan,
     underlay::a_pod_leaves_with_the_address_of_its_egress_ip,
-    distributions::a_restart_of_networkd_leaves_all_routes,
-    distributions::without_weft0_no_packet_follows_the_default_route,
-    maintenance::a_replaced_open_vswitch_serves_the_running_pods,
-    maintenance::a_rebooted_worker_is_unavailable_until_it_is_set_up,
-    maintenance::a_rebooted_control_plane_node_is_unavailable_until_it_is_set_up,
     machines::removal_leaves_nothing_on_the_machines,
 ];
 

@@ -7,6 +7,7 @@
 //! `make e2e` runs this program, with the images of `cargo xtask images`. WEFT_SUITE selects other
 //! cases and clusters (`cases.rs`). After a failure, the state of the cluster is written to
 //! `target/e2e/`, and a summary is printed. With WEFT_KEEP=1 the cluster is kept for the next run.
+//! With WEFT_SUITE=all, `--list` prints the cases of all suites as `SUITE/NAME`.
 
 mod cases;
 mod cluster;
@@ -44,7 +45,11 @@ fn main() -> ExitCode {
 }
 
 fn run_suite(arguments: &Arguments, words: &[String]) -> Result<()> {
-    let groups = cases::of_suite(std::env::var("WEFT_SUITE").ok().as_deref())?;
+    let suite = std::env::var("WEFT_SUITE").ok();
+    if arguments.list && suite.as_deref() == Some("all") {
+        libtest_mimic::run(arguments, names_of_all_suites(words)).exit();
+    }
+    let groups = cases::of_suite(suite.as_deref())?;
     let all = || groups.iter().flat_map(|group| trials(group, words, None));
     if arguments.list {
         libtest_mimic::run(arguments, all().collect()).exit();
@@ -69,9 +74,21 @@ fn run_suite(arguments: &Arguments, words: &[String]) -> Result<()> {
     Ok(())
 }
 
+/// Returns trials that serve only to be listed.
+fn names_of_all_suites(words: &[String]) -> Vec<Trial> {
+    let mut all = Vec::new();
+    for (suite, groups) in cases::SUITES {
+        for trial in groups.iter().flat_map(|group| trials(group, words, None)) {
+            let name = format!("{suite}/{}", trial.name());
+            all.push(Trial::test(name, || Err("no cluster".into())));
+        }
+    }
+    all
+}
+
 fn run_group(arguments: &Arguments, group: &'static Group, words: &[String]) -> Result<()> {
     let begin = Instant::now();
-    let cluster = (group.start)()?;
+    let cluster = group.create_cluster()?;
     let seconds = || begin.elapsed().as_secs();
     tell(&format!("cluster created in {} s", seconds()));
     let conclusion = libtest_mimic::run(arguments, trials(group, words, Some(&cluster)));

@@ -38,9 +38,13 @@ fn run_suite(name: &str, command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// Runs the program of `WEFT_PREPARE` before the first suite, if the variable is set.
-fn load_images(cluster: &Cluster) -> Result<()> {
+/// Waits for the network, because any case may be the first. Runs the program of `WEFT_PREPARE`
+/// once, if the variable is set.
+fn prepare(cluster: &Cluster) -> Result<()> {
     static IS_DONE: AtomicBool = AtomicBool::new(false);
+    cluster.wait("wait --for=condition=Ready nodes --all")?;
+    set_ups_end(cluster, "", cluster.nodes()?.len())?;
+    cluster.wait("rollout status -n kube-system deployment/coredns")?;
     if let Some(prepare) = env::var_os("WEFT_PREPARE")
         && !IS_DONE.load(Ordering::Relaxed)
     {
@@ -53,7 +57,6 @@ fn load_images(cluster: &Cluster) -> Result<()> {
 /// Runs the tests of `e2e.test` that match `focus`, several at a time, and compares their results
 /// with the expected ones.
 fn e2e_test(cluster: &Cluster, name: &str, focus: &str, expected: &str) -> Result<()> {
-    load_images(cluster)?;
     let expected = Expected::read(expected)?;
     let path = env::var_os("PATH").unwrap_or_default();
     let mut programs = env::split_paths(&path).map(|folder| folder.join("e2e.test"));
@@ -85,6 +88,7 @@ fn e2e_test(cluster: &Cluster, name: &str, focus: &str, expected: &str) -> Resul
 pub(crate) fn kubernetes_own_tests_of_the_network_have_the_expected_results(
     cluster: &Cluster,
 ) -> Result<()> {
+    prepare(cluster)?;
     // Some tests skip themselves with fewer than three zones or schedulable nodes.
     for node in cluster.nodes()? {
         cluster.kubectl(&format!(
@@ -106,6 +110,7 @@ pub(crate) fn kubernetes_own_tests_of_the_network_have_the_expected_results(
 /// The test's address needs a permission, which would overlap the ServiceCIDR that another test
 /// creates.
 pub(crate) fn kubernetes_own_test_of_external_addresses_passes(cluster: &Cluster) -> Result<()> {
+    prepare(cluster)?;
     let allow = |networks| {
         let before = set_ups(cluster)?;
         configure(cluster, "externalCIDRs", networks)?;
@@ -117,6 +122,7 @@ pub(crate) fn kubernetes_own_test_of_external_addresses_passes(cluster: &Cluster
 }
 
 pub(crate) fn kubernetes_own_tests_of_network_policies_pass(cluster: &Cluster) -> Result<()> {
+    prepare(cluster)?;
     // The userspace datapath, which the nodes use, does not know the ports of SCTP connections.
     e2e_test(
         cluster,
@@ -127,7 +133,7 @@ pub(crate) fn kubernetes_own_tests_of_network_policies_pass(cluster: &Cluster) -
 }
 
 pub(crate) fn the_suite_for_policies_of_the_cluster_passes(cluster: &Cluster) -> Result<()> {
-    load_images(cluster)?;
+    prepare(cluster)?;
     let sources = fetch()?;
     let has_sctp = Path::new("/proc/net/sctp").exists();
     if !has_sctp {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::sync::OnceLock;
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
@@ -37,12 +37,19 @@ pub(crate) struct Place {
 
 /// Returns the shop, and creates it at the first call.
 pub(crate) fn open(cluster: &Cluster) -> Result<&'static Shop> {
-    static SHOP: OnceLock<Shop> = OnceLock::new();
-    if SHOP.get().is_none() {
-        let _ = SHOP.set(make(cluster)?);
+    let mut known = SHOP.lock().unwrap_or_else(PoisonError::into_inner);
+    if known.is_none() {
+        *known = Some(Box::leak(Box::new(make(cluster)?)));
     }
-    SHOP.get().context("the shop")
+    known.context("the shop")
 }
+
+/// Forgets the shop of an earlier cluster.
+pub(super) fn forget() {
+    *SHOP.lock().unwrap_or_else(PoisonError::into_inner) = None;
+}
+
+static SHOP: Mutex<Option<&'static Shop>> = Mutex::new(None);
 
 /// Returns the first node, which runs the controllers, and the last one.
 pub(crate) fn ends(cluster: &Cluster) -> Result<(&'static Place, &'static Place)> {
