@@ -39,8 +39,6 @@ pub struct Hops {
     pub nodes: Vec<NodeName>,
     /// True if no candidate reports to this controller, so that all are assumed to be alive.
     pub is_assumed: bool,
-    /// True if all candidates report to it.
-    pub is_complete: bool,
 }
 
 /// An announced address.
@@ -140,7 +138,6 @@ impl Holders {
                 duty: group.duty,
                 nodes: nodes.into_iter().cloned().collect(),
                 is_assumed,
-                is_complete: group.candidates.iter().all(reports),
             };
             all.extend(group.addresses.iter().map(|it| (*it, hops.clone())));
         }
@@ -363,8 +360,7 @@ mod tests {
             let all = with_views(duty, views).next_hops(|it| has_view(views, it));
             let nodes = all.values().flat_map(|it| &it.nodes).map(NodeName::as_str);
             assert_eq!(String::from_iter(nodes), expected, "{case}");
-            let is_right =
-                |it: &Hops| (it.is_assumed, it.is_complete) == (views.is_empty(), views.len() == 3);
+            let is_right = |it: &Hops| it.is_assumed == views.is_empty();
             assert!(all.values().all(is_right), "{case}");
         }
     }

@@ -132,8 +132,8 @@ impl Task {
         let _ = tokio::time::timeout(LEAVING, speaker.leave()).await;
     }
 
-    /// Waits until there are sessions, no other replica on this host speaks, and the candidates
-    /// have reported. `None` if the controller has ended.
+    /// Waits until there are sessions, no other replica on this host speaks, and the controller
+    /// has tried to reach each candidate. `None` if the controller has ended.
     async fn await_turn(&mut self, table: &mut watch::Receiver<RouteTable>) -> Option<Place> {
         self.next_hops.wait_for(Option::is_some).await.ok()?;
         let place = loop {
@@ -145,9 +145,6 @@ impl Task {
             publish(&self.report, standby(&table.borrow(), &self.replica));
         };
         publish(&self.report, Vec::new());
-        // The first reports alone could bring a dead node back, or withdraw live ones.
-        let is_complete = |all: &Option<NextHops>| all.iter().flatten().all(|it| it.1.is_complete);
-        let _ = tokio::time::timeout(REPORTING, self.next_hops.wait_for(is_complete)).await;
         Some(place)
     }
 
@@ -274,9 +271,6 @@ fn problem(status: &SessionStatus) -> Option<String> {
     (status.problem.clone()).or_else(|| lacks_bfd.then(|| NO_BFD.to_owned()))
 }
 
-/// Longest wait for the watches of all candidates, after the controller has tried to reach each.
-/// A dead one never reports.
-const REPORTING: Duration = Duration::from_secs(5);
 /// Longest wait until the routers know that this replica leaves.
 const LEAVING: Duration = Duration::from_millis(500);
 const NO_BFD: &str =
