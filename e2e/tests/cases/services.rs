@@ -120,8 +120,12 @@ pub(super) async fn new_connections_are_distributed_over_all_endpoints_including
     lab::run(2, "", async |lab| {
         let [x, ..] = &serve(lab).await?;
         let [target, _] = virtual_addresses(53)?;
-        // Fixed source ports give the same choices in every run.
-        for (nets, first) in [(vec![51, 52], 20_000u16), (vec![51, 52, 53], 21_000)] {
+        // The endpoints share 16 slots. The kernel's hash has a random key, so the limits are those
+        // for a false alarm in one of a million runs, with 1 and 2 degrees of freedom.
+        for (nets, slots, limit, first) in [
+            (vec![51, 52], vec![8, 8], 23.93, 20_000u16),
+            (vec![51, 52, 53], vec![6, 5, 5], 27.63, 21_000),
+        ] {
             let endpoints = endpoints4(&nets, 53);
             lab.nbctl(&format!(
                 "--may-exist lb-add dns 10.96.0.10:53 {endpoints} udp"
@@ -129,15 +133,13 @@ pub(super) async fn new_connections_are_distributed_over_all_endpoints_including
             .await?;
             lab.pods(PODS).await?;
             let mut counts: BTreeMap<String, u32> = BTreeMap::new();
-            for port in first..first + CONNECTIONS {
+            for port in first..first + 700 {
                 let answer = who_answers(x, port, Probe::Udp(53), target).await;
                 let answer = answer.with_context(|| format!("no answer to port {port}"))?;
                 *counts.entry(answer).or_default() += 1;
             }
-            // Chi-square limits with an error probability of 0.1 %, for 1 and 2 degrees of freedom.
-            let limit = if nets.len() == 2 { 10.83 } else { 13.82 };
             ensure!(counts.len() == nets.len(), "{counts:?}");
-            are_even(&counts, nets.len(), limit)?;
+            are_even(&counts, &slots, limit)?;
         }
         clean_up(lab).await
     })
@@ -187,12 +189,18 @@ async fn handled_packets(lab: &Lab) -> anyhow::Result<u64> {
 }
 
 /// Fails if the distribution over the endpoints is too uneven for a random choice (chi-square
-/// test).
-fn are_even(counts: &BTreeMap<String, u32>, endpoints: usize, limit: f64) -> anyhow::Result<()> {
-    let expected = f64::from(counts.values().sum::<u32>()) / endpoints as f64;
-    let square = |count: f64| (count - expected).powi(2) / expected;
-    let asked: f64 = counts.values().map(|count| square((*count).into())).sum();
-    let chi_square = asked + (endpoints - counts.len()) as f64 * square(0.0);
+/// test). `shares` has the weight of each endpoint, the largest first.
+fn are_even(counts: &BTreeMap<String, u32>, shares: &[u32], limit: f64) -> anyhow::Result<()> {
+    let endpoints = shares.len();
+    let unit = f64::from(counts.values().sum::<u32>()) / f64::from(shares.iter().sum::<u32>());
+    let mut sorted = Vec::from_iter(counts.values().copied());
+    sorted.sort_unstable_by(|a, b| b.cmp(a));
+    sorted.resize(endpoints, 0);
+    let square = |(count, share): (&u32, &u32)| {
+        let expected = unit * f64::from(*share);
+        (f64::from(*count) - expected).powi(2) / expected
+    };
+    let chi_square: f64 = sorted.iter().zip(shares).map(square).sum();
     lab::tell(&format!(
         "{} of {endpoints} endpoints, chi-square {chi_square:.2} of {limit}",
         counts.len()
@@ -221,6 +229,11 @@ pub(super) async fn a_service_with_more_endpoints_than_fit_into_a_group_uses_all
             }
         }
         let endpoints = endpoints.join(",");
+        // The row's UUID seeds the hash, so the same ports give the same choices in every run.
+        lab.nbctl(
+            "--id=00000000-0000-4000-8000-000000000001 create Load_Balancer name=many protocol=udp",
+        )
+        .await?;
         lab.nbctl(&format!(
             "lb-add many 10.96.0.12:53 {endpoints} udp\nls-lb-add left many"
         ))
@@ -233,9 +246,8 @@ pub(super) async fn a_service_with_more_endpoints_than_fit_into_a_group_uses_all
             let answer = answer.with_context(|| format!("no answer to port {port}"))?;
             *counts.entry(answer).or_default() += 1;
         }
-        // With 299 degrees of freedom, an even choice exceeds 430 once in a million runs. Two
-        // levels make shares differ by about a tenth, which adds up to 15.
-        are_even(&counts, MANY.into(), 445.0)?;
+        // With 299 degrees of freedom, an even choice exceeds this for one seed of a thousand.
+        are_even(&counts, &vec![1; MANY.into()], 380.0)?;
         lab.nbctl("lb-del many").await?;
         clean_up(lab).await
     })
