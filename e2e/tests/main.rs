@@ -17,10 +17,10 @@ use std::{
         Mutex,
         atomic::{AtomicUsize, Ordering},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
-use libtest_mimic::{Arguments, Failed, Trial};
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use nix::{
     sched::{CpuSet, sched_getaffinity, sched_setaffinity},
     unistd::Pid,
@@ -47,29 +47,20 @@ fn main() -> ExitCode {
         return run_inside();
     }
     let arguments = Arguments::from_args();
-    let only = env::var(ONLY).ok();
-    let is_meant = |case: &cases::Case| match only.as_deref() {
-        None => true,
-        Some("both") => case.on == cases::On::Both,
-        Some(some) => some
-            .split(',')
-            .any(|one| one == case.module || one == case.name),
+    let selected = match select(&arguments) {
+        Ok(selected) => selected,
+        Err(error) => return fail(&format!("{error:#}")),
     };
-    let has_kernel = Datapath::of_this_machine() != Datapath::Userspace;
-    let has_neutron = env::var_os(cases::NEUTRON).is_some();
-    let has_guest = env::var_os(cases::KERNEL).is_some();
-    let cannot_run = |case: &cases::Case| {
-        case.on == cases::On::Kernel && !has_kernel
-            || case.module == "neutron" && !has_neutron
-            || case.name.starts_with("qemu_") && !has_guest
-    };
-    let trials = cases::ALL
-        .iter()
-        .filter(|case| is_meant(case))
-        .map(|case| {
-            Trial::test(case.name, move || run_in_sandbox(case)).with_ignored_flag(cannot_run(case))
+    let runs_all = Datapath::of_this_machine() == Datapath::Kernel || arguments.include_ignored;
+    let trial = |case: &'static cases::Case| {
+        Trial::ignorable_test(case.name, move || match case.needs_kernel {
+            Some(reason) if !runs_all => Ok(Completion::ignored_with(format!(
+                "{reason}; make e2e-kernel runs it"
+            ))),
+            _ => run_in_sandbox(case).map(|()| Completion::Completed),
         })
-        .collect();
+    };
+    let trials = selected.into_iter().map(trial).collect();
     let conclusion = libtest_mimic::run(&arguments, trials);
     // Repeated at the end, because a long log may be cut.
     for failure in FAILURES.lock().iter().flat_map(|failures| failures.iter()) {
@@ -78,20 +69,35 @@ fn main() -> ExitCode {
     conclusion.exit_code()
 }
 
+/// Returns the cases that [`ONLY`] selects. Without it, heavy cases run only for a word that no
+/// other case has in its name.
+fn select(arguments: &Arguments) -> anyhow::Result<Vec<&'static cases::Case>> {
+    let all = || cases::ALL.iter();
+    let filter = arguments.filter.as_deref().unwrap_or_default();
+    let only = match env::var(ONLY) {
+        Ok(only) if !only.is_empty() => only,
+        _ if all().any(|it| it.is_in(cases::USUAL) && it.name.contains(filter)) => {
+            cases::USUAL.to_owned()
+        }
+        _ => "all".to_owned(),
+    };
+    for word in only.split(',') {
+        anyhow::ensure!(
+            all().any(|case| case.is_in(word)),
+            "{ONLY} has {word:?}, which is no case, file or set of e2e/tests/cases/mod.rs"
+        );
+    }
+    let is_meant = |case: &&cases::Case| only.split(',').any(|word| case.is_in(word));
+    Ok(all().filter(is_meant).collect())
+}
+
 /// The last lines of each failed case.
 static FAILURES: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 fn run_in_sandbox(case: &cases::Case) -> Result<(), Failed> {
     static TURNS: AtomicUsize = AtomicUsize::new(0);
     let turn = TURNS.fetch_add(1, Ordering::Relaxed);
-    let mut time = CASE_TIME;
-    if case.name.starts_with("random_changes") {
-        time += cases::more_time();
-    } else if case.name.starts_with("huge_") || case.module == "encryption" {
-        time *= 3;
-    } else if case.module == "neutron" || case.name.starts_with("qemu_") {
-        time *= 6;
-    }
+    let (time, begin) = (case.limit, Instant::now());
     let captured = Runtime::new()?.block_on(sandbox::run_captured(
         Vec::new(),
         vec![
@@ -102,6 +108,14 @@ fn run_in_sandbox(case: &cases::Case) -> Result<(), Failed> {
     ))?;
     if captured.status.success() {
         print_measurements(case.name, &captured.stderr);
+        if begin.elapsed() > SLOW {
+            let _ = writeln!(
+                std::io::stderr(),
+                "{}: took {:.0?}",
+                case.name,
+                begin.elapsed()
+            );
+        }
         return Ok(());
     }
     let reason = if captured.is_timed_out {
@@ -139,6 +153,9 @@ fn run_inside() -> ExitCode {
     let Some(case) = cases::ALL.iter().find(|case| case.name == name) else {
         return fail(&format!("no case has the name {name:?}"));
     };
+    if case.needs_userspace.is_some() {
+        cases::DATAPATH.get_or_init(|| Datapath::Userspace);
+    }
     if let Err(error) = keep_order() {
         return fail(&format!("{error:#}"));
     }
@@ -175,12 +192,11 @@ fn fail(message: &str) -> ExitCode {
 }
 
 const SUMMARY_LINES: usize = 12;
-/// Selects cases: `both` for those that run on both datapaths, or a list of names and files such as
-/// `l2,l3`.
+/// Selects cases by a list of names, files and sets, such as `l2,huge`.
 const ONLY: &str = "WEFT_CASES";
 /// Name of the case that the worker runs.
 const CASE: &str = "WEFT_CASE";
 /// Number of cases that were started before this one. It selects the processor of the case.
 const TURN: &str = "WEFT_TURN";
-/// Time limit of a case.
-const CASE_TIME: Duration = Duration::from_secs(90);
+/// A case that takes longer prints its time.
+const SLOW: Duration = Duration::from_secs(30);

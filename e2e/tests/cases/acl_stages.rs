@@ -10,7 +10,6 @@ use tokio::{
     time::timeout,
 };
 use weft_fabric::{
-    node::Datapath,
     patience::scaled,
     pod::Pod,
     probe::{Family, Probe},
@@ -104,24 +103,42 @@ pub(super) async fn acls_and_load_balancers_share_the_connections_of_a_port() ->
             let talked = timeout(scaled(PATIENCE), talk_and_reset(a, port, target)).await;
             talked.with_context(|| format!("{target} from port {port}"))??;
         }
-        // If a client also asks the endpoint itself from the same port, one of the two connections
-        // works (docs/reference/datapaths.md).
-        for target in datagrams {
-            let (client, direct) = (
-                Client::new(a, SHORT)?,
-                port_of(b, Family::of(target.ip()), 7)?,
-            );
-            client.is_echoed(target).await?;
-            client.send(direct, &lab::token()).await?;
-            let is_kernel = a.node().datapath() == Datapath::Kernel;
-            client
-                .is_echoed(if is_kernel { target } else { direct })
-                .await?;
-        }
         // A port that accepts nothing reaches itself.
         set_acls(lab, &[(STAGES[2], "drop", "ip")]).await?;
         for target in datagrams {
             Client::new(b, SHORT)?.is_echoed(target).await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+pub(super) async fn a_service_keeps_a_source_port_that_its_endpoint_gets_too() -> anyhow::Result<()>
+{
+    with_shared_port(|[service, _]| service).await
+}
+
+pub(super) async fn an_endpoint_takes_a_source_port_from_its_service() -> anyhow::Result<()> {
+    with_shared_port(|[_, endpoint]| endpoint).await
+}
+
+/// A client sends to a Service and to its endpoint from one port. Only the connection to the
+/// `winner` of the two works (docs/reference/datapaths.md).
+async fn with_shared_port(winner: fn([SocketAddr; 2]) -> SocketAddr) -> anyhow::Result<()> {
+    lan::run(async |lab, [a, b, _]| {
+        let datagrams = balancer(lab, "udp", 70, &[b]).await?;
+        lab.nbctl("ls-lb-add lan udp-70").await?;
+        let acls = [
+            (STAGES[2], "allow-related", "udp.dst==7"),
+            (STAGES[2], "drop", "udp"),
+        ];
+        set_acls(lab, &acls).await?;
+        for target in datagrams {
+            let client = Client::new(a, SHORT)?;
+            let direct = port_of(b, Family::of(target.ip()), 7)?;
+            client.is_echoed(target).await?;
+            client.send(direct, &lab::token()).await?;
+            client.is_echoed(winner([target, direct])).await?;
         }
         Ok(())
     })

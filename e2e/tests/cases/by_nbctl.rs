@@ -15,7 +15,6 @@ use tokio::{
     time::timeout,
 };
 use weft_fabric::{
-    node::Datapath,
     patience::scaled,
     pod::Pod,
     probe::{Probe, who_answers},
@@ -244,8 +243,41 @@ async fn answers(from: &Pod, probe: Probe, target: &str) -> anyhow::Result<BTree
 /// With this many connections, the chance to miss one of three endpoints is one in a million.
 const CONNECTIONS: usize = 36;
 
-pub(super) async fn sctp_associations_are_balanced_if_the_kernel_supports_sctp()
--> anyhow::Result<()> {
+pub(super) async fn sctp_associations_are_balanced() -> anyhow::Result<()> {
+    with_sctp_balancer(async |_, [x, y, z]| {
+        let mut servers = JoinSet::new();
+        for pod in [y, z] {
+            servers.spawn(name_callers(listen(pod)?, pod.name().to_owned()));
+        }
+        let mut found = BTreeSet::new();
+        for _ in 0..CONNECTIONS {
+            found.insert(call(x).await?);
+        }
+        ensure!(
+            found == ["hand/y", "hand/z"].map(str::to_owned).into(),
+            "{found:?}"
+        );
+        Ok(())
+    })
+    .await
+}
+
+pub(super) async fn a_balancer_for_sctp_has_flows_on_every_datapath() -> anyhow::Result<()> {
+    with_sctp_balancer(async |lab, _| {
+        let flows = switch::flows(&lab.fabric.nodes()[0]).await?;
+        let port = format!("tp_dst={SCTP_PORT}");
+        let is_balanced = |flow: &String| {
+            flow.contains("sctp") && flow.contains(&port) && flow.contains("group:")
+        };
+        ensure!(flows.iter().any(is_balanced), "{flows:#?}");
+        Ok(())
+    })
+    .await
+}
+
+async fn with_sctp_balancer(
+    case: impl AsyncFnOnce(&Lab, [&Pod; 3]) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     lab::run(2, "", async |lab| {
         lab.nb.transact(by_hand::rows()).await?;
         let [x, y, z] = &lab.pods(PODS).await?;
@@ -256,30 +288,7 @@ pub(super) async fn sctp_associations_are_balanced_if_the_kernel_supports_sctp()
             ),
         )
         .await?;
-        match sctp(x) {
-            Ok(_) => {
-                let mut servers = JoinSet::new();
-                for pod in [y, z] {
-                    servers.spawn(name_callers(listen(pod)?, pod.name().to_owned()));
-                }
-                let mut found = BTreeSet::new();
-                for _ in 0..CONNECTIONS {
-                    found.insert(call(x).await?);
-                }
-                ensure!(found == ["hand/y", "hand/z"].map(str::to_owned).into(), "{found:?}");
-            }
-            // Without SCTP no packet can be sent, but the flows can still be checked.
-            Err(error) => {
-                ensure!(lab.fabric.datapath() == Datapath::Userspace, "no SCTP: {error}");
-                let flows = switch::flows(&lab.fabric.nodes()[0]).await?;
-                let port = format!("tp_dst={SCTP_PORT}");
-                let is_balanced = |flow: &String| {
-                    flow.contains("sctp") && flow.contains(&port) && flow.contains("group:")
-                };
-                ensure!(flows.iter().any(is_balanced), "{flows:#?}");
-                lab::tell(&format!("only flows were checked, not SCTP packets: {error}"));
-            }
-        }
+        case(lab, [x, y, z]).await?;
         lab.nbctl("lb-del calls").await?;
         lab.nb.transact(by_hand::removal()).await?;
         Ok(())

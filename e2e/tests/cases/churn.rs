@@ -10,7 +10,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use anyhow::{Context, ensure};
@@ -65,11 +65,6 @@ pub(super) async fn random_changes_give_the_same_flows_as_a_recompute_and_lose_n
 /// Number of changes.
 pub(super) fn changes() -> u64 {
     number("WEFT_CHANGES").unwrap_or(100)
-}
-
-/// Time that this case may take in addition to the limit for all cases.
-pub(crate) fn more_time() -> Duration {
-    Duration::from_secs(changes())
 }
 
 fn number(variable: &str) -> Option<u64> {

@@ -11,7 +11,7 @@ use futures::future::{try_join, try_join_all};
 use serde_json::{Value, json};
 use weft_cni::{host_interface_name, netns::Netns};
 use weft_fabric::{
-    node::{BR_INT, Datapath, Node},
+    node::{BR_INT, Node},
     patience::scaled,
 };
 
@@ -437,6 +437,16 @@ pub(super) async fn stock_plugins_accept_the_result_of_weft_cni() -> anyhow::Res
 
 pub(super) async fn a_pods_bandwidth_limit_survives_a_restart_of_the_switch() -> anyhow::Result<()>
 {
+    limit_survives(&["class", "show"], "ceil 8Mbit").await
+}
+
+pub(super) async fn the_limit_for_what_a_pod_sends_survives_a_restart_of_the_switch()
+-> anyhow::Result<()> {
+    limit_survives(&["filter", "show", "ingress"], "rate 4Mbit").await
+}
+
+/// Fails unless a query of `tc` prints `wanted` for a pod's veth, before and after a restart.
+async fn limit_survives(query: &[&str], wanted: &str) -> anyhow::Result<()> {
     let node = attach::node().await?;
     let mut runtime = Runtime::new(&node);
     runtime.capabilities = json!({"bandwidth": {
@@ -451,16 +461,7 @@ pub(super) async fn a_pods_bandwidth_limit_survives_a_restart_of_the_switch() ->
             node.kill_vswitchd().await?;
             node.start_vswitchd().await?;
         }
-        await_tc(&node, &["class", "show", "dev", &host], "ceil 8Mbit").await?;
-        // A machine without the kernel datapath may also lack policing.
-        if node.datapath() == Datapath::Kernel {
-            await_tc(
-                &node,
-                &["filter", "show", "dev", &host, "ingress"],
-                "rate 4Mbit",
-            )
-            .await?;
-        }
+        await_tc(&node, &[query, &["dev", &host]].concat(), wanted).await?;
     }
     let columns = ["get", "Interface", &host, "ingress_policing_rate"];
     let rate = node.vsctl(&columns).await?;

@@ -1,7 +1,6 @@
 //! Encryption between nodes, with real strongSwan and the files of `manifests/encryption`.
 //!
-//! The userspace datapath cannot encrypt. There the first case shows that no plain packet leaves
-//! either, and the others are reported as ignored.
+//! The userspace datapath cannot encrypt. One case shows that no plain packet leaves there either.
 
 use std::{fs, path::Path, process::Command, sync::Arc};
 
@@ -11,7 +10,7 @@ use weft_e2e::internal::Strongswan;
 use weft_fabric::{
     fabric::FabricConfig,
     management::set_ssl,
-    node::{Datapath, Node},
+    node::Node,
     pod::Pod,
     probe::{Family, Probe, reach},
     tap::Direction,
@@ -30,9 +29,6 @@ use super::{
 };
 
 pub(super) async fn with_encryption_the_underlay_shows_no_byte_of_a_pod() -> Result<()> {
-    if Datapath::of_this_machine() == Datapath::Userspace {
-        return the_userspace_datapath_is_reported_and_sends_nothing().await;
-    }
     with_pods(hides_the_bytes).await
 }
 
@@ -85,7 +81,7 @@ pub(super) async fn encryption_is_switched_on_and_off_without_loss() -> Result<(
 }
 
 /// Pods that start when encryption is already wanted never get plain tunnels.
-async fn the_userspace_datapath_is_reported_and_sends_nothing() -> Result<()> {
+pub(super) async fn the_userspace_datapath_is_reported_and_sends_nothing() -> Result<()> {
     lab::run(2, "", async |lab| {
         lab.expect("the userspace datapath of Open vSwitch cannot encrypt");
         switch(lab, true).await?;

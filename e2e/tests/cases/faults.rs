@@ -16,9 +16,10 @@ use tokio::{
 };
 use uuid::Uuid;
 use weft_compiler::pipeline::table;
+use weft_e2e::steady::Steady;
 use weft_fabric::{
     management::{self, Transport},
-    node::{Datapath, Node},
+    node::Node,
     probe::Family,
     switch,
 };
@@ -101,6 +102,28 @@ pub(super) async fn a_crashed_switch_gets_its_flows_back_in_the_right_order() ->
 
 pub(super) async fn a_crashed_ovsdb_server_affects_no_other_node_and_is_followed_again()
 -> anyhow::Result<()> {
+    crash_ovsdb_server(async |streams| {
+        for stream in streams {
+            let tally = stream.stop().await;
+            tell(&format!("to the affected node: {tally}"));
+            ensure!(
+                tally.lost.len() < tally.sent,
+                "no packets after the recovery: {tally}"
+            );
+        }
+        Ok(())
+    })
+    .await
+}
+
+pub(super) async fn a_crashed_ovsdb_server_loses_no_packet_of_its_own_node() -> anyhow::Result<()> {
+    crash_ovsdb_server(lab::nothing_was_lost).await
+}
+
+/// Restarts the database of one node of three. `check` gets the streams to and from that node.
+async fn crash_ovsdb_server(
+    check: impl AsyncFnOnce(Vec<Steady>) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     let pods = [("shop/a", "n1"), ("shop/b", "n2"), ("shop/c", "n3")];
     lab::run(3, &manifests(&[("shop", &[])], &pods), async |lab| {
         let [a, b, c] = lab.pods(["shop/a", "shop/b", "shop/c"]).await?;
@@ -125,21 +148,7 @@ pub(super) async fn a_crashed_ovsdb_server_affects_no_other_node_and_is_followed
         node.start_ovsdb_server().await?;
         let [_, _, _, d] = lab.pods(["shop/a", "shop/b", "shop/c", "shop/d"]).await?;
         lab::must_reach(&b, &d, Family::Ipv4).await?;
-        // With the userspace datapath, ovs-vswitchd forwards packets in its main loop, which blocks
-        // without its database.
-        match node.datapath() {
-            Datapath::Kernel => lab::nothing_was_lost(concerned).await?,
-            Datapath::Userspace => {
-                for stream in concerned {
-                    let tally = stream.stop().await;
-                    tell(&format!("to the affected node: {tally}"));
-                    ensure!(
-                        tally.lost.len() < tally.sent,
-                        "no packets after the recovery: {tally}"
-                    );
-                }
-            }
-        }
+        check(concerned).await?;
         lab::nothing_was_lost_to_flows(lab, others, 1).await?;
         lab.write("more", Some(&manifests(&[], &[("shop/e", "n2")])))?;
         let [_, _, _, e] = lab.pods(["shop/a", "shop/b", "shop/c", "shop/e"]).await?;

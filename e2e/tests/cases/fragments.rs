@@ -1,7 +1,9 @@
 //! Datagrams that are longer than a packet, in ACLs and load balancers.
 
+use std::net::SocketAddr;
+
 use anyhow::{Context, ensure};
-use weft_fabric::{node::Datapath, patience::scaled, probe::Family};
+use weft_fabric::{node::Datapath, patience::scaled, pod::Pod, probe::Family};
 
 use super::{
     lab::{self, Lab},
@@ -50,7 +52,7 @@ pub(super) async fn fragments_open_connections_to_balancers_of_switches_and_rout
 -> anyhow::Result<()> {
     lan::run(async |lab, [a, b, c]| {
         let others = balancer(lab, "udp", 70, &[b, c]).await?;
-        let itself = balancer(lab, "udp", 71, &[a]).await?;
+        let [_, itself] = balancer(lab, "udp", 71, &[a]).await?;
         let reach_others = async || {
             for target in others.repeat(12) {
                 let client = Client::new(a, LONG)?;
@@ -66,9 +68,7 @@ pub(super) async fn fragments_open_connections_to_balancers_of_switches_and_rout
             .await?;
         // With an endpoint on the client's node, this takes all recirculations of the userspace
         // datapath.
-        let [_, sent, received] = STAGES;
-        let acls = [sent, received].map(|it| [(it, "allow", "udp.dst==7"), (it, "drop", "ip")]);
-        set_acls(lab, acls.as_flattened()).await?;
+        allow_only_echoes(lab).await?;
         reach_others().await.context("by the switch")?;
         for target in others {
             Client::new(a, 10 * LONG)?
@@ -76,15 +76,7 @@ pub(super) async fn fragments_open_connections_to_balancers_of_switches_and_rout
                 .await
                 .context("thirty fragments")?;
         }
-        for target in itself {
-            // That datapath damages later IPv4 fragments when a flow sets their address
-            // (docs/reference/datapaths.md).
-            if target.is_ipv6() || a.node().datapath() == Datapath::Kernel {
-                let client = Client::new(a, LONG)?;
-                client.is_echoed(target).await.context("a new hairpin")?;
-                client.is_echoed(target).await.context("a known hairpin")?;
-            }
-        }
+        reaches_itself(a, itself).await?;
         lab.nbctl(
             "acl-del lan\nls-lb-del lan\nlr-lb-add r udp-70
             set Logical_Router r options:chassis=n2 options:lb_force_snat_ip=router_ip",
@@ -107,6 +99,29 @@ pub(super) async fn fragments_open_connections_to_balancers_of_switches_and_rout
         no_fragment_waits(lab).await
     })
     .await
+}
+
+pub(super) async fn ipv4_fragments_return_to_their_sender_through_a_balancer() -> anyhow::Result<()>
+{
+    lan::run(async |lab, [a, ..]| {
+        let [itself, _] = balancer(lab, "udp", 71, &[a]).await?;
+        lab.nbctl("ls-lb-add lan udp-71").await?;
+        allow_only_echoes(lab).await?;
+        reaches_itself(a, itself).await
+    })
+    .await
+}
+
+async fn allow_only_echoes(lab: &Lab) -> anyhow::Result<()> {
+    let [_, sent, received] = STAGES;
+    let acls = [sent, received].map(|it| [(it, "allow", "udp.dst==7"), (it, "drop", "ip")]);
+    set_acls(lab, acls.as_flattened()).await
+}
+
+async fn reaches_itself(pod: &Pod, service: SocketAddr) -> anyhow::Result<()> {
+    let client = Client::new(pod, LONG)?;
+    client.is_echoed(service).await.context("a new hairpin")?;
+    client.is_echoed(service).await.context("a known hairpin")
 }
 
 /// Fails if a userspace datapath still holds fragments. It has room for only 1,000.

@@ -36,9 +36,7 @@ pub(super) async fn the_commands_of_the_guides_print_what_the_pages_show() -> Re
     follow_pages(PAGES).await
 }
 
-/// Names a folder with a kernel and its modules. Without it, the case with a guest is left out.
-pub(crate) const KERNEL: &str = "WEFT_KERNEL";
-
+/// `WEFT_KERNEL` names a folder with the kernel of the guest. `make e2e-kernel` sets it.
 pub(super) async fn qemu_boots_the_guest_of_the_example_beside_a_pod() -> Result<()> {
     follow_pages(&["../examples/machines/README.md"]).await
 }

@@ -3,7 +3,12 @@
 //! A case calls [`run`]. It starts a lab, runs the case, and ends with the audit. After a failure
 //! it prints flows, rows and logs.
 
-use std::{fs, process::Command, sync::Arc, time::Duration};
+use std::{
+    fs,
+    process::Command,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use anyhow::{Context, bail, ensure};
 use futures::future::try_join;
@@ -36,6 +41,8 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 pub(super) const DIRECTORY: &str = "/run/weft/manifests";
 /// Makes this program behave as `weft` (see `main`).
 pub(crate) const AS_WEFT: &str = "WEFT_AS_WEFT";
+/// The datapath of all labs, if the row of the running case names one.
+pub(crate) static DATAPATH: OnceLock<Datapath> = OnceLock::new();
 
 pub(super) struct Lab {
     pub fabric: Arc<Fabric>,
@@ -85,6 +92,10 @@ async fn run_all(
     manifests: &str,
     case: impl AsyncFnOnce(&mut Lab) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
+    let config = FabricConfig {
+        datapath: config.datapath.or(DATAPATH.get().copied()),
+        ..config
+    };
     let mut lab = Lab::start(setting, &config, manifests).await?;
     let outcome = match case(&mut lab).await {
         Ok(()) => lab.audit().await.context("audit"),

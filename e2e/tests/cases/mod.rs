@@ -1,6 +1,6 @@
 //! All cases. The name of a case is the behaviour that it tests.
 
-use std::pin::Pin;
+use std::sync::LazyLock;
 
 mod acl_stages;
 mod affinity;
@@ -11,6 +11,7 @@ mod basic;
 mod bgp;
 mod by_hand;
 mod by_nbctl;
+mod case;
 mod churn;
 mod cni;
 mod connection_lines;
@@ -82,56 +83,24 @@ mod tls;
 mod upgrade;
 mod witness;
 
-pub(crate) use churn::more_time;
-pub(crate) use guides::KERNEL;
+pub(crate) use case::{Case, USUAL};
 pub(crate) use harness::{HOLD, hold};
 pub(crate) use host::AS_WEFT_CNI;
-pub(crate) use lab::AS_WEFT;
-pub(crate) use neutron::NEUTRON;
-
-/// A running case.
-pub(crate) type Running = Pin<Box<dyn Future<Output = anyhow::Result<()>>>>;
-
-/// A case.
-pub(crate) struct Case {
-    /// The tested behaviour, as a sentence.
-    pub name: &'static str,
-    /// Its file, without `.rs`.
-    pub module: &'static str,
-    /// The datapaths that it runs on.
-    pub on: On,
-    /// Runs the case.
-    pub run: fn() -> Running,
-}
-
-/// The datapaths that a case runs on.
-#[derive(PartialEq, Eq)]
-pub(crate) enum On {
-    /// Either. At every change, it runs only in userspace.
-    Either,
-    /// Both at every change, because the two could behave differently.
-    Both,
-    /// Only the kernel's, because the userspace datapath lacks the feature.
-    Kernel,
-}
+pub(crate) use lab::{AS_WEFT, DATAPATH};
 
 macro_rules! cases {
-    (@on) => { On::Either };
-    (@on both) => { On::Both };
-    (@on kernel) => { On::Kernel };
-    ($($module:ident :: $name:ident $(on $on:ident)?,)*) => {
+    ($($module:ident :: $name:ident $(. $mark:ident ($($value:expr)?))*,)*) => {
         /// All cases.
-        pub(crate) const ALL: &[Case] = &[$(Case {
-            name: stringify!($name),
-            module: stringify!($module),
-            on: cases!(@on $($on)?),
-            run: || Box::pin($module::$name()),
-        },)*];
+        pub(crate) static ALL: LazyLock<Vec<Case>> = LazyLock::new(|| vec![$(
+            Case::new(stringify!($module), stringify!($name), || Box::pin($module::$name()))
+                $(.$mark($($value)?))*,
+        )*]);
     };
 }
 
-// `on both` cases also run in the virtual machines, where each takes more than a minute of
-// processor time. Mark one for each feature that the datapaths implement differently.
+const IPSEC: &str = "only the kernel encrypts";
+
+// The marks are methods of `Case`.
 cases! {
     harness::nodes_start_concurrently_and_reach_each_other_on_the_underlay,
     harness::the_audit_finds_changed_flows_logged_warnings_and_leftovers,
@@ -148,7 +117,8 @@ cases! {
     cni::pods_start_and_stop_concurrently_and_a_new_sandbox_takes_over_its_pods_port,
     cni::without_a_controller_the_plugin_asks_for_a_retry_and_reports_the_node_ready,
     cni::stock_plugins_accept_the_result_of_weft_cni,
-    cni::a_pods_bandwidth_limit_survives_a_restart_of_the_switch on both,
+    cni::a_pods_bandwidth_limit_survives_a_restart_of_the_switch.datapath(),
+    cni::the_limit_for_what_a_pod_sends_survives_a_restart_of_the_switch.datapath().kernel_only("a kernel without the datapath may also lack policing"),
     probing::a_probe_distinguishes_pods_with_the_same_address,
     basic::pods_from_yaml_on_two_nodes_reach_each_other,
     basic::tenants_with_the_same_addresses_are_isolated,
@@ -156,9 +126,9 @@ cases! {
     basic::a_pod_with_a_changed_address_is_attached_again_and_reached_at_the_new_address,
     basic::restarting_the_controller_changes_no_flow_and_loses_no_packet,
     connections::a_port_does_not_inherit_the_connections_of_the_previous_port_with_its_number,
-    connections::a_udp_client_that_keeps_its_source_port_leaves_a_removed_endpoint on both,
+    connections::a_udp_client_that_keeps_its_source_port_leaves_a_removed_endpoint.datapath(),
     connections::a_source_port_can_be_used_for_a_service_and_then_for_its_endpoint_directly,
-    connections::new_connections_to_a_service_do_not_reach_ovs_vswitchd on both,
+    connections::new_connections_to_a_service_do_not_reach_ovs_vswitchd.datapath(),
     affinity::a_client_keeps_its_endpoint_until_the_endpoint_is_removed_or_the_affinity_expires,
     upgrade::a_controller_with_different_flows_takes_over_in_one_bundle_and_loses_no_packet,
     standalone::a_separate_controller_reaches_its_nodes_over_the_underlay_and_follows_the_nodes_file,
@@ -178,25 +148,27 @@ cases! {
     connection_lines::the_connections_of_two_replicas_add_up_also_after_a_handover,
     problems::status_names_nodes_that_claim_one_port_or_one_identity,
     problems::status_names_files_and_rows_that_weft_cannot_use,
-    page::in_a_browser_the_page_agrees_with_the_switches_and_only_the_operator_reads_it,
-    churn::random_changes_give_the_same_flows_as_a_recompute_and_lose_no_packet_of_others,
-    faults::a_crashed_switch_gets_its_flows_back_in_the_right_order on both,
+    page::in_a_browser_the_page_agrees_with_the_switches_and_only_the_operator_reads_it.heavy("browser"),
+    churn::random_changes_give_the_same_flows_as_a_recompute_and_lose_no_packet_of_others.more_seconds(churn::changes()),
+    faults::a_crashed_switch_gets_its_flows_back_in_the_right_order.datapath(),
     faults::a_crashed_ovsdb_server_affects_no_other_node_and_is_followed_again,
+    faults::a_crashed_ovsdb_server_loses_no_packet_of_its_own_node.kernel_only("in userspace, forwarding waits for the database"),
     faults::a_deleted_bridge_is_recreated,
     faults::flows_and_groups_changed_by_hand_are_repaired,
     faults::silent_and_faulty_peers_do_not_affect_other_nodes,
     faults::a_node_that_missed_many_changes_is_updated_by_one_bundle,
     faults::a_change_that_a_switch_rejects_is_reported_and_all_others_are_applied,
-    services::a_service_is_reached_from_every_pod_and_from_its_own_endpoints on both,
+    services::a_service_is_reached_from_every_pod_and_from_its_own_endpoints.datapath(),
     preference::a_service_selects_endpoints_by_node_zone_and_readiness,
     services::new_connections_are_distributed_over_all_endpoints_including_later_ones,
     services::connections_to_a_service_share_the_flows_of_the_datapath,
     services::a_service_with_more_endpoints_than_fit_into_a_group_uses_all_of_them,
-    services::fragmented_datagrams_reach_a_service on both,
+    services::fragmented_datagrams_reach_a_service.datapath(),
     services::connections_survive_a_hundred_changes_of_their_service,
     services::no_connection_is_lost_while_switches_begin_and_cease_to_share_flows,
     by_nbctl::load_balancers_behave_as_documented_by_ovn_nbctl,
-    by_nbctl::sctp_associations_are_balanced_if_the_kernel_supports_sctp on both,
+    by_nbctl::sctp_associations_are_balanced.datapath().kernel_only("only the kernel tracks SCTP"),
+    by_nbctl::a_balancer_for_sctp_has_flows_on_every_datapath,
     many::two_thousand_services_are_installed_in_one_bundle_as_computed,
     health_check::a_stopped_server_gets_no_new_connections_until_it_listens_again,
     refusal::a_service_without_endpoints_refuses_connections_at_once_on_every_node,
@@ -206,14 +178,14 @@ cases! {
     demo::the_quickstart_demo_succeeds_and_prints_one_json_object,
     demo::a_kept_demo_can_be_inspected_with_the_printed_commands_and_follows_its_files,
     guides::the_commands_of_the_guides_print_what_the_pages_show,
-    guides::qemu_boots_the_guest_of_the_example_beside_a_pod,
+    guides::qemu_boots_the_guest_of_the_example_beside_a_pod.heavy("guest").more_seconds(450),
     bad_input::bad_manifests_are_reported_with_file_and_field_and_affect_no_other_pod,
     bad_input::a_second_demo_is_refused_while_the_first_continues,
     bad_input::a_demo_that_cannot_start_prints_the_reason_in_one_line,
     bad_input::a_demo_in_which_no_pod_gets_a_port_prints_the_reason,
     bad_input::a_demo_with_refused_manifests_probes_the_good_ones_and_fails,
     l2::a_unicast_frame_reaches_its_receiver_unchanged_and_no_other_pod,
-    l2::broadcast_and_multicast_reach_every_pod_of_the_switch_once_with_one_copy_per_node on both,
+    l2::broadcast_and_multicast_reach_every_pod_of_the_switch_once_with_one_copy_per_node.datapath(),
     l2::a_pod_cannot_send_with_an_address_that_is_not_its_own,
     l2::a_pod_cannot_send_tunnel_packets_to_a_node,
     l2::duplicate_address_detection_gets_answers_only_about_addresses_of_other_pods,
@@ -222,13 +194,13 @@ cases! {
     spoofing::neighbour_discovery_may_only_contain_the_senders_own_addresses,
     spoofing::no_pod_answers_for_an_unassigned_address,
     l3::a_router_decrements_the_ttl_and_drops_expired_packets,
-    l3::the_router_answers_ping_arp_and_nd_on_every_switch on both,
+    l3::the_router_answers_ping_arp_and_nd_on_every_switch.datapath(),
     l3::a_packet_without_a_route_is_dropped,
     errors::a_router_sends_rate_limited_errors_for_expired_and_unroutable_packets,
     errors::each_of_two_routers_reports_expired_packets_and_discard_routes_send_no_errors,
     errors::a_pod_with_a_larger_mtu_than_its_tunnel_gets_errors_and_adapts,
-    errors::a_sender_learns_the_mtu_of_a_router_port_and_adapts on both,
-    l3::a_pod_gets_the_underlays_mtu_minus_the_tunnel_header_and_full_packets_arrive on both,
+    errors::a_sender_learns_the_mtu_of_a_router_port_and_adapts.datapath(),
+    l3::a_pod_gets_the_underlays_mtu_minus_the_tunnel_header_and_full_packets_arrive.datapath(),
     l3::a_larger_underlay_mtu_gives_pods_a_larger_mtu,
     l3::tunnels_over_ipv6_need_twenty_more_bytes,
     host::hosts_pods_and_the_outside_reach_each_other_also_after_a_switch_crash,
@@ -251,23 +223,25 @@ cases! {
     host_routes::a_join_network_that_overlaps_a_subnet_of_the_node_is_reported,
     exposed::only_clients_in_the_source_ranges_reach_a_load_balancer_address,
     exposed::services_work_beside_programs_that_give_the_node_their_addresses,
-    holders::an_address_moves_to_the_next_live_node_with_and_without_a_controller on both,
+    holders::an_address_moves_to_the_next_live_node_with_and_without_a_controller.datapath(),
     holders::a_switch_without_flows_holds_no_address_although_it_is_reachable,
     holders::a_restart_of_the_controller_and_a_new_order_disturb_no_watch,
     holders::each_pool_is_answered_on_its_interface_by_a_node_that_has_it,
-    holders::huge_changes_of_flows_raise_no_false_alarm,
+    holders::huge_changes_of_flows_raise_no_false_alarm.heavy("huge").more_seconds(180),
     egress::selected_pods_leave_with_an_egress_address_and_connections_survive_its_holder,
     encapsulation::without_encapsulation_pods_cross_nodes_as_they_are_with_the_same_verdicts,
-    bgp::bird_gets_routes_through_the_live_nodes_and_keeps_them_in_a_restart,
+    bgp::bird_gets_routes_through_the_live_nodes_and_keeps_them_in_a_restart.datapath(),
     bgp::frr_gets_only_nodes_with_an_endpoint_for_a_local_service,
-    encryption::with_encryption_the_underlay_shows_no_byte_of_a_pod,
-    encryption::encryption_is_switched_on_and_off_without_loss on kernel,
-    encryption::a_node_without_strongswan_or_its_own_certificate_sends_no_plain_packet on kernel,
-    encryption::encrypted_tunnels_survive_simultaneous_starts_and_new_certificates on kernel,
-    encryption::a_third_node_joins_while_two_keep_their_encrypted_tunnels on kernel,
-    encryption::tunnels_over_ipv6_are_encrypted_too on kernel,
+    encryption::with_encryption_the_underlay_shows_no_byte_of_a_pod.datapath().kernel_only(IPSEC).more_seconds(180),
+    encryption::the_userspace_datapath_is_reported_and_sends_nothing.userspace_only("it is about a node that cannot encrypt").more_seconds(180),
+    encryption::encryption_is_switched_on_and_off_without_loss.kernel_only(IPSEC).more_seconds(180),
+    encryption::a_node_without_strongswan_or_its_own_certificate_sends_no_plain_packet.kernel_only(IPSEC).more_seconds(180),
+    encryption::encrypted_tunnels_survive_simultaneous_starts_and_new_certificates.kernel_only(IPSEC).more_seconds(180),
+    encryption::a_third_node_joins_while_two_keep_their_encrypted_tunnels.kernel_only(IPSEC).more_seconds(180),
+    encryption::tunnels_over_ipv6_are_encrypted_too.kernel_only(IPSEC).more_seconds(180),
     encapsulation::vxlan_carries_pods_floods_watches_and_egress_addresses_with_the_same_verdicts,
-    switch_pod::the_pod_asks_the_kernel_for_its_datapath_and_raises_its_descriptors,
+    switch_pod::the_pod_asks_the_kernel_for_its_datapath_and_raises_its_descriptors.datapath().kernel_only("it expects the kernel's datapath"),
+    switch_pod::the_pod_reports_a_kernel_without_the_datapath_and_falls_back_to_userspace,
     switch_pod::a_table_of_connections_that_fills_up_is_reported,
     by_hand::each_of_two_routers_decrements_the_ttl_once,
     policies::a_port_group_accepts_only_what_its_acls_allow,
@@ -275,7 +249,7 @@ cases! {
     policies::a_denial_holds_beside_thousands_of_rules_about_the_same_port,
     policies::a_network_policy_is_enforced_between_nodes_and_follows_labels,
     policies::acls_judge_sctp_and_pass_errors_of_allowed_connections,
-    policy_changes::a_new_rule_ends_established_connections_and_its_removal_revives_them on both,
+    policy_changes::a_new_rule_ends_established_connections_and_its_removal_revives_them.datapath(),
     policy_changes::the_first_rules_of_a_port_judge_its_open_connections_by_their_client,
     policy_changes::no_packet_gets_past_a_policy_while_its_pod_starts_or_it_is_replaced,
     policy_connections::a_feed_from_a_server_stops_at_a_denial_and_continues_when_it_is_allowed_again,
@@ -288,11 +262,14 @@ cases! {
     acl_stages::every_action_decides_and_logs_in_every_stage,
     samples::an_acl_sends_one_ipfix_record_for_each_new_connection,
     acl_stages::acls_and_load_balancers_share_the_connections_of_a_port,
+    acl_stages::a_service_keeps_a_source_port_that_its_endpoint_gets_too.kernel_only("in userspace, the direct connection wins"),
+    acl_stages::an_endpoint_takes_a_source_port_from_its_service.userspace_only("on the kernel, the Service wins"),
     fragments::acls_judge_fragments_by_the_ports_of_their_datagram,
     fragments::fragments_open_connections_to_balancers_of_switches_and_routers,
+    fragments::ipv4_fragments_return_to_their_sender_through_a_balancer.kernel_only("the userspace datapath damages them"),
     large_policies::faulty_policies_close_only_their_own_pods,
-    large_policies::huge_policies_hold_and_affect_only_their_own_pods,
-    large_policies::huge_sets_and_lists_of_acls_lose_no_denial,
+    large_policies::huge_policies_hold_and_affect_only_their_own_pods.heavy("huge").more_seconds(180),
+    large_policies::huge_sets_and_lists_of_acls_lose_no_denial.heavy("huge").more_seconds(180),
     policy_model::random_policies_have_the_effect_that_a_simple_model_predicts,
     policy_model::random_policies_have_the_same_effect_without_identities,
     preview::a_preview_of_random_changes_agrees_with_real_packets,
@@ -306,12 +283,12 @@ cases! {
     model::a_disabled_port_neither_sends_nor_receives,
     rules::qos_policies_forwarding_groups_and_mirrors_apply_to_real_packets,
     model::frames_to_unknown_macs_reach_the_ports_that_accept_them,
-    localnet::a_physical_network_connects_its_nodes_with_and_without_a_vlan on both,
+    localnet::a_physical_network_connects_its_nodes_with_and_without_a_vlan.datapath(),
     gateways::a_gateway_port_fails_over_with_and_without_a_controller,
     gateways::a_route_applies_only_while_bird_answers_its_bfd,
     gateways::a_machine_on_the_physical_network_gets_its_lease_from_either_node,
     gateways::routers_on_one_physical_network_reach_each_others_addresses,
-    nat::pods_leave_through_one_node_and_are_reached_at_a_floating_address on both,
+    nat::pods_leave_through_one_node_and_are_reached_at_a_floating_address.datapath(),
     nat::a_router_resolves_neighbours_in_both_families_and_follows_a_changed_mac,
     dhcp::dhclient_gets_renews_and_changes_its_lease_through_port_security_and_acls,
     dhcp::a_flood_of_requests_and_a_bad_row_harm_no_other_port,
@@ -331,11 +308,11 @@ cases! {
     nat::answers_keep_their_source_address_despite_other_nat_rules,
     localnet::localnet_ports_follow_mappings_and_rows_and_bad_mappings_are_reported_once,
     model::static_routes_select_by_prefix_source_and_hash_across_connected_routers,
-    neutron::neutron_drives_weft_with_its_ovn_driver,
+    neutron::neutron_drives_weft_with_its_ovn_driver.heavy("neutron").more_seconds(450),
     southbound::ovn_sbctl_shows_the_nodes_and_their_ports,
     southbound::the_southbound_view_accepts_neutrons_writes_and_no_others,
     tls::a_nodes_certificate_gives_no_access_to_other_nodes,
     tls::replacing_certificates_and_their_ca_loses_no_packet,
     tls::nodes_that_connect_to_the_controller_work_like_all_others,
-    overlay::a_node_accepts_tunnel_packets_only_from_nodes_and_for_known_networks on both,
+    overlay::a_node_accepts_tunnel_packets_only_from_nodes_and_for_known_networks.datapath(),
 }

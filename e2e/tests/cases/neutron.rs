@@ -31,8 +31,6 @@ use super::{
 use machine::Machine;
 use server::Neutron;
 
-pub(crate) use server::NEUTRON;
-
 pub(super) async fn neutron_drives_weft_with_its_ovn_driver() -> Result<()> {
     let setting = Setting::Apart(Database::Weft, Reach::Sockets);
     lab::run_as(setting, 3, "", async |lab| {

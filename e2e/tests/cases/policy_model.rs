@@ -28,12 +28,7 @@ use super::{
 
 pub(super) async fn random_policies_have_the_effect_that_a_simple_model_predicts()
 -> anyhow::Result<()> {
-    // The kernel's datapath usually runs on an emulated processor, where a round takes a minute.
-    let rounds = match Datapath::of_this_machine() {
-        Datapath::Kernel => 4,
-        Datapath::Userspace => 12,
-    };
-    run(Senders::ByIdentity, rounds).await
+    run(Senders::ByIdentity, 12).await
 }
 
 pub(super) async fn random_policies_have_the_same_effect_without_identities() -> anyhow::Result<()>

@@ -4,18 +4,30 @@ use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
-use weft_cni::genetlink;
 use weft_fabric::node::Node;
 
 use super::lab;
 
 pub(super) async fn the_pod_asks_the_kernel_for_its_datapath_and_raises_its_descriptors()
 -> anyhow::Result<()> {
+    choose_datapath(FAMILY).await
+}
+
+/// The script asks for a netlink family that no kernel has.
+pub(super) async fn the_pod_reports_a_kernel_without_the_datapath_and_falls_back_to_userspace()
+-> anyhow::Result<()> {
+    choose_datapath("no_datapath").await
+}
+
+/// The netlink family of the kernel's datapath.
+const FAMILY: &str = "ovs_datapath";
+
+async fn choose_datapath(family: &str) -> anyhow::Result<()> {
     lab::run(1, "", async |lab| {
         let node = Arc::clone(&lab.fabric.nodes()[0]);
-        let script = of_vswitchd("/args/0")?;
+        let script = of_vswitchd("/args/0")?.replace(FAMILY, family);
         let (start, _) = script.split_once("[ \"$DATAPATH\" != netdev ] || exec").context(script.clone())?;
-        let has_datapath = genetlink::family("ovs_datapath").is_ok();
+        let has_datapath = family == FAMILY;
         lab.expect("its kernel has no Open vSwitch datapath");
         let automatic = if has_datapath { "auto" } else { "netdev" };
         for (setting, chosen) in [("auto", automatic), ("system", "system"), ("netdev", "netdev")] {

@@ -15,7 +15,7 @@ use weft_fabric::patience::scaled;
 use crate::cases::{inspect::eventually, lab::PATIENCE};
 
 /// Variable with the folder of the installation.
-pub(crate) const NEUTRON: &str = "WEFT_NEUTRON";
+const NEUTRON: &str = "WEFT_NEUTRON";
 
 /// A running Neutron. It ends with the sandbox.
 pub(super) struct Neutron {
