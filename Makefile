@@ -6,7 +6,7 @@ SETUP := xtask/setup.sh
 SOURCES := $(shell find Cargo.toml Cargo.lock */Cargo.toml */src examples/quickstart manifests/chart/profiles.yaml -type f -not -path 'bench/*' -not -path 'e2e/*' -not -path 'lab/*' -not -path 'simulator/*' -not -path 'xtask/*')
 
 .DEFAULT_GOAL := help
-.PHONY: help demo build plugin test cases e2e e2e-faults e2e-upgrade e2e-migration e2e-kernel e2e-machines e2e-neutron conformance images kind install render manifests release bench bench-scale bench-ovn fuzz fmt lint api docs nightly clean
+.PHONY: help demo build plugin test test-kernel cases e2e e2e-faults e2e-upgrade e2e-migration e2e-kernel e2e-machines e2e-neutron conformance images kind install render manifests release bench bench-scale bench-ovn fuzz fmt lint api docs nightly clean
 
 help: ## list the verbs
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -28,8 +28,13 @@ plugin: ## the static weft-cni program that nodes run, into target/plugin/weft-c
 	@$(SETUP) build -- cargo xtask plugin
 
 test: ## every test that needs no virtual machine, container engine or browser
-	@$(SETUP) build fabric test -- xtask/root-runner.sh cargo test --workspace --locked -- --skip=in_a_browser --skip=huge_
+	@$(SETUP) build fabric test -- xtask/root-runner.sh cargo test --workspace --locked
 	@$(SETUP) build -- cargo test --package xtask --features api --bin xtask --locked -- api::
+
+test-kernel: ## make test in a virtual machine whose kernel has Open vSwitch's datapath
+	@$(SETUP) build fabric test vm -- cargo test --workspace --locked --no-run
+	@$(SETUP) build -- cargo test --package xtask --features api --bin xtask --locked --no-run
+	@$(SETUP) build -- cargo xtask vm $(VM) -- env RUST_TEST_THREADS=2 make test
 
 cases: ## only the cases that send packets through real switches (CASES=word selects some)
 	@$(SETUP) build fabric test browser -- xtask/root-runner.sh cargo test --workspace --test cases --locked -- $(CASES)
@@ -50,10 +55,10 @@ e2e-machines: ## tests on Kubernetes clusters of virtual machines, with the rele
 	@$(SETUP) build kind vm machines -- cargo xtask e2e-machines $(CASES)
 
 e2e-neutron: ## OpenStack's Neutron drives weft on three nodes, and packets check what it has created
-	@$(SETUP) build fabric test neutron -- xtask/root-runner.sh cargo test --workspace --test cases --locked -- neutron_drives
+	@$(SETUP) build fabric test vm neutron -- env WEFT_CASES=neutron cargo xtask e2e-kernel $(VM)
 
 conformance: ## the same cluster, with the suites of the Kubernetes project for networks and their policies (docs/design/tooling.md)
-	@$(SETUP) build kind -- cargo xtask e2e --conformance $(CASES)
+	@$(SETUP) build kind conformance -- cargo xtask e2e --conformance $(CASES)
 
 images: ## the container images, with the tag local
 	@$(SETUP) build images -- cargo xtask-light images
@@ -73,8 +78,8 @@ manifests: ## manifests/weft.yaml, all of manifests/base in one file, and the He
 release: ## the files of a release for this architecture, into target/release-files
 	@$(SETUP) build -- cargo xtask release
 
-e2e-kernel: ## the cases that depend on the datapath, with the kernel's in small virtual machines (CASES=word selects among all)
-	@$(SETUP) build fabric test vm -- cargo xtask e2e-kernel $(CASES)
+e2e-kernel: ## the packet cases on the kernel datapath, in small virtual machines (CASES=word selects some)
+	@$(SETUP) build fabric test vm $(if $(CASES)$(WEFT_CASES),browser) -- cargo xtask e2e-kernel $(VM) $(CASES)
 
 bench: build plugin ## the measurements behind the numbers in docs/performance (BENCH=added-pod selects one)
 	@$(SETUP) build -- cargo build --release --locked --quiet --package weft-bench --target-dir target
@@ -114,8 +119,8 @@ api: ## write the lists of the public API into compat/api; refuses a change that
 docs: ## write the generated documents, and the API documentation into target/doc
 	@$(SETUP) build -- cargo xtask docs
 
-nightly: ## checks that are too slow for every change: each crate alone, old programs, advisories, fuzzing, the page in a browser, huge policies, a QEMU guest, e2e-neutron, all cases on the kernel datapath, e2e-faults, e2e-migration, conformance, e2e-machines, a release, the newest Open vSwitch
-	@$(SETUP) build fabric fuzz lint test browser vm kind machines -- cargo xtask nightly
+nightly: ## the steps that are too slow for every change and have not passed on this tree (STEPS=a,b selects some, STEPS=--list lists them)
+	@$(SETUP) build -- cargo xtask nightly $(STEPS)
 
 clean: ## remove everything that was built
 	rm -rf target fuzz/target

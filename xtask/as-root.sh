@@ -3,4 +3,5 @@
 set -eu
 [ "$(id -u)" -ne 0 ] || exec "$@"
 command -v sudo >/dev/null 2>&1 || { echo "$1 needs root to create network namespaces: run this as root, or install sudo" >&2; exit 1; }
-exec sudo --preserve-env=DOCKER_HOST,KIND_NODE_IMAGE,NO_COLOR,RUST_LOG,RUST_BACKTRACE,WEFT_CASES,WEFT_CHANGES,WEFT_HOLD,WEFT_KEEP,WEFT_LAB,WEFT_NEUTRON,WEFT_QEMU,WEFT_SEED,WEFT_SUITE,WEFT_TIME_SCALE env PATH="$PATH" "$@"
+own=$(env | sed -n 's/^\(WEFT_[A-Z_]*\)=.*/,\1/p' | tr -d '\n')
+exec sudo --preserve-env="DOCKER_HOST,KIND_NODE_IMAGE,NO_COLOR,RUST_LOG,RUST_BACKTRACE$own" env PATH="$PATH" "$@"

@@ -3,12 +3,15 @@
 #
 #     xtask/setup.sh build fabric test -- cargo test
 #
+# With --packages first, it installs nothing, and prints the packages of the jobs for a system that has none.
+#
 # build: Rust and a linker.                lint: rustfmt and clippy.
 # fabric: Open vSwitch, iproute2, ping.    test: the programs that tests compare weft with.
 # images: the tools that build images.     kind: the same, and the tools for a cluster.
-# vm: qemu, and tools to unpack a kernel.  fuzz: a C++ compiler.
+# vm: qemu, and tools to build a kernel.   fuzz: a C++ compiler.
 # browser: a headless Chromium.            machines: the tools for a cluster of virtual machines.
 # neutron: OpenStack's Neutron, in a virtual environment of Python below target.
+# conformance: Kubernetes' own tests, built with Go.
 # ovn: the daemons that measurements compare weft with.
 # apiserver: etcd and kube-apiserver.      debian: the tools that install a newer Debian into a folder.
 #
@@ -25,9 +28,14 @@ PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin:${CARGO_HOME:-$HOME/.cargo}/bin"
 export PATH
 
 packages=
-# want PROGRAM PACKAGE...: adds the packages to the list if the program is missing.
+only_prints=
+[ "${1:-}" != --packages ] || { only_prints=yes; shift; }
+# want PROGRAM PACKAGE...: adds the packages to the list if the program, or the file with this path, is missing.
 want() {
-    command -v "$1" >/dev/null 2>&1 && return
+    case $only_prints:$1 in
+    :/*) [ -e "$1" ] && return ;;
+    :*) command -v "$1" >/dev/null 2>&1 && return ;;
+    esac
     shift
     packages="$packages $*"
 }
@@ -123,6 +131,28 @@ install_api_server() {
     die "etcd or kube-apiserver is missing: put both on PATH (https://etcd.io, https://kubernetes.io/releases/download), or measure without them: SCALE=\"--nodes 125,250,500,1000,5000\" make bench-scale"
 }
 
+# `go install` refuses Kubernetes' module, because it replaces others.
+install_conformance() {
+    version=v1.35.4
+    folder=${XDG_CACHE_HOME:-$HOME/.cache}/weft/conformance-$version
+    PATH="$PATH:$folder"
+    command -v go >/dev/null 2>&1 || die "go is missing: install Go 1.26 or newer, see https://go.dev/dl"
+    command -v e2e.test >/dev/null 2>&1 && command -v ginkgo >/dev/null 2>&1 && return
+    say "building e2e.test and ginkgo into $folder"
+    mkdir -p "$folder"
+    (
+        cd "$folder"
+        export CGO_ENABLED=0 GOFLAGS='-mod=mod -buildvcs=false -trimpath'
+        rm -f go.mod
+        own=$(go list -m -f '{{.GoMod}}' k8s.io/kubernetes@$version)
+        # Kubernetes takes its libraries from folders that its module lacks.
+        { echo 'module conformance'; grep '^go' "$own"; echo "require k8s.io/kubernetes $version"
+          sed -n "s|^\s*\(k8s.io/[a-z0-9-]*\) => ./staging.*|replace \1 => \1 v0${version#v1}|p" "$own"; } >go.mod
+        go test -c -vet=off -ldflags "-s -w -X k8s.io/component-base/version.gitVersion=$version" -o e2e.test k8s.io/kubernetes/test/e2e
+        go build -o ginkgo github.com/onsi/ginkgo/v2/ginkgo
+    ) >&2
+}
+
 # Debian's Neutron is years old. The copy of the requirements marks a complete installation.
 install_neutron() {
     WEFT_NEUTRON=$PWD/target/tools/neutron
@@ -139,8 +169,8 @@ jobs=
 while [ $# -gt 0 ]; do
     case $1 in
     --) shift; break ;;
-    build | lint | fabric | test | browser | images | kind | vm | machines | fuzz | neutron | ovn | apiserver | debian) jobs="$jobs $1 " ;;
-    *) die "unknown job '$1'; use build, lint, fabric, test, browser, images, kind, vm, machines, fuzz, neutron, ovn, apiserver or debian, then -- and a command" ;;
+    build | lint | fabric | test | browser | images | kind | vm | machines | fuzz | neutron | conformance | ovn | apiserver | debian) jobs="$jobs $1 " ;;
+    *) die "unknown job '$1'; use build, lint, fabric, test, browser, images, kind, vm, machines, fuzz, neutron, conformance, ovn, apiserver or debian, then -- and a command" ;;
     esac
     shift
 done
@@ -172,6 +202,11 @@ case $jobs in *" test "*)
     want dnsmasq dnsmasq-base
     want dhclient isc-dhcp-client
     want /lib/systemd/systemd-networkd systemd
+    want swanctl strongswan-swanctl
+    want /usr/lib/ipsec/plugins/libstrongswan-addrblock.so strongswan-charon libstrongswan-standard-plugins libcharon-extra-plugins
+    want openssl openssl
+    want mount mount
+    want ps procps
     ;;
 esac
 case $jobs in *" browser "*)
@@ -216,14 +251,16 @@ case $jobs in *" images "* | *" kind "*)
 esac
 case $jobs in *" debian "* | *" images "* | *" kind "*)
     want mmdebstrap mmdebstrap
-    [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || packages="$packages debian-archive-keyring"
+    want /usr/share/keyrings/debian-archive-keyring.gpg debian-archive-keyring
     ;;
 esac
 case $jobs in *" vm "*)
     want qemu-system-x86_64 qemu-system-x86
-    [ -e /usr/lib/ipsec/plugins/libstrongswan-addrblock.so ] && command -v swanctl >/dev/null 2>&1 ||
-        packages="$packages strongswan-charon strongswan-swanctl libstrongswan-standard-plugins libcharon-extra-plugins"
-    command -v openssl >/dev/null 2>&1 || packages="$packages openssl"
+    want flex flex
+    want bison bison
+    want bc bc
+    want ip iproute2
+    want /usr/share/keyrings/debian-archive-keyring.gpg debian-archive-keyring
     want depmod kmod
     want xz xz-utils
     want zstd zstd
@@ -234,13 +271,16 @@ case $jobs in *" machines "*)
     want bird bird2
     want dnsmasq dnsmasq-base
     want ip iproute2
+    want nft nftables
     want mke2fs e2fsprogs
     want ssh openssh-client
     ;;
 esac
+[ -z "$only_prints" ] || { echo "${packages# }"; exit; }
 case $jobs in *" apiserver "*) install_api_server ;; esac
 install_packages
 case $jobs in *" neutron "*) install_neutron ;; esac
+case $jobs in *" conformance "*) install_conformance ;; esac
 case $jobs in *" build "* | *" lint "*) install_rust ;; esac
 case $jobs in *" lint "*) install_components ;; esac
 

@@ -15,7 +15,6 @@
 //!
 //! Must not: install weft, or change the network of this machine.
 
-mod cache;
 mod control_plane;
 mod debian;
 mod disk;

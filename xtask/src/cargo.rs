@@ -24,7 +24,8 @@ pub(crate) fn with_root_runner(root: &Path) -> Command {
     cleaned(cargo)
 }
 
-fn cleaned(mut cargo: Command) -> Command {
+/// Removes those variables from a command that starts cargo.
+pub(crate) fn cleaned(mut cargo: Command) -> Command {
     for (name, _) in env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_MANIFEST_") || text.starts_with("CARGO_PKG_") {

@@ -13,6 +13,7 @@
 
 mod api;
 mod cargo;
+mod cases;
 mod debian;
 mod e2e;
 mod fuzz;
@@ -27,6 +28,7 @@ mod newest;
 #[cfg(not(feature = "libraries"))]
 #[path = "no_libraries.rs"]
 mod newest;
+mod nightly;
 mod old_programs;
 mod plugin;
 mod process;
@@ -34,6 +36,7 @@ mod programs;
 mod release;
 mod tasks;
 mod tidy;
+mod unselected;
 mod vm;
 
 use std::{ffi::OsString, path::PathBuf, process::ExitCode};
@@ -72,9 +75,19 @@ enum Task {
     Plugin,
     /// Run every fuzz target for FUZZ_SECONDS, by default 30
     Fuzz,
-    /// Run the checks that are too slow for every change: each crate alone, advisories, fuzzing,
-    /// all cases on the kernel datapath, faults in a cluster
-    Nightly,
+    /// Run the steps that are too slow for every change, except those that have passed on this tree
+    #[command(
+        after_help = "Examples:\n  cargo xtask nightly --list\n  cargo xtask nightly faults,neutron"
+    )]
+    Nightly(nightly::Settings),
+    /// Check that CI or nightly selects every test
+    Unselected,
+    /// Compile each crate alone
+    CratesAlone,
+    /// Print the advisories about dependencies
+    Advisories,
+    /// Install the last commit with cargo, and run its demo
+    CargoInstall,
     /// Build the container images, with the tag `local`
     Images {
         /// Use the debug build that tests share: quicker to build, but larger
@@ -150,8 +163,8 @@ enum Task {
     E2eKernel {
         #[command(flatten)]
         settings: vm::Settings,
-        /// Run all cases, also those that do not depend on the datapath
-        #[arg(long, conflicts_with = "cases")]
+        /// Has no effect, because it is the default
+        #[arg(long, hide = true, conflicts_with = "cases")]
         all: bool,
         /// Names of cases, or parts of names
         cases: Vec<OsString>,
@@ -181,7 +194,11 @@ fn main() -> ExitCode {
         Task::OldPrograms => old_programs::check(&root),
         Task::Plugin => plugin::build(&root).map(drop),
         Task::Fuzz => fuzz::run(&root),
-        Task::Nightly => tasks::nightly(&root),
+        Task::Nightly(settings) => nightly::run(&root, &settings),
+        Task::Unselected => unselected::check(&root),
+        Task::CratesAlone => tasks::crates_alone(&root),
+        Task::Advisories => tasks::advisories(&root),
+        Task::CargoInstall => tasks::demo_after_cargo_install(&root),
         Task::Images { dev } => {
             let profile = match dev {
                 true => images::Profile::Dev,
@@ -218,17 +235,8 @@ fn main() -> ExitCode {
         }
         Task::E2eMachines { cases } => machines::run(&root, &cases),
         Task::E2eKernel {
-            settings,
-            all,
-            cases,
-        } => {
-            let which = if all {
-                vm::Cases::All
-            } else {
-                vm::Cases::Usual
-            };
-            vm::packet_tests(&root, &settings, which, &cases)
-        }
+            settings, cases, ..
+        } => cases::on_kernel(&root, &settings, &cases),
         Task::Vm { settings, command } => vm::run(&root, &settings, None, &[command]),
     };
     match outcome {

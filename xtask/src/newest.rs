@@ -9,27 +9,25 @@ use anyhow::{Context, Result, ensure};
 use weft_ovsdb::DatabaseSchema;
 
 use crate::{
+    cases,
     debian::System,
     process::{output, run},
-    vm,
 };
 
 /// Runs both checks. Without a `suite`, uses the newest one that can be installed. `cases` are
 /// names of cases or parts of names; empty means all.
 pub(crate) fn check(root: &Path, suite: Option<&str>, cases: &[OsString]) -> Result<()> {
-    let program = vm::build_cases(root)?;
-    let listed = output(Command::new(&program).arg("--list").args(cases))?;
-    ensure!(
-        listed.contains(": test"),
-        "no case has a name with {cases:?}"
-    );
-    let system = System::install(root, suite, PACKAGES)?;
+    let program = cases::build(root, "cases")?;
+    let listed = cases::list(Command::new(&program).args(cases))?;
+    ensure!(!listed.is_empty(), "no case has a name with {cases:?}");
+    let mut setup = Command::new(root.join("xtask/setup.sh"));
+    let packages = output(setup.args(["--packages", "fabric", "test"]))?;
+    let system = System::install(root, suite, &packages.trim().replace(' ', ","))?;
     run(system.command().args(["ovs-vswitchd", "--version"]))?;
     let packets = run(system
         .command()
         .current_dir(root.join("e2e"))
         .arg(program)
-        .args(vm::WITHOUT_HEAVY)
         .args(cases));
     let text = fs::read_to_string(system.folder().join(SCHEMA)).context(SCHEMA)?;
     compare(
@@ -60,7 +58,6 @@ fn compare(served: &DatabaseSchema, ovn: &DatabaseSchema) -> Result<()> {
     Ok(())
 }
 
-const PACKAGES: &str = "openvswitch-switch,ovn-central,busybox-static,containernetworking-plugins,iproute2,iputils-ping,mount,nftables,procps,tcpdump";
 const SCHEMA: &str = "usr/share/ovn/ovn-nb.ovsschema";
 
 #[cfg(test)]

@@ -8,10 +8,10 @@ use std::{
 use anyhow::{Context, Result};
 
 use crate::process::{run, succeeds};
-use crate::{api, cargo, e2e, fuzz, generated, machines, newest, old_programs, release, tidy, vm};
+use crate::{api, cargo, generated, tidy, unselected};
 
-/// Checks formatting, tidy rules, clippy, documentation, the public API and dependencies; the
-/// cheapest first.
+/// Checks formatting, tidy rules, clippy, documentation, the public API, dependencies, and that
+/// every test runs somewhere; the cheapest first.
 pub(crate) fn lint(root: &Path) -> Result<()> {
     cargo(root, &["fmt", "--all", "--check"]).context("the code is not formatted: run make fmt")?;
     tidy::run(root)?;
@@ -33,7 +33,8 @@ pub(crate) fn lint(root: &Path) -> Result<()> {
     run(Command::new(cargo_deny(root)?)
         .args(["--log-level=error", "check", "bans", "licenses", "sources"])
         .current_dir(root))
-    .context("deny.toml does not allow a dependency: see the message above")
+    .context("deny.toml does not allow a dependency: see the message above")?;
+    unselected::check(root)
 }
 
 /// Finds cargo-deny on PATH, or builds it once below `target/tools`. A debug build takes half the
@@ -76,11 +77,8 @@ pub(crate) fn write_generated(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Runs the slow checks: each crate alone, because features of one crate can hide a missing feature
-/// of another; the programs of an earlier commit; advisories; a release; `cargo install`; fuzzing;
-/// a thousand random changes; Neutron; all cases on the kernel datapath; faults in a cluster;
-/// clusters of virtual machines; the newest Open vSwitch and schema.
-pub(crate) fn nightly(root: &Path) -> Result<()> {
+/// Compiles each crate alone, because features of one crate can hide a missing feature of another.
+pub(crate) fn crates_alone(root: &Path) -> Result<()> {
     for package in tidy::workspace_packages(root)? {
         cargo(
             root,
@@ -88,7 +86,11 @@ pub(crate) fn nightly(root: &Path) -> Result<()> {
         )
         .with_context(|| format!("{package} does not compile alone"))?;
     }
-    old_programs::check(root)?;
+    Ok(())
+}
+
+/// Prints the advisories about dependencies.
+pub(crate) fn advisories(root: &Path) -> Result<()> {
     let deny = cargo_deny(root)?;
     // A new advisory is only a warning: no change in this repository caused it.
     if let Err(error) = run(Command::new(&deny)
@@ -97,35 +99,11 @@ pub(crate) fn nightly(root: &Path) -> Result<()> {
     {
         println!("warning: advisories: {error:#}");
     }
-    release::build(root, &release::Settings::default())?;
-    demo_after_cargo_install(root)?;
-    fuzz::run(root)?;
-    let cases = |word: &str| {
-        let mut cargo = cargo::with_root_runner(root);
-        cargo
-            .args("test --locked --workspace --test cases --".split(' '))
-            .arg(word);
-        cargo
-    };
-    run(cases("random_changes").env("WEFT_CHANGES", "1000"))?;
-    let seed = std::time::UNIX_EPOCH.elapsed()?.as_secs();
-    run(cases("random_policies").env("WEFT_SEED", seed.to_string()))?;
-    run(&mut cases("in_a_browser"))?;
-    run(cases("huge_").env("WEFT_TIME_SCALE", "4"))?;
-    run(cases("qemu_").env("WEFT_KERNEL", vm::kernel_folder(root)?))?;
-    // Through make, so that only this step has Neutron. The later ones would run its case again.
-    run(Command::new("make").arg("e2e-neutron").current_dir(root))?;
-    vm::packet_tests(root, &vm::Settings::of_minutes(90), vm::Cases::All, &[])?;
-    e2e::run(root, &e2e::Suite::Faults, &[])?;
-    e2e::run(root, &e2e::Suite::Migration, &[])?;
-    e2e::run(root, &e2e::Suite::Conformance, &[])?;
-    machines::run(root, &[])?;
-    // Last, because a change in Debian can make it fail.
-    newest::check(root, None, &[])
+    Ok(())
 }
 
 /// Installs the last commit with cargo, and runs the demo outside the checkout.
-fn demo_after_cargo_install(root: &Path) -> Result<()> {
+pub(crate) fn demo_after_cargo_install(root: &Path) -> Result<()> {
     let folder = cargo::target(root).join("installed");
     let mut install = cargo::command();
     install.args([

@@ -82,7 +82,8 @@ pub(crate) fn workspace_packages(root: &Path) -> Result<Vec<String>> {
         .collect())
 }
 
-fn repository_files(root: &Path) -> Result<BTreeSet<String>> {
+/// The files that git tracks or would add.
+pub(crate) fn repository_files(root: &Path) -> Result<BTreeSet<String>> {
     let listed = Command::new("git")
         .args([
             "ls-files",

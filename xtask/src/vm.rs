@@ -1,10 +1,12 @@
-//! Small virtual machines with the distribution's kernel, to test Open vSwitch's kernel datapath on
-//! a host without one.
+//! Small virtual machines, to test Open vSwitch's kernel datapath on a host without one.
+//!
+//! With KVM, qemu runs the distribution's kernel. Without it, User-Mode Linux takes their place,
+//! because it costs a fifth of an emulated processor.
 //!
 //! ```text
-//! cargo xtask ─┬─ kernel: apt-get download, unpacked below target/vm
+//! cargo xtask ─┬─ kernel: the distribution's, unpacked below target/vm, or User-Mode Linux
 //!              ├─ initramfs: this program as /init, its libraries, kernel modules, the commands to run
-//!              └─ qemu ──9p, read-only──▶ the host's / ─overlay in memory─▶ the guest's /
+//!              └─ machine ──read-only──▶ the host's / ─overlay in memory─▶ the guest's /
 //!                   └── serial lines ◀── console · output of the commands, then their exit status
 //! ```
 //!
@@ -18,31 +20,37 @@
 //! Invariants: the exit status of the commands is the task's; a machine that reports none has
 //! failed. The machine ends with this program, even if that is killed.
 //!
-//! Must not: need root, or write outside `target/vm`, except to refresh apt's package lists.
+//! Must not: need root, except to refresh apt's package lists.
 
 mod guest;
 mod initramfs;
 mod kernel;
 mod machine;
+mod user_mode;
 
 use std::{
+    env,
     ffi::OsString,
     fs,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
     thread,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::cargo;
 pub(crate) use guest::run_if_first_process;
-use machine::{Accelerator, Machine};
+use machine::{Accelerator, Engine, Machine};
 
 /// Settings of a virtual machine.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Settings {
+    /// Boot the distribution's kernel in qemu even if /dev/kvm does not work
+    #[arg(long)]
+    qemu: bool,
+    /// Use User-Mode Linux even if /dev/kvm works
+    #[arg(long, conflicts_with_all = ["qemu", "emulate", "count_instructions"])]
+    user_mode: bool,
     /// Emulate the processor even if /dev/kvm works
     #[arg(long)]
     emulate: bool,
@@ -51,18 +59,24 @@ pub(crate) struct Settings {
     #[arg(long, conflicts_with = "emulate")]
     count_instructions: bool,
     /// Minutes after which the machine is killed
-    #[arg(long, default_value_t = 40)]
+    #[arg(long, default_value_t = 60)]
     minutes: u64,
 }
 
 impl Settings {
-    /// Default settings with another time limit.
-    pub(crate) fn of_minutes(minutes: u64) -> Settings {
-        Settings {
-            emulate: false,
-            count_instructions: false,
-            minutes,
-        }
+    fn engine(&self, root: &Path) -> Result<Engine> {
+        Ok(if self.count_instructions {
+            Engine::Qemu(Accelerator::Counting)
+        } else if self.emulate {
+            Engine::Qemu(Accelerator::Emulation)
+        } else if self.user_mode {
+            Engine::UserMode
+        } else {
+            match working_accelerator(root)? {
+                Accelerator::Emulation if !self.qemu => Engine::UserMode,
+                accelerator => Engine::Qemu(accelerator),
+            }
+        })
     }
 }
 
@@ -75,14 +89,7 @@ pub(crate) fn run(
     commands: &[Vec<OsString>],
 ) -> Result<()> {
     let begin = Instant::now();
-    let accelerator = if settings.count_instructions {
-        Accelerator::Counting
-    } else if settings.emulate {
-        Accelerator::Emulation
-    } else {
-        Accelerator::of_this_machine()
-    };
-    let (machines, _lock) = prepare(root, accelerator, programs, commands)?;
+    let machines = prepare(root, settings.engine(root)?, programs, commands)?;
     let time = Duration::from_secs(settings.minutes.saturating_mul(60));
     let outcomes: Vec<Result<u8>> = thread::scope(|scope| {
         let running: Vec<_> = machines
@@ -114,8 +121,17 @@ pub(crate) fn working_accelerator(root: &Path) -> Result<Accelerator> {
     if accelerator != Accelerator::Kvm {
         return Ok(accelerator);
     }
-    let (machines, _lock) = prepare(root, accelerator, None, &[vec!["true".into()]])?;
-    machines.first().context("a machine")?.working_accelerator()
+    let machines = prepare(
+        root,
+        Engine::Qemu(accelerator),
+        None,
+        &[vec!["true".into()]],
+    )?;
+    if machines.first().context("a machine")?.boots_quickly()? {
+        return Ok(accelerator);
+    }
+    println!("-- /dev/kvm exists, but no machine boots with it");
+    Ok(Accelerator::Emulation)
 }
 
 /// Returns a folder with the distribution's kernel, in `boot` and `lib/modules`.
@@ -125,148 +141,88 @@ pub(crate) fn kernel_folder(root: &Path) -> Result<PathBuf> {
     Ok(folder.context("the kernel has no folder")?.to_owned())
 }
 
-/// Returns a machine for each command, and the lock on their files.
+/// Returns a machine for each command.
 fn prepare(
     root: &Path,
-    accelerator: Accelerator,
+    engine: Engine,
     programs: Option<&Path>,
     commands: &[Vec<OsString>],
-) -> Result<(Vec<Machine>, fs::File)> {
-    let begin = Instant::now();
+) -> Result<Vec<Machine>> {
+    ensure!(
+        cfg!(target_arch = "x86_64"),
+        "the virtual machine needs x86_64; on this machine run make cases, which uses the kernel datapath if the kernel has openvswitch"
+    );
     let folder = root.join("target/vm");
     fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
-    let lock = fs::File::create(folder.join("lock"))?;
-    if lock.try_lock().is_err() {
-        println!(
-            "-- waiting for another cargo xtask, which runs a machine in {}",
-            folder.display()
-        );
-        lock.lock()?;
-    }
-    let kernel = kernel::fetch(root, &folder)?;
-    let common = initramfs::build(&kernel)?;
+    let (image, modules, common) = match engine {
+        Engine::Qemu(accelerator) => {
+            let kernel = kernel::fetch(root, &folder)?;
+            println!("-- Linux {} on {accelerator}", kernel.release);
+            let common = initramfs::build(&kernel.files_of(guest::MODULES)?)?;
+            (kernel.image, Some(kernel.modules), common)
+        }
+        Engine::UserMode => {
+            let program = user_mode::program()?;
+            println!("-- {}", program.display());
+            (program, None, initramfs::build(&[])?)
+        }
+    };
     let mut machines = Vec::new();
     for (number, command) in (1..).zip(commands) {
-        let initramfs = folder.join(format!("initramfs-{number}"));
+        let (slot, lock) = free_slot(&folder)?;
+        let initramfs = folder.join(format!("initramfs-{slot}"));
+        let needed = [Some(root), programs].into_iter().flatten();
         let job = guest::Job {
-            modules: kernel.modules.clone(),
+            modules: modules.clone(),
             folder: root.to_owned(),
-            needed: [Some(root), programs]
-                .into_iter()
-                .flatten()
-                .map(Path::to_owned)
-                .collect(),
-            commands: vec![command.clone()],
+            needed: needed.map(Path::to_owned).collect(),
+            commands: vec![with_variables(command)],
         };
         fs::write(&initramfs, initramfs::with_job(common.clone(), &job)?)
             .with_context(|| initramfs.display().to_string())?;
         machines.push(Machine {
-            kernel: kernel.image.clone(),
+            kernel: image.clone(),
             initramfs,
-            console: folder.join(format!("console-{number}.log")),
-            accelerator,
+            console: folder.join(format!("console-{slot}.log")),
+            engine,
+            _lock: lock,
             label: match commands.len() {
                 1 => String::new(),
                 _ => format!("{number}| "),
             },
         });
     }
-    println!(
-        "-- {} on {accelerator}, {} ready to boot after {:.1} s",
-        kernel.release,
-        machines.len(),
-        begin.elapsed().as_secs_f64()
-    );
-    Ok((machines, lock))
+    Ok(machines)
 }
 
-/// Leaves out the cases that need Chromium or have huge policies. They test no datapath, and an
-/// emulated machine is too small for them.
-pub(crate) const WITHOUT_HEAVY: [&str; 2] = ["--skip=in_a_browser", "--skip=huge_"];
-
-/// Builds the packet tests and runs them on the kernel datapath: the ones for both datapaths, the
-/// named ones, or all. Starts a machine for each processor, and divides the cases among them.
-pub(crate) fn packet_tests(
-    root: &Path,
-    settings: &Settings,
-    which: Cases,
-    arguments: &[OsString],
-) -> Result<()> {
-    let program = build_cases(root)?;
-    let mut list = Command::new(&program);
-    list.arg("--list").args(WITHOUT_HEAVY).args(arguments);
-    if which == Cases::Usual && arguments.is_empty() {
-        list.env(CASES, "both");
-    }
-    let listed = list.output().context("the list of cases")?;
-    ensure!(
-        listed.status.success(),
-        "{}",
-        String::from_utf8_lossy(&listed.stderr)
-    );
-    let listed = String::from_utf8(listed.stdout)?;
-    let names: Vec<&str> = listed
-        .lines()
-        .filter_map(|line| line.strip_suffix(": test"))
-        .collect();
-    ensure!(!names.is_empty(), "no case has a name with {arguments:?}");
-    let processors = thread::available_parallelism().map_or(1, usize::from);
-    let machines = processors.min(MACHINES_MAX).min(names.len());
-    let commands: Vec<Vec<OsString>> = (0..machines)
-        .map(|machine| {
-            let share: Vec<&str> = names
-                .iter()
-                .skip(machine)
-                .step_by(machines)
-                .copied()
-                .collect();
-            let share = format!("{CASES}={}", share.join(","));
-            let program = program.clone().into_os_string();
-            let [env, threads, number] =
-                ["env", "--test-threads", TEST_THREADS].map(OsString::from);
-            vec![env, share.into(), program, threads, number]
-        })
-        .collect();
-    // CARGO_TARGET_DIR may be outside the repository.
-    run(root, settings, program.parent(), &commands)
-}
-
-/// A selection of packet tests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cases {
-    /// The tests for both datapaths, unless some are named.
-    Usual,
-    /// All tests.
-    All,
-}
-
-/// One more than the machine has processors, because a case sometimes waits.
-const TEST_THREADS: &str = "2";
-/// Environment variable with the cases that the test program offers.
-const CASES: &str = "WEFT_CASES";
-/// Limit for the number of machines, because each needs memory.
-const MACHINES_MAX: usize = 8;
-
-/// Builds the packet tests; returns the path of the program.
-pub(crate) fn build_cases(root: &Path) -> Result<PathBuf> {
-    let output = cargo::command()
-        // With --workspace, cargo uses the libraries that `make test` has built.
-        .args("test --workspace --test cases --locked --no-run".split(' '))
-        .arg("--message-format=json-render-diagnostics")
-        .current_dir(root)
-        .stderr(Stdio::inherit())
-        .output()
-        .context("could not start cargo")?;
-    if !output.status.success() {
-        bail!("the packet tests do not build: see cargo's messages above");
-    }
-    let messages = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
-    for message in messages {
-        let message: serde_json::Value = message.context("read cargo's messages")?;
-        let is_cases = message["target"]["name"] == "cases";
-        if let (true, Some(program)) = (is_cases, message["executable"].as_str()) {
-            return Ok(PathBuf::from(program));
+/// Returns the lowest number whose files no running machine uses, and the lock on them.
+fn free_slot(folder: &Path) -> Result<(u8, fs::File)> {
+    for slot in 1..u8::MAX {
+        let path = folder.join(format!("initramfs-{slot}"));
+        let file = fs::File::options().append(true).create(true).open(path)?;
+        if file.try_lock().is_ok() {
+            return Ok((slot, file));
         }
     }
-    bail!("cargo built the packet tests, but did not report the path of the program")
+    bail!("no file in {} can be locked", folder.display())
 }
+
+/// Gives a command this process's variables for weft's tests and for cargo.
+fn with_variables(command: &[OsString]) -> Vec<OsString> {
+    let variables = env::vars_os().filter(|(name, _)| {
+        let name = name.to_string_lossy();
+        // The machine gets its own scale, which includes this one.
+        name.starts_with("WEFT_") && name != guest::TIME_SCALE || VARIABLES.contains(&&*name)
+    });
+    let words = variables.map(|(name, value)| [name, value].join("=".as_ref()));
+    let words = ["env".into()].into_iter().chain(words);
+    words.chain(command.iter().cloned()).collect()
+}
+
+const VARIABLES: &[&str] = &[
+    "CARGO_HOME",
+    "CARGO_INCREMENTAL",
+    "CARGO_TARGET_DIR",
+    "RUSTUP_HOME",
+    "RUSTUP_TOOLCHAIN",
+];

@@ -7,8 +7,8 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use super::cache::cached;
 use crate::DEBIAN_MIRROR;
+use crate::cache::cached;
 use crate::program::{run, tell};
 
 /// Name of the archive in the folder that [`fetch`] returns.

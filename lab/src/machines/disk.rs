@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use super::cache::{self, cached};
 use super::debian;
 use super::kubernetes::Kubernetes;
+use crate::cache::{self, cached};
 use crate::program::{program, run, shell, tell};
 
 /// An image of the container engine, and its name on the nodes.

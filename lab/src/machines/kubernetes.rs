@@ -9,7 +9,7 @@ use std::{env, fs};
 use anyhow::{Context as _, Result};
 use serde_json::Value;
 
-use super::cache::cached;
+use crate::cache::cached;
 use crate::program::{program, run, shell, tell};
 
 /// See the [module](self).

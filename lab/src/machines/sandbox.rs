@@ -17,7 +17,7 @@ use nix::sched::{CloneFlags, setns};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::cache::renew;
+use crate::cache::renew;
 use crate::is_kept;
 use crate::program::{eventually, run, shell};
 

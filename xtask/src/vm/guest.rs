@@ -11,6 +11,7 @@ use std::{
     io::{self, Write},
     os::fd::AsRawFd,
     os::unix::ffi::{OsStrExt, OsStringExt},
+    os::unix::fs::symlink,
     os::unix::process::ExitStatusExt,
     path::{Path, PathBuf},
     process::{self, Command, ExitStatus, Stdio},
@@ -30,8 +31,9 @@ use nix::{
 /// The guest's task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Job {
-    /// Folder of the kernel's modules, as a path on the host.
-    pub modules: PathBuf,
+    /// Folder of the kernel's modules, as a path on the host. `None` for User-Mode Linux, which
+    /// has everything built in.
+    pub modules: Option<PathBuf>,
     /// Working directory of the commands.
     pub folder: PathBuf,
     /// Folders that the commands need at these paths. The guest mounts other file systems over
@@ -47,7 +49,8 @@ impl Job {
     pub(super) fn to_bytes(&self) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
         let mut word = |word: &[u8]| bytes.extend(word.iter().copied().chain([0]));
-        word(self.modules.as_os_str().as_bytes());
+        let modules = self.modules.clone().unwrap_or_default();
+        word(modules.as_os_str().as_bytes());
         word(self.folder.as_os_str().as_bytes());
         for path in &self.needed {
             word(path.as_os_str().as_bytes());
@@ -90,7 +93,7 @@ impl Job {
         }
         let path = |bytes: &[u8]| PathBuf::from(OsString::from_vec(bytes.to_vec()));
         Ok(Job {
-            modules: path(modules),
+            modules: (!modules.is_empty()).then(|| path(modules)),
             folder: path(folder),
             needed: needed.into_iter().map(path).collect(),
             commands,
@@ -119,13 +122,15 @@ fn run() -> Result<()> {
         finit_module(File::open(&module)?, parameters, ModuleInitFlags::empty())
             .with_context(|| format!("load module {}", module.display()))?;
     }
-    mount_root().context("mount the root")?;
+    mount_root(&job).context("mount the root")?;
     mount_rest(&job)?;
     let mut line = OpenOptions::new()
         .write(true)
         .open(COMMANDS_LINE)
         .context(COMMANDS_LINE)?;
     writeln!(line, "{READY}")?;
+    let loopback = ["ip", "link", "set", "lo", "up"].map(OsString::from);
+    run_command(&job, &loopback, &line)?;
     let mut outcome = 0;
     for command in &job.commands {
         let status = run_command(&job, command, &line)?;
@@ -149,14 +154,21 @@ fn run() -> Result<()> {
 }
 
 /// Mounts the host's files read-only, with an overlay in memory for writes.
-fn mount_root() -> Result<()> {
+fn mount_root(job: &Job) -> Result<()> {
     let none = None::<&str>;
+    let (kind, options) = match job.modules {
+        Some(_) => (
+            "9p",
+            Some("trans=virtio,version=9p2000.L,cache=loose,msize=512000"),
+        ),
+        None => ("hostfs", None),
+    };
     mount(
         Some(ROOT_TAG),
         LOWER,
-        Some("9p"),
+        Some(kind),
         MsFlags::MS_RDONLY,
-        Some("trans=virtio,version=9p2000.L,cache=loose,msize=512000"),
+        options,
     )
     .context("mount the host's files")?;
     mount(Some("tmpfs"), UPPER, Some("tmpfs"), MsFlags::empty(), none)?;
@@ -195,12 +207,25 @@ fn mount_rest(job: &Job) -> Result<()> {
     for hidden in &hidden {
         hidden.restore()?;
     }
+    // udev creates these on a real machine.
+    for (name, target) in [
+        ("fd", ""),
+        ("stdin", "/0"),
+        ("stdout", "/1"),
+        ("stderr", "/2"),
+    ] {
+        symlink(format!("/proc/self/fd{target}"), format!("/dev/{name}"))?;
+    }
+    job.modules.as_deref().map_or(Ok(()), mount_modules)
+}
+
+fn mount_modules(folder: &Path) -> Result<()> {
     // The kernel loads further modules itself, with modprobe, which looks here.
-    let release = job.modules.file_name().context("modules have a release")?;
+    let release = folder.file_name().context("modules have a release")?;
     let modules = Path::new("/lib/modules").join(release);
     fs::create_dir_all(&modules)?;
     mount(
-        Some(&job.modules),
+        Some(folder),
         &modules,
         None::<&str>,
         MsFlags::MS_BIND,
@@ -351,7 +376,7 @@ mod tests {
             ],
         ] {
             let job = Job {
-                modules: "/somewhere/lib/modules/6.1".into(),
+                modules: (commands.len() != 1).then(|| "/somewhere/lib/modules/6.1".into()),
                 folder: "/a folder".into(),
                 needed: vec!["/a folder".into(), "/tmp/target".into()],
                 commands,

@@ -16,13 +16,10 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 
-use super::{
-    guest::{self, Job},
-    kernel::Kernel,
-};
+use super::guest::{self, Job};
 
-/// Builds the archive without a job; [`with_job`] appends one.
-pub(super) fn build(kernel: &Kernel) -> Result<Vec<u8>> {
+/// Builds the archive without a job; [`with_job`] appends one. The guest loads `modules` in order.
+pub(super) fn build(modules: &[PathBuf]) -> Result<Vec<u8>> {
     let mut archive = Archive::default();
     archive.file("init", PROGRAM, &read(&std::env::current_exe()?)?)?;
     for library in loaded_libraries()? {
@@ -34,7 +31,7 @@ pub(super) fn build(kernel: &Kernel) -> Result<Vec<u8>> {
             archive.file(&format!("lib64/{name}"), PROGRAM, &content)?;
         }
     }
-    let modules = kernel.files_of(guest::MODULES)?;
+    archive.folder(&guest::MODULES_FOLDER[1..])?;
     for (number, module) in modules.iter().enumerate() {
         archive.file(
             &format!("{}/{number:03}", &guest::MODULES_FOLDER[1..]),

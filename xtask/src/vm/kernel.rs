@@ -13,7 +13,7 @@ use std::{
     process::Command,
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 
 /// An unpacked kernel.
 #[derive(Debug)]
@@ -42,10 +42,9 @@ impl Kernel {
 
 /// Returns the newest kernel that apt knows. Downloads it into `folder` unless it is there.
 pub(super) fn fetch(root: &Path, folder: &Path) -> Result<Kernel> {
-    ensure!(
-        cfg!(target_arch = "x86_64"),
-        "the virtual machine needs x86_64; on this machine run make cases, which uses the kernel datapath if the kernel has openvswitch"
-    );
+    fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;
+    let lock = fs::File::create(folder.join("lock"))?;
+    lock.lock()?;
     let Candidate {
         package,
         version,
@@ -117,7 +116,8 @@ fn parts_in(shown: &str) -> Vec<String> {
     names.filter(is_part).map(str::to_owned).collect()
 }
 
-fn field<'a>(shown: &'a str, name: &str) -> Option<&'a str> {
+/// Returns a field of a package, from the output of `apt-cache show`.
+pub(super) fn field<'a>(shown: &'a str, name: &str) -> Option<&'a str> {
     let mut fields = shown.lines().filter_map(|line| line.split_once(": "));
     fields.find_map(|(found, value)| (found == name).then_some(value.trim()))
 }
@@ -181,7 +181,8 @@ fn release(root: &Path) -> Result<String> {
     Ok(entry.file_name().to_string_lossy().into_owned())
 }
 
-fn output(command: &mut Command) -> Result<String> {
+/// Runs a tool of the distribution, and returns its output. Prints nothing unless it fails.
+pub(super) fn output(command: &mut Command) -> Result<String> {
     let shown = format!("{command:?}");
     let output = command.output().with_context(|| {
         format!(

@@ -1,11 +1,11 @@
-//! The virtual machine from the host's side: a qemu process and its two serial lines.
+//! The virtual machine from the host's side: a process and its two serial lines.
 //!
 //! ```text
 //! ttyS0, the console ─▶ target/vm/console-1.log; its end is printed if the machine fails
 //! ttyS1, the commands ─▶ this program's standard output, up to the line with their exit status
 //! ```
 //!
-//! Must not: outlive this program. `setpriv --pdeathsig` ends qemu even after `kill -9`.
+//! Must not: outlive this program. `setpriv --pdeathsig` ends it even after `kill -9`.
 
 use std::{
     fmt, fs,
@@ -22,7 +22,27 @@ use anyhow::{Context, Result, bail};
 
 use super::guest;
 
-/// Way to run the guest's instructions.
+/// The program that runs a guest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Engine {
+    /// qemu, with the distribution's kernel.
+    Qemu(Accelerator),
+    /// User-Mode Linux, which is the kernel itself.
+    UserMode,
+}
+
+impl Engine {
+    /// Factor by which tests extend their timeouts.
+    fn time_scale(self) -> u32 {
+        match self {
+            Engine::Qemu(Accelerator::Kvm) => 2,
+            Engine::UserMode => 4,
+            Engine::Qemu(Accelerator::Emulation | Accelerator::Counting) => 8,
+        }
+    }
+}
+
+/// qemu's way to run the guest's instructions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Accelerator {
     /// On the host's processor.
@@ -45,14 +65,6 @@ impl Accelerator {
             Accelerator::Kvm
         } else {
             Accelerator::Emulation
-        }
-    }
-
-    /// Factor by which tests extend their timeouts.
-    pub(crate) fn time_scale(self) -> u32 {
-        match self {
-            Accelerator::Kvm => 2,
-            Accelerator::Emulation | Accelerator::Counting => 8,
         }
     }
 
@@ -129,8 +141,10 @@ pub(super) struct Machine {
     pub initramfs: PathBuf,
     /// File for the output of the console.
     pub console: PathBuf,
-    /// Way to run its instructions.
-    pub accelerator: Accelerator,
+    /// The program that runs it.
+    pub engine: Engine,
+    /// Lock on the initramfs, which keeps other runs from this machine's files.
+    pub _lock: fs::File,
     /// Prefix of its lines of output.
     pub label: String,
 }
@@ -139,7 +153,7 @@ impl Machine {
     /// Boots, prints the commands' output, and returns their exit status.
     pub(super) fn run(&self, time: Duration) -> Result<u8> {
         let deadline = Instant::now() + time;
-        let (mut running, _) = self.boot()?;
+        let mut running = self.start()?;
         loop {
             match running.next_line(deadline) {
                 Output::Line(line) if line == guest::READY => {}
@@ -157,9 +171,9 @@ impl Machine {
                     self.console_tail()
                 ),
                 Output::End => {
-                    let status = running.qemu.wait()?;
+                    let status = running.process.wait()?;
                     bail!(
-                        "the machine ended without a result (qemu: {status}); its console ended with:\n{}",
+                        "the machine ended without a result ({status}); its console ended with:\n{}",
                         self.console_tail()
                     )
                 }
@@ -167,48 +181,62 @@ impl Machine {
         }
     }
 
-    /// Boots, and returns the accelerator with which that has worked.
-    pub(super) fn working_accelerator(&self) -> Result<Accelerator> {
-        self.boot().map(|(_, accelerator)| accelerator)
+    /// Returns whether the machine boots in the time that KVM may take.
+    pub(super) fn boots_quickly(&self) -> Result<bool> {
+        let first = self.start()?.next_line(Instant::now() + KVM_BOOT_TIME);
+        Ok(first == Output::Line(guest::READY.to_owned()))
     }
 
-    /// Starts the machine. If it does not boot with KVM, starts it again with emulation.
-    fn boot(&self) -> Result<(Running, Accelerator)> {
-        let running = self.start(self.accelerator)?;
-        if self.accelerator != Accelerator::Kvm
-            || running.next_line(Instant::now() + KVM_BOOT_TIME)
-                == Output::Line(guest::READY.to_owned())
-        {
-            return Ok((running, self.accelerator));
-        }
-        let instead = Accelerator::Emulation;
-        println!(
-            "-- /dev/kvm exists, but the machine does not boot with it: continuing with {instead}"
-        );
-        drop(running);
-        Ok((self.start(instead)?, instead))
-    }
-
-    fn start(&self, accelerator: Accelerator) -> Result<Running> {
+    fn start(&self) -> Result<Running> {
         // The kernel passes unknown words to the first process, as environment variables.
         let kernel_line = format!(
             "{KERNEL_LINE} {}={}",
             guest::TIME_SCALE,
-            accelerator.time_scale().saturating_mul(own_time_scale()?)
+            self.engine.time_scale().saturating_mul(own_time_scale()?)
         );
         let mut command = Command::new("setpriv");
+        command.args(["--pdeathsig", "KILL"]);
+        match self.engine {
+            Engine::Qemu(accelerator) => self.add_qemu(&mut command, accelerator, &kernel_line),
+            Engine::UserMode => self.add_user_mode(&mut command, &kernel_line)?,
+        }
+        command.stdin(Stdio::null()).stdout(Stdio::piped());
+        let process = command.stderr(Stdio::piped()).spawn();
+        let process = process.context("could not start setpriv: run xtask/setup.sh vm")?;
+        let mut running = Running {
+            process,
+            lines: None,
+        };
+        let output = running.process.stdout.take().context("a pipe")?;
+        running.lines = Some(lines_of(output)?);
+        // User-Mode Linux polls its console, which a file does not allow.
+        let mut console = running.process.stderr.take().context("a pipe")?;
+        let mut log = fs::File::create(&self.console)?;
+        thread::spawn(move || io::copy(&mut console, &mut log));
+        Ok(running)
+    }
+
+    fn add_user_mode(&self, command: &mut Command, kernel_line: &str) -> Result<()> {
+        let name = self.initramfs.file_name().context("a file")?;
         command
-            .args([
-                "--pdeathsig",
-                "KILL",
-                "qemu-system-x86_64",
-                "-no-user-config",
-                "-nodefaults",
-            ])
+            .arg(&self.kernel)
+            .args(kernel_line.split(' '))
+            .args(["seccomp=on", "con=null", "ssl0=null,fd:2", "ssl1=null,fd:1"])
+            .arg(format!("mem={MEMORY}"))
+            // Relative paths, because the kernel splits its command line at spaces.
+            .arg(format!("initrd={}", name.display()))
+            .args(["uml_dir=pids", &format!("umid={}", name.display())])
+            .current_dir(self.initramfs.parent().context("a folder")?);
+        Ok(())
+    }
+
+    fn add_qemu(&self, command: &mut Command, accelerator: Accelerator, kernel_line: &str) {
+        command
+            .args(["qemu-system-x86_64", "-no-user-config", "-nodefaults"])
             .args(["-machine", "q35", "-cpu", accelerator.processor()])
             .args(accelerator.options())
             .args(["-m", MEMORY])
-            .args(["-display", "none", "-no-reboot", "-append", &kernel_line])
+            .args(["-display", "none", "-no-reboot", "-append", kernel_line])
             .arg("-kernel")
             .arg(&self.kernel)
             .arg("-initrd")
@@ -218,23 +246,13 @@ impl Machine {
                 "local,path=/,mount_tag={},security_model=none,readonly=on,multidevs=remap",
                 guest::ROOT_TAG
             ))
-            .arg("-serial")
-            .arg(format!("file:{}", self.console.display()))
+            .args(["-serial", "file:/dev/stderr"])
             .args([
                 "-chardev",
                 "stdio,id=commands,signal=off",
                 "-serial",
                 "chardev:commands",
-            ])
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped());
-        let mut qemu = command
-            .spawn()
-            .context("could not start qemu-system-x86_64: run xtask/setup.sh vm")?;
-        let output = qemu.stdout.take();
-        let mut running = Running { qemu, lines: None };
-        running.lines = Some(lines_of(output.context("qemu has no standard output")?)?);
-        Ok(running)
+            ]);
     }
 
     fn console_tail(&self) -> String {
@@ -247,7 +265,7 @@ impl Machine {
 
 /// A running machine. It is killed when this value is dropped.
 struct Running {
-    qemu: Child,
+    process: Child,
     lines: Option<Receiver<String>>,
 }
 
@@ -274,8 +292,8 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         // An error means that it has ended already.
-        let _ = self.qemu.kill();
-        let _ = self.qemu.wait();
+        let _ = self.process.kill();
+        let _ = self.process.wait();
     }
 }
 
@@ -306,7 +324,7 @@ fn lines_of(output: ChildStdout) -> Result<Receiver<String>> {
 
 /// Time limit for booting with KVM, which usually takes two seconds.
 const KVM_BOOT_TIME: Duration = Duration::from_secs(20);
-const MEMORY: &str = "2G";
+const MEMORY: &str = "3G";
 const CONSOLE_TAIL: usize = 40;
 /// The kernel's command line. A panic ends the machine at once. No clock source is set: on a busy
 /// host the kernel calibrates an emulated processor's time stamp counter wrongly, and a clock based

@@ -8,8 +8,25 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 
+/// Like [`cached`], for a folder below `$XDG_CACHE_HOME/weft` that all clones of this user share.
+/// Waits while another process builds it.
+pub fn for_all_clones(
+    name: &str,
+    recipe: &str,
+    build: impl FnOnce(&Path) -> Result<()>,
+) -> Result<PathBuf> {
+    let caches = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+    let caches = caches.filter(|it| it.is_absolute());
+    let caches = caches.or_else(|| Some(std::env::home_dir()?.join(".cache")));
+    let parent = caches.context("set HOME or XDG_CACHE_HOME")?.join("weft");
+    fs::create_dir_all(&parent).with_context(|| format!("creating {}", parent.display()))?;
+    let lock = fs::File::create(parent.join(format!("{name}.lock")))?;
+    lock.lock()?;
+    cached(parent.join(name), recipe, build)
+}
+
 /// Returns `folder`. Unless it was built with this recipe, empties it and calls `build` first.
-pub(super) fn cached(
+pub(crate) fn cached(
     folder: PathBuf,
     recipe: &str,
     build: impl FnOnce(&Path) -> Result<()>,
@@ -24,12 +41,12 @@ pub(super) fn cached(
 }
 
 /// Returns the recipe that a folder was built with.
-pub(super) fn recipe(folder: &Path) -> Result<String> {
+pub(crate) fn recipe(folder: &Path) -> Result<String> {
     Ok(fs::read_to_string(folder.join(RECIPE))?)
 }
 
 /// Replaces a folder with an empty one.
-pub(super) fn renew(folder: &Path) -> Result<()> {
+pub(crate) fn renew(folder: &Path) -> Result<()> {
     if folder.exists() {
         fs::remove_dir_all(folder).with_context(|| format!("removing {}", folder.display()))?;
     }

@@ -1,0 +1,36 @@
+//! The table of nightly's steps.
+//!
+//! A step installs what it needs, and takes at most an hour on two processors without KVM. A step
+//! that runs cases has the form `make VERB NAME=VALUE...`, which `make lint` reads.
+
+/// The name of a step, and its command for a shell.
+pub(crate) type Step = (&'static str, &'static str);
+
+/// All steps.
+#[rustfmt::skip]
+pub(crate) const STEPS: &[Step] = &[
+    ("crates-alone", "xtask/setup.sh build -- cargo xtask crates-alone"),
+    ("old-programs", "xtask/setup.sh build -- cargo xtask old-programs"),
+    ("advisories", "xtask/setup.sh build -- cargo xtask advisories"),
+    ("release", "make release"),
+    ("cargo-install", "xtask/setup.sh build fabric -- cargo xtask cargo-install"),
+    ("fuzz", "make fuzz"),
+    ("host", "make cases"),
+    ("test-in-guest", "make test-kernel"),
+    ("oldest-kernel", "make e2e-kernel WEFT_CASES=datapath VM=--qemu"),
+    ("random", "make e2e-kernel WEFT_CASES=churn,policy_model,preview WEFT_CHANGES=1000 WEFT_SEED=$EPOCHSECONDS"),
+    ("huge", "make e2e-kernel WEFT_CASES=huge"),
+    ("browser", "make e2e-kernel WEFT_CASES=browser"),
+    ("guest", "make e2e-kernel WEFT_CASES=guest"),
+    ("neutron", "make e2e-neutron"),
+    ("faults", "make e2e-faults"),
+    ("migration", "make e2e-migration"),
+    ("upgrade", "make e2e-upgrade FROM=c228228"),
+    ("conformance-policies", "make conformance CASES='every_node tests_of_network_policies'"),
+    ("conformance-network", "make conformance CASES='tests_of_the_network external_addresses'"),
+    ("conformance-cluster", "make conformance CASES=policies_of_the_cluster"),
+    ("machines-kubeadm", "make e2e-machines CASES=kubeadm::"),
+    ("machines-underlay", "make e2e-machines CASES=underlay::"),
+    ("machines-managed", "make e2e-machines CASES=managed::"),
+    ("newest", "xtask/setup.sh build debian -- cargo xtask newest"),
+];

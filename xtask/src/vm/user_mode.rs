@@ -1,0 +1,96 @@
+//! Builds User-Mode Linux, a kernel that runs as a process, from Debian's sources.
+//!
+//! Programs run natively in it, and only their system calls cost more. Debian's own package of it
+//! lacks conntrack zones and most of nftables. The sources are those of backports, because the
+//! fast way to intercept system calls (`seccomp=on`) needs Linux 6.16.
+//!
+//! Must not: change this machine's packages or package lists.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    thread,
+};
+
+use anyhow::{Context, Result, ensure};
+use weft_lab::{DEBIAN_MIRROR, cache};
+
+use super::kernel::{field, output};
+
+/// Returns the kernel's program. It is built once for each user and list of options.
+pub(super) fn program() -> Result<PathBuf> {
+    let folder = cache::for_all_clones("user-mode-linux", OPTIONS, |folder| {
+        println!(
+            "-- building User-Mode Linux in {}, once; it takes 7 to 12 minutes on two cores",
+            folder.display()
+        );
+        let work = folder.join("work");
+        let sources = fetch(&work)?;
+        compile(&sources)?;
+        fs::rename(sources.join("linux"), folder.join("linux"))?;
+        Ok(fs::remove_dir_all(work)?)
+    })?;
+    Ok(folder.join("linux"))
+}
+
+/// Downloads and unpacks the sources below `work`, and returns their folder.
+fn fetch(work: &Path) -> Result<PathBuf> {
+    for folder in ["lists/partial", "cache", "sources"] {
+        fs::create_dir_all(work.join(folder))?;
+    }
+    let source = format!("deb [signed-by={KEYRING}] {DEBIAN_MIRROR} {SUITE} main\n");
+    fs::write(work.join("sources.list"), source)?;
+    let apt = |program: &str, words: &[&str]| {
+        let mut apt = Command::new(program);
+        for (option, path) in [
+            ("Etc::SourceList", "sources.list"),
+            ("Etc::SourceParts", "sources"),
+            ("State::Lists", "lists"),
+            ("Cache", "cache"),
+        ] {
+            apt.arg(format!("-oDir::{option}={}", work.join(path).display()));
+        }
+        apt.arg("-oDir::State::status=/dev/null");
+        output(apt.args(words).current_dir(work))
+    };
+    apt("apt-get", &["-q", "update"])?;
+    let shown = apt("apt-cache", &["show", "--no-all-versions", "linux-source"])?;
+    let package = field(&shown, "Depends").and_then(|it| it.split_whitespace().next());
+    let package = package.with_context(|| format!("{SUITE} has no sources of Linux"))?;
+    println!("-- fetching {package}");
+    apt("apt-get", &["-q", "download", package])?;
+    output(Command::new("sh").args(["-ec", UNPACK]).current_dir(work))?;
+    Ok(work.join("sources"))
+}
+
+fn compile(sources: &Path) -> Result<()> {
+    let make = |words: &[&str]| {
+        let mut make = Command::new("make");
+        // The variables of `make e2e-kernel` are not for this build.
+        make.env_remove("MAKEFLAGS").current_dir(sources);
+        output(make.arg("ARCH=um").args(words))
+    };
+    fs::write(sources.join("options"), OPTIONS)?;
+    make(&["KCONFIG_ALLCONFIG=options", "allnoconfig"])?;
+    let chosen = fs::read_to_string(sources.join(".config"))?;
+    let is_lost = |it: &&str| !it.starts_with('#') && !chosen.lines().any(|line| line == *it);
+    let lost = Vec::from_iter(OPTIONS.lines().filter(is_lost));
+    // A new version drops options that are gone, and those with a new dependency.
+    if !lost.is_empty() {
+        println!("warning: this Linux ignores {lost:?}; update xtask/src/vm/user_mode.config");
+    }
+    ensure!(
+        !lost.contains(&"CONFIG_OPENVSWITCH=y"),
+        "the kernel would have no datapath"
+    );
+    println!("-- compiling");
+    let processors = thread::available_parallelism().map_or(1, usize::from);
+    make(&[&format!("-j{processors}")]).map(drop)
+}
+
+const OPTIONS: &str = include_str!("user_mode.config");
+const SUITE: &str = "trixie-backports";
+const KEYRING: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
+const UNPACK: &str = "dpkg-deb --extract ./*.deb package
+tar -xf package/usr/src/linux-source-*.tar.xz -C sources --strip-components=1";
