@@ -45,7 +45,7 @@ e2e: ## tests on a Kubernetes cluster of three nodes on this machine, created wi
 e2e-faults: ## the same cluster, while replicas, switches, nodes and the API server stop and restart
 	@$(SETUP) build kind -- cargo xtask e2e --faults $(CASES)
 
-e2e-upgrade: ## the same cluster, upgraded from the newest tag to this tree without packet loss (FROM=COMMIT for another start)
+e2e-upgrade: ## the same cluster, upgraded from commit 7a71c02e to this tree without packet loss (FROM=COMMIT for another start)
 	@$(SETUP) build kind -- cargo xtask e2e --upgrade-from=$(FROM)
 
 e2e-migration: ## the same cluster, moved from a routed network with kube-proxy to weft without a failed request

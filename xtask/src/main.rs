@@ -141,7 +141,7 @@ enum Task {
         #[arg(long)]
         faults: bool,
         /// Run the upgrade cases instead of the usual ones: from this tag or commit to the current
-        /// tree. Empty means the newest tag
+        /// tree. Empty means commit 7a71c02e
         #[arg(long, value_name = "VERSION", conflicts_with = "faults")]
         upgrade_from: Option<String>,
         /// Run the policy suites of the Kubernetes project instead of the usual cases
