@@ -10,19 +10,23 @@
 //! Without access to an image registry, mmdebstrap builds the Debian image from its packages.
 
 use std::{
+    collections::BTreeSet,
+    env::consts::ARCH,
     fs,
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     panic::resume_unwind,
-    path::{Path, PathBuf},
+    path::Path,
     process::Command,
     thread,
 };
 
 use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+use weft_lab::cache::for_all_clones;
 
 use crate::{
-    cargo, plugin,
-    process::{run, succeeds},
+    cargo, old_programs, plugin,
+    process::{output, run, succeeds},
     programs,
 };
 
@@ -39,12 +43,45 @@ pub(crate) enum Profile {
 
 /// Builds all images, with the tag `local`, and their programs below `target`.
 pub(crate) fn build(root: &Path, target: &Path, profile: Profile) -> Result<()> {
-    let folder = target.join("images");
-    fs::create_dir_all(&folder)?;
+    assemble(root, &target.join("images"), "local", |folder| {
+        build_programs(root, target, profile, folder)
+    })
+}
+
+/// Unpacks a tag or commit into `target/previous`, and builds its images with the tag `previous`.
+/// Its programs are compiled once for each machine.
+pub(crate) fn build_previous(root: &Path, version: &str) -> Result<()> {
+    let tree = root.join("target/previous");
+    let commit = old_programs::unpack(root, version, &tree)?;
+    assemble(&tree, &tree.join("images"), "previous", |folder| {
+        let kept = for_all_clones(&format!("programs-{commit}"), ARCH, |kept| {
+            let mut cargo = cargo::command();
+            // Cargo would confuse the crates of both trees. With a wrapper, the workspace's crates
+            // get other file names, and only the dependencies are shared.
+            cargo.env("RUSTC_WORKSPACE_WRAPPER", "env");
+            cargo.env("CARGO_INCREMENTAL", "0");
+            link_for_tests(cargo, &tree, &cargo::target(root), kept)
+        })?;
+        for (_, program) in PROGRAMS {
+            let copied = fs::copy(kept.join(program), folder.join(program));
+            copied.with_context(|| format!("{program}: remove {}", kept.display()))?;
+        }
+        Ok(())
+    })
+}
+
+/// Builds the images of a tree from `folder`, into which `add_programs` puts weft's programs.
+fn assemble(
+    root: &Path,
+    folder: &Path,
+    tag: &str,
+    add_programs: impl FnOnce(&Path) -> Result<()>,
+) -> Result<()> {
+    fs::create_dir_all(folder)?;
     // The base image mostly waits for downloads, so it is fetched while the programs compile.
     let base = thread::scope(|scope| {
-        let base = scope.spawn(|| base(&folder));
-        let built = build_programs(root, target, profile, &folder);
+        let base = scope.spawn(|| base(folder));
+        let built = add_programs(folder);
         built.and(base.join().unwrap_or_else(|panic| resume_unwind(panic)))
     })?;
     fs::copy("/bin/busybox", folder.join("busybox")).context("busybox: install busybox-static")?;
@@ -55,17 +92,17 @@ pub(crate) fn build(root: &Path, target: &Path, profile: Profile) -> Result<()> 
     let files = root.join("manifests/images");
     let docker = |name: &str, arguments: &[&str]| {
         let mut docker = Command::new("docker");
-        docker.args(["build", "--quiet", "--tag", &format!("{name}:local")]);
+        docker.args(["build", "--quiet", "--tag", &format!("{name}:{tag}")]);
         docker.args(arguments).arg("--file");
         docker.arg(files.join(format!("{name}.Dockerfile")));
-        run(docker.arg(&folder))
+        run(docker.arg(folder))
     };
     docker("weft", &[])?;
     let base = format!("BASE={base}");
     docker("weft-openvswitch", &["--build-arg", &base])?;
     docker(
         "weft-setup",
-        &["--build-arg", "BASE=weft-openvswitch:local"],
+        &["--build-arg", &format!("BASE=weft-openvswitch:{tag}")],
     )?;
     docker("weft-probe", &[])
 }
@@ -75,11 +112,11 @@ fn build_programs(root: &Path, target: &Path, profile: Profile, folder: &Path) -
     let name = match profile {
         Profile::Release => "release",
         Profile::Quick => "demo",
-        Profile::Dev => return link_for_tests(root, target, folder),
+        Profile::Dev => return link_for_tests(cargo::command(), root, target, folder),
     };
     let options = ["--no-default-features", "--bin=weft", "--bin=weft-cni"];
     let built = programs::build(root, target, name, &options)?;
-    for program in ["weft", "weft-cni"] {
+    for (_, program) in PROGRAMS {
         programs::strip(&built.join(program), &folder.join(program))?;
     }
     if profile == Profile::Release {
@@ -94,42 +131,37 @@ fn build_programs(root: &Path, target: &Path, profile: Profile, folder: &Path) -
 }
 
 /// Like [`build_programs`], from the libraries that tests have built.
-fn link_for_tests(root: &Path, target: &Path, folder: &Path) -> Result<()> {
-    for (package, program) in [("weft-cli", "weft"), ("weft-cni", "weft-cni")] {
-        let mut cargo = cargo::command();
-        cargo.args(["rustc", "--locked", "--package", package, "--bin", program]);
-        if package == "weft-cli" {
-            cargo.arg("--no-default-features");
+///
+/// It calls rustc itself. `cargo rustc` takes only one package, so it would select other features,
+/// and compile tokio and all crates above it again for each program.
+fn link_for_tests(mut cargo: Command, root: &Path, target: &Path, folder: &Path) -> Result<()> {
+    cargo.args("test --no-run --locked --workspace".split(' '));
+    cargo.args(PROGRAMS.map(|(_, program)| format!("--bin={program}")));
+    cargo.arg("--message-format=json-render-diagnostics");
+    let messages = output(cargo.env("CARGO_TARGET_DIR", target).current_dir(root))?;
+    let mut options = BTreeSet::new();
+    for message in messages.lines() {
+        let message: Value = serde_json::from_str(message)?;
+        let name = message["target"]["name"].as_str().unwrap_or_default();
+        let files = message["filenames"].as_array().into_iter().flatten();
+        for file in files.filter_map(Value::as_str) {
+            if let Some((parent, file)) = file.rsplit_once('/')
+                && file.starts_with("lib")
+            {
+                options.insert(format!("-Ldependency={parent}"));
+            }
+            if LIBRARIES.contains(&name) {
+                options.insert(format!("--extern={name}={file}"));
+            }
         }
-        // The flag applies only to this program, so that its libraries need no other build.
-        cargo.args(["--", "-C", "target-feature=+crt-static"]);
-        let built = target.join("debug").join(program);
-        let _usual = SetAside::new(built.clone())?;
-        run(cargo.env("CARGO_TARGET_DIR", target).current_dir(root))?;
-        programs::strip(&built, &folder.join(program))?;
+    }
+    for (package, program) in PROGRAMS {
+        let mut rustc = Command::new("rustc");
+        rustc.args("--edition=2024 -Ctarget-feature=+crt-static -Cstrip=symbols".split(' '));
+        rustc.arg(format!("{package}/src/main.rs")).args(&options);
+        output(rustc.arg("-o").arg(folder.join(program)).current_dir(root))?;
     }
     Ok(())
-}
-
-/// A program that is restored on drop. Cargo gives the program of the image the same path, and
-/// `make demo` cannot use that one.
-struct SetAside(PathBuf);
-
-impl SetAside {
-    fn new(program: PathBuf) -> Result<Self> {
-        if program.exists() {
-            fs::rename(&program, program.with_extension("usual"))?;
-        }
-        Ok(Self(program))
-    }
-}
-
-impl Drop for SetAside {
-    fn drop(&mut self) {
-        // Either file may be missing.
-        let _ = fs::remove_file(&self.0);
-        let _ = fs::rename(self.0.with_extension("usual"), &self.0);
-    }
 }
 
 /// Returns the name of the base image for Open vSwitch: Debian's, or a local one that already has
@@ -156,10 +188,16 @@ fn base(folder: &Path) -> Result<String> {
             .arg(&archive)
             .arg(weft_lab::DEBIAN_MIRROR))?;
         run(Command::new("docker").arg("import").arg(&archive).arg(&own))?;
+        // Every build of an image would send it to the container engine.
+        fs::remove_file(archive)?;
     }
     Ok(own)
 }
 
+/// The folder and the name of each program.
+const PROGRAMS: [(&str, &str); 2] = [("cli", "weft"), ("cni", "weft-cni")];
+/// The crates that their `main.rs` files name.
+const LIBRARIES: [&str; 3] = ["mimalloc", "weft_cli", "weft_cni"];
 /// Size limit of a program in an image, in bytes.
 const SIZE_MAX: u64 = 30_000_000;
 /// The same release of Debian as the one that mmdebstrap builds, so that tests and users have the
@@ -168,23 +206,3 @@ const DEBIAN: &str = "debian:trixie-slim";
 /// The packages that weft-openvswitch.Dockerfile would install.
 const PACKAGES: &str = "openvswitch-switch,nftables,iproute2,ethtool,kmod,\
     strongswan-charon,strongswan-swanctl,libstrongswan-standard-plugins,libcharon-extra-plugins";
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_program_of_the_image_does_not_replace_the_usual_one() {
-        let folder = tempfile::tempdir().unwrap();
-        let program = folder.path().join("weft");
-        let build_image = || {
-            let _usual = SetAside::new(program.clone()).unwrap();
-            fs::write(&program, "without the demo").unwrap();
-        };
-        build_image();
-        assert!(!program.exists());
-        fs::write(&program, "usual").unwrap();
-        build_image();
-        assert_eq!(fs::read_to_string(&program).unwrap(), "usual");
-    }
-}

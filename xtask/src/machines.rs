@@ -8,11 +8,13 @@ use nix::unistd::{getgid, getuid};
 
 use crate::images::{self, Profile};
 use crate::process::run as run_command;
-use crate::{cargo, vm};
+use crate::{cargo, old_programs, vm};
 
 /// Runs all cases, or only those with one of these words in their names.
 pub(crate) fn run(root: &Path, cases: &[String]) -> Result<()> {
     images::build(root, &cargo::target(root), Profile::Dev)?;
+    // All groups share one disk, so it has these images even if no case upgrades.
+    images::build_previous(root, old_programs::PREVIOUS)?;
     let accelerator = vm::working_accelerator(root)?;
     println!("-- the nodes run on {accelerator}");
     let mut test = cargo::with_root_runner(root);

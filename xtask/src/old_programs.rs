@@ -1,7 +1,7 @@
-//! Compiles the programs, tests and examples of an earlier commit against the libraries of the
+//! Compiles the programs, tests and examples of earlier commits against the libraries of the
 //! work tree. They are real users of the API, so they find what the lists of [`crate::api`] miss.
 //!
-//! The commit is unpacked into `target/old-programs`. Each package gets the prefix `old-`, an empty
+//! A commit is unpacked into `target/old-programs`. Each package gets the prefix `old-`, an empty
 //! library, and a dependency on today's package of its name. `cli` keeps its library, because
 //! that is the program.
 
@@ -9,14 +9,28 @@ use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context, Result};
 
-use crate::{cargo, process::run};
+use crate::{
+    cargo,
+    process::{output, run},
+};
 
-/// The commit whose programs keep compiling.
-const COMMIT: &str = "c228228";
+/// The commit at which upgrades start by default.
+pub(crate) const PREVIOUS: &str = "7a71c02e";
+/// The commits whose programs keep compiling, each with the packages that are left out.
+///
+/// Leave a package out only if it uses an item of a module `internal` that has changed since.
+/// Those items are no part of the API.
+const COMMITS: [(&str, &[&str]); 2] = [("c228228", &[]), (PREVIOUS, &[])];
 
 pub(crate) fn check(root: &Path) -> Result<()> {
+    COMMITS
+        .iter()
+        .try_for_each(|(commit, left_out)| check_commit(root, commit, left_out))
+}
+
+fn check_commit(root: &Path, commit: &str, left_out: &[&str]) -> Result<()> {
     let tree = root.join("target/old-programs");
-    unpack(root, &tree)?;
+    unpack(root, commit, &tree)?;
     edit(&tree.join("Cargo.toml"), |manifest| {
         Ok(manifest.replace("{ path = \"", "{ path = \"../../"))
     })?;
@@ -30,31 +44,39 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     }
     run(cargo::command()
         // --all-targets omits `kind`, because its manifest excludes it from `cargo test`.
-        .args(["check", "--workspace", "--all-targets", "--test=kind"])
+        .args(["check", "--workspace", "--all-targets", "--test=*"])
+        .args(left_out.iter().map(|it| format!("--exclude=old-{it}")))
         .args(["--keep-going", "--message-format=short", "--target-dir"])
         .arg(cargo::target(root))
         .current_dir(&tree))
     .with_context(|| {
-        format!("programs of {COMMIT} no longer compile: restore the API that they use")
+        format!("programs of {commit} no longer compile: restore the API that they use")
     })
 }
 
-fn unpack(root: &Path, tree: &Path) -> Result<()> {
+/// Replaces the folder `tree` with the files of a tag or commit. Returns the commit's full hash.
+pub(crate) fn unpack(root: &Path, version: &str, tree: &Path) -> Result<String> {
+    let mut resolve = Command::new("git");
+    resolve.args(["rev-parse", "--verify", &format!("{version}^{{commit}}")]);
+    let commit = output(resolve.current_dir(root)).with_context(|| {
+        format!("this clone lacks {version}: check the name, or run git fetch --unshallow")
+    })?;
+    let commit = commit.trim();
     if tree.exists() {
         fs::remove_dir_all(tree)?;
     }
     fs::create_dir_all(tree)?;
     let archive = tempfile::NamedTempFile::new()?;
     run(Command::new("git")
-        .args(["archive", "--format=tar", COMMIT, "--output"])
+        .args(["archive", "--format=tar", commit, "--output"])
         .arg(archive.path())
-        .current_dir(root))
-    .with_context(|| format!("this clone lacks {COMMIT}: run git fetch --unshallow"))?;
+        .current_dir(root))?;
     // -m gives the files the present time, so that cargo does not reuse an earlier result.
     run(Command::new("tar")
         .arg("-xmf")
         .arg(archive.path())
-        .current_dir(tree))
+        .current_dir(tree))?;
+    Ok(commit.to_owned())
 }
 
 /// Renames the old package, and replaces its library with today's.
