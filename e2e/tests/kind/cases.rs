@@ -7,6 +7,9 @@ mod conformance;
 mod distributions;
 mod domain_names;
 mod faults;
+mod features;
+mod guides;
+mod high_availability;
 mod hosts;
 mod install;
 mod life;
@@ -14,6 +17,7 @@ mod machines;
 mod maintenance;
 mod migration;
 mod outages;
+mod page;
 mod policies;
 mod pools;
 mod previews;
@@ -94,6 +98,11 @@ pub(crate) const SUITES: &[(&str, &[Group])] = &[
     ("usual", &[alone(Cluster::on_kind, USUAL)]),
     ("faults", &[alone(Cluster::on_kind, FAULTS)]),
     ("upgrade", &[alone(Cluster::previous_on_kind, UPGRADE)]),
+    (
+        "upgrade-features",
+        &[alone(Cluster::previous_on_kind, UPGRADE_FEATURES)],
+    ),
+    ("guides", &[alone(guides::start, GUIDES)]),
     ("migration", &[alone(migration::start, MIGRATION)]),
     ("conformance", &[alone(Cluster::on_kind, CONFORMANCE)]),
     ("machines", MACHINES),
@@ -142,6 +151,7 @@ const FAULTS: &[Case] = cases![
     install::every_node_becomes_ready,
     strangers::without_policies_the_denied_packets_arrive,
     outages::replacing_all_replicas_opens_and_closes_nothing,
+    upgrade::releasing_all_nodes_loses_no_packet,
     outages::without_a_controller_packets_flow_and_new_pods_wait,
     outages::a_suspended_replica_is_replaced_and_changes_nothing_when_resumed,
     outages::a_restart_of_the_api_server_loses_no_packet,
@@ -162,6 +172,19 @@ const UPGRADE: &[Case] = cases![
     outages::replacing_all_replicas_opens_and_closes_nothing,
     upgrade::new_pods_can_share_the_blocks_of_nodes_beside_the_old_ones,
     upgrade::the_documented_rollback_loses_no_packet,
+];
+
+const UPGRADE_FEATURES: &[Case] = cases![
+    install::every_node_becomes_ready,
+    features::bgp_egress_and_names_work_throughout_an_upgrade_and_a_rollback,
+];
+
+const GUIDES: &[Case] = cases![
+    guides::the_guide_to_the_installation_gives_the_nodes_a_network,
+    guides::the_guides_to_bgp_and_egress_connect_pods_with_a_router,
+    guides::the_guide_to_load_balancers_lets_an_outside_client_reach_a_service,
+    guides::the_guide_to_the_removal_leaves_nothing_on_the_nodes,
+    high_availability::a_controller_of_the_guide_takes_over_from_a_lost_machine,
 ];
 
 const MIGRATION: &[Case] = cases![
@@ -199,6 +222,14 @@ const MACHINES: &[Group] = &[
         start: machines::managed,
         cases: ON_MANAGED,
         after_failure: AfterFailure::Continue,
+    },
+    Group {
+        prefix: "upgrade::",
+        start: machines::previous,
+        cases: cases![
+            features::encryption_bgp_egress_and_names_work_throughout_an_upgrade_and_a_rollback,
+        ],
+        after_failure: AfterFailure::Stop,
     },
 ];
 

@@ -31,7 +31,7 @@ impl Cluster {
 
     /// Creates a cluster by kind, with the images of this tree and without weft.
     pub(crate) fn bare_kind(configuration: &str) -> Result<Cluster> {
-        start_kind(configuration).map(Cluster::of)
+        start_kind(configuration, &IMAGES).map(Cluster::of)
     }
 
     /// Creates a cluster by kind, and installs weft from this tree.
@@ -45,11 +45,10 @@ impl Cluster {
     /// Creates a cluster by kind, and installs the previous version: images with the tag
     /// `previous`, and manifests in `target/previous`.
     pub(crate) fn previous_on_kind() -> Result<Cluster> {
-        let kind = start_kind(&kind::configuration("none"))?;
-        kind.load(&PREVIOUS)?;
-        let cluster = Cluster::of(kind);
+        let images = [&IMAGES[..], &PREVIOUS].concat();
+        let cluster = Cluster::of(start_kind(&kind::configuration("none"), &images)?);
         tell("applying the manifests of the previous version");
-        cluster.apply(&cluster.previous_manifests()?)?;
+        cluster.apply(&cluster.installation(Version::Previous)?)?;
         Ok(cluster)
     }
 
@@ -80,20 +79,24 @@ impl Cluster {
 
     /// Returns the command of [`Cluster::kubectl_weft`], for callers that expect a failure.
     pub(crate) fn weft_plugin(&self, words: &str) -> Result<Command> {
+        let mut kubectl = self.as_user("kubectl")?;
+        kubectl.arg("weft").args(words.split(' '));
+        Ok(kubectl)
+    }
+
+    /// Returns a command with this cluster's kubeconfig, and with weft's plugin in its `PATH`.
+    pub(crate) fn as_user(&self, name: &str) -> Result<Command> {
         let plugins = folder().join("plugins");
         let plugin = plugins.join("kubectl-weft");
         if !plugin.exists() {
             fs::create_dir_all(&plugins)?;
-            let target = env::var_os("CARGO_TARGET_DIR").map(PathBuf::from);
-            let target = target.unwrap_or_else(|| root().join("target"));
-            std::os::unix::fs::symlink(target.join("images/weft"), plugin)?;
+            std::os::unix::fs::symlink(Version::Current.program("weft"), plugin)?;
         }
         let path = env::var("PATH").unwrap_or_default();
-        let mut kubectl = program("kubectl");
-        kubectl.env("PATH", format!("{}:{path}", plugins.display()));
-        kubectl.env("KUBECONFIG", self.kubeconfig());
-        kubectl.arg("weft").args(words.split(' '));
-        Ok(kubectl)
+        let mut command = program(name);
+        command.env("PATH", format!("{}:{path}", plugins.display()));
+        command.env("KUBECONFIG", self.kubeconfig());
+        Ok(command)
     }
 
     /// Runs kubectl with these arguments, separated by spaces, and returns its output.
@@ -166,11 +169,22 @@ nsenter --net=$found {command}"
         self.on_node(node, &script)
     }
 
-    /// Returns the manifests of the previous version.
-    pub(crate) fn previous_manifests(&self) -> Result<String> {
-        let overlay = root().join("target/previous/manifests/overlays/kind");
+    /// Returns whether its nodes are kind's containers.
+    pub(crate) fn is_kind(&self) -> bool {
+        self.name() == KIND
+    }
+
+    /// Returns the manifests that install a version on this cluster.
+    pub(crate) fn installation(&self, version: Version) -> Result<String> {
+        if !self.is_kind() {
+            return version.released("weft.yaml");
+        }
+        let overlay = version.tree().join("manifests/overlays/kind");
         let manifests = self.kubectl(&format!("kustomize {}", overlay.display()))?;
-        Ok(manifests.replace(":local", ":previous"))
+        Ok(match version {
+            Version::Previous => manifests.replace(":local", ":previous"),
+            Version::Current => manifests,
+        })
     }
 
     /// Reboots all these nodes at once.
@@ -204,15 +218,68 @@ nsenter --net=$found {command}"
     }
 }
 
-fn start_kind(configuration: &str) -> Result<Kind> {
-    let kind = Kind::named("weft-e2e", &folder());
+/// A build of weft.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Version {
+    /// The start of an upgrade. Its images have the tag `previous`.
+    Previous,
+    /// This tree.
+    Current,
+}
+
+impl Version {
+    /// Returns the folder with its sources.
+    pub(crate) fn tree(self) -> PathBuf {
+        match self {
+            Version::Previous => root().join("target/previous"),
+            Version::Current => root().to_owned(),
+        }
+    }
+
+    /// Returns the path of a program of its images.
+    pub(crate) fn program(self, name: &str) -> PathBuf {
+        let parent = match (self, env::var_os("CARGO_TARGET_DIR")) {
+            (Version::Previous, _) => self.tree(),
+            (Version::Current, Some(target)) => target.into(),
+            (Version::Current, None) => root().join("target"),
+        };
+        parent.join("images").join(name)
+    }
+
+    /// Returns a file of its folder `manifests`. Both versions may have the same number, so the
+    /// previous one's images get their local names.
+    pub(crate) fn released(self, file: &str) -> Result<String> {
+        let text = fs::read_to_string(self.tree().join("manifests").join(file))?;
+        if self == Version::Current {
+            return Ok(text);
+        }
+        let rename = |text: String, local| match released_name(&text, local) {
+            Some(released) => text.replace(released, local),
+            None => text,
+        };
+        Ok(PREVIOUS.into_iter().fold(text, rename))
+    }
+}
+
+/// Returns the name of a local image in released manifests: `weft-setup:TAG` stands for
+/// `REGISTRY/setup:VERSION`.
+pub(crate) fn released_name<'a>(manifests: &'a str, local: &str) -> Option<&'a str> {
+    let (short, _) = local.trim_start_matches("weft-").split_once(':')?;
+    let images = manifests.lines().filter_map(|it| it.split_once("image: "));
+    images
+        .map(|(_, name)| name)
+        .find(|name| name.contains(&format!("/{short}:")))
+}
+
+fn start_kind(configuration: &str, images: &[&str]) -> Result<Kind> {
+    let kind = Kind::named(KIND, &folder());
     if !is_kept() && kind.exists()? {
         tell("replacing the leftover cluster of an interrupted run");
         kind.delete()?;
     }
     kind.start(configuration)?;
     tell("loading images");
-    kind.load(&IMAGES)?;
+    kind.load(images)?;
     Ok(kind)
 }
 
@@ -227,8 +294,10 @@ pub(crate) fn folder() -> PathBuf {
     root().join("target/e2e")
 }
 
+/// Name of the cluster by kind.
+const KIND: &str = "weft-e2e";
 /// The images of the previous version that run on nodes.
-const PREVIOUS: [&str; 3] = [
+pub(crate) const PREVIOUS: [&str; 3] = [
     "weft:previous",
     "weft-openvswitch:previous",
     "weft-setup:previous",

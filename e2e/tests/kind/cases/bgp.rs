@@ -1,13 +1,12 @@
 //! A router beside the nodes, which learns a load balancer address by BGP.
 
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use tempfile::TempDir;
 use weft_lab::machines::ROUTER;
 use weft_lab::program::{program, run};
 
-use super::machines::profiles;
 use super::pools::{add_kinds, await_set_up, remove_kinds};
 use super::shop::{self, answers_of};
 use crate::cluster::{Cluster, eventually};
@@ -16,7 +15,11 @@ pub(crate) fn a_router_reaches_a_service_by_bgp_also_after_the_replicas_have_res
     cluster: &Cluster,
 ) -> Result<()> {
     let shop = shop::open(cluster)?;
-    let router = Router::start(cluster, shop.places.iter().map(|it| &*it.address))?;
+    let sessions = shop
+        .places
+        .iter()
+        .map(|it| SESSION.replace("NEIGHBOUR", &it.address));
+    let router = Router::start(cluster, &format!("{COMMON}{}", String::from_iter(sessions)))?;
     add_kinds(cluster)?;
     cluster.apply(&OBJECTS.replace("ROUTER", &router.address()?))?;
     let says = |text: &str| {
@@ -62,7 +65,7 @@ pub(crate) fn a_router_reaches_a_service_by_bgp_also_after_the_replicas_have_res
 }
 
 /// This machine's BIRD on the nodes' network. It ends on drop.
-enum Router {
+pub(super) enum Router {
     /// A container beside those of kind.
     Container,
     /// A process on the router of virtual machines, where this program runs too. The folder has its
@@ -71,25 +74,25 @@ enum Router {
 }
 
 impl Router {
-    fn start<'a>(cluster: &Cluster, neighbours: impl Iterator<Item = &'a str>) -> Result<Router> {
-        let sessions = neighbours.map(|it| SESSION.replace("NEIGHBOUR", it));
-        let configuration = format!("{COMMON}{}", String::from_iter(sessions));
-        if profiles(cluster).is_ok() {
+    pub(super) fn start(cluster: &Cluster, configuration: &str) -> Result<Router> {
+        if !cluster.is_kind() {
             let folder = tempfile::tempdir()?;
             std::fs::write(folder.path().join("config"), configuration)?;
-            let mut bird = program("/usr/sbin/bird");
+            // A case may take longer than the time limit of `program`.
+            let mut bird = Command::new("setpriv");
+            bird.args(["--pdeathsig", "TERM", "/usr/sbin/bird"]);
             bird.args(["-f", "-c", "config", "-s", "socket"]);
             let bird = bird.current_dir(&folder).stderr(Stdio::null()).spawn()?;
             return Ok(Router::Process(bird, folder));
         }
         let router = Router::Container;
-        shell(START, &configuration)?;
+        shell(START, configuration)?;
         // The nodes' Open vSwitch computes no checksums.
         router.run("ethtool -K eth0 tx off")?;
         Ok(router)
     }
 
-    fn address(&self) -> Result<String> {
+    pub(super) fn address(&self) -> Result<String> {
         let Router::Container = self else {
             return Ok(ROUTER.to_owned());
         };
@@ -99,7 +102,7 @@ impl Router {
     }
 
     /// Runs a command in the router's network namespace.
-    fn run(&self, command: &str) -> Result<String> {
+    pub(super) fn run(&self, command: &str) -> Result<String> {
         let beside = match self {
             Router::Container => {
                 "docker run --rm --network container:weft-router --cap-add NET_ADMIN weft-openvswitch:local"
@@ -110,7 +113,7 @@ impl Router {
     }
 
     /// Returns BIRD's count of the routes that it has removed from the kernel.
-    fn withdrawals(&self) -> Result<String> {
+    pub(super) fn withdrawals(&self) -> Result<String> {
         let (beside, folder) = match self {
             Router::Container => ("docker exec weft-router", String::new()),
             Router::Process(_, folder) => ("", folder.path().display().to_string()),
@@ -158,7 +161,7 @@ const SESSION: &str = r#"protocol bgp {
 }
 "#;
 const ADDRESS: &str = "198.18.0.1";
-const REQUEST: &str = "timeout 10 bash -c \"exec 3<>/dev/tcp/ADDRESS/80 && printf 'GET /cgi-bin/name HTTP/1.0\\r\\n\\r\\n' >&3 && tail -n 1 <&3\"";
+pub(super) const REQUEST: &str = "timeout 10 bash -c \"exec 3<>/dev/tcp/ADDRESS/80 && printf 'GET /cgi-bin/name HTTP/1.0\\r\\n\\r\\n' >&3 && tail -n 1 <&3\"";
 /// Without `autoAssign: false`, the Services of other cases might get the address.
 const OBJECTS: &str = "
 apiVersion: v1

@@ -15,14 +15,7 @@ pub(crate) fn a_pod_reaches_the_addresses_that_coredns_has_given_it(
     cluster: &Cluster,
 ) -> Result<()> {
     let (client, server) = shop::ends(cluster)?;
-    // weft finds the kind while CoreDNS restarts.
-    cluster.apply(KIND)?;
-    cluster.wait(
-        "wait --for=condition=Established crd/clusternetworkpolicies.policy.networking.k8s.io",
-    )?;
-    cluster.apply(POLICY)?;
-    cluster.apply(ALIASES)?;
-    add_zone(cluster, server)?;
+    allow_only_names(cluster, "shop", server)?;
     // Asks for a name, and at once connects to both addresses of the server.
     let expect = |name: &str, expected: &[&str]| {
         let output = cluster.in_pod("shop", &client.pod, &script(name, server))?;
@@ -41,6 +34,19 @@ pub(crate) fn a_pod_reaches_the_addresses_that_coredns_has_given_it(
     cluster
         .kubectl("delete services -A -l role=alias")
         .map(drop)
+}
+
+/// Confines the pods of a namespace to DNS and to `open.shop.svc.weft.example`, which names
+/// `server`.
+pub(super) fn allow_only_names(cluster: &Cluster, namespace: &str, server: &Place) -> Result<()> {
+    // weft finds the kind while CoreDNS restarts.
+    cluster.apply(KIND)?;
+    cluster.wait(
+        "wait --for=condition=Established crd/clusternetworkpolicies.policy.networking.k8s.io",
+    )?;
+    cluster.apply(&POLICY.replace("NAMESPACE", namespace))?;
+    cluster.apply(ALIASES)?;
+    add_zone(cluster, server)
 }
 
 /// Returns the commands that ask for the A record over UDP and for the AAAA record over TCP, and
@@ -140,7 +146,7 @@ metadata: {name: names}
 spec:
   tier: Admin
   priority: 10
-  subject: {namespaces: {matchLabels: {kubernetes.io/metadata.name: shop}}}
+  subject: {namespaces: {matchLabels: {kubernetes.io/metadata.name: NAMESPACE}}}
   egress:
     - action: Accept
       to: [{namespaces: {matchLabels: {kubernetes.io/metadata.name: kube-system}}}]

@@ -106,6 +106,11 @@ pub(crate) fn remove(cluster: &Cluster, weft: &str, uninstall: &str) -> Result<(
         ensure!(!objects.contains(entry), "an object still has {entry}");
     }
     cluster.kubectl(&format!("delete --ignore-not-found {weft}"))?;
+    nodes_are_clean(cluster)
+}
+
+/// Fails if a node has leftovers of weft.
+pub(super) fn nodes_are_clean(cluster: &Cluster) -> Result<()> {
     for node in cluster.nodes()? {
         let left = cluster.on_node(&node, LEFT)?;
         ensure!(left.is_empty(), "{node} still has\n{left}");

@@ -1,12 +1,12 @@
 //! The clusters of `make e2e-machines`, and the installation on them.
 //!
-//! A boot takes minutes on an emulated processor. So there are only two clusters of two nodes, and
+//! A boot takes minutes on an emulated processor. So there are only two shapes of two nodes, and
 //! each node differs from the others in several ways.
 //!
 //! Must not: change a manifest. Settings go into the ConfigMap, as the manual describes.
 
+use std::env;
 use std::path::PathBuf;
-use std::{env, fs};
 
 use anyhow::{Context as _, Result, ensure};
 use weft_lab::IMAGES;
@@ -14,7 +14,7 @@ use weft_lab::machines::{Image, Machines, NetworkService, POD_NETWORKS, Profile,
 
 use super::faults::configure;
 use super::install;
-use crate::cluster::{Cluster, folder, root};
+use crate::cluster::{Cluster, PREVIOUS, Version, folder, released_name, root};
 use crate::program::tell;
 use crate::report;
 
@@ -48,12 +48,22 @@ pub(crate) const LOCAL_DNS: &str = "10.96.0.53";
 
 /// Creates the cluster `kubeadm`, and installs weft.
 pub(crate) fn kubeadm() -> Result<Cluster> {
-    start(&KUBEADM, &[])
+    start(&KUBEADM, Version::Current, &[])
+}
+
+/// Creates the cluster `kubeadm`, and installs the previous version.
+pub(crate) fn previous() -> Result<Cluster> {
+    // An emulated switch can pause for longer than three default intervals.
+    start(&KUBEADM, Version::Previous, &[("watchInterval", "1000")])
 }
 
 /// Creates the cluster `managed`, and installs weft.
 pub(crate) fn managed() -> Result<Cluster> {
-    start(&MANAGED, &[("clusterCIDRs", POD_NETWORKS)])
+    start(
+        &MANAGED,
+        Version::Current,
+        &[("clusterCIDRs", POD_NETWORKS)],
+    )
 }
 
 /// Returns the nodes of this cluster with their profiles.
@@ -65,7 +75,7 @@ pub(crate) fn profiles(cluster: &Cluster) -> Result<Vec<(String, &'static Profil
 }
 
 /// Boots the nodes, and installs weft with these keys in its ConfigMap.
-fn start(shape: &'static Shape, keys: &[(&str, &str)]) -> Result<Cluster> {
+fn start(shape: &'static Shape, version: Version, keys: &[(&str, &str)]) -> Result<Cluster> {
     let machines = Machines::start(shape, &settings()?)?;
     let has_new_images = machines.has_new_images();
     let cluster = Cluster::of(machines);
@@ -82,7 +92,7 @@ fn start(shape: &'static Shape, keys: &[(&str, &str)]) -> Result<Cluster> {
         }
     }
     tell("applying manifests/weft.yaml");
-    cluster.kubectl(&format!("apply -f {}", cluster.manifests("weft.yaml")))?;
+    cluster.apply(&cluster.installation(version)?)?;
     if has_new_images {
         cluster.kubectl("delete jobs,pods -n weft-system --all")?;
     }
@@ -101,24 +111,17 @@ fn start(shape: &'static Shape, keys: &[(&str, &str)]) -> Result<Cluster> {
 fn settings() -> Result<Settings> {
     let processor = env::var("WEFT_QEMU").context("WEFT_QEMU is not set: run make e2e-machines")?;
     let folder = env::var_os("WEFT_LAB").map(PathBuf::from);
-    let manifest = fs::read_to_string(root().join("manifests/weft.yaml"))?;
-    let released = manifest
-        .lines()
-        .filter_map(|line| line.split_once("image: "));
-    let released: Vec<&str> = released.map(|(_, name)| name).collect();
-    // weft-setup:local stands for REGISTRY/setup:VERSION.
-    let image = |local: &str| {
-        let short = local.trim_start_matches("weft-").trim_end_matches("local");
-        let alias = released.iter().find(|it| it.contains(&format!("/{short}")));
-        Image {
-            local: local.to_owned(),
-            alias: alias.map(|alias| (*alias).to_owned()),
-        }
+    let manifest = Version::Current.released("weft.yaml")?;
+    let image = |local: &str, alias: Option<&str>| Image {
+        local: local.to_owned(),
+        alias: alias.map(str::to_owned),
     };
+    let mut images = Vec::from(IMAGES.map(|it| image(it, released_name(&manifest, it))));
+    images.extend(PREVIOUS.map(|it| image(it, None)));
     Ok(Settings {
         folder: folder.unwrap_or_else(|| root().join("target/machines")),
         processor: processor.split(' ').map(str::to_owned).collect(),
-        images: IMAGES.map(image).into(),
+        images,
     })
 }
 

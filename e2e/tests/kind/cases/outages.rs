@@ -374,7 +374,10 @@ pub(crate) fn loses_nothing(
 /// Sends pings from a pod, one every 10 ms, without using the API server. Returns the lost ones
 /// with their times.
 fn ping(cluster: &Cluster, from: &Place, to: &str, times: usize) -> Result<Vec<String>> {
-    let ping = format!("ping -D -c {times} -i 0.01 {to} || true");
+    // Without a deadline, ping waits only two round trips for its last reply, so a late one would
+    // count as lost. With one, it continues until it has that many replies.
+    let deadline = 5 + times / 5;
+    let ping = format!("ping -D -c {times} -w {deadline} -i 0.01 {to} || true");
     let output = cluster.in_network_of(&from.node, &from.pod_address, &ping)?;
     ensure!(output.contains(" transmitted, "), "ping: {output}");
     // [1797574753.646523] 64 bytes from 10.244.2.1: icmp_seq=7 ttl=63 time=0.412 ms

@@ -22,6 +22,7 @@ pub(crate) struct Shop {
 }
 
 /// A node with its pods.
+#[derive(Clone)]
 pub(crate) struct Place {
     pub node: String,
     /// Address of the node.

@@ -63,7 +63,7 @@ pub(crate) fn a_pod_leaves_with_the_address_of_its_egress_ip(cluster: &Cluster) 
     await_set_up(cluster, |networks| !networks.contains(&address))
 }
 
-fn await_status(cluster: &Cluster, is_right: impl Fn(&str) -> bool) -> Result<()> {
+pub(super) fn await_status(cluster: &Cluster, is_right: impl Fn(&str) -> bool) -> Result<()> {
     eventually(|| {
         let status = cluster.kubectl_weft("status")?;
         ensure!(is_right(&status), "{status}");
