@@ -228,11 +228,11 @@ pub(super) async fn encrypted_tunnels_survive_simultaneous_starts_and_new_certif
         let streams = lab::streams(a, b)?;
         let rekeyings = [
             ("--rekey --child tunnel", "closing CHILD_SA"),
-            ("--rekey --ike weft", "rekeyed between"),
+            ("--rekey", "rekeyed between"),
         ];
         for (command, sign) in rekeyings {
             let before = daemons[1].count(sign);
-            daemons[0].swanctl(command).await?;
+            on_associations(&daemons[0], command).await?;
             eventually(async || {
                 ensure!(daemons[1].count(sign) > before, "no {sign}");
                 Ok(())
@@ -242,7 +242,7 @@ pub(super) async fn encrypted_tunnels_survive_simultaneous_starts_and_new_certif
         lab::nothing_was_lost(streams).await.context("rekeying")?;
 
         // Both daemons find a request of their kernel when they continue.
-        daemons[0].swanctl("--terminate --ike weft").await?;
+        on_associations(&daemons[0], "--terminate").await?;
         let charons = Vec::from_iter(daemons.iter().filter_map(Strongswan::charon));
         let starts = Vec::from_iter(daemons.iter().map(|it| it.count("initiating IKE_SA")));
         charons
@@ -275,6 +275,13 @@ pub(super) async fn encrypted_tunnels_survive_simultaneous_starts_and_new_certif
         await_reach(a, b).await.context("with a new charon")
     })
     .await
+}
+
+/// Runs a command of `swanctl` on the associations of both connections, and fails if neither has
+/// one. The node that began has it under the name `weft6`, also for IPv4.
+async fn on_associations(daemon: &Strongswan, command: &str) -> Result<()> {
+    let first = daemon.swanctl(&format!("{command} --ike weft")).await;
+    first.or(daemon.swanctl(&format!("{command} --ike weft6")).await)
 }
 
 pub(super) async fn a_third_node_joins_while_two_keep_their_encrypted_tunnels() -> Result<()> {

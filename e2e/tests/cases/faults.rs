@@ -32,7 +32,7 @@ use weft_schema::{
 use super::{
     by_hand,
     lab::{self, manifests, tell},
-    programs::{Database, Reach, Setting, write_nodes},
+    programs::{Database, Reach, Role, Setting, write_nodes},
     standalone::await_flows,
 };
 
@@ -183,7 +183,10 @@ pub(super) async fn a_deleted_bridge_is_recreated() -> anyhow::Result<()> {
             let node = Arc::clone(b.node());
             let before = state(&node).await?;
             let port = port_of(&node, "shop_b").await?;
+            // A running controller can restore the row before ovs-vswitchd has seen it go.
+            lab.programs.suspend(Role::Controller, true)?;
             node.vsctl(&["del-br", "br-int"]).await?;
+            lab.programs.suspend(Role::Controller, false)?;
             lab.await_log(&["openflow{node=n2}", "switch disconnected"])
                 .await?;
             // The ports were deleted with the bridge. On a real node, a new CNI call would add them
