@@ -128,6 +128,9 @@ async fn with_shared_port(winner: fn([SocketAddr; 2]) -> SocketAddr) -> anyhow::
     lan::run(async |lab, [a, b, _]| {
         let datagrams = balancer(lab, "udp", 70, &[b]).await?;
         lab.nbctl("ls-lb-add lan udp-70").await?;
+        // The kernel refuses to commit the direct connection, because the replies of both would
+        // have the same addresses and ports. Open vSwitch logs the packet.
+        lab.expect("failed (Invalid argument) on packet udp");
         let acls = [
             (STAGES[2], "allow-related", "udp.dst==7"),
             (STAGES[2], "drop", "udp"),
