@@ -512,9 +512,6 @@ const EXPECTED: &[&str] = &[
     "failed to flow_get (No such file or directory)",
     "failed to flow_del (No such file or directory)",
     "Failed to acquire udpif_key corresponding to unexpected flow (No such file or directory)",
-    // Open vSwitch has no record of a flow in that cache, and deletes it. The next packet installs
-    // it again. This happens in bursts of new connections on an emulated processor.
-    "Failed to acquire udpif_key corresponding to unexpected flow (Invalid argument)",
     // Open vSwitch was not scheduled for some time, because the machine is busy.
     "|timeval|WARN|",
     "|timeval(",
