@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::{Context, Result};
 
-use crate::process::{run, succeeds};
+use crate::process::{output, run, succeeds};
 use crate::{api, cargo, generated, tidy, unselected};
 
 /// Checks formatting, tidy rules, clippy, documentation, the public API, dependencies, and that
@@ -37,25 +37,23 @@ pub(crate) fn lint(root: &Path) -> Result<()> {
     unselected::check(root)
 }
 
-/// Finds cargo-deny on PATH, or builds it once below `target/tools`. A debug build takes half the
-/// time, and is fast enough.
+/// Finds cargo-deny on PATH, or builds it once for each version of cargo. A debug build takes half
+/// the time, and is fast enough.
 fn cargo_deny(root: &Path) -> Result<PathBuf> {
-    let own = root.join("target/tools");
-    let places = [PathBuf::from("cargo-deny"), own.join("bin/cargo-deny")];
-    if let Some(program) = places
-        .into_iter()
-        .find(|program| succeeds(Command::new(program).arg("--version")))
-    {
-        return Ok(program);
+    if succeeds(Command::new("cargo-deny").arg("--version")) {
+        return Ok(PathBuf::from("cargo-deny"));
     }
-    run(cargo::command()
-        .args(["install", "--locked", "--debug", "--root"])
-        .arg(&own)
-        .arg("cargo-deny")
-        // A separate folder, because the workspace's may be cleaned or shared.
-        .env("CARGO_TARGET_DIR", own.join("build"))
-        .current_dir(root))?;
-    Ok(own.join("bin/cargo-deny"))
+    let version = output(cargo::command().arg("--version"))?;
+    let folder = weft_lab::cache::for_all_clones("cargo-deny", &version, |folder| {
+        run(cargo::command()
+            .args(["install", "--locked", "--debug", "--root"])
+            .arg(folder)
+            .arg("cargo-deny")
+            .env("CARGO_PROFILE_DEV_DEBUG", "false")
+            .env_remove("CARGO_TARGET_DIR")
+            .current_dir(root))
+    })?;
+    Ok(folder.join("bin/cargo-deny"))
 }
 
 /// Writes the generated documents, then builds the API documentation.

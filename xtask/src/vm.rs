@@ -185,6 +185,7 @@ fn prepare(
             initramfs,
             console: folder.join(format!("console-{slot}.log")),
             engine,
+            slot,
             _lock: lock,
             label: match commands.len() {
                 1 => String::new(),

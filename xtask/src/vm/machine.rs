@@ -19,6 +19,10 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
+use nix::{
+    sched::{CpuSet, sched_getaffinity},
+    unistd::Pid,
+};
 
 use super::guest;
 
@@ -143,6 +147,8 @@ pub(super) struct Machine {
     pub console: PathBuf,
     /// The program that runs it.
     pub engine: Engine,
+    /// Its number among the running machines.
+    pub slot: u8,
     /// Lock on the initramfs, which keeps other runs from this machine's files.
     pub _lock: fs::File,
     /// Prefix of its lines of output.
@@ -218,7 +224,15 @@ impl Machine {
 
     fn add_user_mode(&self, command: &mut Command, kernel_line: &str) -> Result<()> {
         let name = self.initramfs.file_name().context("a file")?;
+        // The kernel and its programs take turns. On one processor, that costs a fifth less.
+        let allowed = sched_getaffinity(Pid::this())?;
+        let allowed = (0..CpuSet::count()).filter(|it| allowed.is_set(*it) == Ok(true));
+        let processor = allowed
+            .cycle()
+            .nth(self.slot.into())
+            .context("a processor")?;
         command
+            .args(["taskset", "--cpu-list", &processor.to_string()])
             .arg(&self.kernel)
             .args(kernel_line.split(' '))
             .args(["seccomp=on", "con=null", "ssl0=null,fd:2", "ssl1=null,fd:1"])
