@@ -165,7 +165,8 @@ pub(crate) async fn set_up_host_with(
         diverted: DIVERTED.mark,
         encapsulation: options.encapsulation,
         pods: &setup.cluster_cidrs,
-        old: options.old.as_ref().map(|it| (it, &*setup.service_cidrs)),
+        services: &setup.service_cidrs,
+        old: options.old.as_ref(),
     };
     firewall::apply(&rules).await?;
     settings::apply(&setup.record)?;

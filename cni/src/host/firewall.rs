@@ -20,6 +20,7 @@
 //!              interface and an address of a pod
 //!              without encapsulation: a TCP handshake from weft0   limit the segment size, because pods have a larger MTU than weft0
 //!              to weft0, from the address of mesh probes           drop: policies would take it for the host's own packet
+//!              from weft0 to weft0, to a network of Services       drop: the switch would balance it as the host's own packet
 //! postrouting  to weft0, a TCP handshake                           limit the segment size to what fits through weft0
 //!              to weft0, from cluster and join addresses,          masquerade: a pod uses a node port, or the host port of a pod, and
 //!              if the host has changed the destination             the answer must return through this host. The source port tells switches that
@@ -86,14 +87,16 @@ pub(super) struct Rules<'a> {
     pub encapsulation: Encapsulation,
     /// Networks of the addresses of pods.
     pub pods: &'a [IpNet],
-    /// The pod network that weft is replacing, and the networks of all Services.
-    pub old: Option<(&'a migration::OldNetwork, &'a [IpNet])>,
+    /// Networks of the addresses of all Services.
+    pub services: &'a [IpNet],
+    /// The pod network that weft is replacing.
+    pub old: Option<&'a migration::OldNetwork>,
 }
 
 /// Creates or replaces the table.
 pub(super) async fn apply(rules: &Rules<'_>) -> Result<(), Error> {
-    let beside = |(old, services)| migration::text(old, rules.own, services);
-    let beside = rules.old.map(beside).unwrap_or_default();
+    let beside = |old| migration::text(old, rules.own, rules.services);
+    let beside = rules.old.map(beside).unwrap_or_default() + &against_returns(rules.services);
     let beside = match rules.encapsulation {
         Encapsulation::Geneve => beside,
         Encapsulation::Vxlan => beside + &against_forged_vxlan(),
@@ -158,6 +161,22 @@ fn diversion(rules: &Rules<'_>) -> String {
         for chain in ["node_ports", "own_node_ports"] {
             text += &format!("insert rule inet {TABLE} {chain} meta mark {mark} return\n");
         }
+    }
+    text
+}
+
+/// Returns the commands that keep packets for Services from returning to the switch.
+///
+/// A switch passes such a packet to the host if it has no Service with that address and port. If it
+/// has one when the packet returns, the endpoint would get the packet from the host's address, and
+/// the policies for the pod would not apply.
+fn against_returns(services: &[IpNet]) -> String {
+    let mut text =
+        format!("add chain inet {TABLE} returns {{ type filter hook forward priority filter; }}\n");
+    for (family, set) in sets(services) {
+        text += &format!(
+            "add rule inet {TABLE} returns iifname \"{INTERFACE}\" oifname \"{INTERFACE}\" {family} daddr {set} drop\n"
+        );
     }
     text
 }
@@ -461,6 +480,7 @@ mod tests {
             diverted: 0x78,
             encapsulation: Encapsulation::Geneve,
             pods: &[],
+            services: &[],
             old: None,
         };
         text(&rules, Sockets::Listed)

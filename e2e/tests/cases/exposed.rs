@@ -22,11 +22,13 @@ use weft_fabric::{
     patience::scaled,
     pod::Pod,
     probe::{Family, Probe},
+    tap::{Direction, Tap},
 };
 
 use super::{
     host::{Hosts, must_see, outside_of, restart_switch, set_up_with, underlay},
     lab::{self, Lab, PATIENCE, address, manifests},
+    packet::{contains, parse_opening},
     programs::Setting,
     refusal::is_refused,
     services::{echo, exchange},
@@ -152,6 +154,38 @@ async fn expose(lab: &Lab, services: &[&Exposed<'_>]) -> anyhow::Result<()> {
     lab.nbctl(&format!("wait-until load_balancer shop/{name}:tcp {is}"))
         .await?;
     lab.flows_are_as_computed().await
+}
+
+/// If the Service appeared meanwhile, the switch would balance the packet past the pod's policies.
+pub(super) async fn a_host_returns_no_packet_of_a_pod_for_an_unknown_service() -> anyhow::Result<()>
+{
+    with_services(async |_, hosts, [a, _]| {
+        let tap = Tap::open(a.node().netns(), "weft0")?;
+        let socket = a.netns().run(|| std::net::UdpSocket::bind("[::]:0"))??;
+        for to in ["10.96.7.1", "fd77:6566:7400:3::701", "192.0.2.1"] {
+            let (to, token): (IpAddr, _) = (to.parse()?, lab::token());
+            // After a reply the host knows its neighbour, and has forwarded all earlier packets.
+            let ping = async || {
+                a.ping(hosts.join(1, Family::of(to)))
+                    .await
+                    .context("a ping")
+            };
+            super::inspect::eventually(ping).await?;
+            socket.send_to(&token, (to, 80))?;
+            let arrived = tap
+                .receive(scaled(PATIENCE), |it| contains(it, &token))
+                .await;
+            arrived.context("control: the packet reaches the host")?;
+            super::inspect::eventually(ping).await?;
+            for frame in tap.pending()? {
+                let is_returned = frame.direction == Direction::Out
+                    && parse_opening(&frame.bytes).is_some_and(|it| it.2 == token);
+                ensure!(!is_returned, "the host has returned the packet for {to}");
+            }
+        }
+        Ok(())
+    })
+    .await
 }
 
 /// kube-vip gives the node the address of a load balancer, and NodeLocal DNSCache a cluster

@@ -2,7 +2,7 @@
 //!
 //! Sources: RFC 826 (ARP), 791, 768, 792 (IPv4), 8200, 4443, 4861 (IPv6), 8926 (Geneve).
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use weft_cni::link::Mac;
 
@@ -15,6 +15,7 @@ pub(super) const UDP: u8 = 17;
 const TCP: u8 = 6;
 const ICMP: u8 = 1;
 const ICMPV6: u8 = 58;
+const SYN: u8 = 2;
 
 pub(super) fn ethernet(source: Mac, destination: Mac, kind: u16, payload: &[u8]) -> Vec<u8> {
     [&destination.0[..], &source.0, &kind.to_be_bytes(), payload].concat()
@@ -121,6 +122,32 @@ pub(super) fn udp_between(
     let sum = transport_checksum(source, destination, UDP, &datagram).to_be_bytes();
     datagram[6..8].copy_from_slice(&sum);
     ip(source, destination, ttl, UDP, &datagram)
+}
+
+/// Returns the source, the destination and the data of a datagram, a SYN, a SYN-ACK, or an echo
+/// request or reply. The identifier of an echo is the port of its client, and its server has port 0.
+pub(super) fn parse_opening(frame: &[u8]) -> Option<(SocketAddr, SocketAddr, &[u8])> {
+    let (addresses, protocol, rest): ([IpAddr; 2], _, _) = match payload_of(frame, IPV4) {
+        Some(packet) => {
+            let at = |at: usize| Some(IpAddr::from(*packet.get(at..)?.first_chunk::<4>()?));
+            ([at(12)?, at(16)?], packet[9], &packet[20..])
+        }
+        None => {
+            let packet = payload_of(frame, IPV6)?;
+            let at = |at: usize| Some(IpAddr::from(*packet.get(at..)?.first_chunk::<16>()?));
+            ([at(8)?, at(24)?], packet[6], &packet[40..])
+        }
+    };
+    let word = |at: usize| Some(u16::from_be_bytes(*rest.get(at..)?.first_chunk()?));
+    let (from, to, header) = match (protocol, rest.first()?) {
+        (UDP, _) => (word(0)?, word(2)?, 8),
+        (TCP, _) if rest.get(13)? & SYN != 0 => (word(0)?, word(2)?, (rest[12] >> 4) * 4),
+        (ICMP, 8) | (ICMPV6, 128) => (word(4)?, 0, 8),
+        (ICMP, 0) | (ICMPV6, 129) => (0, word(4)?, 8),
+        _ => return None,
+    };
+    let data = rest.get(usize::from(header)..)?;
+    Some(((addresses[0], from).into(), (addresses[1], to).into(), data))
 }
 
 /// Builds an IP packet that starts an SCTP association (RFC 9260 §3.3.2). A padding parameter holds
