@@ -108,7 +108,7 @@ impl From<Packet> for Trace {
 /// query.
 #[derive(Clone, Debug)]
 pub struct Unresolved {
-    /// `shop/db`.
+    /// `shop/db`, or an address that a Node may have.
     pub object: String,
     /// False if the user has written `pod/`.
     pub may_be_service: bool,

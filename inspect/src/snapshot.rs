@@ -60,7 +60,7 @@ pub struct Snapshot {
     /// The objects that the query is about (`shop/web-0`). `None`: all.
     #[serde(skip)]
     pub subjects: Option<BTreeSet<String>>,
-    /// The receiver of a trace that has failed for lack of objects.
+    /// The receiver of a trace that only objects can identify.
     #[serde(skip)]
     pub unresolved: Option<Unresolved>,
     /// Figures that only metrics need.

@@ -60,6 +60,12 @@ pub mod internal {
         index.labels_of_pod(namespace, name)
     }
 
+    /// Returns the name of the Node that has an address.
+    #[must_use]
+    pub fn node_with(index: &crate::index::Index, address: std::net::IpAddr) -> Option<&str> {
+        index.node_with(address)
+    }
+
     /// Like [`Index::new`](crate::index::Index::new), with features.
     ///
     /// # Errors

@@ -412,6 +412,32 @@ pub(super) async fn only_clients_in_the_source_ranges_reach_a_load_balancer_addr
     .await
 }
 
+pub(super) async fn a_trace_finds_a_node_port_at_each_address_of_a_node() -> anyhow::Result<()> {
+    with_services(async |lab, _, [_, b]| {
+        let node = "kind: Node
+metadata: {name: n2}
+status: {addresses: [{type: InternalIP, address: 'fd30::2'}, {type: ExternalIP, address: 203.0.113.2}]}";
+        lab.write("nodes", Some(node))?;
+        let service = Exposed {
+            name: "near",
+            node: "n2",
+            endpoint: [address(&b, Family::Ipv4)?, address(&b, Family::Ipv6)?],
+            number: 1,
+            policy: "Local",
+        };
+        expose(lab, &[&service]).await?;
+        for trace in [
+            "trace 198.51.100.9 203.0.113.2:30001",
+            "trace 2001:db8::9 fd30::2 --probe udp:30001",
+        ] {
+            let parts = ["Delivered to shop/b", "node port 30001 reach n2"];
+            super::inspect::answers(trace, 0, &parts).await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
 async fn traces_follow_outside_clients() -> anyhow::Result<()> {
     let by_address = format!("{}:30005", underlay(1, Family::Ipv4));
     for (to, status, parts) in [

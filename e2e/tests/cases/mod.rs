@@ -210,6 +210,7 @@ cases! {
     exposed::services_are_reached_from_hosts_and_outside_and_see_the_right_client_address,
     node_health::load_balancers_learn_each_nodes_endpoints_and_state_also_without_a_controller,
     exposed::a_host_returns_no_packet_of_a_pod_for_an_unknown_service,
+    exposed::a_trace_finds_a_node_port_at_each_address_of_a_node,
     exposed::a_closed_pod_answers_its_host_and_no_packet_or_fragment_that_the_host_forwards,
     exposed::an_administrators_policy_closes_a_pods_own_host_and_the_host_still_reaches_the_pod,
     exposed::probes_of_a_service_mesh_reach_a_closed_pod_and_their_address_opens_nothing_else,

@@ -100,7 +100,17 @@ impl<'a> Ends<'a, '_> {
         is_outside: bool,
     ) -> Result<(Named<'a>, Transport), Unsent> {
         if let Some((address, port)) = socket_of(&to.text).filter(|it| it.1 != Some(0)) {
-            return Ok((Named::Address(address), packet::transport(probe, port)?));
+            let transport = packet::transport(probe, port)?;
+            // The controller knows only a node's tunnel address, but all of them have node ports.
+            if is_outside && self.host_with(address).is_none() {
+                self.snapshot.unresolved = transport.1.map(|port| Unresolved {
+                    object: address.to_string(),
+                    may_be_service: false,
+                    port: Some(port.to_string()),
+                    is_outside,
+                });
+            }
+            return Ok((Named::Address(address), transport));
         }
         if to.text.is_empty() {
             return Err(wrong(

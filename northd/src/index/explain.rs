@@ -46,6 +46,13 @@ impl Index {
         self.labels.of_pod(&PodId::new(namespace, name))
     }
 
+    /// Returns the name of the Node that has an address.
+    pub(crate) fn node_with(&self, address: std::net::IpAddr) -> Option<&str> {
+        let mut nodes = self.hosts.nodes().iter();
+        let (name, _) = nodes.find(|(_, node)| node.addresses.contains(&address))?;
+        Some(name)
+    }
+
     /// Returns whether a Service exists and has no virtual address.
     #[must_use]
     pub fn is_headless(&self, namespace: &str, name: &str) -> bool {

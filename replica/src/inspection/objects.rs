@@ -12,7 +12,7 @@ use weft_inspect::query::{Receiver, Unresolved};
 use weft_inspect::snapshot::{Problem, ProblemKind};
 use weft_northd::index::{Index, Unserved};
 use weft_northd::inquiry::Inquiry;
-use weft_northd::internal::{labels_of_pod, migration_progress};
+use weft_northd::internal::{labels_of_pod, migration_progress, node_with};
 use weft_northd::{Diagnostic, ObjectRef};
 
 pub(super) async fn add(northd: &mpsc::Sender<Inquiry>, snapshot: &mut Snapshot) {
@@ -40,6 +40,15 @@ pub(super) async fn resolve(
     northd: &mpsc::Sender<Inquiry>,
     wanted: Unresolved,
 ) -> Option<Result<Vec<Receiver>, Unserved>> {
+    if let Ok(address) = wanted.object.parse() {
+        let port = wanted.port?.parse().ok()?;
+        let node = inquire(northd, move |index, _| {
+            node_with(index, address).map(|it| format!("node/{it}"))
+        });
+        let node = node.await??;
+        let ports = ["tcp", "udp"].map(|protocol| (node.clone(), Some((protocol, port))));
+        return Some(Ok(ports.into()));
+    }
     let listeners = inquire(northd, move |index, _| {
         let ((namespace, name), port) = (wanted.object.split_once('/')?, wanted.port.as_deref());
         let of_service = index.listeners_of_service(namespace, name, port, wanted.is_outside);
