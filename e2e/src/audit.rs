@@ -497,7 +497,7 @@ const EXPECTED: &[&str] = &[
     "|rconn|WARN|br-int<->unix#",
     // A switch that has just started has no tunnel option map yet, and drops the packets of its
     // peers.
-    "|ofproto_dpif_xlate|WARN|Invalid Geneve tunnel metadata",
+    "|WARN|Invalid Geneve tunnel metadata",
     // Nor does it know its tunnel port before it has read its database.
     "|WARN|receive tunnel port not found",
     // Open vSwitch asks the kernel about a removed patch port. The name is too long for the kernel.

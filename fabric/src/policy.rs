@@ -22,7 +22,7 @@ pub type Labels = BTreeMap<String, String>;
 /// A pod, as far as policies see it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subject {
-    /// Its namespace.
+    /// Its namespace. Empty for an address that no pod has, which only networks match.
     pub namespace: String,
     /// The labels of the namespace, `kubernetes.io/metadata.name` included.
     pub namespace_labels: Labels,
@@ -43,6 +43,19 @@ pub fn passes(
     probe: Probe,
     is_ipv4: bool,
 ) -> bool {
+    verdicts(policies, from, to, probe, is_ipv4) == [true; 2]
+}
+
+/// Returns whether a packet may leave its sender, and whether it may reach its receiver.
+#[doc(hidden)]
+#[must_use]
+pub fn verdicts(
+    policies: &[Value],
+    from: &Subject,
+    to: &Subject,
+    probe: Probe,
+    is_ipv4: bool,
+) -> [bool; 2] {
     let packet = |subject, peer| Packet {
         subject,
         peer,
@@ -50,7 +63,10 @@ pub fn passes(
         probe,
         is_ipv4,
     };
-    packet(from, to).passes(policies, "egress") && packet(to, from).passes(policies, "ingress")
+    [
+        packet(from, to).passes(policies, "egress"),
+        packet(to, from).passes(policies, "ingress"),
+    ]
 }
 
 /// Returns whether a packet passes that a Service returns to its sender. NetworkPolicies allow it
@@ -142,6 +158,9 @@ impl Packet<'_> {
     }
 
     fn is_peer(&self, peer: &Value, pod: &Subject) -> bool {
+        if pod.namespace.is_empty() && peer.get("ipBlock").or(peer.get("networks")).is_none() {
+            return false;
+        }
         if let Some(pods) = peer.get("pods") {
             return selects(&pods["namespaceSelector"], &pod.namespace_labels)
                 && selects(&pods["podSelector"], &pod.labels);

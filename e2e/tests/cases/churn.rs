@@ -67,7 +67,7 @@ pub(super) fn changes() -> u64 {
     number("WEFT_CHANGES").unwrap_or(100)
 }
 
-fn number(variable: &str) -> Option<u64> {
+pub(super) fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
 }
 

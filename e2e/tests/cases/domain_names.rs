@@ -363,7 +363,7 @@ async fn serve(lab: &Lab, pod: &Pod, client: &Pod, options: Vec<String>) -> Resu
     Ok(server)
 }
 
-fn record(name: &str, [ipv4, ipv6]: [IpAddr; 2]) -> String {
+pub(super) fn record(name: &str, [ipv4, ipv6]: [IpAddr; 2]) -> String {
     format!("--host-record={name},{ipv4},{ipv6},600")
 }
 
@@ -378,7 +378,7 @@ fn witnesses<const N: usize>(pods: [&Pod; N]) -> std::io::Result<Vec<Witness>> {
 }
 
 /// Asks for the addresses of a family, over that family.
-async fn must_resolve(pod: &Pod, name: &str, family: Family) -> Result<()> {
+pub(super) async fn must_resolve(pod: &Pod, name: &str, family: Family) -> Result<()> {
     let server = DNS_ADDRESSES[usize::from(family == Family::Ipv6)];
     let records = resolve(pod, server, &dns_query(name, family)).await?;
     ensure!(records > 0, "{name} has no {family} address");

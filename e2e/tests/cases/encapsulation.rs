@@ -399,17 +399,26 @@ async fn change_to(lab: &mut Lab, encapsulation: &str) -> Result<()> {
 }
 
 async fn set_up(node: &Node, encapsulation: &str) -> Result<()> {
+    set_up_for(node, encapsulation, &[format!("--external-cidr={POOLS}")]).await
+}
+
+/// Runs `weft-cni setup` with these options for its networks.
+pub(super) async fn set_up_for(
+    node: &Node,
+    encapsulation: &str,
+    networks: &[String],
+) -> Result<()> {
     let mut command = weft_cni_command(node, &["setup"]);
     command.arg(format!("--node={}", node.name()));
     command.arg(format!("--encap-ip={}", node.encapsulation()));
     command.arg(format!("--encapsulation={encapsulation}"));
-    command.arg(format!("--external-cidr={POOLS}"));
+    command.args(networks);
     let output = node.netns().run(|| command.output())??;
     ensure!(output.status.success(), "{output:?}");
     Ok(())
 }
 
-async fn uninstall(lab: &Lab) -> Result<()> {
+pub(super) async fn uninstall(lab: &Lab) -> Result<()> {
     for node in lab.fabric.nodes() {
         node.uninstall_host(scaled(PATIENCE)).await?;
         let tables = node.run("nft", &["list", "tables"]).await?;

@@ -355,7 +355,7 @@ fn pods() -> String {
 }
 
 /// Switches encryption on or off, and waits until all nodes have taken the last step.
-async fn switch(lab: &Lab, is_on: bool) -> Result<()> {
+pub(super) async fn switch(lab: &Lab, is_on: bool) -> Result<()> {
     switch_among(lab, lab.fabric.nodes(), is_on).await
 }
 
@@ -405,7 +405,7 @@ async fn send_token(from: &Pod, to: &Pod) -> Result<Vec<u8>> {
 }
 
 /// Returns whether a frame is UDP to Geneve's port, over IPv4 or IPv6.
-fn is_plain_tunnel(frame: &[u8]) -> bool {
+pub(super) fn is_plain_tunnel(frame: &[u8]) -> bool {
     let (protocol, port) = match frame.get(12..14) {
         Some([0x08, 0x00]) => (23, 36),
         Some([0x86, 0xdd]) => (20, 56),

@@ -432,7 +432,7 @@ pub(super) fn underlay(number: u8, family: Family) -> IpAddr {
 }
 
 /// Reads the address that northd has assigned to a node's host.
-async fn join(lab: &Lab, node: &Node, family: Family) -> anyhow::Result<IpAddr> {
+pub(super) async fn join(lab: &Lab, node: &Node, family: Family) -> anyhow::Result<IpAddr> {
     let port = service::host_port(node.name());
     let get = format!("get logical_switch_port {port} external_ids:weft-addresses");
     let addresses = lab.nbctl(&get).await?;

@@ -47,7 +47,7 @@ pub(crate) static DATAPATH: OnceLock<Datapath> = OnceLock::new();
 pub(super) struct Lab {
     pub fabric: Arc<Fabric>,
     pub auditor: Auditor,
-    kubelet: Kubelet,
+    pub kubelet: Kubelet,
     pub nb: Connection,
     pub programs: Programs,
     /// Texts of log lines that this case provokes.
@@ -86,7 +86,8 @@ pub(super) async fn run_with(
     run_all(Setting::Whole, config, manifests, case).await
 }
 
-async fn run_all(
+/// Like [`run`], with the given programs and fabric.
+pub(super) async fn run_all(
     setting: Setting,
     config: FabricConfig,
     manifests: &str,

@@ -66,6 +66,7 @@ mod programs;
 mod random_policies;
 mod record;
 mod refusal;
+mod robustness;
 mod rules;
 mod runtime;
 mod samples;
@@ -311,6 +312,13 @@ cases! {
     localnet::localnet_ports_follow_mappings_and_rows_and_bad_mappings_are_reported_once,
     model::static_routes_select_by_prefix_source_and_hash_across_connected_routers,
     neutron::neutron_drives_weft_with_its_ovn_driver.heavy("neutron").more_seconds(450),
+    robustness::an_encrypted_cluster_keeps_every_promise_under_faults.kernel_only(IPSEC).heavy("robustness").more_seconds(780),
+    robustness::a_cluster_with_vxlan_keeps_every_promise_under_faults.heavy("robustness").more_seconds(780),
+    robustness::a_cluster_without_tunnels_keeps_every_promise_under_faults.heavy("robustness").more_seconds(780),
+    robustness::new_seeds_keep_every_promise_under_faults.kernel_only(IPSEC).heavy("robustness").more_seconds(robustness::seconds() + 900),
+    robustness::every_pair_of_features_meets_within_a_few_seeds,
+    robustness::the_fixed_seeds_have_every_feature_and_every_fault,
+    robustness::shrinking_keeps_only_the_steps_that_a_failure_needs,
     southbound::ovn_sbctl_shows_the_nodes_and_their_ports,
     southbound::the_southbound_view_accepts_neutrons_writes_and_no_others,
     tls::a_nodes_certificate_gives_no_access_to_other_nodes,

@@ -124,6 +124,20 @@ pub(super) fn udp_between(
     ip(source, destination, ttl, UDP, &datagram)
 }
 
+/// Builds an IP packet with a TCP SYN that carries data.
+pub(super) fn syn(
+    source: IpAddr,
+    destination: IpAddr,
+    (from, to): (u16, u16),
+    data: &[u8],
+) -> Vec<u8> {
+    let rest = [0, 0, 0, 1, 0, 0, 0, 0, 0x50, SYN, 0xff, 0xff, 0, 0, 0, 0];
+    let mut segment = [&from.to_be_bytes()[..], &to.to_be_bytes(), &rest, data].concat();
+    let sum = transport_checksum(source, destination, TCP, &segment).to_be_bytes();
+    segment[16..18].copy_from_slice(&sum);
+    ip(source, destination, 64, TCP, &segment)
+}
+
 /// Returns the source, the destination and the data of a datagram, a SYN, a SYN-ACK, or an echo
 /// request or reply. The identifier of an echo is the port of its client, and its server has port 0.
 pub(super) fn parse_opening(frame: &[u8]) -> Option<(SocketAddr, SocketAddr, &[u8])> {

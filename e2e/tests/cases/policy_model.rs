@@ -79,12 +79,7 @@ async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
                 if round % 2 == 1 {
                     relabel(&mut subjects, &mut random);
                 }
-                // Its group shows that weft has read this file.
-                let marker = json!({
-                    "kind": "NetworkPolicy",
-                    "metadata": {"name": "marker", "namespace": "shop"},
-                    "spec": {"podSelector": {"matchLabels": {"round": format!("r{round}")}}},
-                });
+                let (marker, group) = marker(round);
                 let all = text(
                     &[
                         &objects(&subjects, &nodes, senders),
@@ -94,7 +89,7 @@ async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
                     .concat(),
                 );
                 lab.write("case", Some(&all))?;
-                lab.await_group(&format!("shop: round=r{round}")).await?;
+                lab.await_group(&group).await?;
                 settle(lab).await?;
                 forget_cached_flows(lab).await?;
                 for node in lab.fabric.nodes() {
@@ -108,6 +103,17 @@ async fn run(senders: Senders, rounds: u64) -> anyhow::Result<()> {
         },
     )
     .await
+}
+
+/// Returns a policy that selects no pod, and its group. The group shows that weft has read the file
+/// with the policy.
+pub(super) fn marker(round: impl std::fmt::Display) -> (Value, String) {
+    let policy = json!({
+        "kind": "NetworkPolicy",
+        "metadata": {"name": "marker", "namespace": "shop"},
+        "spec": {"podSelector": {"matchLabels": {"round": format!("r{round}")}}},
+    });
+    (policy, format!("shop: round=r{round}"))
 }
 
 /// The userspace datapath of Open vSwitch 3.1.0 updates the wrong one of two cached flows that

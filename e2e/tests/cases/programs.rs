@@ -29,6 +29,8 @@ pub(super) enum Setting {
     Whole,
     /// The same, with the host networks of the nodes.
     WithHosts,
+    /// `weft run` on a separate host of the underlay.
+    Remote,
     /// `weft northd`, `weft controller` and the database as separate processes.
     Apart(Database, Reach),
 }
@@ -89,7 +91,12 @@ impl Programs {
             host: None,
             management: None,
         };
-        if let Setting::Apart(_, Reach::Underlay(transport)) = setting {
+        let transport = match setting {
+            Setting::Apart(_, Reach::Underlay(transport)) => Some(transport),
+            Setting::Remote => Some(Transport::Plain),
+            _ => None,
+        };
+        if let Some(transport) = transport {
             let management = Management::open(fabric, transport).await?;
             write_nodes(&management.nodes_yaml())?;
             programs.management = Some(management);
@@ -118,7 +125,7 @@ impl Programs {
             _ => format!("unix:{NB}"),
         };
         let mut command = match (self.setting, role) {
-            (Setting::Whole | Setting::WithHosts, _) => {
+            (Setting::Whole | Setting::WithHosts | Setting::Remote, _) => {
                 let mut command = weft(&["run", "--manifests", DIRECTORY, "--nodes", NODES]);
                 command.args(["--nb-listen", &listen]);
                 if self.setting == Setting::WithHosts {

@@ -236,7 +236,7 @@ spec:
 }
 
 /// Returns a pod's address on its tenant's network.
-fn tenant0(pod: &Pod, family: Family) -> anyhow::Result<IpAddr> {
+pub(super) fn tenant0(pod: &Pod, family: Family) -> anyhow::Result<IpAddr> {
     let words = ["-o", "address", "show", "dev", "tenant0", "scope", "global"];
     let output = run_ip(pod.netns(), &words)?;
     let words = output.split_whitespace();

@@ -1,0 +1,302 @@
+//! Where a packet arrives and with which source, as the pages in docs/reference describe it.
+//!
+//! ```text
+//! first node: Service, egress policies, source address ─▶ receiver's node: ingress policies
+//! ```
+//!
+//! Until the cluster has settled, each of the two nodes may have any state since it last did.
+//!
+//! Must not: share code with weft, or read its rows. Only allocated addresses come from weft.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use serde_json::{Value, json};
+use weft_fabric::policy::{Subject, passes, passes_to_itself, verdicts};
+use weft_fabric::{probe::Probe, responder::Transport};
+
+use super::addresses::{
+    self, DNS_POD, DOMAINS, NODES, OUTSIDE, ROUTED_TO, host, like, namespace_of, tenant_of,
+};
+use super::features::Feature;
+use super::state::{Pod, Service, State};
+use super::ways::{Arrival, Directory, Way};
+use crate::cases::lab::underlay;
+
+/// The network of one state.
+pub(super) struct Model<'a> {
+    state: &'a State,
+    directory: &'a Directory,
+    policies: Vec<Value>,
+    /// The policies for a pod that has resolved all names: they have networks instead.
+    resolved: Vec<Value>,
+}
+
+/// A packet that its first node has passed on.
+#[derive(Clone, Copy)]
+struct Forwarded {
+    source: IpAddr,
+    to: IpAddr,
+    probe: Probe,
+}
+
+/// Returns whether nodes with any of these states can deliver a packet like this.
+pub(super) fn may_arrive(models: &[Model<'_>], way: &Way, arrival: &Arrival) -> bool {
+    // The identity in a packet shows the labels of a sender that the receiver's node does not know.
+    let senders = Vec::from_iter(models.iter().filter_map(|it| it.state.pods.get(&way.from)));
+    models.iter().any(|first| {
+        first.entries(way).into_iter().any(|node| {
+            let mut packets = first.forward(way, node);
+            packets.retain(|it| it.source == arrival.source);
+            // A change is atomic on each node.
+            let is_possible = |last: &&Model<'_>| {
+                std::ptr::eq(first, *last) || last.node_of(&arrival.at) != Some(node)
+            };
+            models.iter().filter(is_possible).any(|last| {
+                packets
+                    .iter()
+                    .any(|it| last.receiver(way, *it, &senders) == Some(&arrival.at))
+            })
+        })
+    })
+}
+
+impl<'a> Model<'a> {
+    pub(super) fn new(state: &'a State, directory: &'a Directory) -> Model<'a> {
+        let policies = Vec::from_iter(state.policies.values().flatten().cloned());
+        let mut resolved = policies.clone();
+        resolved.iter_mut().for_each(resolve);
+        Model {
+            state,
+            directory,
+            policies,
+            resolved,
+        }
+    }
+
+    /// Returns the nodes at which a packet can enter. Only an announced address has several.
+    pub(super) fn entries(&self, way: &Way) -> Vec<u8> {
+        if way.from != OUTSIDE {
+            return Vec::from_iter(self.node_of(&way.from));
+        }
+        let addressed = NODES.into_iter().find(|it| underlay(*it).contains(&way.to));
+        match (addressed, self.service(way)) {
+            (Some(node), _) => vec![node],
+            (_, Some((service, is_local))) if service.kind == Feature::LoadBalancer => {
+                let endpoints = self.state.endpoints(service);
+                let may_hold =
+                    |node: &u8| !is_local || endpoints.iter().any(|it| it.1.node == *node);
+                NODES.into_iter().filter(may_hold).collect()
+            }
+            _ => vec![ROUTED_TO],
+        }
+    }
+
+    /// Returns where the packets arrive that enter at a node, if all nodes have this state.
+    pub(super) fn arrivals(&self, way: &Way, node: u8) -> BTreeSet<Arrival> {
+        let arrival = |packet: Forwarded| {
+            let at = self.receiver(way, packet, &[])?.to_owned();
+            Some(Arrival {
+                at,
+                source: packet.source,
+            })
+        };
+        self.forward(way, node)
+            .into_iter()
+            .filter_map(arrival)
+            .collect()
+    }
+
+    /// Returns whether a pod asks the cluster's DNS, and gets replies.
+    pub(super) fn resolves(&self, name: &str) -> bool {
+        let pods = self.state.pods.get(name).zip(self.state.pods.get(DNS_POD));
+        pods.is_some_and(|(pod, server)| {
+            let (from, to) = (self.subject(name, pod), self.subject(DNS_POD, server));
+            let is_open = |is_ipv4| passes(&self.policies, &from, &to, Probe::Udp(5353), is_ipv4);
+            pod.resolves && tenant_of(name).is_none() && is_open(true) && is_open(false)
+        })
+    }
+
+    /// Returns whether a packet may leave its sender only after a DNS reply.
+    pub(super) fn depends_on_a_name(&self, way: &Way) -> bool {
+        let [from, to] = [way.source, way.to].map(|it| self.subject_at(way, it));
+        let leaves = |policies| verdicts(policies, &from, &to, way.probe, way.to.is_ipv4())[0];
+        leaves(&self.resolved) && !leaves(&self.policies)
+    }
+
+    /// Returns a packet for each endpoint that the first node may choose and does not deny.
+    fn forward(&self, way: &Way, node: u8) -> Vec<Forwarded> {
+        let Way {
+            mut source,
+            to,
+            probe,
+            ..
+        } = *way;
+        let Some((service, is_local)) = self.service(way) else {
+            return Vec::from_iter(self.leave(way, Forwarded { source, to, probe }));
+        };
+        if way.from == OUTSIDE && !is_local {
+            source = self.address(&host(node), way).unwrap_or(source);
+        }
+        let probe = match probe {
+            Probe::Tcp(_) => Probe::Tcp(80),
+            _ => Probe::Udp(53),
+        };
+        let endpoints = self.state.endpoints(service).into_iter();
+        endpoints
+            .filter(|(_, pod)| !is_local || pod.node == node)
+            .filter_map(|(name, _)| self.address(name, way))
+            .filter_map(|to| self.leave(way, Forwarded { source, to, probe }))
+            .collect()
+    }
+
+    /// Returns the Service of a packet, and whether only endpoints on the first node count.
+    fn service(&self, way: &Way) -> Option<(&'a Service, bool)> {
+        let (Probe::Tcp(port) | Probe::Udp(port)) = way.probe else {
+            return None;
+        };
+        self.state.services.iter().find_map(|(&number, service)| {
+            let is_external = match service.kind {
+                Feature::ClusterIp => false,
+                _ if port == addresses::node_port(number) => true,
+                Feature::LoadBalancer => addresses::pool_ips(number).contains(&way.to),
+                Feature::ExternalIps => addresses::external_ips(number).contains(&way.to),
+                _ => false,
+            };
+            let is_local = match is_external {
+                true => service.is_external_local && way.from == OUTSIDE,
+                false => service.is_internal_local,
+            };
+            let is_meant = is_external || addresses::cluster_ips(number).contains(&way.to);
+            (is_meant && tenant_of(service.namespace) == tenant_of(&way.from))
+                .then_some((service, is_local))
+        })
+    }
+
+    /// Applies the sender's egress policies, and translates its address. `None`: it is dropped.
+    fn leave(&self, way: &Way, packet: Forwarded) -> Option<Forwarded> {
+        let Some(pod) = self.state.pods.get(&way.from) else {
+            return Some(packet);
+        };
+        let (from, to) = (
+            self.subject(&way.from, pod),
+            self.subject_at(way, packet.to),
+        );
+        let with =
+            |all: [IpAddr; 2]| like(&all, way.to).map(|source| Forwarded { source, ..packet });
+        if packet.to == way.source {
+            let is_open = passes_to_itself(&self.policies, &from, packet.probe, way.to.is_ipv4());
+            return with(addresses::hairpin_ips()).filter(|_| is_open);
+        }
+        let policies = if self.resolves(&way.from) {
+            &self.resolved
+        } else {
+            &self.policies
+        };
+        if !verdicts(policies, &from, &to, packet.probe, way.to.is_ipv4())[0] {
+            return None;
+        }
+        if !self.directory[OUTSIDE].own.contains(&packet.to) {
+            return Some(packet);
+        }
+        match self.state.egress.iter().find(|it| *it.1 == pod.app) {
+            _ if tenant_of(&way.from).is_some() => None,
+            Some(_) if self.state.assignable.is_empty() => None,
+            Some((number, _)) => with(addresses::egress_ips(*number)),
+            None => with(underlay(pod.node)),
+        }
+    }
+
+    /// Returns the receiver of a packet, if it accepts it. If this state lacks the sender, that may
+    /// also count as one of `senders`.
+    fn receiver(&self, way: &Way, packet: Forwarded, senders: &[&Pod]) -> Option<&'a str> {
+        if self.directory[OUTSIDE].own.contains(&packet.to) {
+            return Some(OUTSIDE);
+        }
+        let (name, pod) = self.pod_at(way, packet.to)?;
+        if packet.to == way.source || self.address(&host(pod.node), way) == Some(packet.source) {
+            return Some(name);
+        }
+        let unknown = senders
+            .iter()
+            .filter(|_| !self.state.pods.contains_key(&way.from));
+        let unknown = unknown.map(|it| self.subject(&way.from, it));
+        let to = self.subject(name, pod);
+        let is_open = unknown
+            .chain([self.subject_at(way, packet.source)])
+            .any(|from| verdicts(&self.policies, &from, &to, packet.probe, way.to.is_ipv4())[1]);
+        (is_open && tenant_of(name) == tenant_of(&way.from)).then_some(name)
+    }
+
+    /// Returns the pod that has an address on the sender's router.
+    fn pod_at(&self, way: &Way, address: IpAddr) -> Option<(&'a String, &'a Pod)> {
+        self.state.pods.iter().find(|(name, _)| {
+            self.directory
+                .get(*name)
+                .is_some_and(|it| match tenant_of(&way.from) {
+                    None => it.shown.contains(&address),
+                    tenant => tenant == tenant_of(name) && it.own.contains(&address),
+                })
+        })
+    }
+
+    fn subject_at(&self, way: &Way, address: IpAddr) -> Subject {
+        match self.pod_at(way, address) {
+            Some((name, pod)) => self.subject(name, pod),
+            None => Subject {
+                addresses: vec![address],
+                ..Subject::default()
+            },
+        }
+    }
+
+    fn subject(&self, name: &str, pod: &Pod) -> Subject {
+        let namespace = namespace_of(name);
+        let label = |key: &str, value: &str| (key.to_owned(), value.to_owned());
+        let team = label("team", self.state.team(namespace));
+        let http = pod
+            .names_port
+            .then(|| ("http".to_owned(), Transport::Tcp, 80));
+        Subject {
+            namespace: namespace.to_owned(),
+            namespace_labels: [team, label("kubernetes.io/metadata.name", namespace)].into(),
+            labels: [label("app", pod.app)].into(),
+            addresses: self
+                .directory
+                .get(name)
+                .map(|it| it.own.clone())
+                .unwrap_or_default(),
+            named_ports: Vec::from_iter(http),
+        }
+    }
+
+    fn address(&self, name: &str, way: &Way) -> Option<IpAddr> {
+        like(&self.directory.get(name)?.own, way.to)
+    }
+
+    fn node_of(&self, name: &str) -> Option<u8> {
+        let of_pod = self.state.pods.get(name).map(|it| it.node);
+        of_pod.or_else(|| NODES.into_iter().find(|it| host(*it) == name))
+    }
+}
+
+/// Replaces each peer that has a domain name by the addresses of the matching names.
+fn resolve(value: &mut Value) {
+    if let Some(pattern) = value["domainNames"][0].as_str() {
+        let names = DOMAINS
+            .into_iter()
+            .filter(|(name, _)| match pattern.strip_prefix('*') {
+                Some(parent) => name.ends_with(parent),
+                None => *name == pattern,
+            });
+        let networks = names
+            .flat_map(|it| underlay(it.1))
+            .map(|it| ipnet::IpNet::from(it).to_string());
+        *value = json!({"networks": Vec::from_iter(networks)});
+    }
+    match value {
+        Value::Array(all) => all.iter_mut().for_each(resolve),
+        Value::Object(all) => all.values_mut().for_each(resolve),
+        _ => {}
+    }
+}

@@ -1,0 +1,180 @@
+//! Plays one history in a lab while the probes run.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result};
+use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
+use tokio::task::JoinSet;
+use weft_e2e::internal::Dnsmasq;
+use weft_fabric::kubelet::{Pods, running};
+use weft_fabric::{fabric::FabricConfig, patience::scaled, pod::Pod};
+
+use super::addresses::{DNS_POD, DOMAINS};
+use super::cluster::Cluster;
+use super::features::{Feature, Features};
+use super::history::{History, Step};
+use super::model::Model;
+use super::probes::Probes;
+use super::state::{Change, State};
+use super::{manifests, promises};
+use crate::cases::domain_names::{must_resolve, record};
+use crate::cases::inspect::eventually;
+use crate::cases::lab::{self, Lab, PATIENCE, tell, underlay};
+use crate::cases::policy_model::{forget_cached_flows, marker, text};
+use crate::cases::programs::Setting;
+use crate::cases::{encapsulation, encryption, policies};
+
+pub(super) async fn play(history: &History) -> Result<()> {
+    let (settings, began) = (&history.settings, Instant::now());
+    let config = FabricConfig {
+        is_underlay_ipv6: settings.has(Feature::Ipv6),
+        ..FabricConfig::default()
+    };
+    lab::run_all(Setting::Remote, config, "", async |lab| {
+        let (probes, mut prober) = (Probes::default(), JoinSet::new());
+        let cluster = Cluster::start(lab, settings, &probes).await?;
+        prober.spawn(probes.clone().run(lab.kubelet.pods()));
+        let mut player = Player {
+            lab,
+            settings,
+            cluster,
+            probes,
+            states: Vec::new(),
+            unwritten: None,
+            dns: None,
+        };
+        tokio::select! {
+            played = player.play(history) => played?,
+            Some(failed) = prober.join_next() => failed?.context("the probes")?,
+        }
+        prober.shutdown().await;
+        let sent = std::mem::take(&mut *player.probes.lock()).sent;
+        let arrived = sent.iter().filter(|it| it.arrival.is_some()).count();
+        tell(&format!(
+            "{:?}: {arrived} of {} probes arrived in {:.0?}",
+            settings.0,
+            sent.len(),
+            began.elapsed()
+        ));
+        player.finish().await
+    })
+    .await
+}
+
+/// Returns the number of steps before the failure, from the output of a failed history.
+pub(super) fn steps_in(output: &str) -> Option<usize> {
+    output
+        .rsplit_once(PLAYED)?
+        .1
+        .split(':')
+        .next()?
+        .parse()
+        .ok()
+}
+
+struct Player<'a> {
+    lab: &'a mut Lab,
+    settings: &'a Features,
+    cluster: Cluster,
+    probes: Probes,
+    /// Every state that was written.
+    states: Vec<State>,
+    /// Changes that follow each other are written at once.
+    unwritten: Option<State>,
+    dns: Option<Dnsmasq>,
+}
+
+impl Player<'_> {
+    async fn play(&mut self, history: &History) -> Result<()> {
+        self.write(State::default())?;
+        for (before, step) in history.steps.values().chain([&Step::Settle]).enumerate() {
+            let played = before + usize::from(!matches!(step, Step::Settle));
+            self.take(step)
+                .await
+                .with_context(|| format!("{history}{PLAYED}{played}"))?;
+        }
+        Ok(())
+    }
+
+    async fn take(&mut self, step: &Step) -> Result<()> {
+        if let Some(state) = self.unwritten.take_if(|_| !matches!(step, Step::Change(_))) {
+            self.write(state)?;
+        }
+        match step {
+            Step::Change(change) => {
+                if let Change::Service(number, Some(service)) = change {
+                    self.probes.lock().add_service(*number, service.kind);
+                }
+                let last = || self.states.last().cloned().unwrap_or_default();
+                self.unwritten.get_or_insert_with(last).apply(change);
+            }
+            Step::Begin(fault) => self.cluster.begin(self.lab, *fault).await?,
+            Step::Wait(time) => tokio::time::sleep(Duration::from_millis(*time)).await,
+            Step::Settle => self.settle().await?,
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, state: State) -> Result<()> {
+        let mut objects = manifests::objects(self.settings, &state);
+        self.states.push(state);
+        objects.push(marker(self.states.len()).0);
+        self.probes.lock().states.end = self.states.len();
+        self.lab.write("case", Some(&text(&objects)))
+    }
+
+    async fn settle(&mut self) -> Result<()> {
+        self.cluster.end_faults(self.lab)?;
+        let (lab, last) = (&*self.lab, self.states.len() - 1);
+        eventually(async || lab.await_group(&marker(self.states.len()).1).await).await?;
+        let wanted = &self.states[last].pods;
+        let are_all =
+            |pods: &Pods| pods.keys().eq(wanted.keys()) && running(pods).len() == wanted.len();
+        let pods = lab.kubelet.wait(scaled(PATIENCE), are_all).await?;
+        // This wait is cheaper than that of the audit, which compiles again and again.
+        lab.nbctl_with(&["--wait=hv"], "sync").await?;
+        policies::settle(lab).await?;
+        // The revalidation that has just ended may have begun before the last change of flows.
+        for node in lab.fabric.nodes() {
+            node.appctl("revalidator/wait", &[]).await?;
+        }
+        forget_cached_flows(lab).await?;
+        let (directory, mut ways) = {
+            let mut prober = self.probes.lock();
+            prober.follow(&pods)?;
+            prober.states.start = last;
+            (prober.directory.clone(), Vec::from_iter(prober.ways()))
+        };
+        let models = Vec::from_iter(self.states.iter().map(|it| Model::new(it, &directory)));
+        if let (None, Some(pod)) = (&self.dns, pods.iter().find(|it| it.name() == DNS_POD)) {
+            let records = DOMAINS.map(|(name, number)| record(name, underlay(number)));
+            self.dns = Some(Dnsmasq::start(pod, &records)?);
+        }
+        for pod in pods.iter().filter(|it| models[last].resolves(it.name())) {
+            self.resolve_all(pod).await?;
+        }
+        promises::all_allowed_arrives(&self.probes, &models).await?;
+        ways.shuffle(&mut StdRng::seed_from_u64(last.try_into()?));
+        promises::traces_agree(&models[last], &ways).await?;
+        promises::nothing_denied_has_arrived(&self.probes, &models)
+    }
+
+    async fn resolve_all(&self, pod: &Pod) -> Result<()> {
+        for (name, _) in DOMAINS {
+            for family in self.settings.families() {
+                eventually(async || must_resolve(pod, name, family).await).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes what the audit of the lab would find left over.
+    async fn finish(self) -> Result<()> {
+        if self.settings.has(Feature::Encryption) {
+            encryption::switch(self.lab, false).await?;
+        }
+        encapsulation::uninstall(self.lab).await
+    }
+}
+
+const PLAYED: &str = "steps played: ";
