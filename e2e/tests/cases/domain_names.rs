@@ -272,8 +272,6 @@ pub(super) async fn a_flood_of_names_harms_no_other_pod_and_other_servers_open_n
             for number in 0..1 << 17 {
                 if number % 50 == 0 {
                     ticks.tick().await;
-                    // Late ticks are ready at once, and the other pod's client shares this task.
-                    tokio::task::yield_now().await;
                 }
                 let address = Ipv4Addr::from_bits(Ipv4Addr::new(198, 18, 0, 0).to_bits() + number);
                 let name = format!("{}.cdn.example", address.to_string().replace('.', "-"));
