@@ -20,6 +20,9 @@ pub struct Kind {
 
 /// Returns kind's configuration of a dual-stack cluster with three nodes and without a network
 /// plugin. `kube_proxy` is a mode of kube-proxy, or `none`. It also starts with cgroup v1.
+///
+/// The scheduler and the controller manager hold no Leases. On a busy machine they would lose them
+/// and restart.
 pub fn configuration(kube_proxy: &str) -> String {
     format!(
         "
@@ -33,6 +36,11 @@ kubeadmConfigPatches:
   kind: KubeletConfiguration
   metadata: {{name: config}}
   failCgroupV1: false
+- |
+  apiVersion: kubeadm.k8s.io/v1beta3
+  kind: ClusterConfiguration
+  controllerManager: {{extraArgs: {{leader-elect: 'false'}}}}
+  scheduler: {{extraArgs: {{leader-elect: 'false'}}}}
 "
     )
 }
