@@ -42,16 +42,20 @@ fn check_commit(root: &Path, commit: &str, left_out: &[&str]) -> Result<()> {
             redirect(&entry.path(), &entry.file_name().to_string_lossy())?;
         }
     }
-    run(cargo::command()
-        // --all-targets omits `kind`, because its manifest excludes it from `cargo test`.
-        .args(["check", "--workspace", "--all-targets", "--test=*"])
-        .args(left_out.iter().map(|it| format!("--exclude=old-{it}")))
-        .args(["--keep-going", "--message-format=short", "--target-dir"])
-        .arg(cargo::target(root))
-        .current_dir(&tree))
-    .with_context(|| {
-        format!("programs of {commit} no longer compile: restore the API that they use")
-    })
+    // --all-targets omits `kind`, because its manifest excludes it from `cargo test`. It also
+    // overrides --test, so that needs a command of its own.
+    for targets in ["--all-targets", "--test=*"] {
+        run(cargo::command()
+            .args(["check", "--workspace", targets])
+            .args(left_out.iter().map(|it| format!("--exclude=old-{it}")))
+            .args(["--keep-going", "--message-format=short", "--target-dir"])
+            .arg(cargo::target(root))
+            .current_dir(&tree))
+        .with_context(|| {
+            format!("programs of {commit} no longer compile: restore the API that they use")
+        })?;
+    }
+    Ok(())
 }
 
 /// Replaces the folder `tree` with the files of a tag or commit. Returns the commit's full hash.
