@@ -1,5 +1,5 @@
 //! Opens what the first release (commit e269841) has stored in a cluster, on nodes and on disk.
-//! `docs/reference/formats.md` lists all formats.
+//! `docs/reference/formats.md` lists all formats, and [`captured`] opens those of later commits.
 //!
 //! | file | content |
 //! | --- | --- |
@@ -29,6 +29,7 @@ use weft_schema::{nb, service};
 use api_server::ApiServer;
 
 mod api_server;
+mod captured;
 
 const NAMESPACE: &str = "weft-system";
 const SECRET: &str = "/api/v1/namespaces/weft-system/secrets/weft-authorities";
