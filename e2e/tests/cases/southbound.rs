@@ -33,6 +33,8 @@ pub(super) async fn ovn_sbctl_shows_the_nodes_and_their_ports() -> Result<()> {
         lab.expect("ovn-bridge-mappings");
         n2.vsctl(&[&set[..], &ids].concat()).await?;
         serve(lab)?;
+        // A gateway chassis is reported as unknown until its switch has a tunnel port.
+        lab.flows_are_as_computed().await?;
         let mut rows = String::from("ls-add blue\nlr-add gw\n");
         rows += &joined("gw", "blue", "0a:00:00:00:01:01", "10.81.0.1/24");
         rows += &pod("blue", "a", "n1", "0a:00:00:00:81:02 10.81.0.2");
