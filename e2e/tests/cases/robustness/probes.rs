@@ -49,6 +49,10 @@ pub(super) struct Prober {
     ends: BTreeMap<String, End>,
     /// The rest of the current pass over all ways.
     pass: Vec<Way>,
+    /// Number of probes before the last tick.
+    earlier: usize,
+    /// True if one of these has only now arrived or returned, so a switch has a backlog.
+    is_behind: bool,
 }
 
 pub(super) struct Sent {
@@ -152,6 +156,12 @@ impl Prober {
     }
 
     fn send_some(&mut self, random: &mut StdRng) {
+        self.earlier = self.sent.len();
+        // A probe passes the queue of ovs-vswitchd many times. If that overflows, hardly any
+        // completes its way.
+        if std::mem::take(&mut self.is_behind) {
+            return;
+        }
         if self.pass.is_empty() {
             self.pass = Vec::from_iter(self.ways());
             self.pass.shuffle(random);
@@ -215,12 +225,16 @@ impl Prober {
         let (from, to, data) = parse_opening(frame)?;
         if to.port() >= FIRST_PORT {
             let numbers = usize::from(to.port() - FIRST_PORT)..self.sent.len();
-            let sent = &mut self.sent[numbers.step_by(PORTS).next_back()?];
+            let number = numbers.step_by(PORTS).next_back()?;
+            let sent = &mut self.sent[number];
             let port = match sent.way.probe {
                 Probe::Icmp => 0,
                 Probe::Tcp(port) | Probe::Udp(port) => port,
             };
-            sent.has_reply |= sent.way.from == at && from == (sent.way.to, port).into();
+            if !sent.has_reply && sent.way.from == at && from == (sent.way.to, port).into() {
+                sent.has_reply = true;
+                self.is_behind |= number < self.earlier;
+            }
             return Some(());
         }
         // Hosts forward the probes of others, and the underlay floods some.
@@ -236,6 +250,7 @@ impl Prober {
             at,
             source: from.ip(),
         };
+        self.is_behind |= number < self.earlier;
         sent.arrival = Some(arrival.clone());
         self.arrivals.push((
             sent.way.clone(),
@@ -267,7 +282,7 @@ fn source_port(number: usize) -> u16 {
 pub(super) const TICK: Duration = Duration::from_millis(50);
 /// Probes in a tick.
 const BATCH: usize = 3;
-const URGENT_BATCH: usize = 25;
+const URGENT_BATCH: usize = 16;
 const TOKEN: &str = "probe ";
 /// Source ports are above the node ports, as those of Linux are.
 const FIRST_PORT: u16 = 32_768;
