@@ -292,7 +292,9 @@ fn unexpected_of(node: &Node) -> Vec<String> {
             .any(|level| line.contains(level))
     };
     let log = node.logs();
-    let lines = log.lines().filter(is_bad).filter(|line| !is_expected(line));
+    let is_explained = |line: &str| line.contains(UNRECORDED_FLOW) && log.contains(LATE_PACKET);
+    let lines = log.lines().filter(is_bad);
+    let lines = lines.filter(|line| !is_expected(line) && !is_explained(line));
     lines
         .map(|line| format!("{}: {line}", node.name()))
         .collect()
@@ -487,6 +489,12 @@ async fn interfaces(node: &Node, name: &NodeName) -> anyhow::Result<Vec<Input>> 
 }
 
 const SCRATCH: &str = "audit";
+/// A packet has waited for a busy `ovs-vswitchd` until its recirculation or its port was gone. The
+/// switch then caches a flow that drops this packet, and keeps no record of that flow.
+const LATE_PACKET: &str = "|INFO|received packet on unassociated datapath port";
+/// The switch finds such a flow, and deletes it.
+const UNRECORDED_FLOW: &str =
+    "Failed to acquire udpif_key corresponding to unexpected flow (Invalid argument)";
 /// Texts of expected log lines, each with its reason.
 const EXPECTED: &[&str] = &[
     // A client disconnects from ovsdb-server while an update is on its way. ovs-vsctl and the CNI
