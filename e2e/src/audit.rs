@@ -520,6 +520,9 @@ const EXPECTED: &[&str] = &[
     "failed to flow_get (No such file or directory)",
     "failed to flow_del (No such file or directory)",
     "Failed to acquire udpif_key corresponding to unexpected flow (No such file or directory)",
+    // A case has stopped a switch or deleted its bridge while a recirculation was in use. Open
+    // vSwitch logs this only while it frees the bridge.
+    "left allocated when ofproto (br-int) is destructed",
     // Open vSwitch was not scheduled for some time, because the machine is busy.
     "|timeval|WARN|",
     "|timeval(",
