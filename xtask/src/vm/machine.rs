@@ -343,7 +343,8 @@ const CONSOLE_TAIL: usize = 40;
 /// The kernel's command line. A panic ends the machine at once. No clock source is set: on a busy
 /// host the kernel calibrates an emulated processor's time stamp counter wrongly, and a clock based
 /// on it runs several times too fast.
-const KERNEL_LINE: &str = "console=ttyS0 loglevel=5 panic=-1 mitigations=off rdinit=/init";
+const KERNEL_LINE: &str =
+    "console=ttyS0 loglevel=5 panic=-1 mitigations=off hostname=localhost rdinit=/init";
 
 #[cfg(test)]
 mod tests {
