@@ -139,7 +139,8 @@ pub(super) fn syn(
 }
 
 /// Returns the source, the destination and the data of a datagram, a SYN, a SYN-ACK, or an echo
-/// request or reply. The identifier of an echo is the port of its client, and its server has port 0.
+/// request or reply. The identifier of an echo is the port of its client, and its server has port
+/// 0.
 pub(super) fn parse_opening(frame: &[u8]) -> Option<(SocketAddr, SocketAddr, &[u8])> {
     let (addresses, protocol, rest): ([IpAddr; 2], _, _) = match payload_of(frame, IPV4) {
         Some(packet) => {

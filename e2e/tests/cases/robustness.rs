@@ -7,7 +7,8 @@
 //! ```
 //!
 //! Each history gets a sandbox of its own, in which the same case starts again with `WEFT_SEED` and
-//! `WEFT_STEPS`. With these variables, a case plays only that history, so they also replay a failure.
+//! `WEFT_STEPS`. With these variables, a case plays only that history, so they also replay a
+//! failure.
 
 mod addresses;
 mod cluster;

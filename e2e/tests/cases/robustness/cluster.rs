@@ -185,7 +185,8 @@ const PROVOKED: &[&str] = &[
     "|jsonrpc|WARN|tcp:",
     "|reconnect|WARN|tcp:",
     "no response to inactivity probe",
-    // A switch deletes cached flows that it has no record of, such as those from before its restart.
+    // A switch deletes cached flows that it has no record of, such as those from before its
+    // restart.
     "Failed to acquire udpif_key corresponding to unexpected flow (Invalid argument)",
     // Summaries of repeated lines. The next line has the message, and is judged by itself.
     "due to excessive rate",

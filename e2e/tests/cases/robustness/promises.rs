@@ -90,8 +90,8 @@ pub(super) async fn all_allowed_arrives(probes: &Probes, models: &[Model<'_>]) -
     Ok(())
 }
 
-/// Compares `weft trace` with the arrivals, which the packets have confirmed. A trace costs far more
-/// than a probe, so this takes only the first ways of each kind.
+/// Compares `weft trace` with the arrivals, which the packets have confirmed. A trace costs far
+/// more than a probe, so this takes only the first ways of each kind.
 pub(super) async fn traces_agree(model: &Model<'_>, ways: &[Way]) -> Result<()> {
     let (mut counts, outside) = (BTreeMap::new(), outside_ips());
     let egress = [1, 2].map(egress_ips).concat();
