@@ -75,6 +75,6 @@ pub(super) async fn migrate(lab: &Lab, neutron: &Neutron, server: &Machine) -> R
     .await?;
     download.transfer().await.context("at the end")?;
     target.stop().await?;
-    neutron.delete("ports", &port).await?;
+    neutron.delete_unplugged(&port).await?;
     neutron.delete("security-group-rules", &rule).await
 }

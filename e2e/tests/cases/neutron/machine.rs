@@ -101,7 +101,7 @@ impl Machine {
 
     /// Stops the machine, and deletes its port.
     pub(super) async fn remove(self, neutron: &Neutron) -> Result<()> {
-        neutron.delete("ports", &self.stop(neutron).await?).await
+        neutron.delete_unplugged(&self.stop(neutron).await?).await
     }
 
     /// Waits until the machine with this name answers at an address and a TCP port.

@@ -99,6 +99,21 @@ impl Neutron {
         self.request("DELETE", &path, None).await.map(drop)
     }
 
+    /// Deletes a port whose interface is gone. Neutron shows the port as down before it has noted
+    /// that revision for OVN. A deletion in between fails a foreign key of its own database.
+    pub(super) async fn delete_unplugged(&self, port: &Value) -> Result<()> {
+        eventually(async || {
+            let port = self.read("ports", port).await?;
+            let (id, revision) = (port["id"].as_str(), &port["revision_number"]);
+            let noted = format!("{} (type: ports) to {revision}", id.context("no ID")?);
+            let is_done = port["status"] == "DOWN" && self.log().contains(&noted);
+            ensure!(is_done, "Neutron still updates {port}");
+            Ok(())
+        })
+        .await?;
+        self.delete("ports", port).await
+    }
+
     /// Sends a request for a path below `/v2.0/`. Returns `null` for an empty reply.
     pub(super) async fn request(
         &self,
