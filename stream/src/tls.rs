@@ -7,7 +7,8 @@
 //!
 //! Certificates can be replaced while weft runs. Before every handshake, three `stat` calls show
 //! whether the files have changed. If the new files do not fit together, the previous set stays in
-//! use: a key may be replaced shortly before its certificate. Open streams are not affected.
+//! use: a key may be replaced shortly before its certificate. Open streams end only if the CA of
+//! their peer has left.
 //!
 //! Sessions are never resumed, so a peer shows its certificate every time.
 //!
@@ -17,6 +18,7 @@ mod failure;
 mod files;
 mod name;
 mod secured;
+mod trust;
 mod verify;
 
 use std::collections::BTreeMap;
@@ -24,10 +26,12 @@ use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::{Duration, Instant};
 
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::ServerName;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::version::{TLS12, TLS13};
@@ -44,6 +48,7 @@ use self::files::{Material, Stamp};
 pub use self::files::{TlsError, TlsFiles};
 pub use self::name::{PeerName, PeerNameError};
 pub(crate) use self::secured::Secured;
+use self::trust::Trust;
 use self::verify::{ExpectedName, ServerVerifier};
 use crate::callers::Callers;
 use crate::remote::{Passive, Remote};
@@ -80,6 +85,8 @@ struct Inner {
 struct State {
     loaded: Arc<Loaded>,
     stamp: Stamp,
+    /// When an open stream last compared the stamp.
+    compared: Instant,
     /// The error that was logged last. It is not logged again until it changes.
     logged_error: Option<String>,
 }
@@ -90,6 +97,9 @@ struct Loaded {
     client_for_any: Arc<ClientConfig>,
     client_for_named: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
+    /// Verifiers for the peers of open streams.
+    servers: ServerVerifier,
+    clients: Arc<dyn ClientCertVerifier>,
 }
 
 impl Tls {
@@ -105,6 +115,7 @@ impl Tls {
         let state = Mutex::new(State {
             loaded,
             stamp,
+            compared: Instant::now(),
             logged_error: None,
         });
         Ok(Tls {
@@ -152,7 +163,7 @@ impl Tls {
         match acceptor.accept(stream).await {
             Ok(stream) => {
                 let stream = TlsStream::Server(stream);
-                Ok(Secured::new(stream, Arc::clone(&loaded.own_certificate)))
+                Ok(Secured::new(stream, Trust::new(self, loaded)))
             }
             Err(error) => Err(TlsFailure::from_handshake(error, &loaded.own_certificate)),
         }
@@ -164,6 +175,17 @@ impl Tls {
         let refreshed = tokio::task::spawn_blocking(move || tls.refresh_blocking()).await;
         // The blocking task fails only while the runtime shuts down.
         refreshed.unwrap_or_else(|_| Arc::clone(&self.lock().loaded))
+    }
+
+    /// Like [`Tls::refresh`] on this thread, unless another stream has done that within `age`.
+    fn loaded_within(&self, age: Duration) -> Arc<Loaded> {
+        let mut state = self.lock();
+        if state.compared.elapsed() < age {
+            return Arc::clone(&state.loaded);
+        }
+        state.compared = Instant::now();
+        drop(state);
+        self.refresh_blocking()
     }
 
     fn refresh_blocking(&self) -> Arc<Loaded> {
@@ -269,17 +291,13 @@ impl TlsClient {
         let loaded = self.tls.refresh().await;
         let (config, name) = match &self.name {
             Some(name) => (&loaded.client_for_named, name.server_name().clone()),
-            // rustls requires a name. This one is neither verified nor sent.
-            None => (
-                &loaded.client_for_any,
-                ServerName::from(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
-            ),
+            None => (&loaded.client_for_any, unused_name()),
         };
         let connector = TlsConnector::from(Arc::clone(config));
         let own_certificate = Arc::clone(&loaded.own_certificate);
         match connector.connect(name, stream).await {
             Ok(stream) => {
-                let stream = Secured::new(TlsStream::Client(stream), own_certificate);
+                let stream = Secured::new(TlsStream::Client(stream), Trust::new(&self.tls, loaded));
                 self.note_expiry(&stream);
                 Ok(stream)
             }
@@ -310,7 +328,7 @@ impl Loaded {
         let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&TLS13, &TLS12])
             .map_err(|error| unusable(&error))?
-            .with_client_cert_verifier(verifier)
+            .with_client_cert_verifier(Arc::clone(&verifier))
             .with_cert_resolver(Arc::clone(&resolver) as Arc<_>);
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
@@ -322,6 +340,8 @@ impl Loaded {
             client_for_any: client(ExpectedName::Any)?,
             client_for_named: client(ExpectedName::Dialled)?,
             server: Arc::new(server),
+            servers: ServerVerifier::new(roots, &provider, ExpectedName::Any),
+            clients: verifier,
         })
     }
 }
@@ -363,6 +383,11 @@ impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Tls").field(&self.inner.files).finish()
     }
+}
+
+/// Returns a name that no certificate has, and that is not sent. rustls always requires one.
+fn unused_name() -> ServerName<'static> {
+    ServerName::from(IpAddr::V4(Ipv4Addr::UNSPECIFIED))
 }
 
 /// Returns the TLS error that a stream has wrapped in an I/O error, if there is one.

@@ -3,7 +3,7 @@
 use weft_stream::pki::{Authority, Period, Subject};
 use weft_stream::{Tls, TlsFiles};
 
-use crate::world::{World, load, meet, node, to, write};
+use crate::world::{PATIENCE, World, exchange, load, meet, meet_and, node, to, write};
 
 fn refused(files: TlsFiles) -> String {
     Tls::load(files).expect_err("bad files").to_string()
@@ -157,5 +157,41 @@ fn a_ca_loaded_from_its_files_can_issue_certificates() {
     ] {
         let error = Authority::load(certificate, key).expect_err("no CA");
         assert!(error.to_string().contains("weft pki init"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn only_the_open_streams_of_a_removed_ca_end_whichever_side_has_dialled() {
+    for dials in [true, false] {
+        let (world, period) = (World::new(), Period::days(1));
+        let newer = Authority::create("newer", period).expect("a CA").0;
+        let issued = newer.issue(&node("n2"), period).expect("issued");
+        let own = world.controller(period);
+        let both = [world.nodes.certificate(), newer.certificate()].concat();
+        write(&own.ca_certificate, &both);
+        let controller = load(&own);
+        let connect = async |peer: TlsFiles| {
+            let mut sides = [controller.clone(), load(&peer)];
+            sides.rotate_left(usize::from(!dials));
+            let [dialling, accepting] = sides;
+            let ends = meet_and(dialling.to_anyone(), accepting, async |it| Ok(it)).await;
+            (ends.0.expect("a stream"), ends.1.expect("a stream"))
+        };
+        let mut kept = connect(world.write("n2", &issued, world.controllers.certificate())).await;
+        let mut old = connect(world.node("n1", period)).await;
+        write(&own.ca_certificate, newer.certificate());
+        let mut ticks = tokio::time::interval(PATIENCE / 200);
+        let error = tokio::time::timeout(PATIENCE, async {
+            loop {
+                ticks.tick().await;
+                let result = tokio::try_join!(exchange(&mut old.0), exchange(&mut old.1));
+                tokio::try_join!(exchange(&mut kept.0), exchange(&mut kept.1)).expect("kept");
+                if let Err(error) = result {
+                    return error;
+                }
+            }
+        });
+        let error = error.await.expect("an end");
+        assert!(error.contains("has left"), "{error}");
     }
 }

@@ -79,6 +79,15 @@ pub(crate) async fn meet(
     dialling: TlsClient,
     accepting: Tls,
 ) -> (Result<(), String>, Result<(), String>) {
+    meet_and(dialling, accepting, async |mut it| exchange(&mut it).await).await
+}
+
+/// Like [`meet`], and each end passes its stream to `talk`.
+pub(crate) async fn meet_and<T>(
+    dialling: TlsClient,
+    accepting: Tls,
+    talk: impl AsyncFn(Box<dyn Stream>) -> Result<T, String>,
+) -> (Result<T, String>, Result<T, String>) {
     let local = Passive::Ssl {
         port: 0,
         address: Some([127, 0, 0, 1].into()),
@@ -93,17 +102,17 @@ pub(crate) async fn meet(
     let remote = Remote::Ssl { host, port };
     let dials = async {
         let stream = dial(&remote, Some(&dialling), PATIENCE).await;
-        exchange(stream.map_err(|error| error.to_string())?).await
+        talk(stream.map_err(|error| error.to_string())?).await
     };
     let accepts = async {
         let (incoming, peer) = listener.accept().await.expect("a connection");
         assert!(peer.starts_with("ssl:127.0.0.1:"), "{peer}");
-        exchange(incoming.finish().await.map_err(|error| error.to_string())?).await
+        talk(incoming.finish().await.map_err(|error| error.to_string())?).await
     };
     tokio::join!(dials, accepts)
 }
 
-async fn exchange(mut stream: Box<dyn Stream>) -> Result<(), String> {
+pub(crate) async fn exchange(stream: &mut Box<dyn Stream>) -> Result<(), String> {
     let both = async {
         stream.write_all(b"word").await?;
         stream.flush().await?;

@@ -3,7 +3,7 @@
 //! Must not: hide the end of the stream, from which a reader detects a message that was cut off.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -18,29 +18,29 @@ use tokio_rustls::TlsStream;
 
 use super::failure::{OwnCertificate, TlsFailure, names};
 use super::name::PeerName;
-use super::rustls_error;
+use super::trust::Trust;
+use super::{rustls_error, unused_name};
 
 /// A stream after the TLS handshake.
 #[derive(Debug)]
 pub(crate) struct Secured {
     stream: TlsStream<TcpStream>,
     own_certificate: Arc<OwnCertificate>,
+    trust: Trust,
     /// The peer may still refuse this process's certificate. In TLS 1.3 a client learns of that
     /// only after the handshake.
     may_be_refused: bool,
 }
 
 impl Secured {
-    pub(super) fn new(
-        stream: TlsStream<TcpStream>,
-        own_certificate: Arc<OwnCertificate>,
-    ) -> Secured {
+    pub(super) fn new(stream: TlsStream<TcpStream>, trust: Trust) -> Secured {
         let version = stream.get_ref().1.protocol_version();
         let may_be_refused =
             matches!(stream, TlsStream::Client(_)) && version == Some(ProtocolVersion::TLSv1_3);
         Secured {
             stream,
-            own_certificate,
+            own_certificate: Arc::clone(&trust.loaded.own_certificate),
+            trust,
             may_be_refused,
         }
     }
@@ -66,7 +66,7 @@ impl Secured {
     pub(crate) fn names(&self) -> String {
         // rustls lists the names only when verification fails, so a name is verified that no
         // certificate has.
-        let unused = ServerName::from(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+        let unused = unused_name();
         match self.verify(&unused) {
             Err(Error::InvalidCertificate(CertificateError::NotValidForNameContext {
                 presented,
@@ -106,6 +106,10 @@ impl Secured {
         }
     }
 
+    fn check_trust(&mut self) -> io::Result<()> {
+        self.trust.check(&self.stream)
+    }
+
     fn closed_at_once(&self) -> TlsFailure {
         TlsFailure::ClosedAtOnce {
             certificate: self.own_certificate.files.certificate.clone(),
@@ -134,6 +138,7 @@ impl AsyncRead for Secured {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        self.check_trust()?;
         let before = buffer.filled().len();
         Poll::Ready(
             match ready!(Pin::new(&mut self.stream).poll_read(cx, buffer)) {
@@ -157,6 +162,7 @@ impl AsyncWrite for Secured {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.check_trust()?;
         let written = ready!(Pin::new(&mut self.stream).poll_write(cx, bytes));
         Poll::Ready(written.map_err(|error| self.explain_write(cx, error)))
     }
