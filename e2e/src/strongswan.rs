@@ -31,7 +31,6 @@ impl Strongswan {
     /// # Errors
     /// If the kernel lacks IPsec, or a step fails.
     pub async fn on_all(fabric: &Fabric) -> Result<Vec<Strongswan>> {
-        Directory::init(Path::new(Self::PKI), Period::days(30))?;
         // The first key of a boot loads and tests ciphers, which takes seconds if it is emulated.
         let state = "src 192.0.2.1 dst 192.0.2.2 proto esp spi 256";
         let key = format!("aead 'rfc4106(gcm(aes))' 0x{:040} 128", 1);
@@ -101,8 +100,19 @@ impl Strongswan {
     /// # Errors
     /// If the files cannot be written, or the switch refuses them.
     pub async fn certify(node: &Node) -> Result<()> {
+        Self::certify_by(Self::PKI, node).await
+    }
+
+    /// Like [`Strongswan::certify`], with the CAs in this folder. Creates it if it is missing.
+    ///
+    /// # Errors
+    /// See [`Strongswan::certify`].
+    pub async fn certify_by(folder: &str, node: &Node) -> Result<()> {
+        if !Path::new(folder).exists() {
+            Directory::init(Path::new(folder), Period::days(30))?;
+        }
         let (name, address) = (PeerName::new(node.name())?, Some(node.encapsulation()));
-        let directory = Directory::open(Path::new(Self::PKI));
+        let directory = Directory::open(Path::new(folder));
         let made = directory.node_at(&name, address, Period::days(30), Existing::Renew)?;
         set_ssl(node, &made.files, &[]).await
     }

@@ -71,7 +71,14 @@ load() { # load KEY CERTIFICATE CA: gives charon these files, if they have chang
     # swanctl reads one certificate of a file, and there are two while the CA is being replaced.
     cp "$1" $state/private/node.pem && cp "$2" $state/x509/node.pem && cp "$here/swanctl.conf" $state &&
         awk -v to=$state/x509ca/ '/BEGIN/ { number++ } { print >(to number ".pem") }' "$3" &&
-        swanctl --load-all --clear --noprompt >&2 && loaded=$sum
+        swanctl --load-all --clear --noprompt >&2 || return 1
+    # Rekeying checks no certificate. So if a CA has left, all associations end, and the next packets start new ones.
+    cat $state/x509ca/* >$state/trusted.new
+    if grep -qsvxFf $state/trusted.new $state/trusted; then
+        swanctl --flush-certs >&2
+        for connection in weft weft6; do swanctl --terminate --ike $connection --force >/dev/null 2>&1; done
+    fi
+    mv $state/trusted.new $state/trusted && loaded=$sum
 }
 
 serve() { # serve KEY CERTIFICATE: sets problem if it fails
