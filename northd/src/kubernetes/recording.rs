@@ -8,12 +8,13 @@
 //! Each line is a JSON object: a request, the status of its answer, a part of the answer (a watch
 //! has many), or its end. Lines are in the order in which things happened.
 //!
-//! A recording contains the complete objects. It contains no credentials, because they are added to
-//! requests later.
+//! A recording contains the complete objects. It contains no credentials, no password of a
+//! BGPPeer, and no content of a Secret.
 //!
 //! Must not: be on by default, because a recording grows without bound.
 
 mod player;
+mod secrets;
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -109,11 +110,15 @@ where
         let body = asked.body().try_clone();
         let answer = self.inner.call(asked);
         Box::pin(async move {
+            let (mut body, has_secrets) = (text_of(body).await?, secrets::has_secrets(&uri));
+            if has_secrets {
+                body = secrets::take_cleaned(&mut body.into_bytes());
+            }
             recorder.write(&Line::Ask {
                 request,
                 method,
                 uri,
-                body: text_of(body).await?,
+                body,
             });
             let answer = answer.await.inspect_err(|error| {
                 recorder.write(&Line::Fail {
@@ -129,6 +134,7 @@ where
             let mut track = Track {
                 request,
                 recorder,
+                has_secrets,
                 rest: Vec::new(),
             };
             let body = body.map_frame(move |frame: Frame<Bytes>| {
@@ -155,23 +161,30 @@ async fn text_of(body: Option<Body>) -> Result<String, BoxError> {
 struct Track {
     request: u64,
     recorder: Recorder,
-    /// First bytes of a character that is not complete yet.
+    has_secrets: bool,
+    /// First bytes of a character, or of an object with secrets, that is not complete yet.
     rest: Vec<u8>,
 }
 
 impl Track {
     fn hear(&mut self, data: &[u8]) {
         self.rest.extend_from_slice(data);
+        let text = match self.has_secrets {
+            true => secrets::take_cleaned(&mut self.rest),
+            false => self.take_characters(),
+        };
+        let request = self.request;
+        self.recorder.write(&Line::Hear { request, text });
+    }
+
+    fn take_characters(&mut self) -> String {
         let whole = match std::str::from_utf8(&self.rest) {
             Ok(text) => text.len(),
             Err(error) => error.valid_up_to(),
         };
         let rest = self.rest.split_off(whole);
         let text = std::mem::replace(&mut self.rest, rest);
-        self.recorder.write(&Line::Hear {
-            request: self.request,
-            text: String::from_utf8_lossy(&text).into_owned(),
-        });
+        String::from_utf8_lossy(&text).into_owned()
     }
 }
 
@@ -180,5 +193,37 @@ impl Drop for Track {
         self.recorder.write(&Line::End {
             request: self.request,
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::StreamBody;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_password_reaches_the_client_and_not_the_file() {
+        const OBJECTS: &str = r#"{"object": {"spec": {"myASN": 64512, "password": "sesame"}}}
+{"items": [{"metadata": {"annotations": {"applied": "sesame"}}, "data": {"key": "sesame"}}]}"#;
+        for uri in [
+            "/apis/metallb.io/v1beta2/bgppeers?watch=true",
+            "/api/v1/secrets",
+        ] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            let inner = tower::service_fn(async |_| {
+                let parts = OBJECTS.as_bytes().chunks(30);
+                let parts = parts.map(|it| Ok::<_, BoxError>(Frame::data(Bytes::from(it))));
+                let parts = futures::stream::iter(Vec::from_iter(parts));
+                Ok(Response::new(StreamBody::new(parts)))
+            });
+            let recorder = Recorder::create(file.path()).unwrap();
+            let client = kube::Client::new(Recorded { inner, recorder }, "");
+            let request = Request::put(uri).body(OBJECTS.into()).unwrap();
+            assert_eq!(client.request_text(request).await.unwrap(), OBJECTS);
+            let text = std::fs::read_to_string(file.path()).unwrap();
+            let counts = ["64512", "sesame"].map(|it| text.matches(it).count());
+            assert_eq!(counts, [2, 0], "{text}");
+        }
     }
 }
