@@ -7,6 +7,7 @@
 //!
 //! Invariant: no request is sent to a server without a certificate of the cluster's CA.
 
+mod plugin;
 mod requests;
 mod servers;
 mod transport;
@@ -142,7 +143,10 @@ fn configs_for(urls: &str, pod: &kube::Config) -> Result<Vec<kube::Config>, Clie
 
 fn servers_of(configs: &[kube::Config]) -> Result<Servers, ClientError> {
     let server = |config: &kube::Config| {
-        let client = transport::client(config);
+        let client = match &config.auth_info.exec {
+            Some(exec) => Ok(plugin::client(config, exec)),
+            None => transport::client(config),
+        };
         let url = config.cluster_url.to_string();
         Ok(Server {
             url: url.trim_end_matches('/').to_owned(),
