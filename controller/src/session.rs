@@ -407,6 +407,16 @@ impl Session {
         self.acknowledged
     }
 
+    /// Returns whether the switch pauses DNS queries for this session.
+    pub(crate) fn attends(&self) -> bool {
+        packets::Sender::deadline(&self.packets.dns).is_some()
+    }
+
+    /// Returns the message after which the switch pauses no more DNS queries, if it does so now.
+    pub(crate) fn leave(&mut self) -> Option<bytes::Bytes> {
+        self.packets.dns.leave()
+    }
+
     fn connected(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         self.heard = now;
         self.echo_asked = false;

@@ -36,6 +36,14 @@ impl Attendance {
         command
     }
 
+    /// Returns the command that removes the flow.
+    #[must_use]
+    pub fn withdrawal() -> FlowMod {
+        let mut command = FlowMod::new(FlowCommand::Delete);
+        command.flow.table = table::ATTENDANCE.get();
+        command
+    }
+
     /// Returns whether the flow with this key needs it.
     #[must_use]
     pub fn is_needed_by(key: &EncodedKey) -> bool {

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -67,6 +68,8 @@ pub(super) struct Task {
     shared: Shared,
     /// The latest generation that the session has received.
     delivered: u64,
+    /// True while the switch may pause DNS queries for this task. It then ends after [`LINGER`].
+    lingers: Arc<AtomicBool>,
 }
 
 /// What happens to the connection after an event.
@@ -121,14 +124,21 @@ impl Task {
             waiting: Readers::new(),
             shared,
             delivered: 0,
+            lingers: Arc::default(),
         }
     }
 
     pub(super) async fn run(mut self) {
         let cancel = self.reporter.cancel.clone();
+        let lingers = Arc::clone(&self.lingers);
+        let mut serving = std::pin::pin!(self.serve());
         tokio::select! {
+            biased;
             () = cancel.cancelled() => {}
-            () = self.serve() => {}
+            () = &mut serving => return,
+        }
+        if lingers.load(Ordering::Relaxed) {
+            let _elapsed = tokio::time::timeout(LINGER, serving).await;
         }
     }
 
@@ -256,7 +266,15 @@ impl Task {
             ];
             let deadline = deadlines.into_iter().flatten().min();
             turn.update(self.session.need(), self.session.has_finished_turn());
+            self.lingers
+                .store(self.session.attends(), Ordering::Relaxed);
             verdict = tokio::select! {
+                () = self.reporter.cancel.cancelled(), if self.session.attends() => {
+                    // A recording has no event for this, so it ends here.
+                    self.track = None;
+                    queue.extend(self.session.leave().map(Outgoing::from));
+                    Verdict::Continue
+                }
                 received = receive_undecoded(&mut receiver) => match received {
                     Ok(Some((Header { xid, length, .. }, bytes))) => {
                         // A switch may send faster than this task reads. Then it would never wait,
@@ -562,6 +580,8 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 const GRACE: Duration = Duration::from_secs(2);
 /// Number of log lines about acknowledged bundles in a minute.
 const BUNDLE_LINES: usize = 1_000;
+/// Time for a switch to update its cached flows. Until then, it still sends queries.
+const LINGER: Duration = Duration::from_secs(1);
 const QUEUE_MAX: usize = 1024;
 /// Length of the queue to the switch from which answers to packet-ins are dropped.
 const ANSWERS_QUEUED: usize = 128;

@@ -73,7 +73,7 @@ pub(super) struct Packets {
     acl_logs: acl_logs::AclLogs,
     dhcp: dhcp::Dhcp,
     advertisements: advertisements::Advertisements,
-    dns: dns::Dns,
+    pub(super) dns: dns::Dns,
     health_checks: health_checks::HealthChecks,
     host_probes: host_probes::HostProbes,
     announcements: announcements::Announcements,

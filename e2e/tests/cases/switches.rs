@@ -173,6 +173,30 @@ pub(super) async fn dns_records_are_answered_and_other_names_need_no_controller(
         let trace = ["trace", "hand_a", "hand_b", "--probe=udp:53"];
         answers_to(&trace, 0, &["Switch lan has DNS records"]).await?;
 
+        // A controller that ends in order loses no query. Each is sent once.
+        let (server, query) = (
+            "10.85.0.12:53".parse()?,
+            dns_query("outer.test", Family::Ipv4),
+        );
+        let mut ticks = tokio::time::interval(std::time::Duration::from_millis(20));
+        let has_ended = std::cell::Cell::new(false);
+        let end = async {
+            lab.programs
+                .end(super::programs::Role::Controller)
+                .await
+                .map(|_| has_ended.set(true))
+        };
+        tokio::try_join!(end, async {
+            while !has_ended.get() {
+                ticks.tick().await;
+                exchange(a, server, &query)
+                    .await
+                    .context("during the end")?;
+            }
+            exchange(a, server, &query).await.context("after the end")
+        })?;
+        lab.restart_weft()?;
+
         // Without connection tracking, all queries of the client share one cached flow.
         for removal in ["acl-del lan\nlb-del dns", "--all destroy DNS"] {
             ask("10.85.0.12:53", "inner.test", &inner).await?;

@@ -16,7 +16,7 @@ use weft_untrusted::Allowance;
 use super::{Effect, Responder, SECOND, Sender, packet_out};
 
 #[derive(Debug)]
-pub(super) struct Dns {
+pub(in crate::session) struct Dns {
     records: BTreeMap<Name, DnsRecord>,
     /// The names of the flows with a record.
     names: BTreeMap<EncodedKey, Name>,
@@ -24,6 +24,8 @@ pub(super) struct Dns {
     deciding: BTreeSet<EncodedKey>,
     /// Time of the next renewal. `None` while there are none.
     due: Option<Instant>,
+    /// True once the session is about to end.
+    has_left: bool,
     queries: Allowance,
 }
 
@@ -37,8 +39,18 @@ impl Dns {
             names: BTreeMap::new(),
             deciding: BTreeSet::new(),
             due: None,
+            has_left: false,
             queries: Allowance::new(QUERIES_MAX, SECOND),
         }
+    }
+
+    /// Ends the renewals for good. Returns the message that ends the attendance, if there is one.
+    pub(in crate::session) fn leave(&mut self) -> Option<Bytes> {
+        self.has_left = true;
+        self.due.take()?;
+        Message::FlowMod(Box::new(Attendance::withdrawal()))
+            .encode(0)
+            .ok()
     }
 
     fn reply(&self, query: &PacketIn2) -> Option<Bytes> {
@@ -78,7 +90,8 @@ impl Sender for Dns {
     }
 
     fn start(&mut self, now: Instant) {
-        self.due = self.due.or((!self.deciding.is_empty()).then_some(now));
+        let attends = !self.deciding.is_empty() && !self.has_left;
+        self.due = self.due.or(attends.then_some(now));
     }
 
     fn stop(&mut self) {
