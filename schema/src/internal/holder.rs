@@ -11,11 +11,23 @@ pub const WATCH_INTERVAL: &str = "weft-watch-interval";
 /// candidate answers ARP or neighbour discovery for them.
 pub const ROUTED_ADDRESSES: &str = "weft-routed-addresses";
 
+/// Key of `HA_Chassis_Group.external_ids`: further nodes, separated by spaces, the preferred one
+/// first. Each may replace a member that lacks the network of an address.
+pub const SPARES: &str = "weft-spares";
+
 /// Key of `Open_vSwitch.external_ids`: the networks for which the node's host passes ARP and
 /// neighbour discovery to its switch. Commas separate entries. Each is `NETWORK MAC connected` if
 /// the interface with that MAC has a subnet around the network, or else `NETWORK MAC routed`.
 /// The [direct path](super::direct) and [VXLAN](super::vxlan) have entries of other kinds.
 pub const UPLINKS: &str = "weft-uplinks";
+
+/// Key of `Interface.external_ids` on a port that shows the link of an uplink: the name of that
+/// interface, then its networks, separated by spaces.
+pub const LINK_OF: &str = "weft-link-of";
+
+/// Replaces `connected` in an entry of [`UPLINKS`] while its interface has no link. It is never
+/// stored.
+pub const NO_LINK: &str = "down";
 
 /// Key of `Port.external_ids` on both patch ports of a watch: the name of the watched node.
 pub const WATCHED: &str = "weft-watched";
@@ -42,4 +54,6 @@ table! {
     bfd: BTreeMap<String, String>;
     /// State of the session. `forwarding` is `true` while its packets return.
     bfd_status: BTreeMap<String, String>;
+    /// For a tunnel: the interface by which it leaves, and whether that has a link.
+    status: BTreeMap<String, String>;
 }

@@ -10,11 +10,16 @@
 //!
 //! Must not: check that networks fit together, or fill in defaults that depend on the cluster.
 
+mod features;
+mod of_nodes;
+
 use std::num::NonZeroU16;
 use std::ops::RangeInclusive;
 
 use ipnet::IpNet;
 
+pub use self::features::{Announce, Encapsulation, Features, PodBlocks};
+pub use self::of_nodes::{Blocked, SetupNeeds};
 use super::AddressRange;
 use Parser::{Networks, OneOf, Ranges, Text};
 
@@ -61,30 +66,6 @@ impl Values {
     }
 }
 
-/// The settings that reach northd's index as they are, from the ConfigMap and from the options.
-///
-/// The default is the behaviour of the first release, which an upgraded cluster keeps.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Features {
-    /// The blocks from which new pods get their addresses. Running pods keep theirs.
-    pub pod_blocks: PodBlocks,
-    /// True if broadcast and multicast reach other nodes, unless a namespace is annotated.
-    pub has_multicast: bool,
-    /// The parts of `loadBalancerPools` that are written as `FIRST-LAST`. Their networks are in
-    /// [`Values::load_balancer_pools`] too.
-    pub pool_ranges: Vec<AddressRange>,
-    /// The way in which other machines learn which node has a load balancer address.
-    pub announce: Announce,
-    /// Time between the packets with which switches watch a node, in milliseconds.
-    pub watch_interval: u16,
-    /// The way in which packets between pods cross nodes.
-    pub encapsulation: Encapsulation,
-    /// The value that northd gives `NB_Global.ipsec`. `None` leaves the column to users.
-    pub ipsec: Option<bool>,
-    /// False if switches keep no record of connections. `None` leaves the option to users.
-    pub records: Option<bool>,
-}
-
 impl Features {
     /// Returns the features of a cluster that has never run the first release.
     #[must_use]
@@ -98,60 +79,6 @@ impl Features {
             }
         }
         values.features
-    }
-
-    /// Returns whether weft announces load balancer addresses. Only then does it read the objects
-    /// and annotations of MetalLB, which may otherwise run in the cluster.
-    #[must_use]
-    pub fn announces(&self) -> bool {
-        self.announce != Announce::None
-    }
-}
-
-/// The way in which other machines learn which node has a load balancer address.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Announce {
-    /// Users route the addresses, or another program announces them.
-    None,
-    /// A node replies to ARP and neighbour discovery.
-    Layer2,
-    /// The replicas tell routers by BGP.
-    Bgp,
-}
-
-/// The way in which packets between pods cross nodes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Encapsulation {
-    /// In Geneve tunnels.
-    #[default]
-    Geneve,
-    /// In [VXLAN](super::vxlan) tunnels, like all other packets.
-    Vxlan,
-    /// On the [direct path](super::direct). All other packets stay in Geneve tunnels.
-    None,
-}
-
-/// The owner of the blocks from which pods get their addresses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PodBlocks {
-    /// All namespaces share the blocks of a node, and one gateway.
-    OfNode,
-    /// Each namespace has a /29 with a gateway of its own on each of its nodes.
-    OfNamespace,
-}
-
-impl Default for Features {
-    fn default() -> Self {
-        Self {
-            pod_blocks: PodBlocks::OfNamespace,
-            has_multicast: true,
-            pool_ranges: Vec::new(),
-            announce: Announce::None,
-            watch_interval: 200,
-            encapsulation: Encapsulation::Geneve,
-            ipsec: None,
-            records: None,
-        }
     }
 }
 
@@ -543,6 +470,47 @@ pub const SETTINGS: &[Setting] = &[
         ..PLAIN
     },
     Setting {
+        key: "dnsService",
+        parser: Text(|it, text| {
+            let (namespace, name) = text.trim().split_once('/').unwrap_or_default();
+            it.features.dns_service = (namespace.to_owned(), name.to_owned());
+            let is_valid = is_label(namespace) && is_label(name);
+            require(is_valid, text, "NAMESPACE/NAME of a Service")
+        }),
+        meaning: "the Service of the cluster's DNS, for [domain names](domain-names.md), \
+            [tenants](tenants.md), virtual machines and `weft suggest`",
+        default: "`kube-system/kube-dns`",
+        example: "openshift-dns/dns-default",
+        flag: Some(Flag {
+            name: "dns-service",
+            value_name: "NAMESPACE/NAME",
+            help: "Service of the cluster's DNS",
+            default: "kube-system/kube-dns",
+            needs_hosts: false,
+        }),
+        ..PLAIN
+    },
+    Setting {
+        key: "clusterDomain",
+        parser: Text(|it, text| {
+            text.trim().clone_into(&mut it.features.cluster_domain);
+            let is_valid = text.len() <= 128 && text.trim().split('.').all(is_label);
+            require(is_valid, text, "a domain such as cluster.local")
+        }),
+        meaning: "the kubelets' `clusterDomain`, for the search list of [virtual \
+            machines](kubevirt.md#addresses)",
+        default: "`cluster.local`",
+        example: "k8s.example.com",
+        flag: Some(Flag {
+            name: "cluster-domain",
+            value_name: "DOMAIN",
+            help: "Domain of the cluster's DNS, for the search list of virtual machines",
+            default: "cluster.local",
+            needs_hosts: false,
+        }),
+        ..PLAIN
+    },
+    Setting {
         key: "cniBinDir",
         parser: Text(check_path),
         meaning: "directory of CNI plugins on the nodes",
@@ -568,6 +536,19 @@ pub const SETTINGS: &[Setting] = &[
         default: "`auto`",
         example: "manual",
         variable: Some("FIREWALL"),
+        ..PLAIN
+    },
+    Setting {
+        key: "blockedForPods",
+        parser: Text(|_, text| {
+            let mut all = text.trim().split(',');
+            all.try_for_each(|it| it.parse::<Blocked>().map(drop))
+        }),
+        meaning: "TCP ports and addresses outside the pod network that pods must not reach, \
+            separated by commas without spaces. Port 53 stays open",
+        default: "none",
+        example: "22623,192.0.2.254",
+        variable: Some("BLOCKED_FOR_PODS"),
         ..PLAIN
     },
     Setting {
@@ -685,6 +666,11 @@ fn check_path(_: &mut Values, text: &str) -> Result<(), String> {
         text,
         "an absolute path of letters, digits and /._-",
     )
+}
+
+fn is_label(text: &str) -> bool {
+    let is_plain = |it: u8| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-');
+    (1..=63).contains(&text.len()) && text.bytes().all(is_plain)
 }
 
 fn require(is_valid: bool, text: &str, expected: &str) -> Result<(), String> {
