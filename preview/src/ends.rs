@@ -69,7 +69,7 @@ impl Ends {
         let mut ends = Ends {
             all: Vec::new(),
             classes: Vec::new(),
-            fronts: services::fronts(worlds.each_ref().map(|it| &*it.rows), &cluster.config),
+            fronts: services::fronts(worlds.each_ref().map(|it| &*it.rows), cluster),
             ranges,
             rules,
             worlds,

@@ -297,7 +297,7 @@ impl Sampling<'_> {
         }
         let is_needed = |id: &ObjectRef| {
             !matches!(id.kind.as_str(), "Service" | "EndpointSlice")
-                || id.namespace == DNS.0
+                || id.namespace == cluster.features.dns_service.0
                 || self.is_affected(&id.namespace)
         };
         for (_, object) in cluster.objects.iter().filter(|it| is_needed(it.0)) {
@@ -370,8 +370,6 @@ fn input(pod: Pod) -> Input {
     Input::Typed(Object::Pod(Box::new(pod)))
 }
 
-/// Namespace and name of the Service that the pods of tenants may use.
-pub(crate) const DNS: (&str, &str) = ("kube-system", "kube-dns");
 /// The kind of a stand-in's workload.
 pub(crate) const STAND_IN: &str = "StandIn";
 const SPARE_NODES: [&str; 2] = ["a-node", "another-node"];

@@ -15,6 +15,7 @@ use weft_schema::keys;
 use weft_schema::nb::LoadBalancer;
 use weft_schema::service::NODE_PORTS;
 
+use crate::cluster::Cluster;
 use crate::world::family_of;
 
 /// The name of a front.
@@ -37,6 +38,8 @@ pub(crate) enum Way {
 #[derive(Debug)]
 pub(crate) struct Front {
     pub(crate) id: FrontId,
+    /// True for the Service of the cluster's DNS.
+    pub(crate) is_dns: bool,
     /// By world and family.
     pub(crate) vips: [[Option<Vip>; 2]; 2],
 }
@@ -51,7 +54,7 @@ pub(crate) struct Vip {
 }
 
 /// Returns all fronts, ordered by name.
-pub(crate) fn fronts(worlds: [&[Row]; 2], config: &Config) -> Vec<Front> {
+pub(crate) fn fronts(worlds: [&[Row]; 2], cluster: &Cluster) -> Vec<Front> {
     let mut fronts = BTreeMap::<FrontId, [[Option<Vip>; 2]; 2]>::new();
     for (world, rows) in worlds.into_iter().enumerate() {
         for row in rows {
@@ -65,7 +68,7 @@ pub(crate) fn fronts(worlds: [&[Row]; 2], config: &Config) -> Vec<Front> {
                 let Ok(socket) = socket.parse::<SocketAddr>() else {
                     continue;
                 };
-                let way = way_of(socket.ip(), config);
+                let way = way_of(socket.ip(), &cluster.config);
                 // Pods have rows of their own for external addresses.
                 if way != Way::ClusterAddress && row.name.ends_with("@pods") {
                     continue;
@@ -91,8 +94,13 @@ pub(crate) fn fronts(worlds: [&[Row]; 2], config: &Config) -> Vec<Front> {
             }
         }
     }
-    let fronts = fronts.into_iter();
-    fronts.map(|(id, vips)| Front { id, vips }).collect()
+    let (namespace, name) = &cluster.features.dns_service;
+    let front = |(id, vips): (FrontId, _)| Front {
+        is_dns: id.service.split_once('/') == Some((namespace, name)),
+        id,
+        vips,
+    };
+    fronts.into_iter().map(front).collect()
 }
 
 /// Returns `shop/db`. `None` for a row of no Service.

@@ -17,7 +17,6 @@ use weft_schema::service::host_port;
 use crate::ends::{End, Ends, Kind};
 use crate::excerpt::Excerpt;
 use crate::ports::Ports;
-use crate::sample::DNS;
 use crate::world::Interface;
 
 /// A sender and a receiver, in one address family.
@@ -189,8 +188,7 @@ impl<'a> Situations<'a> {
             Receiver::Front(front) => {
                 let front = &ends.fronts[front];
                 let vip = front.vips[world][pair.family].as_ref();
-                let is_dns = front.id.service.split_once('/') == Some(DNS);
-                let first = from.first.as_ref().filter(|_| is_dns);
+                let first = from.first.as_ref().filter(|_| front.is_dns);
                 let address = vip.ok_or(Absence::Front)?.address;
                 (first.unwrap_or(&from.main), None, Some(address))
             }

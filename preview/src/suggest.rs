@@ -10,16 +10,18 @@ mod sweeps;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ipnet::IpNet;
+use k8s_openapi::api::core::v1::ServiceSpec;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use weft_inspect::internal::connections::{
     Connection, Connections, End, EndKind, Transport, Verdict,
 };
 use weft_inspect::internal::list;
 use weft_inspect::internal::policy::{Peer, Policy, Rule, Selector, comment};
+use weft_northd::{ObjectRef, index::Object, internal::Input};
 
 use self::sweeps::Sweeps;
 use crate::cluster::{Cluster, WorkloadId};
 use crate::recorded::name;
-use crate::sample::DNS;
 
 /// Returns the policies as YAML.
 ///
@@ -44,7 +46,7 @@ pub fn suggest(cluster: &Cluster, namespace: &str, record: &Connections) -> Resu
         };
         let [ingress, mut egress] =
             [false, true].map(|is_egress| suggesting.rules(id, lines, is_egress, &mut notes));
-        egress.push(dns());
+        egress.push(dns(cluster));
         let unrecorded = group.unrecorded_ports();
         if !unrecorded.is_empty() {
             let ports = list(unrecorded);
@@ -217,9 +219,13 @@ impl Suggesting<'_> {
     }
 
     fn is_dns(&self, end: &End) -> bool {
-        let groups = self.cluster.groups_in(DNS.0).filter(|it| names(end, it.0));
+        let (namespace, _) = &self.cluster.features.dns_service;
+        let groups = self
+            .cluster
+            .groups_in(namespace)
+            .filter(|it| names(end, it.0));
         let mut pods = groups.flat_map(|it| it.1.examples());
-        pods.any(|pod| dns_selector().matches(&pod.labels))
+        pods.any(|pod| dns_selector(self.cluster).matches(&pod.labels))
     }
 }
 
@@ -230,16 +236,40 @@ fn names(end: &End, id: &WorkloadId) -> bool {
         && (end.owner.is_empty() || end.owner == id.kind)
 }
 
-fn dns() -> Rule {
+/// Returns the rule for the pods behind the DNS Service. They may listen on another port than 53.
+fn dns(cluster: &Cluster) -> Rule {
+    let (namespace, selector) = (&cluster.features.dns_service.0, dns_selector(cluster));
+    let ports = dns_service(cluster).and_then(|it| it.ports.as_ref());
+    let port = ports.into_iter().flatten().find(|it| it.port == 53);
+    let target = port.and_then(|it| match it.target_port.as_ref()? {
+        IntOrString::Int(number) => u16::try_from(*number).ok(),
+        IntOrString::String(name) => {
+            let pods = cluster.groups_in(namespace).flat_map(|it| it.1.examples());
+            let pods = pods.filter(|pod| selector.matches(&pod.labels));
+            let mut ports = pods.flat_map(|pod| pod.ports.clone());
+            Some(ports.find(|it| it.name.as_ref() == Some(name))?.number)
+        }
+    });
+    let port = target.unwrap_or(53);
     Rule {
         comment: "the cluster's DNS".to_owned(),
-        peers: vec![Peer::Pods(DNS.0.to_owned(), dns_selector())],
-        ports: [(Transport::Tcp, 53), (Transport::Udp, 53)].into(),
+        peers: vec![Peer::Pods(namespace.clone(), selector)],
+        ports: [(Transport::Tcp, port), (Transport::Udp, port)].into(),
     }
 }
 
-fn dns_selector() -> Selector {
-    Selector::like(&[("k8s-app".to_owned(), DNS.1.to_owned())].into())
+fn dns_selector(cluster: &Cluster) -> Selector {
+    let own = dns_service(cluster).and_then(|it| it.selector.clone());
+    let usual = || [("k8s-app".to_owned(), "kube-dns".to_owned())].into();
+    Selector::like(&own.filter(|it| !it.is_empty()).unwrap_or_else(usual))
+}
+
+fn dns_service(cluster: &Cluster) -> Option<&ServiceSpec> {
+    let (namespace, name) = &cluster.features.dns_service;
+    match cluster.objects.get(&ObjectRef::service(namespace, name))? {
+        Input::Typed(Object::Service(service)) => service.spec.as_ref(),
+        _ => None,
+    }
 }
 
 /// Most comments before one policy.
