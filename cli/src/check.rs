@@ -8,7 +8,10 @@
 //! Must not: change the cluster, or connect to a node.
 
 mod answer;
+mod balancers;
 mod cluster;
+mod platform;
+mod webhooks;
 
 mod networks;
 mod nodes;

@@ -13,6 +13,9 @@
 #             built-in network and kube-proxy.
 # network     How to get such a cluster without a pod network.
 # kubeProxy   How to get it without kube-proxy.
+# dns         How to get the cluster's DNS, if it can be missing.
+# balancer    The part that `--disable` in `arguments` must name if weft has a pool.
+# lowestAddress  The remedy, if nodes take the lowest address of any interface as their own.
 # caveats     Facts that weft check cannot read from the API server, and reports as warnings.
 profiles:
   - name: kind
@@ -28,6 +31,8 @@ profiles:
   - name: rke2
     title: RKE2
     signs: {version: +rke2}
+    values:
+      config.dnsService: kube-system/rke2-coredns-rke2-coredns
     services: [10.43.0.0/16]
     network: "Set cni: none in /etc/rancher/rke2/config.yaml."
     kubeProxy: "Set disable-kube-proxy: true in /etc/rancher/rke2/config.yaml."
@@ -36,6 +41,7 @@ profiles:
     signs: {version: +k3s}
     services: [10.43.0.0/16]
     arguments: k3s.io/node-args
+    balancer: servicelb
     network: Start the servers with --flannel-backend=none --disable-network-policy.
     kubeProxy: Start the servers with --disable-kube-proxy.
   - name: microk8s
@@ -44,6 +50,7 @@ profiles:
     services: [10.152.183.0/24]
     network: Delete the objects of /var/snap/microk8s/current/args/cni-network/cni.yaml, and remove that file and Calico's conflist on each node.
     caveats:
+      - A new address of the host, such as that of weft0, restarts all containers. First create the file /var/snap/microk8s/current/var/lock/no-cert-reissue on each node.
       - kube-proxy is a part of the service kubelite, and runs on every node. It holds port 10256, so weft's pods for health checks cannot start.
   - name: talos
     title: Talos
@@ -51,10 +58,9 @@ profiles:
     values:
       # /etc is read-only.
       hostPaths.openvswitchDatabase: /var/lib/openvswitch
-    network: Set cluster.network.cni.name to none in the machine configuration.
-    kubeProxy: Set cluster.proxy.disabled to true in the machine configuration.
-    caveats:
-      - The machine configuration must list openvswitch under machine.kernel.modules.
+    network: Remove the document KubeFlannelCNIConfig from the machine configuration. Before Talos 1.14, set cluster.network.cni.name to none.
+    kubeProxy: Disable it in the document KubeProxyConfig of the machine configuration. Before Talos 1.14, set cluster.proxy.disabled to true.
+    lowestAddress: Before you install, set the kubelet's nodeIP.validSubnets and etcd's advertisedSubnets to the nodes' network in the machine configuration.
   - name: openshift
     title: OpenShift
     signs: {label: node.openshift.io/os_id}
@@ -62,6 +68,9 @@ profiles:
       # The nodes run their own Open vSwitch, and the runtime calls Multus, which calls the network.
       openvswitch.install: false
       config.cniConfDir: /run/multus/cni/net.d
+      config.dnsService: openshift-dns/dns-default
+      # The server of the nodes' Ignition configuration, and the cloud's metadata service.
+      config.blockedForPods: 22623,22624,169.254.169.254
     objects:
       - apiVersion: rbac.authorization.k8s.io/v1
         kind: RoleBinding
@@ -71,11 +80,14 @@ profiles:
     services: [172.30.0.0/16]
     network: Install the cluster with a networkType other than OVNKubernetes.
     kubeProxy: "Set deployKubeProxy: false in network.operator.openshift.io/cluster."
+    caveats:
+      - The installer's security groups on AWS lack TCP 6640 and 6653, and SELinux forbids Open vSwitch these ports. Add both rules and the port labels before the installation, or it never ends.
   - name: eks
     title: EKS
     signs: {version: -eks-}
     services: [10.100.0.0/16, 172.20.0.0/16]
-    network: Create the cluster with --no-bootstrap-self-managed-addons, or remove the add-on vpc-cni.
+    network: Create the cluster with --no-bootstrap-self-managed-addons, then install weft, then the node group, then the add-on coredns. Or remove the add-on vpc-cni.
+    dns: Keep this order after the cluster exists. Install weft, create the node group, and add the add-on coredns.
     kubeProxy: Remove the add-on kube-proxy.
   - name: aks
     title: AKS
@@ -83,9 +95,20 @@ profiles:
     services: [10.0.0.0/16]
     network: Create the cluster with --network-plugin none.
     kubeProxy: 'Run az aks update --kube-proxy-config FILE, with {"enabled": false} in the file.'
+    caveats:
+      - "Azure's load balancers keep their own address in the packets, which nodes do not route. Annotate each Service of that type with service.beta.kubernetes.io/azure-disable-load-balancer-floating-ip: \"true\"."
   - name: gke
     title: GKE
     signs: {version: -gke.}
+    objects:
+      # GKE admits these priority classes only in a namespace with a quota for them.
+      - apiVersion: v1
+        kind: ResourceQuota
+        metadata: {name: weft-critical-pods, namespace: weft-system, labels: {app.kubernetes.io/name: weft}}
+        spec:
+          hard: {pods: 1M}
+          scopeSelector:
+            matchExpressions: [{scopeName: PriorityClass, operator: In, values: [system-cluster-critical, system-node-critical]}]
     services: [34.118.224.0/20]
     network: GKE creates no cluster without a network.
     kubeProxy: GKE cannot turn it off.

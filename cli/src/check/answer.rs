@@ -13,7 +13,7 @@ use weft_inspect::internal::{Report, count, list};
 use super::cluster::Cluster;
 use super::networks::join;
 use super::values::Values;
-use super::{networks, nodes, rivals, taints};
+use super::{balancers, networks, nodes, platform, rivals, taints, webhooks};
 
 /// Returns the answer for a cluster. `given` has the values of `--set`.
 pub(super) fn of_cluster(cluster: &Cluster, given: &BTreeMap<String, String>) -> Answer {
@@ -33,13 +33,12 @@ pub(super) fn of_cluster(cluster: &Cluster, given: &BTreeMap<String, String>) ->
         report.warning(&format!("config.{notice}."), &[]);
     }
     rivals::check(cluster, &values, &mut report);
-    rivals::check_announcers(cluster, &mut values, &mut report);
+    balancers::check(cluster, &mut values, &mut report);
+    webhooks::check(cluster, &mut report);
     nodes::check(cluster, &values, &mut report);
     taints::check(cluster, &values, &mut report);
     let configuration = networks::check(cluster, &mut values, &mut report).unwrap_or_default();
-    for caveat in &profile.caveats {
-        report.warning(caveat, &[]);
-    }
+    platform::check(cluster, &values, &configuration, &mut report);
     if cluster.has_weft() {
         let advice = "The values keep its settings. kubectl weft status reports its state.";
         report.fine("weft is installed already.", &[advice]);

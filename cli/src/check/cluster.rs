@@ -22,6 +22,12 @@ pub(super) struct Cluster {
     /// Some of the running pods that are not on the host's network.
     pub(super) pods: Vec<Value>,
     pub(super) service_cidrs: Vec<Value>,
+    /// The Services of all namespaces. `None` if they were not read.
+    pub(super) services: Option<Vec<Value>>,
+    /// MetalLB's IPAddressPools.
+    pub(super) pools: Vec<Value>,
+    /// The configurations of validating and mutating webhooks.
+    pub(super) webhooks: Vec<Value>,
     /// The Service `kubernetes`.
     pub(super) api_service: Value,
     /// The ConfigMap `kubeadm-config`.
@@ -64,6 +70,11 @@ pub(super) fn items<'a>(object: &'a Value, pointer: &str) -> &'a [Value] {
 
 pub(super) fn name(object: &Value) -> &str {
     text(object, "/metadata/name")
+}
+
+/// Returns `NAMESPACE/NAME`.
+pub(super) fn full_name(object: &Value) -> String {
+    format!("{}/{}", text(object, "/metadata/namespace"), name(object))
 }
 
 pub(super) fn has_label(object: &Value, key: &str) -> bool {

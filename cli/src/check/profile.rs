@@ -25,6 +25,9 @@ pub(super) struct Profile {
     pub(super) arguments: String,
     pub(super) network: String,
     pub(super) kube_proxy: String,
+    pub(super) dns: String,
+    pub(super) balancer: String,
+    pub(super) lowest_address: String,
     pub(super) caveats: Vec<String>,
 }
 

@@ -33,6 +33,7 @@ pub(super) async fn cluster(arguments: &Check) -> Result<Cluster> {
     let system = "/api/v1/namespaces/kube-system";
     let proxies = format!("{system}/pods?labelSelector=component%3Dkube-proxy&limit=1");
     let setup = format!("/apis/batch/v1/namespaces/{NAMESPACE}/cronjobs/weft-setup");
+    let hooks = |kind| format!("/apis/{ADMISSION}/v1/{kind}webhookconfigurations");
     let mut cluster = Cluster {
         version: text(&version, "/gitVersion").to_owned(),
         nodes: all(nodes),
@@ -40,6 +41,13 @@ pub(super) async fn cluster(arguments: &Check) -> Result<Cluster> {
         proxy_pods: all(read(&proxies).await),
         pods: all(read(PODS).await),
         service_cidrs: all(read("/apis/networking.k8s.io/v1/servicecidrs").await),
+        services: read("/api/v1/services").await["items"].as_array().cloned(),
+        pools: all(read("/apis/metallb.io/v1beta1/ipaddresspools").await),
+        webhooks: [
+            all(read(&hooks("validating")).await),
+            all(read(&hooks("mutating")).await),
+        ]
+        .concat(),
         api_service: read("/api/v1/namespaces/default/services/kubernetes").await,
         kubeadm: read(&format!("{system}/configmaps/kubeadm-config")).await,
         settings: read(&format!("/api/v1/namespaces/{NAMESPACE}/configmaps/weft")).await,

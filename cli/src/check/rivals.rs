@@ -1,12 +1,11 @@
-//! Programs that already do weft's job: another pod network, kube-proxy, and programs that
-//! announce load balancer addresses.
+//! Programs that already do weft's job: another pod network, and kube-proxy.
 
 use std::net::IpAddr;
 
 use serde_json::Value;
 use weft_inspect::internal::{Report, list};
 
-use super::cluster::{Cluster, items, name, text};
+use super::cluster::{Cluster, full_name, items, name, text};
 use super::networks::{of_present_pods, parse};
 use super::values::Values;
 
@@ -68,24 +67,6 @@ pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
     }
 }
 
-/// Keeps a new installation from announcing the addresses that another program announces.
-pub(super) fn check_announcers(cluster: &Cluster, values: &mut Values, report: &mut Report) {
-    let is_announcer = |set: &Value| {
-        let id = format!("{}/{}", text(set, "/metadata/namespace"), name(set));
-        id.contains("kube-vip") || id.contains("metallb") && id.ends_with("speaker")
-    };
-    if !cluster.has_weft()
-        && values.get("config.announce").is_none()
-        && let Some(sets) = running(cluster, is_announcer)
-    {
-        values.set("config.announce", "none".to_owned());
-        report.warning(
-            &format!("Another program announces addresses: {sets}."),
-            &["The values set announce to none. docs/reference/address-pools.md describes how to replace it."],
-        );
-    }
-}
-
 /// `old` is the value of `migrateFrom`.
 fn check_migration(cluster: &Cluster, old: &str, has_proxy: bool, report: &mut Report) {
     let networks = parse(old);
@@ -128,29 +109,38 @@ fn is_kube_proxy(set: &Value) -> bool {
 
 /// Returns the DaemonSets that `is_meant` selects, for a sentence. A DaemonSet that selects no node
 /// does not count: managed clusters have some for features that are off.
-fn running(cluster: &Cluster, is_meant: impl Fn(&Value) -> bool) -> Option<String> {
+pub(super) fn running(cluster: &Cluster, is_meant: impl Fn(&Value) -> bool) -> Option<String> {
     let is_idle = |set: &Value| {
         let status = &set["status"];
         status["observedGeneration"].is_number() && status["desiredNumberScheduled"] == 0
     };
     let sets = cluster.daemon_sets.iter();
     let sets = sets.filter(|set| is_meant(set) && !is_idle(set));
-    let sets = list(sets.map(|set| format!("{}/{}", text(set, "/metadata/namespace"), name(set))));
+    let sets = list(sets.map(full_name));
     (!sets.is_empty()).then(|| format!("DaemonSet {sets}"))
 }
 
 /// Returns whether a Node is a server, and the command line in its `annotation` does not give
-/// `option` the value `wanted`. An option without a value is `true`.
+/// `option` the value `wanted`.
 fn lacks(node: &Value, annotation: &str, option: &str, wanted: &str) -> bool {
+    let values = option_values(node, annotation, option);
+    values.is_some_and(|all| all.last().is_none_or(|it| it != wanted))
+}
+
+/// Returns the values of an option in the command line that a Node has in `annotation`. An option
+/// without a value is `true`. `None` if the Node is no server.
+pub(super) fn option_values(node: &Value, annotation: &str, option: &str) -> Option<Vec<String>> {
     let line = node["metadata"]["annotations"][annotation].as_str();
     let line: Value = serde_json::from_str(line.unwrap_or_default()).unwrap_or_default();
     let words = items(&line, "").iter().filter_map(Value::as_str);
     let words = Vec::from_iter(words.flat_map(|word| word.splitn(2, '=')));
-    let value = words.iter().rposition(|word| *word == option).map(|at| {
-        let next = words.get(at + 1).filter(|next| !next.starts_with('-'));
-        next.copied().unwrap_or("true")
-    });
-    words.first() == Some(&"server") && value != Some(wanted)
+    let values = (0..words.len())
+        .filter(|at| words[*at] == option)
+        .flat_map(|at| {
+            let next = words.get(at + 1).filter(|next| !next.starts_with('-'));
+            next.copied().unwrap_or("true").split(',')
+        });
+    (words.first() == Some(&"server")).then(|| values.map(str::to_owned).collect())
 }
 
 fn is_ready(node: &Value) -> bool {

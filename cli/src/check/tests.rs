@@ -1,5 +1,7 @@
 //! Tables of clusters, and what the check answers for each.
 
+mod surroundings;
+
 use serde_json::{Value, json};
 use weft_inspect::document::Layout;
 use weft_inspect::{Answer, Exit};

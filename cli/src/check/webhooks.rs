@@ -1,0 +1,56 @@
+//! Admission webhooks that need the pod network, and can refuse the pods and Jobs that create it.
+
+use serde_json::{Value, json};
+use weft_inspect::internal::{Report, list};
+
+use super::cluster::{Cluster, items, text};
+use crate::kubectl::NAMESPACE;
+
+pub(super) fn check(cluster: &Cluster, report: &mut Report) {
+    let all = cluster
+        .webhooks
+        .iter()
+        .flat_map(|it| items(it, "/webhooks"));
+    let names = list(all.filter(|it| can_refuse(it)).map(|it| text(it, "/name")));
+    if !names.is_empty() {
+        report.warning(
+            &format!("While webhooks are unreachable, they refuse weft's pods or Jobs: {names}."),
+            &[&format!("No node is then set up or repaired. Exclude {NAMESPACE} in their namespaceSelector.")],
+        );
+    }
+}
+
+fn can_refuse(webhook: &Value) -> bool {
+    let applies = |rule: &Value| {
+        let has = |list, word: &str| {
+            let mut all = items(rule, list).iter();
+            all.any(|it| it == word || it == "*" || it == "*/*")
+        };
+        let names = |(group, kind)| has("/apiGroups", group) && has("/resources", kind);
+        has("/operations", "CREATE") && [("", "pods"), ("batch", "jobs")].into_iter().any(names)
+    };
+    let of_namespace = json!({
+        "kubernetes.io/metadata.name": NAMESPACE,
+        "app.kubernetes.io/name": "weft",
+        "pod-security.kubernetes.io/enforce": "privileged",
+    });
+    let of_pod = json!({"app.kubernetes.io/component": "setup"});
+    webhook["failurePolicy"] != "Ignore"
+        && items(webhook, "/rules").iter().any(applies)
+        && selects(&webhook["namespaceSelector"], &of_namespace)
+        && selects(&webhook["objectSelector"], &of_pod)
+}
+
+fn selects(selector: &Value, labels: &Value) -> bool {
+    let holds = |term: &Value| {
+        let value = &labels[text(term, "/key")];
+        match text(term, "/operator") {
+            "In" => items(term, "/values").contains(value),
+            "NotIn" => !items(term, "/values").contains(value),
+            operator => value.is_null() == (operator == "DoesNotExist"),
+        }
+    };
+    let mut exact = selector["matchLabels"].as_object().into_iter().flatten();
+    exact.all(|(key, value)| labels[key] == *value)
+        && items(selector, "/matchExpressions").iter().all(holds)
+}
