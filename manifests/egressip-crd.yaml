@@ -13,8 +13,10 @@ spec:
     - name: v1
       served: true
       storage: true
+      subresources: {status: {}}
       additionalPrinterColumns:
         - {name: Addresses, type: string, jsonPath: .spec.egressIPs}
+        - {name: Holder, type: string, jsonPath: ".status.items[*].node"}
       schema:
         openAPIV3Schema:
           type: object
@@ -27,3 +29,4 @@ spec:
               properties:
                 egressIPs: {type: array, items: {type: string}}
                 namespaceSelector: {type: object, x-kubernetes-preserve-unknown-fields: true}
+            status: {type: object, x-kubernetes-preserve-unknown-fields: true}

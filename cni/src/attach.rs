@@ -481,6 +481,10 @@ async fn set_default_routes(
         } else {
             Reach::OnLink
         };
+        // KubeVirt passes the routes to its guest by DHCP, which cannot express `onlink`.
+        if !is_connected && gateway.is_ipv4() {
+            links.add_neighbour_route(name, *gateway).await?;
+        }
         links.set_default_route(name, *gateway, reach).await?;
     }
     Ok(gateways)

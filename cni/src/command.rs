@@ -2,6 +2,7 @@
 //! line.
 
 mod node;
+mod restore;
 
 use std::{
     ffi::OsString,
@@ -16,7 +17,7 @@ use std::{
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use ipnet::IpNet;
 use tracing_subscriber::{filter::Targets, layer::SubscriberExt, util::SubscriberInitExt};
-use weft_schema::internal::settings::{Encapsulation, Setting, Values};
+use weft_schema::internal::settings::{Blocked, Encapsulation, Setting, Values};
 
 use crate::{health, install::Chosen, plugin};
 
@@ -59,6 +60,13 @@ struct Arguments {
 #[derive(Debug, Subcommand)]
 enum Command {
     Setup(Box<SetupArguments>),
+    /// Repeat the last set-up that had --host-root, if weft0 is missing, as after a boot
+    #[command(after_help = "Examples:\n  weft-cni restore --host-root /")]
+    Restore {
+        /// The same directory as in that set-up
+        #[arg(long, value_name = "DIRECTORY")]
+        host_root: PathBuf,
+    },
     Uninstall(UninstallArguments),
     Health(HealthArguments),
 }
@@ -160,6 +168,14 @@ struct SetupArguments {
     #[arg(long, value_name = "MODE", default_value = "auto")]
     firewall: FirewallMode,
 
+    /// Also open the firewall for BFD from routers
+    #[arg(long)]
+    bfd: bool,
+
+    /// TCP ports and addresses outside the pod network that pods must not reach
+    #[arg(long, value_name = "PORT|ADDRESS,…", value_delimiter = ',')]
+    blocked_for_pods: Vec<Blocked>,
+
     #[command(flatten)]
     plugin_files: PluginDirectories,
 
@@ -253,6 +269,7 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     if arguments.len() < 2 && plugin::is_called() {
         return plugin::main();
     }
+    let words = Vec::from_iter(arguments.iter().map(|it| it.to_string_lossy().into_owned()));
     let arguments = match Arguments::try_parse_from(arguments).and_then(check) {
         Ok(arguments) => arguments,
         Err(error) => {
@@ -264,7 +281,7 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
             };
         }
     };
-    match start(arguments) {
+    match start(arguments, words) {
         Ok(()) => ExitCode::SUCCESS,
         Err(message) => {
             let _ = writeln!(io::stderr(), "weft-cni: {message}");
@@ -273,7 +290,7 @@ pub fn main_from(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 }
 
-fn start(arguments: Arguments) -> Result<(), String> {
+fn start(arguments: Arguments, words: Vec<String>) -> Result<(), String> {
     let filter: Targets = arguments.log.parse().map_err(|error| {
         format!(
             "--log {:?}: {error}; use error, warn, info, debug or trace",
@@ -295,7 +312,8 @@ fn start(arguments: Arguments) -> Result<(), String> {
     runtime.block_on(async {
         let done = match arguments.command {
             Command::Health(arguments) => return run_health(arguments).await,
-            Command::Setup(arguments) => node::set_up(*arguments).await,
+            Command::Setup(arguments) => node::set_up(*arguments, words).await,
+            Command::Restore { host_root } => node::restore(&host_root).await,
             Command::Uninstall(arguments) => node::uninstall(arguments).await,
         };
         done.map_err(|error| error.with_causes())

@@ -21,6 +21,8 @@
 //!
 //! Must not: depend on a Service, a pod or another node.
 
+mod bridge;
+mod carriers;
 mod direct;
 mod firewall;
 mod overlaps;
@@ -33,7 +35,7 @@ use std::{net::IpAddr, ops::RangeInclusive, path::PathBuf, time::Duration};
 
 use ipnet::IpNet;
 use weft_schema::internal::holder::UPLINKS;
-use weft_schema::internal::settings::Encapsulation;
+use weft_schema::internal::settings::{Blocked, Encapsulation};
 use weft_schema::internal::vxlan;
 use weft_schema::{host_ports, service};
 
@@ -42,7 +44,7 @@ use crate::{
     attach::{Destinations, attach_with, routes},
     detach::{detach, remove_ports},
     host_interface::is_gone,
-    link::{Mac, Marked, open_links},
+    link::{Bypass, Mac, Marked, open_links},
     netns::Netns,
     ovs::LocalOvsdb,
     problems,
@@ -99,6 +101,8 @@ pub(crate) struct HostOptions {
     pub old: Option<OldNetwork>,
     /// The way in which packets between pods cross nodes. `None` needs the tunnel address.
     pub encapsulation: Encapsulation,
+    /// Destinations that pods must not reach.
+    pub blocked: Vec<Blocked>,
 }
 
 impl HostOptions {
@@ -145,30 +149,9 @@ pub(crate) async fn set_up_host_with(
         .set_unreachable(&options.guarded(setup))
         .await?;
     let external = trunc(options.external_cidrs.clone());
+    let bypasses = underlay.bypasses(&external);
     // The filter first, so that it exists before weft0 can receive a packet.
-    let own: Vec<IpNet> = trunc([&setup.cluster_cidrs[..], &setup.join_cidrs].concat());
-    let kept = ports::kept(&setup.node_ports);
-    if !kept.is_empty() {
-        let (range, ports) = (&setup.node_ports, host_ports::text(&kept));
-        tracing::warn!(
-            "node ports {}-{}: this node keeps {ports} for its own programs, so no Service is reached there",
-            range.start(),
-            range.end()
-        );
-    }
-    let rules = firewall::Rules {
-        own: &own,
-        node_ports: &setup.node_ports,
-        kept: &kept,
-        answers: ANSWERS.mark,
-        external: &external,
-        diverted: DIVERTED.mark,
-        encapsulation: options.encapsulation,
-        pods: &setup.cluster_cidrs,
-        services: &setup.service_cidrs,
-        old: options.old.as_ref(),
-    };
-    firewall::apply(&rules).await?;
+    set_up_filter(setup, options, &external, &bypasses).await?;
     settings::apply(&setup.record)?;
     if let Err(error) = settings::size_connections(&setup.record) {
         tracing::warn!(error = %error.with_causes(), "the table of connections keeps its size");
@@ -199,15 +182,58 @@ pub(crate) async fn set_up_host_with(
     settings::apply_to_interface(INTERFACE, &external)?;
     let diverted = routes(&attached.addresses, &attached.gateways, &external);
     open_links()?.divert(DIVERTED, INTERFACE, &diverted).await?;
+    open_links()?.set_bypasses(INTERFACE, &bypasses).await?;
     route_answers(&attached).await?;
+    let mut ovsdb = LocalOvsdb::new(&setup.ovsdb, setup.patience);
+    let is_apart = |it: &&Bypass| Some(&*it.interface) != underlay.interface_of_tunnel();
+    let apart = Vec::from_iter(bypasses.iter().filter(is_apart));
+    carriers::set(
+        &mut ovsdb,
+        &apart,
+        if is_vxlan { "vxlan" } else { "geneve" },
+    )
+    .await?;
     if let Err(error) = uplinks.apply(&setup.record).await {
         tracing::warn!(error = %error.with_causes(), "this node can hold no address of a load balancer; that needs the kernel modules nft_dup_netdev and nft_fwd_netdev");
-        let mut ovsdb = LocalOvsdb::new(&setup.ovsdb, setup.patience);
         problems::set_external_id(&mut ovsdb, UPLINKS, crossing).await?;
     }
     upcalls::check(&attached.gateways).await?;
     tracing::info!(node = %setup.node, addresses = ?attached.addresses, "host side set up");
     Ok(attached)
+}
+
+async fn set_up_filter(
+    setup: &HostSetup,
+    options: &HostOptions,
+    external: &[IpNet],
+    bypasses: &[Bypass],
+) -> Result<(), Error> {
+    let own: Vec<IpNet> = trunc([&setup.cluster_cidrs[..], &setup.join_cidrs].concat());
+    let kept = ports::kept(&setup.node_ports);
+    if !kept.is_empty() {
+        let (range, ports) = (&setup.node_ports, host_ports::text(&kept));
+        tracing::warn!(
+            "node ports {}-{}: this node keeps {ports} for its own programs, so no Service is reached there",
+            range.start(),
+            range.end()
+        );
+    }
+    let rules = firewall::Rules {
+        own: &own,
+        node_ports: &setup.node_ports,
+        kept: &kept,
+        answers: ANSWERS.mark,
+        external,
+        diverted: DIVERTED.mark,
+        encapsulation: options.encapsulation,
+        pods: &setup.cluster_cidrs,
+        services: &setup.service_cidrs,
+        join: &setup.join_cidrs,
+        bypasses,
+        blocked: &options.blocked,
+        old: options.old.as_ref(),
+    };
+    firewall::apply(&rules).await
 }
 
 /// Creates or removes the direct path, and returns its entries for the record of uplinks. If the
@@ -290,6 +316,10 @@ pub async fn uninstall_host(uninstall: &HostUninstall) -> Result<(), Error> {
     // The filter last, so that it drops packets for as long as weft0 exists.
     let detached = detach(&what).await;
     let closed = direct::uninstall(&uninstall.ovsdb, uninstall.patience).await;
+    let mut ovsdb = LocalOvsdb::new(&uninstall.ovsdb, uninstall.patience);
+    if let Err(error) = carriers::set(&mut ovsdb, &[], "").await {
+        tracing::debug!(%error, "ports that show links stay until the bridge is removed");
+    }
     let unlinked = Uplinks::default().apply(&uninstall.record).await;
     let restored = settings::restore(&uninstall.record);
     let unrouted = remove_routing().await;
@@ -307,7 +337,9 @@ async fn remove_routing() -> Result<(), Error> {
     let links = open_links()?;
     let answers = links.remove_marked_rules(ANSWERS).await;
     let diverted = links.remove_diversion(DIVERTED).await;
-    answers.and(diverted).and(links.set_unreachable(&[]).await)
+    let bypasses = links.set_bypasses(INTERFACE, &[]).await;
+    let unreachable = links.set_unreachable(&[]).await;
+    answers.and(diverted).and(bypasses).and(unreachable)
 }
 
 fn trunc(networks: Vec<IpNet>) -> Vec<IpNet> {

@@ -5,6 +5,7 @@
 //! exists.
 
 mod alias;
+mod bypass;
 mod diverted;
 mod marked;
 mod route;
@@ -36,6 +37,7 @@ use crate::{
 };
 
 pub(crate) use alias::ALIAS_MAX;
+pub(crate) use bypass::Bypass;
 pub use marked::Marked;
 #[expect(deprecated, reason = "still public")]
 pub use route::Way;

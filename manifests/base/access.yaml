@@ -51,6 +51,10 @@ rules:
   - apiGroups: [""]
     resources: [nodes/status, pods/status, services/status]
     verbs: [patch]
+  # The holders of egress addresses.
+  - apiGroups: [k8s.ovn.org]
+    resources: [egressips/status]
+    verbs: [patch]
   # The cluster's own Service networks.
   - apiGroups: [networking.k8s.io]
     resources: [servicecidrs]

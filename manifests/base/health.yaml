@@ -20,6 +20,17 @@ spec:
       tolerations: [{operator: Exists}]
       nodeSelector: {kubernetes.io/os: linux}
       securityContext: {seccompProfile: {type: RuntimeDefault}}
+      initContainers:
+        # After a boot, repeats the node's last set-up. A new Job needs the admission webhooks, which may need this node's network.
+        - name: restore
+          image: weft-setup
+          terminationMessagePolicy: FallbackToLogsOnError
+          command: [weft-cni, restore, --host-root=/host]
+          securityContext: {privileged: true, readOnlyRootFilesystem: true}
+          volumeMounts:
+            - {name: run, mountPath: /run/openvswitch}
+            - {name: settings, mountPath: /run/weft}
+            - {name: host, mountPath: /host}
       containers:
         - name: health
           image: weft-setup
@@ -48,3 +59,10 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
+      volumes:
+        - name: run
+          hostPath: {path: /run/openvswitch, type: DirectoryOrCreate}
+        - name: settings
+          hostPath: {path: /run/weft, type: DirectoryOrCreate}
+        - name: host
+          hostPath: {path: /, type: Directory}

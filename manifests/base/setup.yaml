@@ -76,11 +76,20 @@ spec:
                     -- set-manager "pssl:6640:$listen" \
                     -- set open_vswitch . external_ids:system-id=$NODE external_ids:ovn-encap-type=geneve \
                       "external_ids:ovn-encap-ip=\"$HOST_IP\"" ${datapath:+external_ids:ovn-bridge-datapath-type=$datapath}
+                  # A new CA affects only handshakes. So if one has left, all connections end. A crashed program may have left a socket behind.
+                  reconnect() {
+                    for socket in /run/openvswitch/$1*.ctl; do ! ovs-appctl --timeout=60 -t $socket $2/reconnect || return 0; done
+                    return 1
+                  }
+                  if grep -qvxFf weft/$name-controllers-ca.pem weft/*-controllers-ca.pem; then
+                    reconnect ovs-vswitchd bridge
+                    reconnect ovsdb-server ovsdb-server
+                  fi
                   find weft -type f ! -name "$name-*" -delete
                   exec weft-cni setup --node=$NODE --encap-ip=$HOST_IP ${datapath:+--datapath-type=$datapath} ${MTU:+--mtu=$MTU} \
                     ${NODE_PORTS:+--node-ports=$NODE_PORTS} ${EXTERNAL_CIDRS:+--external-cidr=$EXTERNAL_CIDRS} \
                     --host-root=/host ${FIREWALL:+--firewall=$FIREWALL} ${ENCAPSULATION:+--encapsulation=$ENCAPSULATION} \
-                    ${ENCRYPTION:+--encryption=$ENCRYPTION} \
+                    ${ENCRYPTION:+--encryption=$ENCRYPTION} ${BFD:+--bfd} ${BLOCKED_FOR_PODS:+--blocked-for-pods=$BLOCKED_FOR_PODS} \
                     --plugin --stock-plugins=/usr/lib/cni --plugin-ovsdb="$OVS_RUN/db.sock" \
                     ${CNI_BIN_DIR:+--plugin-dir=$CNI_BIN_DIR} ${CNI_CONF_DIR:+--network-dir=$CNI_CONF_DIR} \
                     ${MIGRATE_FROM:+--migrate-from=$MIGRATE_FROM} ${KEEP_OLD_NETWORK:+--keep-old-network} \
@@ -105,7 +114,10 @@ spec:
                 - {name: FIREWALL, value: ""}
                 - {name: ENCAPSULATION, value: ""}
                 - {name: ENCRYPTION, value: ""}
+                - {name: BLOCKED_FOR_PODS, value: ""}
                 - {name: MIGRATE_FROM, value: ""}
+                # Filled in if a BGPPeer has a BFDProfile.
+                - {name: BFD, value: ""}
                 # Filled in during a migration, if the node lacks the label weft.dev/network=weft.
                 - {name: KEEP_OLD_NETWORK, value: ""}
               # Setup writes kernel settings below /proc/sys, which only privileged containers may change.

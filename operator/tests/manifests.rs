@@ -48,6 +48,7 @@ fn only_containers_that_change_the_node_have_privileges() {
     let expected = [
         r#""ovs-vswitchd": ["DAC_OVERRIDE","NET_ADMIN","NET_RAW"]"#,
         r#""ovsdb-server": ["DAC_OVERRIDE"]"#,
+        r#""restore": privileged"#,
         r#""setup": privileged"#,
     ];
     assert_eq!(Vec::from_iter(found), expected);
@@ -97,6 +98,7 @@ fn the_controller_can_write_only_these_resources() {
     let expected = [
         "* certificatesigningrequests/approval: patch",
         "* certificatesigningrequests/status: patch",
+        "* egressips/status: patch",
         "* events: create,patch",
         "* nodes/status: patch",
         "* pods/status: patch",

@@ -1,10 +1,14 @@
-//! The steps of the commands `setup` and `uninstall`, in their order.
+//! The steps of the commands `setup`, `restore` and `uninstall`, in their order.
 //!
 //! Must not: look at the node's container runtime or firewall without `--host-root`.
 
-use std::{path::Path, time::Duration};
+use std::{io, path::Path, time::Duration};
 
-use super::{FirewallMode, NodeFiles, SetupArguments, UninstallArguments};
+use clap::Parser as _;
+
+use super::{
+    Arguments, Command, FirewallMode, NodeFiles, SetupArguments, UninstallArguments, restore,
+};
 use crate::{
     Awaited, Error, HostSetup, HostUninstall, Setup,
     host::{HostOptions, OldNetwork, set_up_host_with},
@@ -13,12 +17,43 @@ use crate::{
     ovs::LocalOvsdb,
     problems,
     reattach::{attach_again, record_ports},
+    replace::failed,
     setup,
     setup::uplink,
     uninstall_host,
 };
 
-pub(super) async fn set_up(arguments: SetupArguments) -> Result<(), Error> {
+/// Sets the node up. With `--host-root`, records the command line `words` for [`restore()`].
+pub(super) async fn set_up(arguments: SetupArguments, words: Vec<String>) -> Result<(), Error> {
+    let Some(root) = arguments.node_files.host_root.clone() else {
+        return run_steps(arguments).await;
+    };
+    let _alone = restore::lock(&root).await?;
+    run_steps(arguments).await?;
+    restore::remember(&root, words).await
+}
+
+/// Repeats the last set-up that has succeeded, unless the host has its side of the network.
+pub(super) async fn restore(root: &Path) -> Result<(), Error> {
+    if restore::due(root).await?.is_none() {
+        tracing::info!("nothing to restore");
+        return Ok(());
+    }
+    let _alone = restore::lock(root).await?;
+    let Some(words) = restore::due(root).await? else {
+        return Ok(());
+    };
+    let Ok(Command::Setup(arguments)) = Arguments::try_parse_from(words).map(|it| it.command)
+    else {
+        let error = io::Error::other("has no set-up of this version; repeat the node's set-up");
+        return Err(failed(Path::new(restore::RECORD), error));
+    };
+    restore::begin(root).await?;
+    run_steps(*arguments).await?;
+    restore::finish(root).await
+}
+
+async fn run_steps(arguments: SetupArguments) -> Result<(), Error> {
     let patience = arguments.node_files.patience();
     let NodeFiles {
         ovsdb,
@@ -38,7 +73,8 @@ pub(super) async fn set_up(arguments: SetupArguments) -> Result<(), Error> {
     setup(&node).await?;
     if let Some(root) = root {
         let is_encrypted = arguments.encryption == "ipsec";
-        let tunnels = firewall::Tunnels::new(arguments.encapsulation, is_encrypted);
+        let mut tunnels = firewall::Tunnels::new(arguments.encapsulation, is_encrypted);
+        tunnels.has_bfd = arguments.bfd;
         admit_controller(root, &node, arguments.firewall, tunnels).await?;
     }
     let host = HostSetup {
@@ -60,17 +96,12 @@ pub(super) async fn set_up(arguments: SetupArguments) -> Result<(), Error> {
         tunnel: Some(arguments.encap_ip),
         external_cidrs: arguments.external_cidrs,
         encapsulation: arguments.encapsulation,
+        blocked: arguments.blocked_for_pods,
     };
     if let Err(error) = set_up_host_with(&host, &options).await {
         return Err(explain(error, root).await);
     }
-    match attach_again(&ovsdb, patience).await {
-        Ok(ports) if ports.is_empty() => {}
-        Ok(ports) => tracing::info!(?ports, "attached running pods again"),
-        Err(error) => {
-            tracing::warn!(error = %error.with_causes(), "running pods from before weft's removal are not attached; restart them");
-        }
-    }
+    attach_running_pods(&ovsdb, patience).await;
     if !arguments.plugin {
         return Ok(());
     }
@@ -89,6 +120,16 @@ pub(super) async fn set_up(arguments: SetupArguments) -> Result<(), Error> {
         installation.install(&chosen, runtime.as_ref()).await
     };
     within(root, install).await
+}
+
+async fn attach_running_pods(ovsdb: &Path, patience: Duration) {
+    match attach_again(ovsdb, patience).await {
+        Ok(ports) if ports.is_empty() => {}
+        Ok(ports) => tracing::info!(?ports, "attached running pods again"),
+        Err(error) => {
+            tracing::warn!(error = %error.with_causes(), "running pods from before weft's removal are not attached; restart them");
+        }
+    }
 }
 
 /// Returns the directories of the node's runtime. Settings for both make its reply optional.
@@ -143,6 +184,10 @@ pub(super) async fn uninstall(arguments: UninstallArguments) -> Result<(), Error
         ..
     } = arguments.node_files;
     let root = host_root.as_deref();
+    let forgotten = match root {
+        Some(root) => restore::forget(root).await,
+        None => Ok(()),
+    };
     // The plugin first, so that no pod is attached while the host side is removed.
     let chosen = arguments.plugin_files.chosen(root);
     let remove = async move || {
@@ -164,7 +209,7 @@ pub(super) async fn uninstall(arguments: UninstallArguments) -> Result<(), Error
         Some(_) => within(root, firewall::close).await,
         None => Ok(()),
     };
-    detached.and(removed).and(closed)
+    detached.and(removed).and(closed).and(forgotten)
 }
 
 /// Records the ports of running pods, and removes the problems of the set-up.

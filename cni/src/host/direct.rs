@@ -19,17 +19,16 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use uuid::Uuid;
-use weft_schema::Table;
 use weft_schema::internal::direct::{GATEWAY, GATEWAY_MAC, NEIGHBOURS, OFPORT};
 use weft_schema::internal::holder::UPLINKS;
-use weft_schema::vswitch::{Interface, Port};
+use weft_schema::vswitch::Interface;
 
+use super::bridge::add_port;
 use super::firewall::{self, nft};
 use crate::detach::remove_ports;
-use crate::error::Awaited;
 use crate::link::{Link, Mac, open_links, set_ipv6_setting};
 use crate::netns::Netns;
-use crate::ovs::{self, LocalOvsdb, State};
+use crate::ovs::LocalOvsdb;
 use crate::setup::uplink;
 use crate::{Error, problems};
 
@@ -65,7 +64,7 @@ impl DirectPath {
             links.up(end).await?;
         }
         nft(CREATION, &(deletion() + &path.table(pods))).await?;
-        add_port(ovsdb).await?;
+        add_port(ovsdb, peer()).await?;
         Ok(path)
     }
 
@@ -165,32 +164,13 @@ pub(super) async fn uninstall(ovsdb: &Path, patience: Duration) -> Result<(), Er
     links.delete(INTERFACE).await
 }
 
-/// Adds the port to the integration bridge, unless it exists.
-async fn add_port(ovsdb: &mut LocalOvsdb) -> Result<(), Error> {
-    let look = |state: &State| {
-        let exists = !state.ports_where(|it| it.name == PEER).is_empty();
-        Ok(state.integration_bridge().map(|it| (it.uuid(), exists)))
-    };
-    let bridges = |state: &State| format!("{} bridges", state.bridges.len());
-    let (bridge, exists) = ovsdb.wait(Awaited::Bridge, look, bridges).await?;
-    if exists {
-        return Ok(());
-    }
-    let interface = Interface {
+fn peer() -> Interface {
+    Interface {
         uuid: Uuid::new_v4(),
         name: PEER.to_owned(),
         ofport_request: Some(OFPORT.into()),
         ..Interface::default()
-    };
-    let port = Port {
-        uuid: Uuid::new_v4(),
-        name: PEER.to_owned(),
-        interfaces: vec![interface.uuid],
-        ..Port::default()
-    };
-    let listed = ovs::add_port(bridge, port.uuid);
-    let operations = vec![interface.insert(), port.insert(), listed];
-    ovsdb.transact(operations).await.map(drop)
+    }
 }
 
 fn deletion() -> String {

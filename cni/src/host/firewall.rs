@@ -55,18 +55,24 @@
 //!
 //! Must not: depend on a Service, a pod or a node; change more of another table than these rules.
 
+mod blocked;
 pub(super) mod migration;
+mod neighbours;
 mod programs;
+mod replies;
 
 use std::{io, net::IpAddr, ops::RangeInclusive, process::Stdio, time::Duration};
 
 use ipnet::IpNet;
 use tokio::{io::AsyncWriteExt, process::Command, time::timeout};
-use weft_schema::internal::{settings::Encapsulation, vxlan};
+use weft_schema::internal::{
+    settings::{Blocked, Encapsulation},
+    vxlan,
+};
 use weft_schema::{host_ports::Ports, node_health, service};
 
 use super::INTERFACE;
-use crate::Error;
+use crate::{Error, link::Bypass};
 
 /// Parameters of the table.
 pub(super) struct Rules<'a> {
@@ -89,6 +95,12 @@ pub(super) struct Rules<'a> {
     pub pods: &'a [IpNet],
     /// Networks of the addresses of all Services.
     pub services: &'a [IpNet],
+    /// Networks of the addresses of hosts.
+    pub join: &'a [IpNet],
+    /// The networks of load balancers that are a part of the node's subnets.
+    pub bypasses: &'a [Bypass],
+    /// Destinations that pods must not reach.
+    pub blocked: &'a [Blocked],
     /// The pod network that weft is replacing.
     pub old: Option<&'a migration::OldNetwork>,
 }
@@ -97,6 +109,8 @@ pub(super) struct Rules<'a> {
 pub(super) async fn apply(rules: &Rules<'_>) -> Result<(), Error> {
     let beside = |old| migration::text(old, rules.own, rules.services);
     let beside = rules.old.map(beside).unwrap_or_default() + &against_returns(rules.services);
+    let beside =
+        beside + &neighbours::text(rules.bypasses, rules.diverted) + &blocked::text(rules.blocked);
     let beside = match rules.encapsulation {
         Encapsulation::Geneve => beside,
         Encapsulation::Vxlan => beside + &against_forged_vxlan(),
@@ -114,6 +128,9 @@ pub(super) async fn apply(rules: &Rules<'_>) -> Result<(), Error> {
     }
     if let Err(error) = nft(what, &programs::text(rules.node_ports)).await {
         tracing::warn!(%error, "this node will not reach its own programs that start later on a node port; that needs Linux 5.11 and the modules nft_dup_ipv4 and nft_dup_ipv6");
+    }
+    if let Err(error) = nft(what, &replies::text(rules.join, rules.external)).await {
+        tracing::warn!(%error, "UDP servers of this node must bind to an address to reply to its pods; otherwise they need Linux 5.11");
     }
     for family in FAMILIES {
         let there = rules_of_weft0(family).await?;
@@ -481,6 +498,9 @@ mod tests {
             encapsulation: Encapsulation::Geneve,
             pods: &[],
             services: &[],
+            join: &[],
+            bypasses: &[],
+            blocked: &[],
             old: None,
         };
         text(&rules, Sockets::Listed)

@@ -16,7 +16,10 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use super::{HostSetup, INTERFACE};
-use crate::{Error, link::open_links};
+use crate::{
+    Error,
+    link::{Bypass, open_links},
+};
 
 /// Addresses and routes of the node without those of `weft0`, each with its interface.
 #[derive(Debug, Default)]
@@ -75,10 +78,27 @@ impl Underlay {
 
     /// Returns the interface with the narrowest subnet that contains a network and more.
     pub(super) fn interface_around(&self, network: IpNet) -> Option<&str> {
+        Some(&self.around(network).max_by_key(|it| it.0.prefix_len())?.1)
+    }
+
+    /// Returns a bypass for each address of the node beside one of these pools.
+    pub(super) fn bypasses(&self, pools: &[IpNet]) -> Vec<Bypass> {
+        let of_pool = |pool: IpNet| {
+            let uplink = self.interface_around(pool);
+            let all = self.around(pool).filter(move |it| Some(&*it.1) == uplink);
+            let beside = all.filter(|it| !pools.iter().any(|pool| pool.contains(&it.0.addr())));
+            beside.cloned().map(move |(own, interface)| Bypass {
+                pool,
+                own,
+                interface,
+            })
+        };
+        pools.iter().copied().flat_map(of_pool).collect()
+    }
+
+    fn around(&self, network: IpNet) -> impl Iterator<Item = &(IpNet, String)> {
         let all = self.addresses.iter();
-        let around = all.filter(|(own, _)| own.contains(&network) && own.trunc() != network);
-        let (_, interface) = around.max_by_key(|(own, _)| own.prefix_len())?;
-        Some(interface)
+        all.filter(move |(own, _)| own.contains(&network) && own.trunc() != network)
     }
 
     /// Returns the interface with the tunnel address.

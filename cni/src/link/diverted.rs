@@ -76,12 +76,7 @@ impl Links {
     }
 
     async fn add_first_rule(&self, marked: Marked, is_ipv4: bool) -> io::Result<()> {
-        let mut own = self.handle.rule().add();
-        *own.message_mut() = marked.rule_for_all(is_ipv4);
-        match own.execute().await.map_err(io_error) {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-            _ => {}
-        }
+        self.add_rule(marked.rule_for_all(is_ipv4)).await?;
         let family = match is_ipv4 {
             true => IpVersion::V4,
             false => IpVersion::V6,

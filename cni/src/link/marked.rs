@@ -51,13 +51,17 @@ impl Links {
         route.header.table = marked.table;
         let route = self.handle.route().add(route).replace();
         route.execute().await.map_err(failed)?;
-        let mut rule = self.handle.rule().add();
-        *rule.message_mut() = marked.rule(gateway.is_ipv4());
-        match rule.execute().await.map_err(io_error) {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                Err(failed_rule(marked, error))
-            }
-            _ => Ok(()),
+        let added = self.add_rule(marked.rule(gateway.is_ipv4())).await;
+        added.map_err(|error| failed_rule(marked, error))
+    }
+
+    /// Adds a rule, unless it exists.
+    pub(super) async fn add_rule(&self, rule: RuleMessage) -> io::Result<()> {
+        let mut request = self.handle.rule().add();
+        *request.message_mut() = rule;
+        match request.execute().await.map_err(io_error) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+            added => added,
         }
     }
 
@@ -88,22 +92,28 @@ impl Marked {
     }
 
     pub(super) fn rule_for_all(self, is_ipv4: bool) -> RuleMessage {
-        let mut rule = RuleMessage::default();
-        rule.header.family = match is_ipv4 {
-            true => AddressFamily::Inet,
-            false => AddressFamily::Inet6,
-        };
-        rule.header.table = self.table;
-        rule.header.action = RuleAction::ToTable;
-        rule.attributes = vec![
-            RuleAttribute::Priority(self.priority),
-            RuleAttribute::FwMark(self.mark),
-            RuleAttribute::FwMask(u32::MAX),
-            // Network managers delete rules that belong neither to them nor to the kernel.
-            RuleAttribute::Protocol(RouteProtocol::Kernel),
-        ];
+        let mut rule = rule_to(self.table, self.priority, is_ipv4);
+        rule.attributes.push(RuleAttribute::FwMark(self.mark));
+        rule.attributes.push(RuleAttribute::FwMask(u32::MAX));
         rule
     }
+}
+
+/// Returns a rule that selects a table for all packets of a family.
+pub(super) fn rule_to(table: u8, priority: u32, is_ipv4: bool) -> RuleMessage {
+    let mut rule = RuleMessage::default();
+    rule.header.family = match is_ipv4 {
+        true => AddressFamily::Inet,
+        false => AddressFamily::Inet6,
+    };
+    rule.header.table = table;
+    rule.header.action = RuleAction::ToTable;
+    rule.attributes = vec![
+        RuleAttribute::Priority(priority),
+        // Network managers delete rules that belong neither to them nor to the kernel.
+        RuleAttribute::Protocol(RouteProtocol::Kernel),
+    ];
+    rule
 }
 
 /// Returns whether there is no such rule, or the kernel does not support its address family.

@@ -17,6 +17,7 @@ use rtnetlink::{
         AddressFamily, RouteNetlinkMessage,
         route::{
             RouteAddress, RouteAttribute, RouteFlags, RouteHeader, RouteMessage, RouteProtocol,
+            RouteScope,
         },
     },
 };
@@ -129,6 +130,16 @@ impl Links {
                 .map_err(|error| link_error(action, name, error))?;
         }
         Ok(())
+    }
+
+    /// Adds a route without a gateway to one address.
+    pub(crate) async fn add_neighbour_route(&self, name: &str, to: IpAddr) -> Result<(), Error> {
+        let mut route = to_network(to.into());
+        route.header.scope = RouteScope::Link;
+        let interface = RouteAttribute::Oif(self.index(name).await?);
+        route.attributes.push(interface);
+        let added = self.handle.route().add(route).replace().execute().await;
+        added.map_err(|error| link_error(format!("route to {to}"), name, error))
     }
 
     pub(super) async fn static_routes(

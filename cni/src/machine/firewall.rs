@@ -35,6 +35,8 @@ pub(crate) struct Tunnels {
     port: u16,
     /// True if they are also sent in ESP, with keys from IKE.
     is_encrypted: bool,
+    /// True if routers also send BFD to a replica that may run on this node.
+    pub(crate) has_bfd: bool,
 }
 
 impl Tunnels {
@@ -43,7 +45,11 @@ impl Tunnels {
             Encapsulation::Geneve | Encapsulation::None => GENEVE,
             Encapsulation::Vxlan => vxlan::PORT,
         };
-        Tunnels { port, is_encrypted }
+        Tunnels {
+            port,
+            is_encrypted,
+            has_bfd: false,
+        }
     }
 
     /// Returns whether ESP is needed, and a listing of rules does not mention it.
@@ -211,7 +217,7 @@ fn write_record(reverts: &BTreeSet<Call>) -> Result<(), Error> {
     replace(path, &json, 0o600)
 }
 
-/// Returns the ports of OVSDB, OpenFlow, the tunnels, the health checks of load balancers, and IKE.
+/// Returns the ports of OVSDB, OpenFlow, the tunnels, health checks of load balancers, IKE and BFD.
 fn ports(tunnel: Tunnels) -> impl Iterator<Item = (u16, &'static str)> {
     let always = [
         (6640, "tcp"),
@@ -220,15 +226,33 @@ fn ports(tunnel: Tunnels) -> impl Iterator<Item = (u16, &'static str)> {
         (10_256, "tcp"),
     ];
     let ike = tunnel.is_encrypted.then_some((500, "udp"));
-    always.into_iter().chain(ike)
+    // A router sends from a port of its own, so its packets are no replies (RFC 5881 §4).
+    let bfd = tunnel.has_bfd.then_some([(3784, "udp"), (4784, "udp")]);
+    always
+        .into_iter()
+        .chain(ike)
+        .chain(bfd.into_iter().flatten())
 }
 
 #[cfg(test)]
 const PLAIN: Tunnels = Tunnels {
     port: GENEVE,
     is_encrypted: false,
+    has_bfd: false,
 };
 const GENEVE: u16 = 6081;
 const RECORD: &str = "/var/lib/weft/firewall.json";
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 const TIMEOUT: Duration = Duration::from_secs(120);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_ports_of_bfd_are_opened_only_if_a_session_has_it() {
+        let missing = |has_bfd| missing_ports("6000-11000", Tunnels { has_bfd, ..PLAIN });
+        assert_eq!(missing(false), [""; 0]);
+        assert_eq!(missing(true), ["3784/udp", "4784/udp"]);
+    }
+}

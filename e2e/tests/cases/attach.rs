@@ -156,6 +156,8 @@ pub(super) async fn a_pod_is_configured_as_the_controller_answers_and_removed_wi
             .any(|line| line.contains("fd00::a80:9") && line.contains("tentative")),
         "{addresses}"
     );
+    let near = run_ip(&pod, &["route", "show", "scope", "link"])?;
+    ensure!(near.starts_with("10.128.0.8 dev"), "{near}");
     for (family, gateway) in [("-4", "10.128.0.8"), ("-6", "fd00::a80:8")] {
         let route = run_ip(&pod, &[family, "route", "show", "default"])?;
         ensure!(

@@ -162,6 +162,7 @@ const FAULTS: &[Case] = cases![
     repairs::a_dead_node_that_delays_new_authorities_is_reported,
     outages::a_crashed_switch_gets_its_flows_back,
     outages::a_rebooted_node_recovers,
+    outages::a_reboot_needs_no_admission_webhook,
     outages::nodes_that_all_reboot_at_once_recover,
     outages::a_removed_node_can_join_again,
 ];

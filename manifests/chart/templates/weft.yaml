@@ -291,6 +291,12 @@ rules:
   verbs:
   - patch
 - apiGroups:
+  - k8s.ovn.org
+  resources:
+  - egressips/status
+  verbs:
+  - patch
+- apiGroups:
   - networking.k8s.io
   resources:
   - servicecidrs
@@ -725,11 +731,20 @@ spec:
                 -- set-manager "pssl:6640:$listen" \
                 -- set open_vswitch . external_ids:system-id=$NODE external_ids:ovn-encap-type=geneve \
                   "external_ids:ovn-encap-ip=\"$HOST_IP\"" ${datapath:+external_ids:ovn-bridge-datapath-type=$datapath}
+              # A new CA affects only handshakes. So if one has left, all connections end. A crashed program may have left a socket behind.
+              reconnect() {
+                for socket in /run/openvswitch/$1*.ctl; do ! ovs-appctl --timeout=60 -t $socket $2/reconnect || return 0; done
+                return 1
+              }
+              if grep -qvxFf weft/$name-controllers-ca.pem weft/*-controllers-ca.pem; then
+                reconnect ovs-vswitchd bridge
+                reconnect ovsdb-server ovsdb-server
+              fi
               find weft -type f ! -name "$name-*" -delete
               exec weft-cni setup --node=$NODE --encap-ip=$HOST_IP ${datapath:+--datapath-type=$datapath} ${MTU:+--mtu=$MTU} \
                 ${NODE_PORTS:+--node-ports=$NODE_PORTS} ${EXTERNAL_CIDRS:+--external-cidr=$EXTERNAL_CIDRS} \
                 --host-root=/host ${FIREWALL:+--firewall=$FIREWALL} ${ENCAPSULATION:+--encapsulation=$ENCAPSULATION} \
-                ${ENCRYPTION:+--encryption=$ENCRYPTION} \
+                ${ENCRYPTION:+--encryption=$ENCRYPTION} ${BFD:+--bfd} ${BLOCKED_FOR_PODS:+--blocked-for-pods=$BLOCKED_FOR_PODS} \
                 --plugin --stock-plugins=/usr/lib/cni --plugin-ovsdb="$OVS_RUN/db.sock" \
                 ${CNI_BIN_DIR:+--plugin-dir=$CNI_BIN_DIR} ${CNI_CONF_DIR:+--network-dir=$CNI_CONF_DIR} \
                 ${MIGRATE_FROM:+--migrate-from=$MIGRATE_FROM} ${KEEP_OLD_NETWORK:+--keep-old-network} \
@@ -772,7 +787,11 @@ spec:
               value: ""
             - name: ENCRYPTION
               value: ""
+            - name: BLOCKED_FOR_PODS
+              value: ""
             - name: MIGRATE_FROM
+              value: ""
+            - name: BFD
               value: ""
             - name: KEEP_OLD_NETWORK
               value: ""
@@ -1141,6 +1160,24 @@ spec:
           timeoutSeconds: 10
       dnsPolicy: Default
       hostNetwork: true
+      initContainers:
+      - command:
+        - weft-cni
+        - restore
+        - --host-root=/host
+        image: {{ .Values.images.setup | quote }}
+        name: restore
+        securityContext:
+          privileged: true
+          readOnlyRootFilesystem: true
+        terminationMessagePolicy: FallbackToLogsOnError
+        volumeMounts:
+        - mountPath: /run/openvswitch
+          name: run
+        - mountPath: /run/weft
+          name: settings
+        - mountPath: /host
+          name: host
       nodeSelector:
         kubernetes.io/os: linux
       priorityClassName: system-node-critical
@@ -1150,6 +1187,19 @@ spec:
       terminationGracePeriodSeconds: 0
       tolerations:
       - operator: Exists
+      volumes:
+      - hostPath:
+          path: {{ $values.hostPaths.openvswitchRun | default "/run/openvswitch" | quote }}
+          type: DirectoryOrCreate
+        name: run
+      - hostPath:
+          path: /run/weft
+          type: DirectoryOrCreate
+        name: settings
+      - hostPath:
+          path: /
+          type: Directory
+        name: host
 {{ if dig "install" true $values.openvswitch -}}
 ---
 apiVersion: apps/v1
@@ -1428,7 +1478,14 @@ data:
         # swanctl reads one certificate of a file, and there are two while the CA is being replaced.
         cp "$1" $state/private/node.pem && cp "$2" $state/x509/node.pem && cp "$here/swanctl.conf" $state &&
             awk -v to=$state/x509ca/ '/BEGIN/ { number++ } { print >(to number ".pem") }' "$3" &&
-            swanctl --load-all --clear --noprompt >&2 && loaded=$sum
+            swanctl --load-all --clear --noprompt >&2 || return 1
+        # Rekeying checks no certificate. So if a CA has left, all associations end, and the next packets start new ones.
+        cat $state/x509ca/* >$state/trusted.new
+        if grep -qsvxFf $state/trusted.new $state/trusted; then
+            swanctl --flush-certs >&2
+            for connection in weft weft6; do swanctl --terminate --ike $connection --force >/dev/null 2>&1; done
+        fi
+        mv $state/trusted.new $state/trusted && loaded=$sum
     }
 
     serve() { # serve KEY CERTIFICATE: sets problem if it fails

@@ -169,6 +169,7 @@ pub(crate) fn replacing_certificate_authorities_loses_no_packet(cluster: &Cluste
         "get secret -n weft-authorities weft-authorities -o jsonpath={.data.nodes-ca\\.pem}";
     let before = cluster.kubectl(of_nodes)?;
     let set_ups = set_ups(cluster)?;
+    connect_as_a_controller(cluster, last)?;
     has_no_gap(cluster, first, &last.pod_address, || {
         // The value must be new in every run, because the cluster may be kept.
         let another =
@@ -187,7 +188,37 @@ pub(crate) fn replacing_certificate_authorities_loses_no_packet(cluster: &Cluste
         // A second round of set-ups removes the old CA from the nodes.
         set_ups_end(cluster, &set_ups, cluster.nodes()?.len())
     })?;
+    let have_ended = "! systemctl is-active old-database old-switch";
+    eventually(|| cluster.on_node(&last.node, have_ended))?;
     new_pod_answers(cluster, first, &last.node)
+}
+
+/// Opens lasting connections to a node's database and switch, with a certificate of the current CA.
+fn connect_as_a_controller(cluster: &Cluster, to: &Place) -> Result<()> {
+    use weft_stream::pki::{Authority, Period, Secret, Subject};
+    let read = |key: &str| -> Result<String> {
+        let secret = "get secret -n weft-authorities weft-authorities";
+        let encoded = cluster.kubectl(&format!("{secret} -o jsonpath={{.data.{key}}}"))?;
+        cluster.on_node(&to.node, &format!("echo {encoded} | base64 -d"))
+    };
+    let key = Secret::new(read("controllers-ca\\.key")?);
+    let authority = Authority::load(&read("controllers-ca\\.pem")?, &key)?;
+    let issued = authority.issue(&Subject::Controller("old".into()), Period::days(1))?;
+    let (key, certificate, at) = (
+        issued.private_key.reveal(),
+        &issued.certificate,
+        &to.address,
+    );
+    let files = "-p /run/old.pem -c /run/old.pem -C none";
+    let run = "systemd-run -q --collect -p StandardOutput=append:/run/old.log --unit";
+    let script = format!(
+        "echo '{key}{certificate}' >/run/old.pem; : >/run/old.log
+        {run} old-database ovsdb-client {files} monitor ssl:{at}:6640 Bridge name
+        {run} old-switch ovs-ofctl -O OpenFlow15 {files} monitor ssl:{at}:6653 watch:table=0"
+    );
+    cluster.on_node(&to.node, &script)?;
+    let have_begun = "grep -q br-int /run/old.log && grep -q INITIAL /run/old.log";
+    eventually(|| cluster.on_node(&to.node, have_begun).map(drop))
 }
 
 pub(crate) fn a_crashed_switch_gets_its_flows_back(cluster: &Cluster) -> Result<()> {
@@ -209,6 +240,29 @@ pub(crate) fn a_crashed_switch_gets_its_flows_back(cluster: &Cluster) -> Result<
 pub(crate) fn a_rebooted_node_recovers(cluster: &Cluster) -> Result<()> {
     let (_, last) = shop::ends(cluster)?;
     reboot_and(cluster, &[last], || Ok(()))
+}
+
+/// The API server admits no Job and no pod until the network is back.
+pub(crate) fn a_reboot_needs_no_admission_webhook(cluster: &Cluster) -> Result<()> {
+    const WEBHOOK: &str = "
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata: {name: down}
+webhooks:
+- name: down.example.com
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  clientConfig: {service: {namespace: default, name: missing}}
+  rules: [{operations: [CREATE], apiGroups: ['*'], apiVersions: [v1], resources: [jobs, pods]}]
+";
+    let (first, last) = shop::ends(cluster)?;
+    cluster.apply(WEBHOOK)?;
+    reboot_and(cluster, &[first], || {
+        let ping = format!("ip link show weft0 && ping -c 1 -W 5 {}", last.pod_address);
+        let reached = eventually(|| cluster.on_node(&first.node, &ping));
+        cluster.kubectl("delete validatingwebhookconfiguration down")?;
+        reached.map(drop)
+    })
 }
 
 pub(crate) fn nodes_that_all_reboot_at_once_recover(cluster: &Cluster) -> Result<()> {
