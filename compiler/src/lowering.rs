@@ -33,7 +33,7 @@ use crate::pipeline::{DatapathKind, register};
 
 pub(crate) use action::lower as lower_actions;
 pub(crate) use action::{resubmit, set_by_stack};
-pub(crate) use conntrack::{look_up, nat, port_zone, track, translate};
+pub(crate) use conntrack::{look_up, nat, port_zone, track, translate, with_free_port};
 pub(crate) use field::subfield;
 
 /// Reason why a logical flow cannot be lowered.

@@ -156,7 +156,11 @@ fn lower_one(
                 }
                 _ => super::conntrack::port_zone(),
             };
-            lowered.push(super::conntrack::keep(zone, *is_blocked, *label));
+            let commit = super::conntrack::keep(zone, *is_blocked, *label);
+            lowered.push(match flow.stage {
+                Stage::LsInStateful if !is_blocked => super::conntrack::with_free_port(commit),
+                _ => OfAction::Ct(commit),
+            });
         }
         Action::Log {
             name,

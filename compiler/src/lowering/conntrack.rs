@@ -34,7 +34,7 @@ pub(crate) fn look_up(table: TableId) -> OfAction {
 
 /// Commits the packet's connection, and records whether an ACL blocks it. If `label` is set, its
 /// value is copied into the connection's label.
-pub(super) fn keep(zone: Zone, is_blocked: bool, label: Option<Part>) -> OfAction {
+pub(super) fn keep(zone: Zone, is_blocked: bool, label: Option<Part>) -> Ct {
     let bits = super::field::subfield(Symbol::CtBlocked.whole());
     let mark = OfAction::SetField {
         field: bits.field,
@@ -45,12 +45,24 @@ pub(super) fn keep(zone: Zone, is_blocked: bool, label: Option<Part>) -> OfActio
         source: super::field::subfield(label),
         destination: super::field::subfield(Symbol::CtAclLabel.whole()),
     });
-    OfAction::Ct(Ct {
+    Ct {
         commit: true,
         zone,
         actions: std::iter::once(mark).chain(copied).collect(),
         ..Ct::default()
-    })
+    }
+}
+
+/// Lets the commit of a client's connection change its source port, if the replies would otherwise
+/// look like those of another connection. That happens if the client has reached the same endpoint
+/// through a load balancer.
+pub(crate) fn with_free_port(mut commit: Ct) -> OfAction {
+    let nat = Nat {
+        direction: Some(NatDirection::Source),
+        ..Nat::default()
+    };
+    commit.actions.insert(0, OfAction::Nat(nat));
+    OfAction::Ct(commit)
 }
 
 /// Translates the packets of known connections in `zone`, and continues in `table`. With an

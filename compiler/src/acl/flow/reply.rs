@@ -39,7 +39,7 @@ use weft_schema::internal::domain_name::LABEL_BIT;
 use super::TRACKED;
 use crate::acl::step::{Step, Tier};
 use crate::logical_flow::Scope;
-use crate::lowering::{port_zone, resubmit, subfield};
+use crate::lowering::{port_zone, resubmit, subfield, with_free_port};
 
 use crate::packet::{IP4, IP6};
 use crate::pipeline::register::access::LABEL;
@@ -180,7 +180,7 @@ fn store(
             TRACKED | reply,
             TRACKED | RELATED | REPLY_BIT,
         );
-        cases.push((rank, outdated(matches), label));
+        cases.push((rank, outdated(matches), reply == 0, label));
     };
     if headers.ports.is_none() {
         case(0, headers.matches(), REPLY_BIT, Vec::new());
@@ -196,8 +196,12 @@ fn store(
         case(headers.rank() + 1, balanced, 0, label);
     }
     let (own, on) = (stage.table(), stage.following().unwrap_or(stage).table());
-    for (rank, matches, label) in cases {
-        let allow = vec![commit(0, &label), resubmit(on)];
+    for (rank, matches, is_request, label) in cases {
+        let allow = match is_request && stage == Stage::LsInStateful && rank == 0 {
+            true => with_free_port(commit(0, &label)),
+            false => OfAction::Ct(commit(0, &label)),
+        };
+        let allow = vec![allow, resubmit(on)];
         add(own, priority::STORE_ALLOWED + rank, matches.clone(), allow);
         let state = matches
             .get(Field::CtState)
@@ -205,7 +209,7 @@ fn store(
         let established = u128::from(ESTABLISHED);
         let denied = Step::Denied.limit(matches);
         let denied = denied.masked(Field::CtState, state.0 | established, state.1 | established);
-        let block = vec![commit(BLOCKED, &label)];
+        let block = vec![OfAction::Ct(commit(BLOCKED, &label))];
         add(own, priority::STORE_DENIED + rank, denied, block);
     }
 }
@@ -223,13 +227,16 @@ pub(super) fn store_label(sent: Match) -> Flow {
         .masked(register.field, LABEL_BIT, LABEL_BIT);
     let stage = Stage::LsInStateful;
     let on = resubmit(stage.following().unwrap_or(stage).table());
-    let actions = vec![commit(0, &[OfAction::copy(register, label)]), on];
+    let actions = vec![
+        with_free_port(commit(0, &[OfAction::copy(register, label)])),
+        on,
+    ];
     physical_flow(stage.table(), priority::STORE_LABEL, matches, actions)
 }
 
 /// Returns the action that commits a connection with the current generation. `blocked` is
 /// [`BLOCKED`] or 0, and `label` has the actions that fill `ct_label`.
-fn commit(blocked: u32, label: &[OfAction]) -> OfAction {
+fn commit(blocked: u32, label: &[OfAction]) -> Ct {
     let mark = OfAction::SetField {
         field: Field::CtMark,
         value: blocked.into(),
@@ -239,12 +246,12 @@ fn commit(blocked: u32, label: &[OfAction]) -> OfAction {
         let part = |field| Subfield::new(field, low, width);
         OfAction::copy(part(Field::Reg(generation::REGISTER)), part(Field::CtMark))
     });
-    OfAction::Ct(Ct {
+    Ct {
         commit: true,
         zone: port_zone(),
         actions: [&[mark][..], &current, label].concat(),
         ..Ct::default()
-    })
+    }
 }
 
 /// The address and port fields of one combination of IP version and transport protocol.
