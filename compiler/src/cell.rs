@@ -155,8 +155,7 @@ macro_rules! table {
     input Plug(node: NodeName, port: Arc<str>) -> Ofport;
     /// The networks for which a node's host passes ARP and neighbour discovery to its switch.
     input Uplinks(node: NodeName) -> holder::Uplinks;
-    /// Length of the longest IP packet that fits through the tunnels, in bytes. Only set if a
-    /// router uses the direct path.
+    /// Length of the longest IP packet that fits through the tunnels, in bytes.
     input TunnelMtu -> u16;
     /// How far the tunnels are encrypted.
     input EncryptionStep -> weft_schema::internal::encryption::Step;

@@ -50,8 +50,7 @@ pub(crate) mod extra {
         /// The networks for which a node's host passes ARP and neighbour discovery to its switch.
         /// `None`: there are none.
         Uplinks(NodeName, Option<Uplinks>),
-        /// Length of the longest IP packet that fits through the tunnels, in bytes. Only the direct
-        /// path needs it.
+        /// Length of the longest IP packet that fits through the tunnels, in bytes.
         TunnelMtu(Option<u16>),
         /// How far the tunnels of all nodes are encrypted.
         Encryption(Step),

@@ -102,6 +102,14 @@ fn leases(
         let message = value::ignored("hostname", text, &remedy);
         reader.diagnose(diagnostic(row, "options", message));
     }
+    // northd does not know the MTU, which follows from the nodes.
+    let is_of_northd = row.external_ids.contains_key(weft_schema::keys::OWNER);
+    if is_of_northd
+        && column == COLUMN4
+        && let Some(mtu) = reader.read(cell::TunnelMtu)
+    {
+        let _fits = options.insert(v4::MTU, mtu.to_be_bytes().to_vec());
+    }
     let mut leases = Vec::new();
     // The row has the addresses in the user's order. As in OVN, the first one is offered.
     let texts = row.addresses.iter().chain(&row.dynamic_addresses);

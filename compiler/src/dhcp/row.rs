@@ -26,7 +26,7 @@ const OPTIONS4: &[(&str, u16, Convert)] = &[
     ("lease_time", v4::LEASE_TIME, SECONDS),
     ("netmask", v4::NETMASK, address4),
     ("router", 3, addresses4),
-    ("mtu", 26, number::<68, 0xffff>),
+    ("mtu", v4::MTU, number::<68, 0xffff>),
     ("T1", v4::RENEWAL_TIME, SECONDS),
     ("T2", v4::REBINDING_TIME, SECONDS),
     ("dns_server", 6, addresses4),

@@ -38,12 +38,16 @@ pub(super) fn reply(lease: &Lease, frame: &[u8]) -> Option<Vec<u8>> {
     let asked = MessageType::from(*option(MESSAGE_TYPE)?.data.first()?);
     let wanted = option(REQUESTED_ADDRESS).and_then(|it| address(it.data));
     let is_own = wanted.unwrap_or(request.client_ip()) == own;
+    let chosen = option(SERVER_ID).and_then(|it| address(it.data));
+    let own_id = lease.options.get(SERVER_ID).and_then(address);
     let is_ipxe = option(ETHERBOOT).is_some();
     let mut options = lease.options.for_client(BOOT_FILE, is_ipxe);
     let mut next_server = lease.options.get(NEXT_SERVER).and_then(address);
     let none = Ipv4Addr::UNSPECIFIED;
     let (kind, given, receiver) = match asked {
         MessageType::Discover => (MessageType::Offer, own, own),
+        // The client has chosen the offer of another server (RFC 2131 §3.1).
+        MessageType::Request if chosen.is_some_and(|it| Some(it) != own_id) => return None,
         MessageType::Request if is_own => (MessageType::Ack, own, own),
         MessageType::Request => {
             options.retain(|code, _| *code == SERVER_ID);
@@ -116,6 +120,7 @@ const MAGIC: u32 = 0x6382_5363;
 
 // Codes of options (RFC 2132).
 pub(super) const NETMASK: u16 = 1;
+pub(super) const MTU: u16 = 26;
 pub(super) const HOSTNAME: u16 = 12;
 const REQUESTED_ADDRESS: u16 = 50;
 pub(super) const LEASE_TIME: u16 = 51;

@@ -169,6 +169,10 @@ fn each_message_gets_the_reply_of_rfc_2131() {
         assert_eq!((reply.to, reply.given), (to, given), "{reply:?}");
         assert!(reply.options.keys().eq(codes), "{reply:?}");
     }
+    for (server, is_answered) in [(1, true), (9, false)] {
+        let chosen = request(3, &[&[54, 4, 10, 0, 0, server, 50, 4], &OWN[..]].concat());
+        assert_eq!(reply(&compiler, &chosen).is_some(), is_answered);
+    }
     for kind in [0, 2, 4, 5, 6, 7, 9] {
         assert!(reply(&compiler, &request(kind, &[])).is_none(), "{kind}");
     }

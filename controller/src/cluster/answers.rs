@@ -82,11 +82,8 @@ impl Cluster {
             mtu: underlay,
         });
         if mtu != self.mtu || direct != self.direct {
-            if direct.is_some() || self.direct.is_some() {
-                let limit = direct.as_ref().map(|_| mtu);
-                self.extra_inputs.push(ExtraInput::TunnelMtu(limit));
-                self.recompile = true;
-            }
+            self.extra_inputs.push(ExtraInput::TunnelMtu(Some(mtu)));
+            self.recompile = true;
             (self.mtu, self.direct) = (mtu, direct);
             self.stale_answers.extend(self.bound.names().cloned());
         }
