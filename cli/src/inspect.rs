@@ -77,7 +77,7 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
         Inspect::Pod(it) => (Query::Pod(Name::new(&it.name, &it.namespace)), &it.common),
         Inspect::Trace(it) => (Query::Trace(it.query()), &it.common),
     };
-    let snapshot = match plugin {
+    let mut snapshot = match plugin {
         None => ask_here(&common.target, &query).await,
         Some(plugin) if common.target.names_other_database() => {
             return kubectl::forward(plugin.options, plugin.words).map(fine);
@@ -92,6 +92,9 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
             snapshot => snapshot,
         },
     };
+    if let (Ok(traced), Ok(source)) = (&mut snapshot, source::Source::new(plugin, &common.target)) {
+        exam::probe_direct_paths(&source, traced).await;
+    }
     // Without `--check`, `weft status` fails only if it gets no answer.
     let is_report = matches!(command, Inspect::Status(it) if !it.check);
     let (answer, snapshot) = match snapshot {

@@ -243,6 +243,7 @@ impl Chassis {
                     "mtu",
                     "bfd",
                     "bfd_status",
+                    "status",
                     "external_ids",
                 ],
             ),

@@ -10,7 +10,7 @@ mod nodes;
 mod pod;
 pub(crate) mod report;
 mod status;
-mod trace;
+pub(crate) mod trace;
 
 use serde_json::{Value, json};
 use weft_untrusted::printable;

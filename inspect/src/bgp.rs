@@ -31,6 +31,10 @@ pub struct BgpSession {
     pub has_graceful_restart: bool,
     /// Number of prefixes that it announces.
     pub announced: usize,
+    /// The load balancer and egress addresses that it has a route for, except those that an
+    /// earlier session of the replica lists.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub routed: Vec<std::net::IpAddr>,
     /// Number of times that it was established since its speaker started.
     pub established_total: u64,
 }
@@ -69,6 +73,9 @@ pub(crate) fn findings(all: &[BgpSession]) -> Vec<Finding> {
                 Level::Warning,
                 format!("{title} has a session with a problem."),
             )
+        } else if first.announced == 0 && all.iter().any(|it| it.announced > 0) {
+            reasons.push("Check its nodeSelectors, and the peers of the BGPAdvertisements.");
+            (Level::Warning, format!("{title} gets no route."))
         } else {
             fine.push(format!("{} to {title}", count(first.announced, "route")));
             continue;

@@ -7,7 +7,7 @@
 //! Must not: trust the last report of a node that all other candidates see as dead. The controller
 //! notices such a node much later than they do.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -16,6 +16,7 @@ use uuid::Uuid;
 use weft_compiler::NodeName;
 use weft_compiler::internal::{Duty, HolderGroup};
 
+use crate::bgp::BgpSession;
 use crate::document::{Finding, Level};
 use crate::words::list;
 
@@ -33,12 +34,26 @@ pub type NextHops = BTreeMap<IpAddr, Hops>;
 /// The nodes that routers should send the packets for an address to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hops {
+    /// The object that has the address, such as `EgressIP partners`.
+    pub owner: String,
     /// The use of the address.
     pub duty: Duty,
     /// The preferred node first.
     pub nodes: Vec<NodeName>,
     /// True if no candidate reports to this controller, so that all are assumed to be alive.
     pub is_assumed: bool,
+}
+
+impl Hops {
+    /// Adds those of another group of the same address. Nodes that are only assumed to be alive
+    /// count only if all are.
+    fn merge(&mut self, other: &Hops) {
+        match (self.is_assumed, other.is_assumed) {
+            (true, false) => self.clone_from(other),
+            (false, true) => {}
+            _ => add_new(&mut self.nodes, &other.nodes),
+        }
+    }
 }
 
 /// An announced address.
@@ -54,6 +69,9 @@ pub(crate) struct Held {
     /// True if BGP announces it, with all live candidates as its next hops.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_routed: bool,
+    /// True if only a route brings its packets to a node.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) needs_route: bool,
 }
 
 /// What the holders of an address amount to.
@@ -107,10 +125,20 @@ impl Holders {
                 owner: group.owner.clone(),
                 candidates: names(group.candidates.iter().collect()),
                 holders: holders.clone(),
+                needs_route: group.needs_route,
                 is_routed: group.duty == Duty::Route,
             }));
         }
-        all.sort_by_key(|held| held.address);
+        all.sort_by_key(|held| (held.address, held.is_routed));
+        // An address has several groups if routers accept different next hops.
+        all.dedup_by(|next, kept| {
+            let is_same = next.address == kept.address && next.is_routed && kept.is_routed;
+            if is_same {
+                add_new(&mut kept.candidates, &next.candidates);
+                add_new(&mut kept.holders, &next.holders);
+            }
+            is_same
+        });
         all
     }
 
@@ -135,11 +163,15 @@ impl Holders {
                 nodes.truncate(1);
             }
             let hops = Hops {
+                owner: group.owner.clone(),
                 duty: group.duty,
                 nodes: nodes.into_iter().cloned().collect(),
                 is_assumed,
             };
-            all.extend(group.addresses.iter().map(|it| (*it, hops.clone())));
+            for address in &group.addresses {
+                let known = all.entry(*address).and_modify(|it| it.merge(&hops));
+                known.or_insert_with(|| hops.clone());
+            }
         }
         all
     }
@@ -211,6 +243,11 @@ impl Holders {
     }
 }
 
+fn add_new<T: Clone + Ord>(list: &mut Vec<T>, more: &[T]) {
+    let new = Vec::from_iter(more.iter().filter(|it| !list.contains(it)).cloned());
+    list.extend(new);
+}
+
 fn sees_no_preferred(
     node: &NodeName,
     verdicts: &BTreeMap<NodeName, bool>,
@@ -224,7 +261,7 @@ impl Held {
     pub(crate) fn state(&self) -> State {
         match &self.holders[..] {
             [] => State::Unheld,
-            all if self.is_routed && all == self.candidates => State::OnFirst,
+            all if self.is_routed && all.len() == self.candidates.len() => State::OnFirst,
             _ if self.is_routed => State::OnStandby,
             [only] if self.candidates.first() == Some(only) => State::OnFirst,
             [_] => State::OnStandby,
@@ -242,8 +279,17 @@ impl Held {
     }
 }
 
-/// Returns a finding for each state that an address has, the worst first.
-pub(crate) fn findings(all: &[Held]) -> Vec<Finding> {
+/// Returns a finding for each state that an address has.
+pub(crate) fn findings(all: &[Held], sessions: &[BgpSession]) -> Vec<Finding> {
+    let routed = BTreeSet::from_iter(sessions.iter().flat_map(|it| &it.routed));
+    let (unrouted, all): (Vec<_>, Vec<_>) = all.iter().partition(|held| {
+        held.state() == State::OnFirst && held.needs_route && !routed.contains(&held.address)
+    });
+    let unrouted = (!unrouted.is_empty()).then(|| {
+        let names = list(unrouted.iter().map(|held| held.describe()));
+        let summary = format!("Not known whether packets arrive where weft announces {names}.");
+        Finding::new(Level::Unknown, summary).with([NO_ROUTE])
+    });
     let finding = |(state, is_routed)| {
         let some = all.iter().filter(|held| held.is_routed == is_routed);
         let some = Vec::from_iter(some.filter(|held| held.state() == state));
@@ -255,7 +301,7 @@ pub(crate) fn findings(all: &[Held]) -> Vec<Finding> {
             let known = known.take_while(move |it| is_routed || is_silent(it));
             known.filter(is_silent)
         });
-        let silent = list(std::collections::BTreeSet::from_iter(silent));
+        let silent = list(BTreeSet::from_iter(silent));
         let (level, what, remedy) = match state {
             State::Unheld => (
                 Level::Problem,
@@ -279,7 +325,8 @@ pub(crate) fn findings(all: &[Held]) -> Vec<Finding> {
         (!some.is_empty()).then(|| finding.with(Some(remedy).filter(|it| !it.is_empty())))
     };
     let kinds = State::ALL.map(|(state, _)| [(state, false), (state, true)]);
-    kinds.into_iter().flatten().filter_map(finding).collect()
+    let findings = kinds.into_iter().flatten().filter_map(finding);
+    findings.chain(unrouted).collect()
 }
 
 /// Returns the line of `weft changes` about a failover.
@@ -287,6 +334,8 @@ pub(crate) fn failover(node: &NodeName, addresses: usize) -> String {
     let ending = if addresses == 1 { "" } else { "es" };
     format!("node {node} took over {addresses} address{ending}")
 }
+
+const NO_ROUTE: &str = "They need a route, and no BGP session has sent one. weft does not see the routes of other programs.";
 
 #[cfg(test)]
 mod tests {
@@ -302,6 +351,7 @@ mod tests {
         let group = HolderGroup {
             owner: "Service shop/web".to_owned(),
             duty,
+            needs_route: false,
             addresses: vec![IpAddr::from([192, 0, 2, 7])],
             candidates: ["a", "b", "c"].map(NodeName::from).into(),
         };
@@ -363,6 +413,22 @@ mod tests {
             let is_right = |it: &Hops| it.is_assumed == views.is_empty();
             assert!(all.values().all(is_right), "{case}");
         }
+    }
+
+    #[test]
+    fn a_dead_group_of_an_address_adds_no_next_hop_and_leaves_it_held() {
+        let views = ["abc", "bac", "cab"];
+        let mut holders = with_views(Duty::Route, &views);
+        let mut dead = HolderGroup::clone(&holders.groups[&Uuid::nil()]);
+        dead.candidates = vec!["x".into(), "y".into()];
+        holders.groups.insert(Uuid::max(), Arc::new(dead));
+        let all = holders.all(|it| has_view(&views, it));
+        assert_eq!(
+            Vec::from_iter(all.iter().map(Held::state)),
+            [State::OnStandby]
+        );
+        let hops = holders.next_hops(|it| has_view(&views, it));
+        assert_eq!(hops[&all[0].address].nodes.len(), 3);
     }
 
     #[test]

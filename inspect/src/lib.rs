@@ -48,6 +48,7 @@ pub mod internal {
     use weft_compiler::{Input, NodeName};
 
     pub use crate::answer::report::Report;
+    pub use crate::answer::trace::direct_hop;
     pub use crate::bgp::BgpSession;
     pub use crate::directory::policy_of;
     pub use crate::encryption::{ENCRYPTION_FAULT, EncryptionFacts, NodeEncryption};

@@ -468,6 +468,10 @@ pub const SILENT_SWITCH: &str = "Its ovs-vswitchd is connected, but does not ans
 pub(crate) const TUNNEL_HOP: &str = "tunnel to ";
 /// Start of a hop between two nodes, on the direct path.
 pub(crate) const DIRECT_HOP: &str = "directly to ";
+/// Start of the note of a trace to an address without a holder.
+pub(crate) const UNANNOUNCED: &str = "No node announces ";
+/// Start of the note of a trace to an address that ARP and neighbour discovery do not find.
+pub(crate) const ROUTED: &str = "Clients need a route to ";
 /// Number of pods, or of problems of one kind, that a snapshot lists.
 pub const LISTED: usize = 100;
 /// Longest time between two replicas' reports of one change.

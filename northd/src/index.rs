@@ -83,7 +83,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
 use uuid::Uuid;
-use weft_schema::internal::settings::Features;
+use weft_schema::internal::settings::{Features, SetupNeeds};
 
 use self::addresses::Addresses;
 use self::bgp::Bgp;
@@ -362,12 +362,23 @@ impl Index {
         [self.pools.networks(), &self.egress.networks()].concat()
     }
 
+    /// Returns what the accepted objects require of the nodes, as of the last translation.
+    pub(crate) fn setup_needs(&self) -> SetupNeeds {
+        SetupNeeds {
+            networks: self.external_networks(),
+            has_bfd: self.bgp.has_bfd(),
+        }
+    }
+
     /// Brings the table of BGP's routes up to date with the last translation. It must be the same
     /// table at each call. Returns whether it has changed.
     pub(crate) fn update_routes(&mut self, table: &mut bgp::RouteTable) -> bool {
         let blocks = |wants_all| self.addresses.take_blocks(wants_all);
         let around = (&self.hosts, self.pools.routed());
-        self.bgp.update(table, around, blocks)
+        let selected = self.services.announcements_mut().take_selected();
+        let has_other_services = !selected.is_empty();
+        table.set_selected(selected);
+        self.bgp.update(table, around, blocks) || has_other_services
     }
 
     /// Changes between [`Records::Annotations`] and [`Records::Others`], and keeps all objects.
@@ -418,6 +429,12 @@ impl Index {
     /// pods with a [`Record`].
     pub fn restore_identities(&mut self, identities: impl IntoIterator<Item = (Uuid, String)>) {
         self.addresses.restore_identities(identities);
+    }
+
+    /// Adds the load balancers from before a restart. Their Services keep the addresses and node
+    /// ports that they were assigned.
+    pub(crate) fn restore_services(&mut self, rows: Vec<&weft_schema::nb::LoadBalancer>) {
+        rows.into_iter().for_each(|row| self.services.restore(row));
     }
 
     /// All rows of the tables in [`NbRow::TABLES`], as of the last [`Index::translate`].

@@ -155,6 +155,14 @@ impl Northbound {
         })
     }
 
+    /// The load balancers that northd wrote.
+    pub(crate) fn balancers(&self) -> Vec<&weft_schema::nb::LoadBalancer> {
+        self.own_rows(|row| match row {
+            Row::LoadBalancer(balancer) => Some(&**balancer),
+            _ => None,
+        })
+    }
+
     /// Compares these rows again in the next plan.
     pub(crate) fn mark_dirty(&mut self, rows: impl IntoIterator<Item = Uuid>) {
         self.dirty.extend(rows);

@@ -24,6 +24,7 @@
 )]
 
 pub mod configuration;
+mod egress;
 mod events;
 pub mod lease;
 mod password;
@@ -39,6 +40,7 @@ pub mod trust;
 pub mod internal {
     pub use crate::configuration::InForce;
     pub use crate::configuration::defaults::{complete, in_force, pod_subnet, unknown_keys};
+    pub use crate::egress::{EgressHolders, write_egress_status};
     pub use crate::password::read_password;
     pub use crate::setup::{SetupReplica, run_setup_in};
 }

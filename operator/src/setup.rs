@@ -45,6 +45,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use weft_schema::internal::migration::Stage;
+use weft_schema::internal::settings::SetupNeeds;
 use weft_stream::internal::LastingProblems;
 
 use self::authorities::Reports;
@@ -72,7 +73,7 @@ pub async fn run_setup(
         leads: watch::channel(true).1,
         api_servers: configuration.api_server.iter().cloned().collect(),
         migrate_from: Vec::new(),
-        external: watch::channel(Some(Vec::new())).1,
+        external: watch::channel(Some(SetupNeeds::default())).1,
         is_encrypted: false,
     };
     run_setup_in(replica, client, namespace, trust, configuration, cancel).await;
@@ -81,16 +82,16 @@ pub async fn run_setup(
 /// The replica that node setup is a part of.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
-pub struct SetupReplica {
+pub struct SetupReplica<Needs = Vec<IpNet>> {
     /// True while this replica may write.
     pub leads: watch::Receiver<bool>,
     /// URLs at which this replica looks for the API server. The Jobs get them too.
     pub api_servers: Vec<String>,
     /// Networks of the pods of another pod network that weft replaces; empty without a migration.
     pub migrate_from: Vec<IpNet>,
-    /// Networks that nodes route like `externalCIDRs`, from objects that northd has accepted.
+    /// The [`SetupNeeds`] of the objects that northd has accepted, or only their networks.
     /// `None` until northd has read these objects. No Job is created before.
-    pub external: watch::Receiver<Option<Vec<IpNet>>>,
+    pub external: watch::Receiver<Option<Needs>>,
     /// True if tunnels are encrypted, so that certificates need the addresses of their nodes.
     pub is_encrypted: bool,
 }
@@ -98,7 +99,7 @@ pub struct SetupReplica {
 /// Like [`run_setup`], in a replica that may not lead all the time.
 #[doc(hidden)]
 pub async fn run_setup_in(
-    replica: SetupReplica,
+    replica: SetupReplica<impl Clone + Into<SetupNeeds>>,
     client: Client,
     namespace: String,
     trust: &Trust,
@@ -137,7 +138,7 @@ pub async fn run_setup_in(
     }
 }
 
-struct Setup<'a> {
+struct Setup<'a, Needs> {
     /// Tells the signer the addresses of the nodes. `None` without encryption.
     addresses: Option<watch::Sender<Addresses>>,
     /// [`SetupReplica::api_servers`].
@@ -145,7 +146,7 @@ struct Setup<'a> {
     /// [`SetupReplica::migrate_from`].
     migrate_from: Vec<IpNet>,
     /// [`SetupReplica::external`].
-    external: watch::Receiver<Option<Vec<IpNet>>>,
+    external: watch::Receiver<Option<Needs>>,
     jobs: Api<Job>,
     templates: Api<CronJob>,
     config_maps: Api<core::ConfigMap>,
@@ -155,7 +156,7 @@ struct Setup<'a> {
     template_problem: LastingProblems,
 }
 
-impl Setup<'_> {
+impl<Needs: Clone + Into<SetupNeeds>> Setup<'_, Needs> {
     async fn run(self, client: Client, mut leads: watch::Receiver<bool>) {
         let all = watcher::Config::default;
         let api_nodes = Api::<core::Node>::all(client.clone());
@@ -321,8 +322,13 @@ impl Setup<'_> {
             .iter()
             .map(|(name, value)| format!("{name}={value}\n"));
         let mut settings: String = settings.collect();
-        let of_objects = self.external.borrow().clone().unwrap_or_default();
-        let external = self.configuration.external_networks(&of_objects);
+        let of_objects = self
+            .external
+            .borrow()
+            .clone()
+            .map_or_else(SetupNeeds::default, Into::into);
+        let external = self.configuration.external_networks(&of_objects.networks);
+        variables.extend(of_objects.has_bfd.then(|| ("BFD", "true".to_owned())));
         // A new pool has to reach all nodes at once. Without one, `settings` stays as earlier
         // versions compute it, so that an upgrade goes in turns.
         if external != self.configuration.external_networks(&[]) {

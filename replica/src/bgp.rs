@@ -120,14 +120,20 @@ impl Task {
     /// Runs until cancelled, or until the controller has ended.
     async fn run(mut self, cancel: CancellationToken) {
         let mut table = self.table.subscribe();
-        let place = cancel
-            .run_until_cancelled(self.await_turn(&mut table))
-            .await;
-        let Some(Some(_place)) = place else { return };
-        let mut speaker = Speaker::new();
-        cancel
-            .run_until_cancelled(self.speak(&mut speaker, table))
-            .await;
+        let (speaker, _place) = loop {
+            let turn = cancel.run_until_cancelled(self.await_turn(&mut table));
+            let Some(Some(mut place)) = turn.await else {
+                return;
+            };
+            let mut speaker = Speaker::new();
+            self.peers.clear();
+            tokio::select! {
+                () = cancel.cancelled() => {}
+                () = self.speak(&mut speaker, table.clone()) => {}
+                () = place.keep() => continue,
+            }
+            break (speaker, place);
+        };
         // A router that does not read keeps the routes as they are.
         let _ = tokio::time::timeout(LEAVING, speaker.leave()).await;
     }
@@ -138,10 +144,10 @@ impl Task {
         self.next_hops.wait_for(Option::is_some).await.ok()?;
         let place = loop {
             table.wait_for(has_sessions).await.ok()?;
-            if let Some(place) = Place::take() {
+            if let Some(place) = Place::take("weft-bgp").await {
                 break place;
             }
-            tokio::time::sleep(PLACE_INTERVAL).await;
+            tokio::time::sleep(place::RETRY).await;
             publish(&self.report, standby(&table.borrow(), &self.replica));
         };
         publish(&self.report, Vec::new());
@@ -246,10 +252,14 @@ impl Task {
     }
 
     fn describe(&self, statuses: &BTreeMap<String, SessionStatus>) -> Vec<BgpSession> {
-        let mut all = Vec::new();
+        let (mut all, table) = (Vec::new(), self.table.borrow());
+        let mut unrouted = Vec::from_iter(self.known_hops.keys().copied());
         for (name, (session, peer)) in &self.peers {
             let status = statuses.get(&router(session)).filter(|_| peer.is_ok());
+            let sends_all = status.is_some_and(|it| it.is_established && it.problem.is_none());
+            let routed = unrouted.extract_if(.., |it| sends_all && table.has_route(name, *it));
             all.push(BgpSession {
+                routed: routed.collect(),
                 peer: name.to_string(),
                 address: session.peer.address.ip().to_string(),
                 replica: self.replica.clone(),
@@ -257,7 +267,7 @@ impl Task {
                 has_add_path: status.is_some_and(|it| it.has_add_path),
                 has_graceful_restart: status.is_some_and(|it| it.has_graceful_restart),
                 is_established: status.is_some_and(|it| it.is_established),
-                problem: (peer.clone().err()).or_else(|| problem(status?)),
+                problem: (peer.clone().err()).or_else(|| problem(session, status?)),
                 announced: status.map_or(0, |it| it.announced),
                 established_total: status.map_or(0, |it| it.established_total),
             });
@@ -266,15 +276,19 @@ impl Task {
     }
 }
 
-fn problem(status: &SessionStatus) -> Option<String> {
-    let lacks_bfd = status.is_established && status.is_bfd_up == Some(false);
-    (status.problem.clone()).or_else(|| lacks_bfd.then(|| NO_BFD.to_owned()))
+fn problem(session: &Session, status: &SessionStatus) -> Option<String> {
+    let lacks_restart = session.peer.restart_time.is_some() && !status.has_graceful_restart;
+    let lacks = [
+        (status.is_bfd_up == Some(false), NO_BFD),
+        (lacks_restart, NO_RESTART),
+    ];
+    let lack = lacks.into_iter().find(|it| it.0 && status.is_established);
+    (status.problem.clone()).or_else(|| Some(lack?.1.to_owned()))
 }
 
 /// Longest wait until the routers know that this replica leaves.
 const LEAVING: Duration = Duration::from_millis(500);
 const NO_BFD: &str =
     "BFD is not up; enable it on the router, and allow UDP port 3784, or 4784 with ebgpMultiHop";
-/// Time between two attempts to take over from another replica on this host.
-const PLACE_INTERVAL: Duration = Duration::from_secs(1);
+const NO_RESTART: &str = "the router has no graceful restart, so it drops all routes while the replicas restart; enable it there, or set enableGracefulRestart: false";
 const NO_SECRETS: &str = "spec.passwordSecret needs an API server; write spec.password";

@@ -14,7 +14,6 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use ipnet::IpNet;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use weft_controller::internal::Southbound;
@@ -25,6 +24,7 @@ use weft_operator::internal::{InForce, SetupReplica, run_setup_in};
 use weft_operator::{Acknowledged, Candidate, Configuration, Settings, Trust};
 use weft_ovsdb::{Access, Passive};
 use weft_schema::host_ports;
+use weft_schema::internal::settings::SetupNeeds;
 use weft_stream::Tls;
 
 use crate::{
@@ -181,6 +181,10 @@ async fn run_parts(
     let unattached = unattached::report(cluster.client.clone(), database.connect(), leads.clone());
     tasks.spawn_background(unattached);
     let bgp = Bgp::start(&mut tasks, &config.replica, Some(cluster.client.clone()));
+    if in_force.features.announces() {
+        let (client, hops) = (cluster.client.clone(), bgp.next_hops.subscribe());
+        tasks.spawn_background(crate::egress::report(client, hops, leads.clone()));
+    }
     let mut inspected = Parts {
         bgp: Some(bgp.sessions),
         leads: Some(leads.clone()),
@@ -299,7 +303,7 @@ impl Cluster<'_> {
         tasks: &mut Tasks,
         in_force: InForce,
         leads: watch::Receiver<bool>,
-        external: watch::Receiver<Option<Vec<IpNet>>>,
+        external: watch::Receiver<Option<SetupNeeds>>,
     ) -> Result<Tls, Error> {
         let ClusterConfig {
             namespace,

@@ -40,6 +40,7 @@ mod alone;
 mod assignment;
 mod bgp;
 mod cluster;
+mod egress;
 mod error;
 mod hosts;
 mod inspection;

@@ -69,8 +69,29 @@ async fn answer(command: &Examine, plugin: Option<Plugin<'_>>, target: &Target) 
     }
 }
 
-/// The two ends of a tunnel may belong to different replicas. So all nodes listen before any sends.
 async fn doctor(source: &Source, cancel: &CancellationToken) -> Result<Answer> {
+    let query = Query::Exam(Exam::Doctor(0, Step::Close));
+    Ok(Answer::new(&query, &probe(source, cancel).await?, now_ms()))
+}
+
+/// Adds the results of probes to a trace that takes a direct path. Without them, its verdict is
+/// "not known".
+pub(super) async fn probe_direct_paths(source: &Source, traced: &mut Snapshot) {
+    /// Most nodes among which each probes all others.
+    const NODES_MAX: usize = 9;
+    let mut paths = traced.trace.iter().flat_map(|it| &it.paths);
+    if paths.any(|it| weft_inspect::internal::direct_hop(it).is_some())
+        && !traced.is_offline
+        && traced.nodes.len() <= NODES_MAX
+        && let Ok(all) = probe(source, &CancellationToken::new()).await
+    {
+        traced.exam.probed = all.exam.tunnels().cloned().collect();
+        traced.exam.heard = all.exam.heard;
+    }
+}
+
+/// The two ends of a tunnel may belong to different replicas. So all nodes listen before any sends.
+async fn probe(source: &Source, cancel: &CancellationToken) -> Result<Snapshot> {
     let (id, before) = (new_id(), now_ms());
     let query = |step| Query::Exam(Exam::Doctor(id, step));
     let mut all = source.ask(&query(Step::Open)).await?;
@@ -108,7 +129,7 @@ async fn doctor(source: &Source, cancel: &CancellationToken) -> Result<Answer> {
     let rounds = cancel.run_until_cancelled(rounds).await;
     add_step(&mut all, source.ask(&query(Step::Close)).await?);
     ensure!(rounds.transpose()?.is_some(), INTERRUPTED);
-    Ok(Answer::new(&query(Step::Close), &all, now_ms()))
+    Ok(all)
 }
 
 /// A node that misses a step may have received probes that are never reported.

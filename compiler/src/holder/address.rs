@@ -65,7 +65,8 @@ impl HeldAddress {
             IpAddr::V4(address) => arp_request(PLACEHOLDER, address),
             IpAddr::V6(address) => {
                 let body = [&address.octets()[..], &[TARGET_OPTION, 1], &PLACEHOLDER.0].concat();
-                let envelope = Envelope::new((PLACEHOLDER, self.address), ALL_NODES);
+                let all = (ALL_NODES.0, ALL_NODES.1.into());
+                let envelope = Envelope::new((PLACEHOLDER, self.address), all);
                 let frame = envelope.icmp((ADVERTISEMENT, 0), OVERRIDE, &body);
                 frame.unwrap_or_default()
             }
@@ -112,13 +113,28 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, group: Uuid, u
         send.insert(0, Action::Note(note.clone()));
         let flow = physical_flow(table::ANNOUNCE, priority::ENTRY, frame, send);
         draft.physical(&here, flow);
-        if address.is_ipv6() {
-            // A probe for duplicate addresses has no sender that could get an answer.
-            let probes = solicitations(outlet).exact(Field::Ipv6Src, 0u8);
-            let flow = physical_flow(table::CLASSIFY, priority::NO_ASKER, probes, Vec::new());
+        if let IpAddr::V6(address) = *address {
+            let (probes, defence) = defend(address, outlet);
+            let flow = physical_flow(table::CLASSIFY, priority::NO_ASKER, probes, defence);
             draft.physical(&here, flow);
         }
     }
+}
+
+/// Returns the match for probes of a machine that wants the address too, and the actions that turn
+/// one into an advertisement to all nodes (RFC 4861 §7.2.4). It has no option with a MAC, because a
+/// probe has no room for one.
+fn defend(address: Ipv6Addr, outlet: Outlet) -> (Match, Vec<Action>) {
+    let probes = solicitations(outlet).exact(Field::Ipv6Src, 0u8);
+    let mut actions = vec![
+        Action::set(Field::EthDst, ALL_NODES.0.to_bits()),
+        Action::set(Field::Ipv6Dst, ALL_NODES.1.to_bits()),
+        Action::set(Field::Ipv6Src, address.to_bits()),
+        Action::set(Field::Icmpv6Type, ADVERTISEMENT),
+        forget_ingress_port(),
+    ];
+    actions.extend(HeldAddress::if_held());
+    (probes.exact(Field::NdTarget, address.to_bits()), actions)
 }
 
 /// Returns the match for requests about an address, and the actions that turn one into its answer.
@@ -207,9 +223,9 @@ const SOLICITED: u32 = 1 << 30;
 const OVERRIDE: u32 = 1 << 29;
 const TARGET_OPTION: u8 = 2;
 
-const ALL_NODES: (Mac, IpAddr) = (
+const ALL_NODES: (Mac, Ipv6Addr) = (
     Mac([0x33, 0x33, 0, 0, 0, 1]),
-    IpAddr::V6(Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1)),
+    Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1),
 );
 /// Stands for the holder's MAC in an announcement.
 const PLACEHOLDER: Mac = Mac([2, 0, 0, 0, 0, 0]);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use weft_expr::Mac;
-use weft_schema::internal::{direct, vxlan};
+use weft_schema::internal::{direct, holder::NO_LINK, vxlan};
 
 use crate::node::{NodeName, Ofport};
 
@@ -46,6 +46,8 @@ pub struct HolderGroup {
     pub addresses: Vec<IpAddr>,
     /// The preferred node first. Empty if no node can hold the addresses.
     pub candidates: Vec<NodeName>,
+    /// True if an address is in no subnet of a node, so that only a route brings its packets.
+    pub needs_route: bool,
 }
 
 /// How nodes watch a gateway. It is the same on all of them, so that they can share flows.
@@ -86,6 +88,8 @@ pub struct Uplink {
     pub(crate) mac: Mac,
     /// True if a subnet of that interface contains the network.
     pub(crate) is_connected: bool,
+    /// False if the interface is known to have no link.
+    pub(crate) has_link: bool,
     role: Role,
 }
 
@@ -121,6 +125,7 @@ impl Uplinks {
                     network: IpNet::default(),
                     mac: Mac::default(),
                     is_connected: false,
+                    has_link: true,
                     role: Role::Vxlan,
                 });
             }
@@ -129,7 +134,8 @@ impl Uplinks {
             Some(Uplink {
                 network: network.parse().ok()?,
                 mac: mac.parse().ok()?,
-                is_connected: kind == "connected",
+                is_connected: matches!(kind, "connected" | NO_LINK),
+                has_link: kind != NO_LINK,
                 role: match kind {
                     direct::NEIGHBOURS => Role::Neighbours,
                     direct::GATEWAY => Role::Gateway,

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use uuid::Uuid;
-use weft_schema::internal::holder::{EGRESS_IP, ROUTED_ADDRESSES, WATCH_INTERVAL};
+use weft_schema::internal::holder::{EGRESS_IP, ROUTED_ADDRESSES, SPARES, WATCH_INTERVAL};
 use weft_schema::{RowId, keys, nb};
 
 use super::model::{Duty, HolderGroup, Outlet, ParsedGroup, Uplinks, Watch, Watches};
@@ -102,8 +102,20 @@ pub(crate) fn resolve(reader: &mut Reader<'_>, group: Uuid) -> Option<Arc<Holder
     let members = members(reader, &row);
     // northd lists nodes that have not connected yet, so an unknown one is no error here.
     let (mut candidates, _) = rank(reader, members, |reader, it| report(reader, &row, it));
+    let mut faults = Vec::new();
     for address in &addresses {
-        keep_able(reader, &row, (*address, duty), &mut candidates);
+        faults.extend(keep_able(reader, &row, (*address, duty), &mut candidates));
+    }
+    let spares = spares(reader, &row, (&addresses, duty), faults.len());
+    // Not every node is meant to have every subnet.
+    faults.retain(|it| spares.is_empty() || !it.ends_with(NO_SUBNET));
+    for fault in faults {
+        report(reader, &row, fault);
+    }
+    for spare in spares {
+        if !candidates.contains(&spare) {
+            candidates.push(spare);
+        }
     }
     if !candidates.is_empty() && duty != Duty::Route {
         reader.contribute(Contribution::HolderGroup(group));
@@ -115,6 +127,7 @@ pub(crate) fn resolve(reader: &mut Reader<'_>, group: Uuid) -> Option<Arc<Holder
     }
     Some(Arc::new(HolderGroup {
         owner: owner(&row),
+        needs_route: duty == Duty::Route || !addresses.iter().all(|it| is_on_a_subnet(reader, *it)),
         duty,
         addresses,
         candidates,
@@ -135,6 +148,7 @@ fn of_router(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<HolderGroup>> 
     Some(Arc::new(HolderGroup {
         owner: format!("router {}", reader.read(cell::DatapathName(router))?),
         duty: Duty::Gateway,
+        needs_route: false,
         addresses: Vec::from_iter(networks.unwrap_or_default().iter().map(|it| it.addr())),
         candidates: candidates.nodes.clone(),
     }))
@@ -257,19 +271,35 @@ pub(crate) fn ranked(
     nodes
 }
 
+/// Returns up to `count` spares of a group that can hold its addresses.
+fn spares(
+    reader: &mut Reader<'_>,
+    row: &nb::HaChassisGroup,
+    (addresses, duty): (&[IpAddr], Duty),
+    count: usize,
+) -> Vec<NodeName> {
+    let names = row.external_ids.get(SPARES).map_or("", String::as_str);
+    let able = names.split(' ').take(CANDIDATES_MAX).flat_map(|name| {
+        let mut node = Vec::from_iter(known(reader, name).map(NodeName::from));
+        for address in addresses {
+            keep_able(reader, row, (*address, duty), &mut node);
+        }
+        node
+    });
+    able.take(count).collect()
+}
+
 /// Removes the candidates that clients would not reach at an address. If any node has a subnet with
 /// the address, the clients are there, and all candidates need that subnet too, unless routers
-/// send them the packets.
+/// send them the packets. Returns a message for each node that lacks the network.
 fn keep_able(
     reader: &mut Reader<'_>,
     row: &nb::HaChassisGroup,
     (address, duty): (IpAddr, Duty),
     candidates: &mut Vec<NodeName>,
-) {
-    let is_on_a_subnet = duty != Duty::Route
-        && reader
-            .each(cell::ConnectedUplinks)
-            .any(|it| it.contains(&address));
+) -> Vec<String> {
+    let mut faults = Vec::new();
+    let is_on_a_subnet = duty != Duty::Route && is_on_a_subnet(reader, address);
     candidates.retain(|node| {
         if reader.read(cell::Uplinks(node.clone())) == Some(&Uplinks::Unknown) {
             return true;
@@ -279,21 +309,26 @@ fn keep_able(
             return false;
         }
         let reason = match outlet(reader, node, address) {
+            Some(outlet) if !outlet.uplink.has_link => {
+                "its interface in the subnet of that address has no link"
+            }
             Some(outlet) if outlet.uplink.is_connected || !is_on_a_subnet => return true,
-            Some(_) => "it has no interface in the subnet of that address; select only nodes that have one, \
-                 in the L2Advertisement or by their labels",
+            Some(_) => NO_SUBNET,
             None => {
                 "its set-up passes no packets for that address to the switch; \
                  read the log of the set-up, which must have the address in --external-cidr"
             }
         };
-        report(
-            reader,
-            row,
-            format!("{node} cannot hold {address} of {}: {reason}", owner(row)),
-        );
+        let owner = owner(row);
+        faults.push(format!("{node} cannot hold {address} of {owner}: {reason}"));
         false
     });
+    faults
+}
+
+fn is_on_a_subnet(reader: &mut Reader<'_>, address: IpAddr) -> bool {
+    let mut networks = reader.each(cell::ConnectedUplinks);
+    networks.any(|it| it.contains(&address))
 }
 
 fn owner(row: &nb::HaChassisGroup) -> String {
@@ -332,3 +367,4 @@ const INTERVAL_MS: u64 = 200;
 const INTERVALS_MS: RangeInclusive<u64> = 50..=10_000;
 const ADDRESSES_MAX: usize = 1_000;
 const CANDIDATES_MAX: usize = 32;
+const NO_SUBNET: &str = "it has no interface in the subnet of that address; select only nodes that have one, in the L2Advertisement or by their labels";

@@ -260,6 +260,7 @@ priorities! {
     "lr_in_ip_routing_ecmp" {
         POLICY             1000 "applies a policy of the router; plus the policy's priority";
         MASQUERADE          130 "masquerades the host's load-balanced packets back to the host";
+        UNUSED_ADDRESS      125 "does the same if no Service has an address in the node's subnet";
         BACK_TO_HOST        120 "sends other load-balanced packets back to the host";
         ERROR_TO_HOST       115 "sends the router's errors back to the host";
         HOST_LOOP           110 "drops all other packets from the host that would return to it";
@@ -303,7 +304,7 @@ priorities! {
         TAP_SENT          65535 "copies the packets of a port for a capture";
         PROBE_REPLY       65534 "counts the replies to a probe of `weft doctor`";
         CHECK_REPLY         200 "sends the reply to a health check or host probe to the controller";
-        NO_ASKER            170 "drops a solicitation without a sender that the host has passed on";
+        NO_ASKER            170 "defends a held address against a duplicate";
         HELD_ADDRESS        160 "answers ARP or ND that the host has passed on";
         NESTED_PORT         150 "finds a nested port by its VLAN";
         WRONG_TUNNEL        140 "drops all tunnel packets on a node with another kind of tunnel";

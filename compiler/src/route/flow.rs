@@ -159,7 +159,7 @@ fn compile_for_one_node(
         return;
     };
     draft.own("Logical_Router_Static_Route", route, "");
-    let scope = Scope::At(node);
+    let scope = Scope::At(node.clone());
     let datapath = Datapath::One(DatapathRef::router(read.router));
     let mut add = draft.flows(datapath, &scope);
     let (group, number) = (Symbol::Reg8.bits(0, 15), Symbol::Reg8.bits(16, 31));
@@ -199,7 +199,15 @@ fn compile_for_one_node(
         );
     }
     if read.side == Side::Destination {
-        host::send_back(&mut add, &router_port, hop.address, &returning, actions);
+        let uplinks = reader.read(cell::Uplinks(node)).into_iter();
+        let pools = IpNet::aggregate(&uplinks.flat_map(|it| it.connected()).collect());
+        host::send_back(
+            &mut add,
+            &router_port,
+            (hop.address, &pools),
+            &returning,
+            actions,
+        );
     }
 }
 

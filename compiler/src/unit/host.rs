@@ -28,6 +28,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use weft_expr::{Action, Expr, NatSide, Predicate, Symbol, inport, outport};
 use weft_schema::service;
 
@@ -85,10 +86,13 @@ pub(super) fn replace_source(
 /// Adds the router's flows that let load-balanced packets return to the host that they came from.
 /// `returning` matches packets from the host whose route leads back to it, and `way` has the
 /// actions of that route.
+///
+/// The host's own packets to `pools` return too. These are a part of its subnet, where another
+/// machine may have an address that no Service has.
 pub(crate) fn send_back(
     mut add: impl FnMut(Stage, u16, Expr, Vec<Action>),
     router_port: &RouterPort,
-    host: IpAddr,
+    (host, pools): (IpAddr, &[IpNet]),
     returning: &Expr,
     mut way: Vec<Action>,
 ) {
@@ -115,6 +119,13 @@ pub(crate) fn send_back(
     };
     let is_translated = || Symbol::CtDnat.is(1) | Symbol::CtSnat.is(1);
     let of_host = is_translated() & sent_from(host.into());
+    for pool in pools
+        .iter()
+        .filter(|it| it.addr().is_ipv4() == host.is_ipv4())
+    {
+        let unused = sent_from(host.into()) & destined_to(*pool);
+        back(priority::UNUSED_ADDRESS, unused, to_masquerade.clone());
+    }
     back(priority::MASQUERADE, of_host, to_masquerade);
     back(priority::BACK_TO_HOST, is_translated(), onwards);
     // After the translation, the packet continues in the next stage, which checks the MTU. Ports

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use weft_compiler::internal::Uplinks;
 use weft_inspect::internal::HOST_FAULT;
-use weft_schema::internal::holder::UPLINKS;
+use weft_schema::internal::holder::{LINK_OF, NO_LINK, UPLINKS};
 use weft_schema::internal::{CONNECTIONS, PROBLEM_PREFIX, vxlan};
 
 use super::Rows;
@@ -18,17 +18,41 @@ use super::Rows;
 #[derive(Debug, Default)]
 pub(super) struct ParsedUplinks {
     text: String,
+    /// The networks on interfaces without a link.
+    cut_off: BTreeSet<String>,
     uplinks: Option<Uplinks>,
 }
 
 impl ParsedUplinks {
     pub(super) fn read(&mut self, rows: &Rows) -> Option<&Uplinks> {
-        let text = uplinks(rows);
-        if text != self.text {
-            (self.text, self.uplinks) = (text.to_owned(), Uplinks::parse(text));
+        let (text, cut_off) = (uplinks(rows), cut_off(rows));
+        if text != self.text || cut_off != self.cut_off {
+            let entries = text.split(',').map(|entry| match entry.split_once(' ') {
+                Some((network, _)) if cut_off.contains(network) => {
+                    entry.replace("connected", NO_LINK)
+                }
+                _ => entry.to_owned(),
+            });
+            self.uplinks = Uplinks::parse(&Vec::from_iter(entries).join(","));
+            (self.text, self.cut_off) = (text.to_owned(), cut_off);
         }
         self.uplinks.as_ref()
     }
+}
+
+/// Returns the networks of the uplinks that have no link, or have lost the node's address.
+fn cut_off(rows: &Rows) -> BTreeSet<String> {
+    let of_ports = rows.interfaces.iter().filter_map(|(uuid, port)| {
+        let (interface, networks) = port.external_ids.get(LINK_OF)?.split_once(' ')?;
+        // Without a number, the switch has not created the port.
+        port.ofport.filter(|it| *it > 0)?;
+        let status = &rows.bfd.get(uuid)?.status;
+        let has = |key, value| status.get(key).is_some_and(|it| it == value);
+        let is_up =
+            has("tunnel_egress_iface", interface) && has("tunnel_egress_iface_carrier", "up");
+        (!is_up).then(|| networks.split(' ').map(str::to_owned))
+    });
+    of_ports.flatten().collect()
 }
 
 /// Returns the type of the tunnel port that the node is set up for.

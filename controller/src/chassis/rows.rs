@@ -15,7 +15,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_ovsdb::RowChange;
 use weft_schema::internal::encryption::GUARD;
-use weft_schema::internal::holder::InterfaceBfd;
+use weft_schema::internal::holder::{InterfaceBfd, LINK_OF};
 use weft_schema::internal::mirror::{LOCAL_SINK, TUNNEL_PREFIX};
 use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, OpenVSwitch, Port};
 use weft_schema::{Table, keys};
@@ -205,6 +205,7 @@ fn is_infrastructure_interface(interface: &Interface) -> bool {
     has_reserved_name(&interface.name)
         || interface.kind == PATCH
         || interface.external_ids.contains_key(LOCAL_SINK)
+        || interface.external_ids.contains_key(LINK_OF)
 }
 
 fn has_reserved_name(name: &str) -> bool {

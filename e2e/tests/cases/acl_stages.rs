@@ -16,7 +16,7 @@ use weft_fabric::{
 };
 
 use super::{
-    lab::{self, PATIENCE},
+    lab::PATIENCE,
     lan::{self, Client, STAGES, balancer, port_of, set_acls},
     refusal::is_refused,
     services::{echo, exchange},
@@ -113,35 +113,24 @@ pub(super) async fn acls_and_load_balancers_share_the_connections_of_a_port() ->
     .await
 }
 
-pub(super) async fn a_service_keeps_a_source_port_that_its_endpoint_gets_too() -> anyhow::Result<()>
-{
-    with_shared_port(|[service, _]| service).await
-}
-
-pub(super) async fn an_endpoint_takes_a_source_port_from_its_service() -> anyhow::Result<()> {
-    with_shared_port(|[_, endpoint]| endpoint).await
-}
-
-/// A client sends to a Service and to its endpoint from one port. Only the connection to the
-/// `winner` of the two works (docs/reference/datapaths.md).
-async fn with_shared_port(winner: fn([SocketAddr; 2]) -> SocketAddr) -> anyhow::Result<()> {
+pub(super) async fn one_source_port_reaches_a_service_and_its_endpoint_at_once()
+-> anyhow::Result<()> {
     lan::run(async |lab, [a, b, _]| {
         let datagrams = balancer(lab, "udp", 70, &[b]).await?;
         lab.nbctl("ls-lb-add lan udp-70").await?;
-        // The kernel refuses to commit the direct connection, because the replies of both would
-        // have the same addresses and ports. Open vSwitch logs the packet.
-        lab.expect("failed (Invalid argument) on packet udp");
         let acls = [
             (STAGES[2], "allow-related", "udp.dst==7"),
             (STAGES[2], "drop", "udp"),
         ];
         set_acls(lab, &acls).await?;
         for target in datagrams {
-            let client = Client::new(a, SHORT)?;
             let direct = port_of(b, Family::of(target.ip()), 7)?;
-            client.is_echoed(target).await?;
-            client.send(direct, &lab::token()).await?;
-            client.is_echoed(winner([target, direct])).await?;
+            for order in [[target, direct], [direct, target]] {
+                let client = Client::new(a, SHORT)?;
+                for to in order.repeat(2) {
+                    client.is_echoed(to).await?;
+                }
+            }
         }
         Ok(())
     })

@@ -72,6 +72,9 @@ pub(super) async fn bird_gets_routes_through_the_live_nodes_and_keeps_them_in_a_
 
 pub(super) async fn frr_gets_only_nodes_with_an_endpoint_for_a_local_service() -> Result<()> {
     with_router(RouterKind::Frr, async |lab, router, client| {
+        let idle = WEB.replace("selector: {app: web}", "selector: {app: none}");
+        lab.write("web", Some(&idle))?;
+        leads_to(router, BALANCED, &[]).await?;
         lab.write("web", Some(&WEB.replace("Cluster", "Local")))?;
         leads_to(router, BALANCED, &[3]).await?;
         for (address, own) in addresses(BALANCED).into_iter().zip(underlay(ROUTER)) {

@@ -93,6 +93,13 @@ async fn other_ways_stay(lab: &Lab, client: &Client, pod: &Pod) -> Result<()> {
     let (own, outside) = (pod.netns(), &client.netns);
     let _on_node = Witness::start(lab.fabric.nodes()[0].netns(), "n1", PORT)?;
     is_seen(own, Over::Tcp, (underlay(1), PORT), underlay(3)).await?;
+    // Only the pod's own node has this address, as that of a DNS cache.
+    let cache = SocketAddr::from(([169, 254, 20, 10], PORT));
+    pod.node()
+        .run("ip", &["address", "add", "169.254.20.10/32", "dev", "lo"])
+        .await?;
+    let _cache = Witness::start(pod.node().netns(), "n3", PORT)?;
+    eventually(async || ask(own, Over::Udp, cache).await.context(cache)).await?;
     let service = [IpAddr::from([10, 96, 0, 77])];
     is_seen(own, Over::Tcp, (service, PORT), [underlay(3)[0]]).await?;
 

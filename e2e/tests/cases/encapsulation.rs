@@ -190,6 +190,8 @@ async fn doctor_notices_a_lost_table(node: &Node) -> Result<()> {
         "✓ Tunnels: 2 of 2",
     ];
     answers("doctor", 1, &lost).await?;
+    let trace = "trace default/client default/server:80";
+    answers(trace, 1, &["from n1 to n2 carries no probe"]).await?;
     set_up(node, "none").await
 }
 

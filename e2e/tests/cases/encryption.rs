@@ -279,6 +279,27 @@ pub(super) async fn encrypted_tunnels_survive_simultaneous_starts_and_new_certif
 
 /// Runs a command of `swanctl` on the associations of both connections, and fails if neither has
 /// one. The node that began has it under the name `weft6`, also for IPv4.
+pub(super) async fn a_replaced_ca_ends_the_tunnels_with_the_old_one() -> Result<()> {
+    with_pods(async |lab, a, b| {
+        let daemons = Strongswan::on_all(&lab.fabric).await?;
+        switch(lab, true).await?;
+        ensure!(send(lab, a, b).await? == [false, true], "with encryption");
+        lab.expect("encryption: ");
+        Strongswan::certify_by("/run/weft/newer", a.node()).await?;
+        await_log(&daemons[0], "deleting IKE_SA").await?;
+        eventually(async || {
+            let states = a.node().run("ip", &["xfrm", "state"]).await?;
+            ensure!(!states.contains("aead"), "{states}");
+            Ok(())
+        })
+        .await?;
+        ensure!(send_in_vain(lab, b, a).await? == 0);
+        Strongswan::certify_by("/run/weft/newer", b.node()).await?;
+        await_reach(a, b).await
+    })
+    .await
+}
+
 async fn on_associations(daemon: &Strongswan, command: &str) -> Result<()> {
     let first = daemon.swanctl(&format!("{command} --ike weft")).await;
     first.or(daemon.swanctl(&format!("{command} --ike weft6")).await)

@@ -158,7 +158,7 @@ pub(super) async fn each_pool_is_answered_on_its_interface_by_a_node_that_has_it
         )
         .await?;
         let trace = "trace 198.51.100.9 198.51.100.129:8080";
-        answers(trace, 0, &["No node announces 198.51.100.129"]).await?;
+        answers(trace, 3, &["No node announces 198.51.100.129"]).await?;
         lab.nbctl("destroy HA_Chassis_Group second").await.map(drop)
     })
     .await

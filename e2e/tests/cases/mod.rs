@@ -58,12 +58,14 @@ mod policies;
 mod policy_changes;
 mod policy_connections;
 mod policy_model;
+mod pools;
 mod preference;
 mod preview;
 mod probing;
 mod problems;
 mod programs;
 mod random_policies;
+mod reach;
 mod record;
 mod refusal;
 mod robustness;
@@ -230,6 +232,11 @@ cases! {
     holders::a_switch_without_flows_holds_no_address_although_it_is_reachable,
     holders::a_restart_of_the_controller_and_a_new_order_disturb_no_watch,
     holders::each_pool_is_answered_on_its_interface_by_a_node_that_has_it,
+    pools::a_pool_takes_only_the_addresses_of_services_and_defends_them,
+    pools::an_address_goes_to_a_node_with_a_link_to_its_network,
+    reach::udp_replies_of_a_host_come_from_the_address_that_was_asked,
+    reach::a_pod_with_a_policy_uses_one_port_for_a_service_and_its_endpoint,
+    reach::pods_do_not_reach_blocked_ports_and_addresses,
     holders::huge_changes_of_flows_raise_no_false_alarm.heavy("huge").more_seconds(180),
     egress::selected_pods_leave_with_an_egress_address_and_connections_survive_its_holder,
     encapsulation::without_encapsulation_pods_cross_nodes_as_they_are_with_the_same_verdicts,
@@ -240,6 +247,7 @@ cases! {
     encryption::encryption_is_switched_on_and_off_without_loss.kernel_only(IPSEC).more_seconds(180),
     encryption::a_node_without_strongswan_or_its_own_certificate_sends_no_plain_packet.kernel_only(IPSEC).more_seconds(180),
     encryption::encrypted_tunnels_survive_simultaneous_starts_and_new_certificates.kernel_only(IPSEC).more_seconds(180),
+    encryption::a_replaced_ca_ends_the_tunnels_with_the_old_one.kernel_only(IPSEC).more_seconds(180),
     encryption::a_third_node_joins_while_two_keep_their_encrypted_tunnels.kernel_only(IPSEC).more_seconds(180),
     encryption::tunnels_over_ipv6_are_encrypted_too.kernel_only(IPSEC).more_seconds(180),
     encapsulation::vxlan_carries_pods_floods_watches_and_egress_addresses_with_the_same_verdicts,
@@ -265,8 +273,7 @@ cases! {
     acl_stages::every_action_decides_and_logs_in_every_stage,
     samples::an_acl_sends_one_ipfix_record_for_each_new_connection,
     acl_stages::acls_and_load_balancers_share_the_connections_of_a_port,
-    acl_stages::a_service_keeps_a_source_port_that_its_endpoint_gets_too.kernel_only("in userspace, the direct connection wins"),
-    acl_stages::an_endpoint_takes_a_source_port_from_its_service.userspace_only("on the kernel, the Service wins"),
+    acl_stages::one_source_port_reaches_a_service_and_its_endpoint_at_once.datapath(),
     fragments::acls_judge_fragments_by_the_ports_of_their_datagram,
     fragments::fragments_open_connections_to_balancers_of_switches_and_routers,
     fragments::ipv4_fragments_return_to_their_sender_through_a_balancer.kernel_only("the userspace datapath damages them"),

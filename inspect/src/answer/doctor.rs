@@ -20,7 +20,9 @@ pub(super) fn answer(snapshot: &Snapshot, now_ms: u64) -> Answer {
     let mut findings = nodes::folded(nodes::problems(snapshot));
     let unknown = Vec::from_iter(snapshot.nodes.keys().filter(|it| !exam.covers(it)));
     findings.extend(unknown_nodes(snapshot, "tunnels", &unknown));
-    if findings.is_empty() {
+    if snapshot.nodes.is_empty() {
+        findings.push(Finding::new(Level::Unknown, "Nodes: weft knows none."));
+    } else if findings.is_empty() {
         findings.push(Finding::new(
             Level::Fine,
             format!("Nodes: {0} of {0} work.", snapshot.nodes.len()),
@@ -32,7 +34,10 @@ pub(super) fn answer(snapshot: &Snapshot, now_ms: u64) -> Answer {
             .flat_map(|it| probed(exam, it)),
     );
     findings.extend(snapshot.fabric.encryption.as_ref().map(|it| it.finding()));
-    findings.extend(holders::findings(&snapshot.fabric.addresses));
+    findings.extend(holders::findings(
+        &snapshot.fabric.addresses,
+        &snapshot.fabric.sessions,
+    ));
     findings.extend(bgp::findings(&snapshot.fabric.sessions));
     findings.extend([certificates(exam, now_ms), clocks(exam), versions(exam)]);
     findings.sort_by_key(|it| it.level);

@@ -26,10 +26,14 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
         .copied()
         .unwrap_or(0);
     let failures = snapshot.failures();
-    let mut of_addresses = holders::findings(&snapshot.fabric.addresses);
+    let mut of_addresses = holders::findings(&snapshot.fabric.addresses, &snapshot.fabric.sessions);
     of_addresses.extend(bgp::findings(&snapshot.fabric.sessions));
     let fabric = &snapshot.fabric;
-    of_addresses.extend(gateways::findings(&fabric.floating, &fabric.next_hops));
+    of_addresses.extend(gateways::findings(
+        &fabric.floating,
+        &fabric.next_hops,
+        &fabric.addresses,
+    ));
     of_addresses.extend(floods(snapshot));
     let encryption = snapshot.fabric.encryption.as_ref().map(|it| it.finding());
     let of_fabric = || of_addresses.iter().chain(&encryption);
@@ -100,7 +104,11 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
     );
     if let [compiled @ (1..), reached] = snapshot.revisions {
         findings.push(Finding::new(
-            Level::Fine,
+            if reached < compiled {
+                Level::Unknown
+            } else {
+                Level::Fine
+            },
             format!("Configuration {compiled}: every connected node has {reached}."),
         ));
     }

@@ -8,13 +8,14 @@
 use std::collections::BTreeSet;
 
 use serde_json::json;
+use weft_compiler::internal::DIRECTLY;
 
 use super::nodes::State;
 use super::{Answer, Exit, warnings};
 use crate::document::{Block, Finding, Layout, Level};
 use crate::encryption::ENCRYPTION_FAULT;
 use crate::query::Trace;
-use crate::snapshot::{Path, Snapshot, TUNNEL_HOP, Traced};
+use crate::snapshot::{DIRECT_HOP, Path, ROUTED, Snapshot, TUNNEL_HOP, Traced, UNANNOUNCED};
 use crate::words::list;
 
 pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
@@ -147,7 +148,7 @@ pub(crate) fn path_finding(path: &Path, snapshot: &Snapshot) -> Finding {
             || node.state() == State::Elsewhere && !snapshot.gaps.is_empty()
     });
     let Some((name, node)) = doubtful else {
-        return arrival(path, snapshot);
+        return unseen(path, snapshot).unwrap_or_else(|| arrival(path, snapshot));
     };
     let receiver = path.hops.last().map_or("", String::as_str);
     Finding::new(
@@ -158,6 +159,43 @@ pub(crate) fn path_finding(path: &Path, snapshot: &Snapshot) -> Finding {
         "With its flows in place, the packet would reach {receiver}."
     )])
     .with(node.details())
+}
+
+/// The verdict about a path that the flows deliver, if a step outside the switches is in doubt.
+fn unseen(path: &Path, snapshot: &Snapshot) -> Option<Finding> {
+    let unknown = |what: String| {
+        Finding::new(Level::Unknown, format!("Not known: whether {what}.")).with([&path.end])
+    };
+    let mut notes = snapshot.trace.iter().flat_map(|it| &it.notes);
+    let lacks_route = |note: &str| {
+        let mut sent = snapshot.fabric.sessions.iter().flat_map(|it| &it.routed);
+        note.starts_with(ROUTED) && sent.all(|it| note != format!("{ROUTED}{it}."))
+    };
+    if notes.any(|it| it.starts_with(UNANNOUNCED) || lacks_route(it)) {
+        return Some(unknown("the packet reaches a node".to_owned()));
+    }
+    let to = direct_hop(path).filter(|_| !snapshot.is_offline)?;
+    let from = path.nodes.iter().take_while(|it| *it != to).last()?;
+    let is_own = |pair: &&(String, String)| {
+        pair.1 == to && pair.0.split_once(DIRECTLY).is_some_and(|it| it.0 == from)
+    };
+    let probes = snapshot.exam.probed.iter().filter(is_own).cloned();
+    let heard = Vec::from_iter(probes.map(|(a, b)| snapshot.exam.heard.contains(&(a, b, false))));
+    let way = format!("the direct path from {from} to {to}");
+    let finding = match (heard.contains(&true), heard.contains(&false)) {
+        (true, false) => return None,
+        (false, true) => Finding::new(Level::Problem, format!("Lost: {way} carries no probe.")),
+        _ => unknown(format!("{way} carries it")),
+    };
+    Some(finding.with(["To check the paths between nodes, run: weft doctor"]))
+}
+
+/// Returns the node that a path reaches without a tunnel.
+#[must_use]
+pub fn direct_hop(path: &Path) -> Option<&str> {
+    path.hops
+        .iter()
+        .find_map(|hop| hop.strip_prefix(DIRECT_HOP))
 }
 
 /// The verdict about a path that delivers, with the answer to `--send`.

@@ -280,7 +280,11 @@ impl<'a> Ends<'a, '_> {
         }
         if held.clone().any(|it| it.holders.is_empty()) {
             let address = target.0;
-            self.notes.push(format!("No node announces {address}, so only a route brings packets there. For the reason, run: weft status"));
+            self.notes.push(format!("{}{address}, so only a route brings packets there. For the reason, run: weft status", crate::snapshot::UNANNOUNCED));
+        }
+        if held.clone().map(|it| it.needs_route).min() == Some(true) {
+            self.notes
+                .push(format!("{}{}.", crate::snapshot::ROUTED, target.0));
         }
         let is_ping_by_default = transport.0.is_none() && target.2 == 0;
         Ok(Sending {

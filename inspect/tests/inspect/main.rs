@@ -4,6 +4,7 @@ mod answers;
 mod changes;
 mod connections;
 mod map;
+mod marks;
 mod monitoring;
 mod network;
 mod pages;

@@ -39,8 +39,8 @@ use crate::diagnostic::{Diagnostic, ObjectRef};
 pub(crate) use self::plan::Rule;
 pub use self::plan::Session;
 pub(crate) use self::spec::ADVERTISE;
-pub(super) use self::table::RoutedPools;
 pub use self::table::{Origin, RouteTable};
+pub(super) use self::table::{RoutedPools, Selected};
 
 /// The objects that configure BGP, and the plan that follows from them.
 #[derive(Debug, Default)]
@@ -78,6 +78,10 @@ impl Bgp {
 
     pub(crate) fn references(&self) -> impl Iterator<Item = &ObjectRef> {
         self.objects.all.keys()
+    }
+
+    pub(crate) fn has_bfd(&self) -> bool {
+        self.plan.sessions.values().any(|it| it.peer.bfd.is_some())
     }
 
     /// Returns a rule for each valid BGPAdvertisement.

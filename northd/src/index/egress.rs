@@ -262,6 +262,7 @@ impl Egress {
                 holders.set(
                     (*address, Way::Layer2),
                     &self.assignable,
+                    |_| Vec::new(),
                     &[(EGRESS_IP, owner)],
                 );
             }

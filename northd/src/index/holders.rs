@@ -3,8 +3,12 @@
 //! The *holder* of an address is the node that replies to ARP and neighbour discovery for it. The
 //! switches choose it themselves: it is the *candidate* with the highest priority that is alive.
 //! A caller names the nodes that are *eligible* for an address, and this file chooses up to three
-//! of them as candidates. An address that BGP announces has a second group with up to eight
-//! candidates, which all take its packets.
+//! of them as candidates. The next ones are *spares*: the compiler takes one in place of a
+//! candidate that lacks the network of the address.
+//!
+//! An address that BGP announces has up to eight candidates, which all take its packets. A router
+//! that accepts only some nodes is an *audience*, and gets a further group among those. Only the
+//! candidates of one group watch each other.
 //!
 //! Each pair of an address and a node has a *score*, and the highest scores win (rendezvous
 //! hashing). The score is a hash of both, and ready nodes come before all others. So addresses
@@ -19,24 +23,41 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1 as core;
 use uuid::Uuid;
-use weft_schema::internal::holder::{ROUTED_ADDRESSES, WATCH_INTERVAL};
+use weft_schema::internal::holder::{ROUTED_ADDRESSES, SPARES, WATCH_INTERVAL};
 use weft_schema::nb::{HaChassis, HaChassisGroup};
 use weft_schema::{RowId, keys};
 
 use super::id::Way;
 use super::row::Row;
 use super::rows::owned;
+use crate::diagnostic::ObjectRef;
 
 /// An address, and the way in which a group of candidates announces it.
 pub(crate) type Announced = (IpAddr, Way);
+
+/// A BGPAdvertisement and one of its sessions, if they accept only some nodes as next hops.
+pub(crate) type Audience<'a> = (&'a ObjectRef, &'a str);
+
+/// A node with its score.
+type Scored = (u64, Arc<str>);
+
+/// The nodes that were chosen for an address.
+#[derive(Debug, Default)]
+struct Chosen {
+    /// Candidates and spares among all eligible nodes, the best first.
+    best: Vec<Scored>,
+    /// The name and the candidates of each group.
+    groups: Vec<(String, Vec<Scored>)>,
+    /// The lowest score in each audience that has all the candidates that it may have.
+    thresholds: BTreeMap<String, u64>,
+}
 
 /// The candidates of all addresses.
 #[derive(Debug, Default)]
 pub(crate) struct Holders {
     /// The setting `watchInterval`, in milliseconds.
     watch_interval: u16,
-    /// The candidates of each address with their scores, the best first.
-    candidates: BTreeMap<Announced, Vec<(u64, Arc<str>)>>,
+    chosen: BTreeMap<Announced, Chosen>,
     /// Nodes that are not ready. This is no part of [`Node`](super::hosts::Node), because every
     /// change of a node there is work for policies and Services.
     unready: BTreeSet<Arc<str>>,
@@ -85,43 +106,69 @@ impl Holders {
 
     /// Returns whether the candidates of an address have to be chosen again after a node has
     /// changed: it is one of them, or it is eligible now and would become one.
-    pub(crate) fn depends_on(&self, address: Announced, node: &str, is_eligible: bool) -> bool {
-        let candidates = self.candidates.get(&address).map_or(&[][..], Vec::as_slice);
-        let weakest = candidates.get(candidates_max(address).saturating_sub(1));
-        candidates.iter().any(|(_, name)| **name == *node)
-            || is_eligible && weakest.is_none_or(|it| self.score(address, node) >= it.0)
+    pub(crate) fn depends_on(
+        &self,
+        address: Announced,
+        (node, is_eligible): (&str, bool),
+        audiences: &[Audience<'_>],
+    ) -> bool {
+        let Some(chosen) = self.chosen.get(&address) else {
+            return is_eligible;
+        };
+        let weakest = chosen.best.get(chosen_max(address).saturating_sub(1));
+        let thresholds = audiences
+            .iter()
+            .map(|it| chosen.thresholds.get(&name_of(*it)).copied());
+        let mut thresholds = thresholds.chain([weakest.map(|it| it.0)]);
+        let members = chosen.groups.iter().flat_map(|it| &it.1);
+        members.chain(&chosen.best).any(|it| *it.1 == *node)
+            || is_eligible && thresholds.any(|it| it <= Some(self.score(address, node)))
     }
 
     /// Chooses the candidates of an address among the eligible nodes. Without any, its group is
-    /// empty. `ids` are further `external_ids` of the group, which name the address's object.
-    pub(crate) fn set<'a>(
+    /// empty. `audiences` returns those that accept a node. `ids` are further `external_ids` of
+    /// the group, which name the address's object.
+    pub(crate) fn set<'a, 'b>(
         &mut self,
         address: Announced,
         eligible: impl IntoIterator<Item = &'a Arc<str>>,
+        audiences: impl Fn(&str) -> Vec<Audience<'b>>,
         ids: &[(&str, &str)],
     ) {
         self.remove(address);
-        let mut best: Vec<(u64, Arc<str>)> = Vec::new();
+        let (mut best, mut of_audiences) = (Vec::new(), BTreeMap::new());
         for node in eligible {
             let score = self.score(address, node);
-            let place = best.partition_point(|it| (it.0, &it.1) > (score, node));
-            if place < candidates_max(address) {
-                best.insert(place, (score, Arc::clone(node)));
-                best.truncate(candidates_max(address));
+            let offer = |best: &mut Vec<Scored>| {
+                let found = best.binary_search_by(|it| (score, node).cmp(&(it.0, &it.1)));
+                if let Some(place) = found.err().filter(|it| *it < chosen_max(address)) {
+                    best.insert(place, (score, Arc::clone(node)));
+                    best.truncate(chosen_max(address));
+                }
+            };
+            offer(&mut best);
+            for audience in audiences(node) {
+                offer(of_audiences.entry(audience).or_default());
             }
         }
-        self.add_rows(address, &best, ids);
-        self.candidates.insert(address, best);
+        let chosen = Chosen::of(address, best, of_audiences);
+        let spares = chosen.best.iter().skip(HELD_MAX).map(|it| &*it.1);
+        let spares = Vec::from_iter(spares.filter(|_| address.1 == Way::Layer2)).join(" ");
+        let mut ids = ids.to_vec();
+        ids.extend((!spares.is_empty()).then_some((SPARES, &*spares)));
+        for (name, members) in &chosen.groups {
+            self.add_rows((address, name.clone()), members, &ids);
+        }
+        self.chosen.insert(address, chosen);
     }
 
-    /// Removes the group of an address, if it has one.
+    /// Removes the groups of an address, if it has any.
     pub(crate) fn remove(&mut self, address: Announced) {
-        let Some(candidates) = self.candidates.remove(&address) else {
-            return;
-        };
-        self.rows.insert(group_id(address), None);
-        for (_, node) in candidates {
-            self.rows.insert(chassis_id(address, &node), None);
+        for (name, members) in self.chosen.remove(&address).unwrap_or_default().groups {
+            self.rows.insert(group_id(&name), None);
+            for (_, node) in members {
+                self.rows.insert(chassis_id(&name, &node), None);
+            }
         }
     }
 
@@ -132,8 +179,8 @@ impl Holders {
 
     fn add_rows(
         &mut self,
-        address: Announced,
-        candidates: &[(u64, Arc<str>)],
+        (address, name): (Announced, String),
+        candidates: &[Scored],
         ids: &[(&str, &str)],
     ) {
         let mut members = Vec::new();
@@ -145,7 +192,7 @@ impl Holders {
                 .max(LOWEST_OWN);
             priority = own.min(priority.saturating_sub(1));
             let row = HaChassis {
-                uuid: chassis_id(address, node),
+                uuid: chassis_id(&name, node),
                 chassis_name: node.to_string(),
                 priority,
                 external_ids: owned([]),
@@ -161,8 +208,8 @@ impl Holders {
         };
         let own = [(key, &*text), (WATCH_INTERVAL, &*interval)];
         let row = HaChassisGroup {
-            uuid: group_id(address),
-            name: group_name(address),
+            uuid: group_id(&name),
+            name,
             ha_chassis: members,
             external_ids: owned(ids.iter().copied().chain(own)),
         };
@@ -172,6 +219,50 @@ impl Holders {
     /// The highest bit is set for a ready node, and the others are the hash.
     fn score(&self, (address, _): Announced, node: &str) -> u64 {
         (u64::from(!self.unready.contains(node)) << 63) | (hash(address, node) >> 1)
+    }
+}
+
+impl Chosen {
+    fn of(
+        (address, way): Announced,
+        best: Vec<Scored>,
+        audiences: BTreeMap<Audience<'_>, Vec<Scored>>,
+    ) -> Self {
+        let (name, count) = match way {
+            Way::Layer2 => (format!("_address:{address}"), HELD_MAX),
+            Way::Bgp => (format!("_route:{address}"), ROUTED_MAX),
+        };
+        let mut groups = vec![(
+            name.clone(),
+            Vec::from_iter(best.iter().take(count).cloned()),
+        )];
+        let each = if audiences.len() > FEW_AUDIENCES {
+            HELD_MAX
+        } else {
+            ROUTED_MAX
+        };
+        let mut thresholds = BTreeMap::new();
+        for (audience, mut members) in audiences {
+            members.truncate(each);
+            let weakest = members.last().filter(|_| members.len() == each);
+            thresholds.extend(weakest.map(|it| (name_of(audience), it.0)));
+            if groups
+                .iter()
+                .any(|(_, other)| members.iter().all(|it| other.contains(it)))
+            {
+                continue;
+            }
+            // A single node needs another that watches it.
+            if members.len() == 1 {
+                members.splice(..0, best.first().cloned());
+            }
+            groups.push((format!("{name}@{}", name_of(audience)), members));
+        }
+        Self {
+            best,
+            groups,
+            thresholds,
+        }
     }
 }
 
@@ -192,29 +283,32 @@ fn hash(address: IpAddr, node: &str) -> u64 {
     hash ^ (hash >> 31)
 }
 
-fn group_name((address, way): Announced) -> String {
+fn name_of((rule, session): Audience<'_>) -> String {
+    format!("{}/{}:{session}", rule.namespace, rule.name)
+}
+
+fn group_id(name: &str) -> Uuid {
+    RowId::<HaChassisGroup>::derived(name).uuid()
+}
+
+fn chassis_id(group: &str, node: &str) -> Uuid {
+    RowId::<HaChassis>::derived(&format!("{group} {node}")).uuid()
+}
+
+/// Returns how many candidates and spares an address has among all nodes.
+const fn chosen_max((_, way): Announced) -> usize {
     match way {
-        Way::Layer2 => format!("_address:{address}"),
-        Way::Bgp => format!("_route:{address}"),
+        Way::Layer2 => 32,
+        Way::Bgp => ROUTED_MAX,
     }
 }
 
-fn group_id(address: Announced) -> Uuid {
-    RowId::<HaChassisGroup>::derived(&group_name(address)).uuid()
-}
-
-fn chassis_id(address: Announced, node: &str) -> Uuid {
-    RowId::<HaChassis>::derived(&format!("{} {node}", group_name(address))).uuid()
-}
-
-/// Returns how many candidates an address may have. Each costs the others a watch.
-const fn candidates_max((_, way): Announced) -> usize {
-    match way {
-        Way::Layer2 => 3,
-        Way::Bgp => 8,
-    }
-}
-
+/// Most candidates of an address that one node holds. Each costs the others a watch.
+const HELD_MAX: usize = 3;
+/// Most next hops that a router gets for an address.
+pub(crate) const ROUTED_MAX: usize = 8;
+/// Most audiences of an address that each get that many. More get three each, to limit the rows.
+const FEW_AUDIENCES: usize = 16;
 /// Lowest priority that follows from a score. It leaves room for all further candidates.
 const LOWEST_OWN: i64 = 7;
 
@@ -226,7 +320,12 @@ mod tests {
     fn priorities(last: u8, nodes: impl Iterator<Item = u32>) -> BTreeMap<String, i64> {
         let nodes: Vec<Arc<str>> = nodes.map(|it| format!("n{it}").into()).collect();
         let mut holders = Holders::new(200);
-        holders.set(([192, 0, 2, last].into(), Way::Layer2), &nodes, &[]);
+        holders.set(
+            ([192, 0, 2, last].into(), Way::Layer2),
+            &nodes,
+            |_| Vec::new(),
+            &[],
+        );
         let rows = holders.take_rows().into_values().flatten();
         let candidates = rows.filter_map(|row| match row {
             Row::HaChassis(it) => Some((it.chassis_name.clone(), it.priority)),

@@ -41,13 +41,15 @@ pub(crate) struct Selectors(pub(super) Vec<LabelSelector>);
 /// A list of selectors, as an object has it.
 pub(super) type WrittenSelectors = Option<Vec<meta::LabelSelector>>;
 
-/// The pools and nodes that an L2Advertisement or a BGPAdvertisement applies to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Advertisement {
+/// The pools, Services and nodes that an L2Advertisement or a BGPAdvertisement applies to.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Advertisement {
     pub(super) pool_names: Vec<String>,
     pool_selectors: Selectors,
     /// The nodes that may take the packets for the pools' addresses.
     pub(super) nodes: Selectors,
+    /// The Services whose addresses it announces.
+    pub(super) services: Selectors,
 }
 
 impl<C: Parse> Objects<C> {
@@ -119,16 +121,18 @@ impl Selectors {
 }
 
 impl Advertisement {
-    /// Parses the fields `ipAddressPools`, `ipAddressPoolSelectors` and `nodeSelectors`.
+    /// Parses `ipAddressPools`, `ipAddressPoolSelectors`, `nodeSelectors` and `serviceSelectors`.
     pub(super) fn read(
         names: Option<Vec<String>>,
         pools: WrittenSelectors,
         nodes: WrittenSelectors,
+        services: WrittenSelectors,
     ) -> Result<Self, Problem> {
         Ok(Self {
             pool_names: names.unwrap_or_default(),
             pool_selectors: Selectors::read("spec.ipAddressPoolSelectors", pools)?,
             nodes: Selectors::read("spec.nodeSelectors", nodes)?,
+            services: Selectors::read("spec.serviceSelectors", services)?,
         })
     }
 

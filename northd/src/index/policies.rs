@@ -357,7 +357,7 @@ impl Policies {
             found.insert(0, Diagnostic::new(id.reference(), "spec", message));
         }
         if self.dns.is_empty() && entry.spec.names_domains() {
-            let message = "has domainNames, which allow nothing without the Service kube-system/kube-dns; give the cluster's DNS that name and a cluster address";
+            let message = "has domainNames, which allow nothing without the Service of the cluster's DNS; unless that is kube-system/kube-dns, name it in dnsService (--dns-service)";
             found.push(Diagnostic::new(id.reference(), "spec.egress", message));
         }
         problems.set(Subject::Policy(id.clone()), found);

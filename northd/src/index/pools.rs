@@ -27,7 +27,7 @@ use self::metallb::{Content, WrittenPool};
 use super::bgp::{RoutedPools, Rule};
 use super::hosts::Hosts;
 use super::input::{Problem, Untyped};
-use super::metallb::{Advertisement, Objects, Selectors};
+use super::metallb::{Advertisement, Objects};
 use super::problems::{Problems, Subject};
 use super::settings::Settings;
 use crate::diagnostic::ObjectRef;
@@ -265,9 +265,9 @@ impl Pools {
             });
         let selects = |it: &Advertisement| it.selects(name, &pool.labels);
         let selecting = advertisements.filter(|it| selects(it));
-        let nodes = selecting.map(|it| it.nodes.clone()).reduce(Selectors::or);
+        let by_arp = Some(Vec::from_iter(selecting.cloned())).filter(|it| !it.is_empty());
         let by_bgp = Announcers::among(rules, selects);
-        Vec::from_iter(nodes.map(Announcers::Layer2).into_iter().chain(by_bgp))
+        Vec::from_iter(by_arp.map(Announcers::Layer2).into_iter().chain(by_bgp))
     }
 }
 

@@ -51,9 +51,10 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::discovery::v1 as discovery;
+use weft_schema::{keys, nb::LoadBalancer};
 
 use self::announce::Announcements;
-use self::assign::Assigned;
+use self::assign::{Assigned, FormerVips};
 use self::backend::Backend;
 use self::claim::Claims;
 use self::listeners::Headless;
@@ -67,6 +68,7 @@ use super::networks::NetworkChanges;
 use super::object::{Pod, namespace_of};
 use super::pools::{Applicant, Pool};
 use super::problems::{Problems, Subject};
+use super::protocol::Protocol;
 use super::settings::Settings;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
@@ -94,6 +96,8 @@ pub(crate) struct Services {
     /// The Services that use each pod selector. Empty if endpoints come from EndpointSlices.
     selecting: BTreeMap<SelectorId, BTreeSet<ServiceId>>,
     claims: Claims,
+    /// The virtual addresses from before a restart. The next translation uses and clears them.
+    former: BTreeMap<ServiceId, FormerVips>,
     /// Services that need their claims and rows recomputed.
     dirty: BTreeSet<ServiceId>,
     /// Services that could not be assigned an address, by the network that it should come from. The
@@ -134,6 +138,7 @@ impl Services {
             backends: BTreeMap::new(),
             selecting: BTreeMap::new(),
             claims: Claims::default(),
+            former: BTreeMap::new(),
             dirty: BTreeSet::new(),
             waiting: BTreeMap::new(),
             unstored: BTreeSet::new(),
@@ -162,6 +167,19 @@ impl Services {
         self.entries.entry(id.clone()).or_default().status = Status::of(service);
         self.unstored.insert(id.clone());
         self.read(id, service, labels);
+    }
+
+    /// Reads a row from before a restart, so that its Service keeps what it was assigned.
+    pub(crate) fn restore(&mut self, row: &LoadBalancer) {
+        let id = |key| row.external_ids.get(key);
+        if let (Some(namespace), Some(name)) = (id(keys::NAMESPACE), id(keys::SERVICE))
+            && let Some(protocol) = row.protocol.as_ref().map(|it| it.to_uppercase())
+            && let Some(protocol) = Protocol::read(Some(&protocol))
+        {
+            let vips = row.vips.keys().filter_map(|it| it.parse().ok());
+            let former = self.former.entry(ServiceId::new(namespace, name));
+            former.or_default().extend(vips.map(|it| (protocol, it)));
+        }
     }
 
     /// Replaces the pools, and parses the Services again that may use one.
@@ -349,6 +367,13 @@ impl Services {
     /// Recomputes the dirty Services in three passes: their claims, their assignments, and their
     /// rows. A changed claim adds the other claimants to the work.
     pub(crate) fn translate(&mut self, cluster: &Cluster<'_>, problems: &mut Problems) {
+        for (id, vips) in std::mem::take(&mut self.former) {
+            if let Some(entry) = self.entries.get_mut(&id)
+                && let Some(spec) = &entry.spec
+            {
+                entry.assigned = Assigned::restored(&id, spec, &vips, &self.settings);
+            }
+        }
         let mut seen: BTreeSet<ServiceId> = BTreeSet::new();
         // All requested addresses are claimed first, so that none of them is assigned to another
         // Service.
@@ -440,10 +465,10 @@ impl Services {
         self.slices.names()
     }
 
-    /// Updates [`Services::dns`] from the Service `kube-system/kube-dns`. Returns whether the
+    /// Updates [`Services::dns`] from the Service that `dnsService` names. Returns whether the
     /// addresses have changed.
     pub(crate) fn update_dns(&mut self) -> bool {
-        let (namespace, name) = DNS;
+        let (namespace, name) = &self.settings.features.dns_service;
         let entry = self.entries.get(&ServiceId::new(namespace, name));
         let requested = entry.and_then(|entry| entry.spec.as_ref());
         let requested = requested.into_iter().flat_map(|spec| &spec.cluster);
@@ -508,9 +533,6 @@ impl Services {
         }
     }
 }
-
-/// Namespace and name that the DNS Service has by convention.
-const DNS: (&str, &str) = ("kube-system", "kube-dns");
 
 #[cfg(test)]
 mod tests;

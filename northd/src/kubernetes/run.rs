@@ -22,6 +22,7 @@ use tracing::{debug, info, warn};
 use weft_ovsdb::Connection;
 use weft_schema::internal::kinds::Kind;
 use weft_schema::internal::settings::Features;
+use weft_schema::internal::settings::SetupNeeds;
 use weft_untrusted::ProblemQueue;
 
 use super::catch_up::{CatchUp, Progress};
@@ -109,9 +110,8 @@ pub struct Replica {
     pub migrate_from: Vec<IpNet>,
     /// The settings that northd reads as they are.
     pub features: Features,
-    /// Receives the networks that nodes have to route besides those of the configuration, whenever
-    /// they change. They follow from objects, such as pools.
-    pub external: Option<watch::Sender<Option<Vec<IpNet>>>>,
+    /// Receives what objects such as pools require of the nodes, whenever that changes.
+    pub external: Option<watch::Sender<Option<SetupNeeds>>>,
     /// The table in which northd keeps the sessions and routes of BGP.
     pub routes: Option<watch::Sender<RouteTable>>,
 }
@@ -200,7 +200,7 @@ struct Task {
     listing: Listing,
     features: Features,
     /// [`Replica::external`].
-    external: Option<watch::Sender<Option<Vec<IpNet>>>>,
+    external: Option<watch::Sender<Option<SetupNeeds>>>,
     routes: Option<watch::Sender<RouteTable>>,
     notes: Notes,
     keeper: Keeper,
@@ -392,7 +392,7 @@ impl Task {
             send_if_new(sender, nodes);
         }
         if let Some(sender) = &self.external {
-            send_if_new(sender, Some(self.index.external_networks()));
+            send_if_new(sender, Some(self.index.setup_needs()));
         }
         if let Some(sender) = &self.routes {
             sender.send_if_modified(|table| self.index.update_routes(table));

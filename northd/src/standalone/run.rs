@@ -211,6 +211,7 @@ impl Task {
                 let northbound = self.keeper.northbound();
                 self.index.restore_hosts(northbound.hosts());
                 self.index.restore_identities(northbound.identities());
+                self.index.restore_services(northbound.balancers());
                 northbound.records()
             }
         };

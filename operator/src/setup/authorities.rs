@@ -26,7 +26,7 @@ use crate::trust::{TrustedUntil, time_text};
 #[derive(Default)]
 pub(super) struct Reports(BTreeMap<String, Instant>);
 
-impl Setup<'_> {
+impl<Needs> Setup<'_, Needs> {
     /// Ends the change of the CAs if that is possible, and reports the nodes that it waits for.
     /// `now` is in seconds since 1970.
     pub(super) async fn end_change(

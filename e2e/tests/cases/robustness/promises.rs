@@ -130,7 +130,8 @@ async fn compare_trace(model: &Model<'_>, way: &Way, node: u8) -> Result<()> {
     let (answer, snapshot) = trace(way, node).await?;
     let (text, expected) = (answer.text(Layout::default()), model.arrivals(way, node));
     let is_outward = outside_ips().contains(&way.to);
-    if answer.exit == Exit::Unknown {
+    // Only the command probes the direct path. The paths below are complete without that.
+    if answer.exit == Exit::Unknown && !text.contains("whether the direct path") {
         // A trace does not know the addresses of names, or the programs of a node.
         let reasons = ["depends on a domain name", "no Service has this port"];
         ensure!(reasons.iter().any(|it| text.contains(it)), "{text}");

@@ -105,6 +105,11 @@ pub(super) fn give_egress_address(
     page.follow(cluster, "kind: EgressIP")?;
     await_set_up(cluster, |networks| networks.contains(&address))?;
     eventually(|| ping().map(drop))?;
+    // An earlier version writes no status.
+    if matches!(version, Version::Current) {
+        let held = format!("jsonpath={{.status.items[0].egressIP}}={address}");
+        cluster.wait(&format!("wait egressips --all --for={held}"))?;
+    }
     let addresses =
         cluster.kubectl("get pod -n store billing -o jsonpath={.status.podIPs[*].ip}")?;
     let (ipv4, ipv6) = addresses.split_once(' ').context("two addresses")?;

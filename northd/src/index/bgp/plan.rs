@@ -12,6 +12,7 @@ use weft_bgp::internal::Peer;
 
 use super::spec::{Community, Content, Origin, WrittenAdvertisement, WrittenPeer, problem};
 use crate::diagnostic::ObjectRef;
+use crate::index::holders::Audience;
 use crate::index::input::Problem;
 use crate::index::labels::LabelSet;
 use crate::index::metallb::{Advertisement, Selectors, Written};
@@ -61,6 +62,22 @@ impl Rule {
     pub(in crate::index) fn pools(&self) -> Option<&Advertisement> {
         let written = &self.written;
         (written.origins.contains(&Origin::Pools)).then_some(&written.selection)
+    }
+
+    /// Returns whether it announces only the addresses of some Services.
+    pub(crate) fn selects_services(&self) -> bool {
+        !self.written.selection.services.0.is_empty()
+    }
+
+    /// Returns the audiences in which a node with these labels is a next hop, besides that of all
+    /// nodes.
+    pub(crate) fn audiences<'a>(&'a self, node: &LabelSet) -> impl Iterator<Item = Audience<'a>> {
+        let own = &self.written.selection.nodes;
+        let sessions = own.matches(node).then_some(&self.sessions);
+        let is_narrowed = |of_peer: &Selectors| !own.0.is_empty() || !of_peer.0.is_empty();
+        let sessions = sessions.into_iter().flatten();
+        let sessions = sessions.filter(move |it| is_narrowed(it.1) && it.1.matches(node));
+        sessions.map(|(session, _)| (&self.object, &**session))
     }
 
     /// Returns whether a node with these labels may be a next hop in any of its sessions.

@@ -143,10 +143,11 @@ fn read_peer(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Content, P
     if keepalive_time.is_some_and(|it| it >= hold_time) {
         return Err(problem("keepaliveTime", "must be shorter than holdTime"));
     }
+    let my_asn = within("myASN", spec.my_asn.unwrap_or(0), 1..=u32::MAX)?;
     let peer = Peer {
         address: SocketAddr::new(address, port),
         source,
-        my_asn: within("myASN", spec.my_asn.unwrap_or(0), 1..=u32::MAX)?,
+        my_asn: spec.local_asn.filter(|it| *it != 0).unwrap_or(my_asn),
         peer_asn: peer_asn(spec.peer_asn, given(spec.dynamic_asn))?,
         router_id: parsed::<Ipv4Addr>("routerID", spec.router_id)?,
         hold_time,
@@ -183,10 +184,6 @@ fn peer_asn(number: Option<u32>, dynamic: Option<String>) -> Result<PeerAsn, Pro
 fn read_advertisement(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Content, Problem> {
     let spec: AdvertisementSpec = object.spec()?;
     report_unknown("spec", &spec.unknown, problems);
-    if spec.service_selectors.is_some_and(|it| !it.is_empty()) {
-        let message = "is not supported; give these Services a pool of their own";
-        return Err(problem("serviceSelectors", message));
-    }
     let communities = spec.communities.unwrap_or_default();
     if communities.len() > COMMUNITIES_MAX {
         let message = format!("has more than {COMMUNITIES_MAX} entries");
@@ -210,6 +207,7 @@ fn read_advertisement(object: &Untyped, problems: &mut Vec<Problem>) -> Result<C
             spec.ip_address_pools,
             spec.ip_address_pool_selectors,
             spec.node_selectors,
+            spec.service_selectors,
         )?,
         origins: origins.collect::<Result<_, _>>()?,
         lengths: (
@@ -309,6 +307,9 @@ fn duration(field: &str, text: Option<String>, least: u64) -> Result<Option<Dura
 struct PeerSpec {
     #[serde(rename = "myASN")]
     my_asn: Option<u32>,
+    /// Replaces `myASN` in the session and in its routes.
+    #[serde(rename = "localASN")]
+    local_asn: Option<u32>,
     #[serde(rename = "peerASN")]
     peer_asn: Option<u32>,
     #[serde(rename = "dynamicASN")]

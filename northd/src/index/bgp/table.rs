@@ -17,11 +17,16 @@ use weft_bgp::internal::Route;
 use super::plan::{Plan, Rule, Session};
 use super::spec::Community;
 pub use super::spec::Origin;
+use crate::diagnostic::ObjectRef;
+use crate::index::holders::ROUTED_MAX;
 use crate::index::hosts::Hosts;
 use crate::index::labels::LabelSet;
 
 /// The networks of the pools that BGP announces, each with the rules that select its pool.
 pub(in crate::index) type RoutedPools = BTreeMap<IpNet, Vec<Arc<Rule>>>;
+
+/// For each address, the rules with `serviceSelectors` that select one of its Services.
+pub(in crate::index) type Selected = BTreeMap<IpAddr, BTreeSet<ObjectRef>>;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -29,6 +34,7 @@ pub struct RouteTable {
     /// `None` until northd has read all objects.
     plan: Option<Arc<Plan>>,
     pools: Arc<RoutedPools>,
+    selected: Selected,
     nodes: BTreeMap<Arc<str>, Node>,
     /// The origin and the nodes of each destination, the preferred node first.
     destinations: BTreeMap<IpNet, (Origin, Vec<Arc<str>>)>,
@@ -110,6 +116,17 @@ impl RouteTable {
         changes
     }
 
+    /// Returns whether a session has a route for an address that was [set](Self::set).
+    #[must_use]
+    pub fn has_route(&self, name: &str, address: IpAddr) -> bool {
+        let session = self.sessions().and_then(|all| all.get(name));
+        let known = session.zip(self.destinations.get(&address.into()));
+        known.is_some_and(|(session, (origin, _))| {
+            let mut prefixes = self.prefixes(address.into(), *origin).into_iter();
+            prefixes.any(|(prefix, _)| self.route(name, session, prefix).is_some())
+        })
+    }
+
     /// Returns whether there is no session.
     pub(super) fn is_idle(&self) -> bool {
         self.sessions().is_none_or(BTreeMap::is_empty)
@@ -128,6 +145,18 @@ impl RouteTable {
         }
         self.mark_all_dirty();
         true
+    }
+
+    /// Replaces the selecting rules of these addresses.
+    pub(in crate::index) fn set_selected(&mut self, changes: Selected) {
+        for (address, rules) in changes {
+            self.mark_dirty(address.into());
+            match rules.is_empty() {
+                true => self.selected.remove(&address),
+                false => self.selected.insert(address, rules),
+            };
+            self.mark_dirty(address.into());
+        }
     }
 
     /// Copies the labels and addresses of these nodes, and removes those that are gone.
@@ -172,7 +201,11 @@ impl RouteTable {
         let Some((network, rules)) = pool.filter(|it| it.0.contains(&destination)) else {
             return Vec::new();
         };
-        let rounded = rules.iter().filter_map(|rule| {
+        let selected = self.selected.get(&destination.addr());
+        let applies = |rule: &&Arc<Rule>| {
+            !rule.selects_services() || selected.is_some_and(|it| it.contains(&rule.object))
+        };
+        let rounded = rules.iter().filter(applies).filter_map(|rule| {
             let length = match destination {
                 IpNet::V4(_) => rule.written.lengths.0,
                 IpNet::V6(_) => rule.written.lengths.1,
@@ -200,7 +233,8 @@ impl RouteTable {
                 let nodes = nodes.iter().filter_map(|it| self.nodes.get(it));
                 let nodes = nodes.filter(|it| of_peer.matches(&it.labels));
                 let nodes = nodes.filter(|it| of_rule.matches(&it.labels));
-                for hop in nodes.filter_map(|it| it.next_hop(prefix, session.peer.address.ip())) {
+                let hops = nodes.filter_map(|it| it.next_hop(prefix, session.peer.address.ip()));
+                for hop in hops.take(ROUTED_MAX) {
                     if route.next_hops.len() < NEXT_HOPS_MAX && !route.next_hops.contains(&hop) {
                         route.next_hops.push(hop);
                     }

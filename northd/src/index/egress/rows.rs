@@ -1,7 +1,7 @@
 //! The rows of egress addresses, except those of their candidates (docs/design/edge.md).
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::IpNet;
 use uuid::Uuid;
@@ -66,11 +66,13 @@ pub(super) fn translation(object: &str, address: IpAddr) -> Row {
     row.into()
 }
 
-/// Returns the policies that let packets to the nodes' own addresses keep their route.
+/// Returns the policies that let packets to the nodes' own addresses keep their route. That
+/// includes link-local ones, such as that of a DNS cache on each node.
 pub(super) fn exceptions(is_ipv4: bool, cluster: &Cluster<'_>) -> Vec<Row> {
     let addresses = cluster.hosts.nodes().values().flat_map(|it| &it.listed);
-    let addresses = addresses.filter(|it| it.is_ipv4() == is_ipv4);
-    let networks = IpNet::aggregate(&addresses.copied().map(IpNet::from).collect());
+    let networks = addresses.copied().map(IpNet::from).chain([LINK_LOCAL]);
+    let networks = networks.filter(|it| it.addr().is_ipv4() == is_ipv4);
+    let networks = IpNet::aggregate(&networks.collect());
     let lists = networks.chunks(NETWORKS_MAX);
     let lists = lists.map(|it| Vec::from_iter(it.iter().map(IpNet::to_string)).join(", "));
     // Without an API server, the nodes file has the tunnel addresses, and northd gets only names.
@@ -101,6 +103,8 @@ const fn family(is_ipv4: bool) -> &'static str {
     if is_ipv4 { "ip4" } else { "ip6" }
 }
 
+/// Pods reach no link-local IPv6 address through their router.
+const LINK_LOCAL: IpNet = IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(169, 254, 0, 0)), 16);
 /// Priorities of the policies.
 const REROUTE: i64 = 100;
 const EXCEPTION: i64 = 101;

@@ -134,7 +134,7 @@ fn an_object_becomes_a_group_policies_translations_and_candidates_and_leaves_not
         "192.0.2.77 on n1 n2",
         "2001:db8::77 on n1 n2",
         "allow ip4.dst == {$weft_tunnel_addresses}",
-        "allow ip4.dst == {192.0.2.1/32, 192.0.2.2/31}",
+        "allow ip4.dst == {169.254.0.0/16, 192.0.2.1/32, 192.0.2.2/31}",
         "allow ip6.dst == {$weft_tunnel_addresses}",
         "fixed: shop_web",
         r#"reroute {"192.0.2.77"}"#,

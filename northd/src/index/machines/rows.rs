@@ -41,7 +41,7 @@ pub(in crate::index) fn dhcp_id(port: &PortId) -> Uuid {
 pub(in crate::index) fn dhcp(
     row: &LogicalSwitchPort,
     port: &PortId,
-    (router_mac, dns): (String, &[IpAddr]),
+    (router_mac, dns, domain): (String, &[IpAddr], &str),
 ) -> Option<DhcpOptions> {
     let first = |key| row.external_ids.get(key)?.split(' ').next();
     let network = first(keys::ADDRESSES)?.parse::<IpNet>().ok()?.trunc();
@@ -62,6 +62,9 @@ pub(in crate::index) fn dhcp(
     if !servers.is_empty() {
         options.insert("dns_server", format!("{{{}}}", servers.join(",")));
     }
+    let namespace = &port.interface.pod.namespace;
+    let search = format!("\"{namespace}.svc.{domain},svc.{domain},{domain}\"");
+    options.insert("domain_search_list", search);
     let name = port.interface.pod.name.strip_prefix(PREFIX)?;
     options.insert("hostname", format!("{name:?}"));
     let options = options.into_iter().map(|(key, it)| (key.to_owned(), it));

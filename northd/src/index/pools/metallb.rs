@@ -103,6 +103,7 @@ fn read_advertisement(
         spec.ip_address_pools,
         spec.ip_address_pool_selectors,
         spec.node_selectors,
+        spec.service_selectors,
     )
 }
 
@@ -135,6 +136,7 @@ struct AdvertisementSpec {
     ip_address_pools: Option<Vec<String>>,
     ip_address_pool_selectors: WrittenSelectors,
     node_selectors: WrittenSelectors,
+    service_selectors: WrittenSelectors,
     interfaces: Option<Vec<String>>,
     #[serde(flatten)]
     unknown: Unknown,

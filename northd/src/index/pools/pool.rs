@@ -31,8 +31,8 @@ pub(crate) struct Pool {
 /// The nodes that may take the packets for a pool's addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Announcers {
-    /// One of these nodes answers ARP and neighbour discovery.
-    Layer2(Selectors),
+    /// A node of one of these advertisements answers ARP and neighbour discovery.
+    Layer2(Vec<Advertisement>),
     /// These rules make nodes the next hops of routes.
     Bgp(Vec<Arc<Rule>>),
 }
@@ -70,7 +70,7 @@ impl Pool {
     pub(super) fn of_settings(settings: &Settings, rules: &[Arc<Rule>]) -> Option<Self> {
         let announcers = match settings.features.announce {
             Announce::None => None,
-            Announce::Layer2 => Some(Announcers::Layer2(Selectors::default())),
+            Announce::Layer2 => Some(Announcers::Layer2(vec![Advertisement::default()])),
             // Without any rule, the pool's Services report that.
             Announce::Bgp => Announcers::among(rules, Advertisement::is_for_all_pools)
                 .or(Some(Announcers::Bgp(Vec::new()))),
@@ -190,10 +190,31 @@ impl Announcers {
         (!rules.is_empty()).then_some(Self::Bgp(rules))
     }
 
+    /// Returns those that apply to a Service with these labels. `None` if all exclude it.
+    pub(crate) fn for_service(&self, labels: &LabelSet) -> Option<Self> {
+        let selects = |it: &Advertisement| it.services.matches(labels);
+        match self {
+            Self::Layer2(all) => {
+                let own = Vec::from_iter(all.iter().filter(|it| selects(it)).cloned());
+                (!own.is_empty()).then_some(Self::Layer2(own))
+            }
+            Self::Bgp(rules) if rules.is_empty() => Some(self.clone()),
+            Self::Bgp(rules) => Self::among(rules, selects),
+        }
+    }
+
+    /// Returns the rules of BGP, if these are any.
+    pub(crate) fn rules(&self) -> &[Arc<Rule>] {
+        match self {
+            Self::Layer2(_) => &[],
+            Self::Bgp(rules) => rules,
+        }
+    }
+
     /// Returns whether a node with these labels is one of them.
     pub(crate) fn allow(&self, node: &LabelSet) -> bool {
         match self {
-            Self::Layer2(selectors) => selectors.matches(node),
+            Self::Layer2(all) => all.iter().any(|it| it.nodes.matches(node)),
             Self::Bgp(rules) => rules.iter().any(|rule| rule.allows(node)),
         }
     }

@@ -75,7 +75,12 @@ pub(super) fn port(
     let mut dhcp = None;
     if let Some(launchers) = cluster.machines.attached(&port.interface.pod) {
         machines::rows::reserve(&mut row, port, launchers);
-        let server = (router_mac(network::router_port_id(&port.network)), dns);
+        let domain = &*cluster.settings.features.cluster_domain;
+        let server = (
+            router_mac(network::router_port_id(&port.network)),
+            dns,
+            domain,
+        );
         dhcp = machines::rows::dhcp(&row, port, server).filter(|_| port.interface.name.is_none());
         row.dhcpv4_options = dhcp.as_ref().map(|it| it.uuid);
     }

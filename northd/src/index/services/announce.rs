@@ -17,7 +17,8 @@ use weft_schema::keys;
 
 use super::claim::Rank;
 use crate::diagnostic::{Diagnostic, ObjectRef};
-use crate::index::holders::{Announced, Holders};
+use crate::index::bgp::Selected;
+use crate::index::holders::{Announced, Audience, Holders};
 use crate::index::hosts::Hosts;
 use crate::index::id::{ServiceId, Way};
 use crate::index::pools::Announcers;
@@ -35,6 +36,8 @@ pub(crate) struct Announcements {
     /// Addresses with wishes that are a node's own. They are not announced, because two machines
     /// would reply to ARP. The Service and the Node have a problem that says so.
     of_nodes: BTreeSet<Announced>,
+    /// The entries that may have changed since [`Announcements::take_selected`].
+    selected: Selected,
 }
 
 /// The wish of one Service that an address is announced.
@@ -74,6 +77,11 @@ impl Announcements {
         }
     }
 
+    /// Returns the rules with `serviceSelectors` of each address for which they may have changed.
+    pub(in crate::index) fn take_selected(&mut self) -> Selected {
+        std::mem::take(&mut self.selected)
+    }
+
     /// Passes the eligible nodes to `holders`, for each address with changed wishes or that one of
     /// these changed nodes affects.
     pub(crate) fn translate(
@@ -106,16 +114,26 @@ impl Announcements {
                 self.of_nodes.insert(address);
                 wishes = &[];
             }
+            if address.1 == Way::Bgp {
+                let rules = wishes.iter().flat_map(|it| it.announcers.rules());
+                let rules = rules.filter(|it| it.selects_services());
+                let rules = rules.map(|it| it.object.clone()).collect();
+                self.selected.insert(address.0, rules);
+            }
             let (eligible, found) = eligible(wishes, hosts);
             // A Service may lack local endpoints by intent, so its address is not unheld then.
-            let first = wishes.first().filter(|_| !eligible.is_empty());
+            let is_idle = |it: &Wish| it.local.as_ref().is_some_and(BTreeSet::is_empty);
+            let first = wishes.first().filter(|_| !wishes.iter().all(is_idle));
             match first.map(Wish::service) {
                 Some(first) => {
                     let ids = [
                         (keys::NAMESPACE, &*first.namespace),
                         (keys::SERVICE, &*first.name),
                     ];
-                    holders.set(address, eligible, &ids);
+                    let audiences = |node: &str| {
+                        Vec::from_iter(wishes.iter().flat_map(|it| it.audiences(node, hosts)))
+                    };
+                    holders.set(address, eligible, audiences, &ids);
                 }
                 None => holders.remove(address),
             }
@@ -145,7 +163,10 @@ impl Wish {
                 " (BGP)",
                 "create a BGPAdvertisement that names no pool".to_owned(),
             ),
-            Announcers::Bgp(_) => (" (BGP)", check("BGPAdvertisement and BGPPeer")),
+            Announcers::Bgp(_) => (
+                " (BGP)",
+                check("BGPAdvertisement and BGPPeer, and the addresses of the Nodes"),
+            ),
         };
         (format!("{}{way}", self.address), remedy)
     }
@@ -153,15 +174,32 @@ impl Wish {
     /// Returns whether a node may announce the address, apart from its endpoints.
     fn allows(&self, node: &str, hosts: &Hosts) -> bool {
         hosts.usable_node(node).is_some_and(|node| {
-            !node.labels.contains_key(EXCLUDED) && self.announcers.allow(&node.labels)
+            // A next hop needs an address of the route's family.
+            let is_of_family = |it: &IpAddr| it.is_ipv4() == self.address.is_ipv4();
+            !node.labels.contains_key(EXCLUDED)
+                && self.announcers.allow(&node.labels)
+                && (self.announced().1 == Way::Layer2 || node.addresses.iter().any(is_of_family))
         })
+    }
+
+    fn audiences(&self, node: &str, hosts: &Hosts) -> Vec<Audience<'_>> {
+        let rules = self.announcers.rules().iter();
+        let all = rules.filter_map(|it| Some(it.audiences(&hosts.nodes().get(node)?.labels)));
+        all.flatten().collect()
     }
 
     /// Returns whether a change of this node can change the candidates or the problems.
     fn depends_on(&self, node: &str, hosts: &Hosts, holders: &Holders) -> bool {
         match &self.local {
             Some(local) => local.contains(node),
-            None => holders.depends_on(self.announced(), node, self.allows(node, hosts)),
+            None => {
+                let audiences = &self.audiences(node, hosts);
+                holders.depends_on(
+                    self.announced(),
+                    (node, self.allows(node, hosts)),
+                    audiences,
+                )
+            }
         }
     }
 
@@ -200,11 +238,9 @@ fn eligible<'a>(wishes: &'a [Wish], hosts: &'a Hosts) -> (Vec<&'a Arc<str>>, Vec
     if let Some((nodes, _)) = narrowed {
         return (nodes, problems);
     }
-    let mut nodes = Vec::new();
-    let mut others = wishes.iter().filter(|wish| wish.local.is_none()).peekable();
-    if let Some(wish) = others.peek() {
-        nodes.extend(hosts.nodes().keys().filter(|it| wish.allows(it, hosts)));
-    }
+    let others = wishes.iter().filter(|wish| wish.local.is_none());
+    let is_allowed = |node: &&Arc<str>| others.clone().any(|it| it.allows(node, hosts));
+    let nodes = Vec::from_iter(hosts.nodes().keys().filter(is_allowed));
     if nodes.is_empty() {
         let message = |wish: &Wish| {
             let (address, remedy) = wish.words();

@@ -8,18 +8,19 @@
 //! A *claim* is a Service's wish for an address or port (`claim.rs`). An explicit request outranks
 //! an assignment. So a Service keeps an assigned value until another Service requests it.
 
+use std::cell::Cell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use ipnet::IpNet;
-use weft_schema::host_ports;
+use weft_schema::{host_ports, service::NODE_PORTS};
 
 use super::claim::{Claim, Claims, Origin};
 use super::sharing::Sharer;
-use super::spec::{Family, NodePort, Source, Spec};
+use super::spec::{Family, NodePort, Port, Source, Spec};
 use crate::index::choice::{address_at, choose};
 use crate::index::id::ServiceId;
 use crate::index::pools::Pool;
@@ -37,7 +38,57 @@ pub(super) struct Assigned {
     pub(super) node_ports: BTreeMap<(Protocol, u16), u16>,
 }
 
+/// The virtual addresses that a Service had before a restart, each with its protocol and port.
+pub(crate) type FormerVips = BTreeSet<(Protocol, SocketAddr)>;
+
 impl Assigned {
+    /// Returns the assignments that a Service had before a restart, as far as it still needs them.
+    pub(super) fn restored(
+        service: &ServiceId,
+        spec: &Spec,
+        vips: &FormerVips,
+        settings: &Settings,
+    ) -> Self {
+        let among = |fits: &dyn Fn(IpAddr) -> bool| {
+            let is_named = |at| spec.external.iter().any(|it| it.at.address == at);
+            let all = vips.iter().map(|(_, vip)| vip.ip());
+            let all = all.filter(|it| fits(*it) && !is_named(*it));
+            let of_family = |family: &Family| all.clone().find(|it| Family::of(*it) == *family);
+            spec.families.iter().filter_map(of_family).collect()
+        };
+        let networks = &settings.service_cidrs;
+        let mut assigned = Self {
+            cluster: among(&|at| spec.wants_cluster && networks.iter().any(|it| it.contains(&at))),
+            pool: among(&|at| spec.offered.iter().any(|it| it.contains(at))),
+            node_ports: BTreeMap::new(),
+        };
+        // Rows do not show which port a node port belongs to. The same search finds it again, and
+        // its owner finds it sooner than a port that was added meanwhile.
+        let (ipv4, ipv6) = NODE_PORTS;
+        let search = |assigned: &Self, port: &Port| {
+            let steps = Cell::new(0_u32);
+            let had = |number| {
+                steps.set(steps.get().saturating_add(1));
+                let at = [SocketAddr::from((ipv4, number)), (ipv6, number).into()];
+                let is_named = |it: &Port| it.node_port == NodePort::This(number);
+                at.iter().any(|at| vips.contains(&(port.protocol, *at)))
+                    && !spec.ports.iter().any(is_named)
+                    && spec.health_port != Some(number)
+            };
+            let number = assigned.next_node_port(&service.to_string(), port, settings, had);
+            (number, steps.get())
+        };
+        let mut ports =
+            Vec::from_iter(spec.ports.iter().filter(|it| it.node_port == NodePort::Any));
+        ports.sort_by_cached_key(|port| search(&assigned, port).1);
+        for port in ports {
+            let (number, _) = search(&assigned, port);
+            let at = (port.protocol, port.port);
+            assigned.node_ports.extend(number.map(|it| (at, it)));
+        }
+        assigned
+    }
+
     /// Returns the new assignments of a Service, where `self` has the previous ones. A previous
     /// value is kept if the Service still needs it and holds its claim. If no value is free, it is
     /// left out.
@@ -54,17 +105,14 @@ impl Assigned {
         let is_free = |claim: Claim| claims.is_free_for(service, &claim);
         let mut assigned = Self::default();
         if spec.wants_cluster {
-            let (old, networks) = (&self.cluster, &settings.service_cidrs);
-            let has_families: BTreeSet<Family> = old.iter().map(|it| Family::of(*it)).collect();
-            let needs = families_of(&spec.families, networks);
-            let is_kept = has_families == needs.into_iter().collect()
-                && old.iter().all(|address| has(Claim::Address(*address)));
-            assigned.cluster = match is_kept {
-                true => old.clone(),
-                false => choose_addresses(&name, networks, &spec.families, |address| {
-                    is_free(Claim::Address(address))
-                }),
-            };
+            let networks = &settings.service_cidrs;
+            let is_kept =
+                |it: &IpAddr| spec.families.contains(&Family::of(*it)) && has(Claim::Address(*it));
+            assigned.cluster = self.cluster.iter().copied().filter(is_kept).collect();
+            let missing = spec.families_without(&assigned.cluster);
+            let is_free = |address| is_free(Claim::Address(address));
+            let more = choose_addresses(&name, networks, &missing, is_free);
+            assigned.cluster.extend(more);
         }
         let sharer = Sharer {
             id: service,
@@ -72,7 +120,7 @@ impl Assigned {
             router,
             claims,
         };
-        assigned.pool = self.choose_from_pools(&name, &sharer).unwrap_or_default();
+        assigned.pool = self.choose_from_pools(&name, &sharer);
         for port in &spec.ports {
             if port.node_port != NodePort::Any {
                 continue;
@@ -81,16 +129,8 @@ impl Assigned {
             let old = self.node_ports.get(&at).copied();
             let kept = old.filter(|old| has(Claim::NodePort(port.protocol, *old)));
             let chosen = kept.or_else(|| {
-                let name = format!("{name}:{}:{}", port.port, port.protocol.name());
-                let is_own = |number: u16| {
-                    let mut own = assigned.node_ports.iter();
-                    own.any(|((protocol, _), it)| (*protocol, *it) == (port.protocol, number))
-                };
-                choose_node_port(&name, &settings.node_ports, |number| {
-                    !is_own(number)
-                        && !host_ports::contains(port.protocol.name(), number)
-                        && is_free(Claim::NodePort(port.protocol, number))
-                })
+                let is_free = |number| is_free(Claim::NodePort(port.protocol, number));
+                assigned.next_node_port(&name, port, settings, is_free)
             });
             assigned
                 .node_ports
@@ -99,16 +139,54 @@ impl Assigned {
         assigned
     }
 
+    /// Chooses a node port that no other port of the Service and no program of the nodes has.
+    fn next_node_port(
+        &self,
+        service: &str,
+        port: &Port,
+        settings: &Settings,
+        is_free: impl Fn(u16) -> bool,
+    ) -> Option<u16> {
+        let name = format!("{service}:{}:{}", port.port, port.protocol.name());
+        let is_own = |number: u16| {
+            let mut own = self.node_ports.iter();
+            own.any(|((protocol, _), it)| (*protocol, *it) == (port.protocol, number))
+        };
+        choose_node_port(&name, &settings.node_ports, |number| {
+            !is_own(number)
+                && !host_ports::contains(port.protocol.name(), number)
+                && is_free(number)
+        })
+    }
+
     /// Returns the load balancer addresses of a Service, all from one of the pools that it is
-    /// offered. It keeps the previous ones, or shares those of a Service with its sharing key, or
-    /// gets free ones. Pools that have all its families come first.
-    fn choose_from_pools(&self, name: &str, service: &Sharer<'_>) -> Option<Vec<IpAddr>> {
+    /// offered. It keeps the previous ones, and gets the missing families from the same pool.
+    fn choose_from_pools(&self, name: &str, service: &Sharer<'_>) -> Vec<IpAddr> {
         let spec = service.spec;
+        let is_kept = |it: &IpAddr| spec.pool_families.contains(&Family::of(*it));
+        let kept = self.pool.iter().copied().filter(is_kept);
+        let mut kept = Vec::from_iter(kept.filter(|it| service.fits(*it)));
+        let mut offered = spec.offered.iter();
+        let own = offered.find(|pool| kept.iter().any(|it| pool.contains(*it)));
+        kept.retain(|it| own.is_some_and(|pool| pool.contains(*it)));
+        let offered = own.map_or(&spec.offered[..], std::slice::from_ref);
+        let more = Self::choose_new(name, service, offered, &spec.missing_from_pools(&kept));
+        [kept, more.unwrap_or_default()].concat()
+    }
+
+    /// Returns the addresses of a Service with the same sharing key, or else free ones. Pools that
+    /// have all the `wanted` families come first.
+    fn choose_new(
+        name: &str,
+        service: &Sharer<'_>,
+        offered: &[Arc<Pool>],
+        wanted: &[Family],
+    ) -> Option<Vec<IpAddr>> {
         let families = |pool: &Pool| {
-            let all = spec.families.iter().map(|it| *it == Family::Ipv4);
+            let all = wanted.iter().map(|it| *it == Family::Ipv4);
             Vec::from_iter(all.filter(|is_ipv4| pool.has_family(*is_ipv4)))
         };
-        let mut pools = Vec::from_iter(spec.offered.iter().map(|pool| (pool, families(pool))));
+        let mut pools = Vec::from_iter(offered.iter().map(|pool| (pool, families(pool))));
         pools.retain(|(_, families)| !families.is_empty());
         pools.sort_by_key(|(_, families)| Reverse(families.len()));
         let among = |addresses: Vec<IpAddr>| {
@@ -121,22 +199,20 @@ impl Assigned {
             })
         };
         let is_free = |it| service.claims.is_free_for(service.id, &Claim::External(it));
-        among(self.pool.clone())
-            .or_else(|| service.addresses_of_peers().find_map(among))
-            .or_else(|| {
-                pools
-                    .iter()
-                    .find_map(|it| it.0.choose(name, &it.1, is_free))
-            })
+        service.addresses_of_peers().find_map(among).or_else(|| {
+            pools
+                .iter()
+                .find_map(|it| it.0.choose(name, &it.1, is_free))
+        })
     }
 
     /// Returns the networks from which the Service needs an address and has not received one.
     pub(super) fn lacking(&self, spec: &Spec, settings: &Settings) -> Vec<IpNet> {
         let mut networks = Vec::new();
-        if spec.wants_cluster && self.cluster.is_empty() {
+        if spec.wants_cluster && self.cluster.len() < spec.families.len() {
             networks.extend(&settings.service_cidrs);
         }
-        if self.pool.is_empty() {
+        if self.pool.len() < spec.pool_families.len() {
             networks.extend(spec.offered.iter().flat_map(|pool| pool.networks()));
         }
         networks

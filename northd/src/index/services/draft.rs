@@ -214,30 +214,46 @@ impl<'a> Draft<'a> {
         endpoints
     }
 
-    /// Returns a wish for each of weft's own load balancer addresses that is in an announced pool.
-    fn wishes(&self, endpoints: &[Endpoints]) -> Vec<Wish> {
+    /// Returns a wish for each of weft's own load balancer addresses that an advertisement selects.
+    fn wishes(&mut self, endpoints: &[Endpoints]) -> Vec<Wish> {
+        let (spec, mut wishes) = (self.spec, Vec::new());
         if !self.has_hosts() || !self.cluster.settings.features.announces() {
-            return Vec::new();
+            return wishes;
         }
-        let wish = |(address, announcers): (IpAddr, &Announcers)| {
-            let local = endpoints.iter().flat_map(|of_port| {
-                let used = endpoint::usable(of_port, Family::of(address)).into_iter();
-                used.filter_map(|at| of_port.get(&at)?.node.clone())
-            });
-            let claims = &self.services.claims;
-            Some(Wish {
-                address,
-                rank: claims.rank(self.id, &Claim::External(address))?.clone(),
-                announcers: announcers.clone(),
-                local: (self.spec.external_policy == Policy::Local).then(|| local.collect()),
-            })
-        };
-        let own = (self.services).published_addresses(self.id, self.entry, self.cluster);
-        let ways = own.into_iter().flat_map(|address| {
-            let pool = self.spec.pool_of(address).into_iter();
-            pool.flat_map(move |pool| pool.announcers.iter().map(move |it| (address, it)))
+        for address in (self.services).published_addresses(self.id, self.entry, self.cluster) {
+            let all = spec.pool_of(address).map_or(&[][..], |it| &it.announcers);
+            let own = Vec::from_iter(all.iter().filter_map(|it| it.for_service(&spec.labels)));
+            if own.is_empty() && !all.is_empty() {
+                let message = format!(
+                    "{address} is not announced, because no advertisement of its pool selects these labels; see their serviceSelectors"
+                );
+                self.problem("metadata.labels", message);
+            }
+            let wish = |announcers| self.wish(address, announcers, endpoints);
+            wishes.extend(own.into_iter().filter_map(wish));
+        }
+        wishes
+    }
+
+    /// Returns `None` for a route to a Service without endpoints. Routers may know another cluster
+    /// that serves the address.
+    fn wish(&self, address: IpAddr, announcers: Announcers, all: &[Endpoints]) -> Option<Wish> {
+        let mut used = all.iter().flat_map(|of_port| {
+            let used = endpoint::usable(of_port, Family::of(address)).into_iter();
+            used.filter_map(|at| of_port.get(&at))
         });
-        ways.filter_map(wish).collect()
+        let local = match self.spec.external_policy {
+            Policy::Local => Some(used.filter_map(|it| it.node.clone()).collect()),
+            _ if !announcers.rules().is_empty() && used.next().is_none() => return None,
+            Policy::Cluster => None,
+        };
+        let claims = &self.services.claims;
+        Some(Wish {
+            address,
+            rank: claims.rank(self.id, &Claim::External(address))?.clone(),
+            announcers,
+            local,
+        })
     }
 
     /// Reports a `healthCheckNodePort` that another Service holds.

@@ -150,7 +150,8 @@ impl Slice {
         }
         for (number, endpoint) in slice.endpoints.iter().enumerate() {
             let read_endpoint = read_endpoint(endpoint);
-            for (index, text) in endpoint.addresses.iter().enumerate() {
+            // The API gives further addresses no meaning, and kube-proxy ignores them.
+            if let Some(text) = endpoint.addresses.first() {
                 let message = match text.parse::<IpAddr>() {
                     Ok(address) if Family::of(address) != family => {
                         format!("{address} is not an {} address", family.name())
@@ -159,12 +160,12 @@ impl Slice {
                         format!("{address} is not an address of a host")
                     }
                     Ok(address) => {
-                        read.endpoints.push((address, read_endpoint.clone()));
+                        read.endpoints.push((address, read_endpoint));
                         continue;
                     }
                     Err(_) => format!("\"{text}\" is not an IP address"),
                 };
-                let path = field(format!("endpoints[{number}].addresses[{index}]"));
+                let path = field(format!("endpoints[{number}].addresses[0]"));
                 read.problems.push((path, message));
             }
         }
@@ -200,12 +201,12 @@ let message = format!("the name \"{name}\" fits no {protocol} port of the Servic
     }
 }
 
-/// Reads an endpoint. Without conditions it is ready, serves if it is ready, and is not
-/// terminating, as the API defines it.
+/// Reads an endpoint. Without conditions it is ready, serves, and is not terminating,
+/// as the API defines it.
 fn read_endpoint(endpoint: &discovery::Endpoint) -> Endpoint {
     let conditions = endpoint.conditions.as_ref();
     let ready = conditions.and_then(|all| all.ready).unwrap_or(true);
-    let serving = conditions.and_then(|all| all.serving).unwrap_or(ready);
+    let serving = conditions.and_then(|all| all.serving).unwrap_or(true);
     let terminating = conditions.and_then(|all| all.terminating) == Some(true);
     let hints = endpoint.hints.as_ref();
     let target = endpoint.target_ref.as_ref();

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 
 use super::ingress::Tenure;
+use crate::index::labels::LabelSet;
 use crate::index::pools::Pool;
 use crate::index::protocol::Protocol;
 
@@ -40,10 +41,13 @@ pub(crate) struct Spec {
     /// proxies, which weft does not serve. They are claimed, so that no other Service can take this
     /// Service's ports on them.
     pub(crate) given: BTreeSet<IpAddr>,
-    /// True if weft has to assign it load balancer addresses from a pool.
-    pub(crate) wants_pool: bool,
-    /// The pools from which weft may assign them, in the order in which it tries them. Empty unless
-    /// `wants_pool` is set.
+    /// The families in which weft has to assign it a load balancer address from a pool.
+    pub(crate) pool_families: Vec<Family>,
+    /// True with `ipFamilyPolicy: RequireDualStack`.
+    pub(crate) needs_all_families: bool,
+    /// Its labels, by which advertisements select it. Empty if it has no external address.
+    pub(crate) labels: LabelSet,
+    /// The pools from which weft may assign addresses, in the order in which it tries them.
     pub(crate) offered: Vec<Arc<Pool>>,
     /// The pools that contain an address of `external`.
     pub(crate) pools: Vec<Arc<Pool>>,
@@ -68,11 +72,26 @@ pub(crate) struct Spec {
 }
 
 impl Spec {
+    /// Returns its families that none of these addresses has.
+    pub(crate) fn families_without(&self, addresses: &[IpAddr]) -> Vec<Family> {
+        without(&self.families, addresses)
+    }
+
+    /// Returns the families in which it needs an address from a pool besides these.
+    pub(crate) fn missing_from_pools(&self, assigned: &[IpAddr]) -> Vec<Family> {
+        without(&self.pool_families, assigned)
+    }
+
     /// Returns the pool of an address that the Service has, or that it may be assigned.
     pub(crate) fn pool_of(&self, address: IpAddr) -> Option<&Arc<Pool>> {
         let mut pools = self.pools.iter().chain(&self.offered);
         pools.find(|pool| pool.contains(address))
     }
+}
+
+fn without(families: &[Family], addresses: &[IpAddr]) -> Vec<Family> {
+    let lacks = |family: &Family| addresses.iter().all(|it| Family::of(*it) != *family);
+    families.iter().copied().filter(lacks).collect()
 }
 
 /// An address, and the field that names it.

@@ -750,3 +750,26 @@ fn a_port_of_a_hand_written_slice_that_fits_no_port_of_the_service_is_reported()
         assert!(found.iter().all(|it| it.contains(&expected)), "{found:?}");
     }
 }
+
+#[test]
+fn an_endpoint_has_only_its_first_address_and_serves_unless_its_slice_says_no() {
+    let mut index = with_hosts();
+    index.apply(object(json!({"kind": "EndpointSlice", "addressType": "IPv4", "ports": [{"port": 80}],
+        "metadata": {"namespace": "shop", "name": "a", "labels": {"kubernetes.io/service-name": "web"}},
+        "endpoints": [{"addresses": ["192.0.2.8", "192.0.2.9"],
+            "conditions": {"ready": false, "terminating": true}}]})));
+    let expected = ["shop/web:tcp 10.96.0.10:80 = 192.0.2.8:80"];
+    check(&mut index, simple("web", json!({})), &expected);
+}
+
+#[test]
+fn a_setting_names_the_service_of_the_dns() {
+    let features = weft_schema::internal::settings::Features {
+        dns_service: ("shop".to_owned(), "names".to_owned()),
+        ..Default::default()
+    };
+    let mut index = Index::with(Config::default(), features, Vec::new()).unwrap();
+    index.apply(simple("names", json!({})));
+    index.translate();
+    assert_eq!(index.services.dns(), [IpAddr::from([10, 96, 0, 10])]);
+}

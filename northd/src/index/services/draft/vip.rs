@@ -16,7 +16,7 @@ use weft_schema::service;
 use super::Draft;
 use crate::index::services::claim::Claim;
 use crate::index::services::sharing::Sharer;
-use crate::index::services::spec::{Address, Family, NodePort, Policy, Port, Source};
+use crate::index::services::spec::{Address, External, Family, NodePort, Policy, Port, Source};
 use crate::index::settings::display_list;
 
 /// The clients that use a `Load_Balancer` row.
@@ -88,6 +88,7 @@ impl Draft<'_> {
                 self.problem(cluster.field, message);
                 continue;
             }
+            self.check_network(&cluster);
             self.add(&mut vips, &cluster, &[inside]);
         }
         let outside: &[View] = match spec.external_policy {
@@ -169,13 +170,7 @@ impl Draft<'_> {
     /// Returns the requested and the assigned external addresses. Reports a failed assignment.
     fn external_addresses(&mut self) -> Vec<Address> {
         let assigned = &self.entry.assigned.pool;
-        if !self.spec.offered.is_empty() && assigned.is_empty() {
-            let message = format!(
-                "LoadBalancer: no address: the pool {} is used up, or of another family",
-                display_list(&self.spec.offered)
-            );
-            self.problem("spec.type", message);
-        }
+        self.check_assignment();
         let mut external: Vec<Address> = Vec::new();
         for next in &self.spec.external {
             // `externalIPs` and the load balancer may have the same address.
@@ -184,6 +179,53 @@ impl Draft<'_> {
             }
         }
         with_assigned(&external, assigned, "spec.type")
+    }
+
+    /// Reports the families in which no pool had an address. A Service that only prefers two
+    /// families may have one, if its pool lacks the other.
+    fn check_assignment(&mut self) {
+        let (spec, assigned) = (self.spec, &self.entry.assigned.pool);
+        let is_own = |it: &&External| matches!(it.source, Source::Named | Source::Kept(_));
+        let own = Vec::from_iter(spec.external.iter().filter(is_own).map(|it| it.at.address));
+        if spec.needs_all_families
+            && spec.offered.is_empty()
+            && !own.is_empty()
+            && let Some(name) = spec.families_without(&own).first().map(|it| it.name())
+        {
+            let message = format!(
+                "LoadBalancer: no {name} address; name both in the annotation weft.dev/load-balancer-ip"
+            );
+            self.problem("spec.type", message);
+        }
+        let missing = spec.missing_from_pools(assigned);
+        let (Some(family), Some(first)) = (missing.first(), spec.offered.first()) else {
+            return;
+        };
+        let own = assigned.first().and_then(|it| spec.pool_of(*it));
+        let (own, name) = (own.unwrap_or(first), family.name());
+        let message = if missing == spec.families {
+            let pools = display_list(&spec.offered);
+            format!("no address: the pool {pools} is used up, or of another family")
+        } else if spec.needs_all_families || own.has_family(*family == Family::Ipv4) {
+            format!("no {name} address: the pool {own} has no free one; add some to it")
+        } else {
+            return;
+        };
+        self.problem("spec.type", format!("LoadBalancer: {message}"));
+    }
+
+    /// Reports a cluster address that hosts do not route, such as one of a new ServiceCIDR.
+    fn check_network(&mut self, at: &Address) {
+        let routed = &self.cluster.settings.reserved_cidrs;
+        let is_routed = routed.is_empty() || routed.iter().any(|it| it.contains(&at.address));
+        if !is_routed && self.has_hosts() {
+            let message = format!(
+                "{}: only pods reach the Service there, because nodes route only {}; add its network to serviceCIDRs, or remove that key",
+                at.address,
+                display_list(routed)
+            );
+            self.problem(at.field.clone(), message);
+        }
     }
 
     /// Reports an external address at which only pods can reach the Service. Either hosts do not
@@ -196,6 +238,8 @@ impl Draft<'_> {
         }
         let mut nodes = self.cluster.hosts.nodes().iter();
         let message = match nodes.find(|(_, node)| node.addresses.contains(&address)) {
+            // The other controller serves it there, as k3s's ServiceLB does with a hostPort.
+            Some(_) if self.spec.given.contains(&address) => return,
             Some((node, _)) => format!(
                 "{address} is node {node}'s own: only pods reach the Service there; use a node port or a hostPort"
             ),
@@ -254,7 +298,7 @@ impl Draft<'_> {
                     self.id.namespace, self.router
                 );
                 self.problem("spec.type", message);
-            } else if spec.external.is_empty() && !spec.wants_pool {
+            } else if spec.external.is_empty() && spec.pool_families.is_empty() {
                 // With another address for clients outside, a Service may not need its node ports.
                 let message =
                     "node ports are not served without hosts; enable them (weft run --hosts)";

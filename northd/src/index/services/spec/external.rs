@@ -20,7 +20,7 @@ use crate::index::services::ingress::{INGRESS, Ingress, LOAD_BALANCER_CLASS, is_
 #[derive(Default)]
 pub(super) struct Balancer {
     pub(super) addresses: Vec<External>,
-    /// True if the Service needs an address from the pool.
+    /// True if the Service needs an address from a pool in each family in which it keeps none.
     pub(super) wants_pool: bool,
     /// True if weft writes its addresses into the status.
     pub(super) is_published: bool,
@@ -57,7 +57,7 @@ impl Reading<'_> {
     ///
     /// Given addresses are served, and for the class of another load balancer they are the only
     /// ones. Otherwise the Service also has the addresses that it names. If it names none, it keeps
-    /// those that weft has allocated earlier. If it still has none, it needs one from the pool.
+    /// those that weft has allocated earlier. It gets missing families from a pool.
     pub(super) fn balancer(&mut self, spec: &core::ServiceSpec) -> Balancer {
         let class = spec.load_balancer_class.as_deref();
         let class = class.filter(|class| !class.is_empty());
@@ -125,8 +125,9 @@ impl Reading<'_> {
         // Without a class, the first controller that writes an address serves the Service.
         let is_served_elsewhere =
             class.is_none() && ingress.recorded.is_empty() && !ingress.others.is_empty();
+        let is_own = |it: &External| matches!(it.source, Source::Kept(_));
         Balancer {
-            wants_pool: names_none && addresses.is_empty() && !is_served_elsewhere,
+            wants_pool: names_none && addresses.iter().all(is_own) && !is_served_elsewhere,
             is_published: class.is_some()
                 || annotation.is_some()
                 || !self.pools.is_empty()

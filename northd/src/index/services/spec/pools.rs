@@ -6,8 +6,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::External;
 use super::read::Reading;
+use super::{External, Family, Source, without};
 use crate::index::annotations::{self, METALLB_POOL, METALLB_SHARING};
 use crate::index::pools::Pool;
 
@@ -26,9 +26,27 @@ impl<'a> Reading<'a> {
         self.of_metallb(METALLB_SHARING).map(|(_, key)| key.into())
     }
 
+    /// Returns the families in which the Service keeps no address, and the pools that may give it
+    /// one. If it keeps any address, that is only the pool of this address.
+    pub(super) fn wanted_from_pools(
+        &mut self,
+        families: &[Family],
+        external: &[External],
+    ) -> (Vec<Family>, Vec<Arc<Pool>>) {
+        let is_kept = |it: &&External| matches!(it.source, Source::Kept(_));
+        let kept = Vec::from_iter(external.iter().filter(is_kept).map(|it| it.at.address));
+        let missing = without(families, &kept);
+        let offered = match kept.first() {
+            None => self.offered_pools(),
+            Some(_) if missing.is_empty() => Vec::new(),
+            Some(address) => Vec::from_iter(self.pool_of(*address).cloned()),
+        };
+        (missing, offered)
+    }
+
     /// Returns the pools from which weft may assign addresses to the Service, and reports if there
     /// is none.
-    pub(super) fn offered_pools(&mut self) -> Vec<Arc<Pool>> {
+    fn offered_pools(&mut self) -> Vec<Arc<Pool>> {
         let requested = self.of_metallb(METALLB_POOL);
         let is_meant = |pool: &&Arc<Pool>| match requested {
             Some((_, name)) => pool.name.as_deref() == Some(name),

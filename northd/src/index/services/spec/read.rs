@@ -68,6 +68,10 @@ pub(crate) fn read(
     external.extend(balancer.addresses);
     let external = reading.fitting(external, &families);
     let external = reading.permitted(external);
+    let (pool_families, offered) = match balancer.wants_pool {
+        true => reading.wanted_from_pools(&families, &external),
+        false => Default::default(),
+    };
     let has_node_ports = kind == "NodePort"
         || kind == "LoadBalancer" && spec.allocate_load_balancer_node_ports != Some(false);
     let read = Spec {
@@ -81,11 +85,10 @@ pub(crate) fn read(
             "LoadBalancer" => Ingress::of(service).all_of_others(),
             _ => Default::default(),
         },
-        wants_pool: balancer.wants_pool,
-        offered: match balancer.wants_pool {
-            true => reading.offered_pools(),
-            false => Vec::new(),
-        },
+        pool_families,
+        needs_all_families: spec.ip_family_policy.as_deref() == Some("RequireDualStack"),
+        labels: applicant.labels.clone(),
+        offered,
         pools: reading.pools_of(&external),
         sharing_key: reading.sharing_key().filter(|_| kind == "LoadBalancer"),
         source_ranges: match kind {

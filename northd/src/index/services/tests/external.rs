@@ -3,6 +3,7 @@
 
 mod announce;
 mod bgp;
+mod kept;
 mod pools;
 mod source_ranges;
 
@@ -186,7 +187,9 @@ fn an_address_for_cluster_addresses_is_refused_even_in_an_external_network() {
     let mut index = with(Config {
         hosts: Some(HostConfig::default()),
         external_cidrs: vec!["10.97.0.0/16".parse().unwrap()],
-        reserved_cidrs: vec!["10.97.0.0/16".parse().unwrap()],
+        reserved_cidrs: ["10.96.0.0/16", "10.97.0.0/16"]
+            .map(|it| it.parse().unwrap())
+            .into(),
         service_cidrs: Vec::new(),
         ..Config::default()
     });
@@ -502,4 +505,28 @@ fn a_service_that_names_an_invalid_address_keeps_the_one_from_the_pool() {
             "{text:?}"
         );
     }
+}
+
+#[test]
+fn the_address_of_a_node_from_another_controller_is_no_problem() {
+    let mut index = announcing("");
+    let web = with_entries(
+        balancer("web", 2001, json!({})),
+        json!([{"ip": "192.0.2.1"}]),
+    );
+    index.apply(object(web));
+    index.translate();
+    assert_eq!(messages(&index), [""; 0]);
+}
+
+#[test]
+fn a_cluster_address_that_nodes_do_not_route_is_reported() {
+    let mut index = announcing("");
+    index.apply(simple("web", json!({"clusterIP": "10.97.0.1"})));
+    index.translate();
+    assert!(
+        messages(&index)
+            .concat()
+            .contains("add its network to serviceCIDRs")
+    );
 }

@@ -71,7 +71,8 @@ fn an_announced_address_is_a_group_of_at_most_three_nodes() {
     let mut rows = index.desired().values();
     let group = rows.find(|it| it.name() == "_address:203.0.113.7").unwrap();
     let expected = json!({"weft-owner": "northd", "weft-addresses": ADDRESS,
-        "namespace": "shop", "service": "web", "weft-watch-interval": "200"});
+        "namespace": "shop", "service": "web", "weft-watch-interval": "200",
+        "weft-spares": "n3 n8 n6 n4 n9 n5"});
     assert_eq!(json!(group.external_ids()), expected);
     index.delete(&ObjectRef::service("shop", "web"));
     assert_eq!(candidates(&mut index, []), "");
@@ -290,4 +291,15 @@ proptest! {
             prop_assert_eq!(messages(&index), messages(&fresh));
         }
     }
+}
+
+#[test]
+fn an_address_that_loses_its_last_candidate_keeps_an_empty_group_for_the_alert() {
+    let mut index = announcing(POOL);
+    index.apply(exposed("web", 2010, "Cluster"));
+    for node in ["n1", "n2", "n3"] {
+        index.delete(&ObjectRef::node(node));
+        index.translate();
+    }
+    assert!(groups(&index)[ADDRESS].is_empty());
 }

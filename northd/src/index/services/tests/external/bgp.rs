@@ -1,5 +1,7 @@
 //! The sessions and routes that follow from MetalLB's objects.
 
+mod selection;
+
 use std::time::Duration;
 
 use weft_schema::internal::holder::ROUTED_ADDRESSES;
@@ -24,6 +26,7 @@ impl Routers {
         index.apply(object(namespace));
         let fixed = json!({"loadBalancerIP": "198.18.0.1"});
         index.apply(object(balancer("web", 2001, fixed)));
+        index.apply(endpoints("web", true));
         let mut routers = Self {
             index,
             table: RouteTable::default(),
@@ -41,6 +44,7 @@ impl Routers {
         self.index.translate();
         self.index.update_routes(&mut self.table);
         let rows = self.index.desired();
+        let mut hops = BTreeMap::from([(IpAddr::from([198, 18, 0, 1]), BTreeSet::new())]);
         for row in rows.values() {
             let Row::HaChassisGroup(group) = row else {
                 continue;
@@ -52,9 +56,13 @@ impl Routers {
                 Row::HaChassis(it) => it.chassis_name.as_str().into(),
                 other => panic!("{other:?}"),
             });
-            let nodes = Vec::from_iter(BTreeSet::from_iter(nodes));
-            let address: IpAddr = address.parse().unwrap();
-            self.table.set(address.into(), Origin::Pools, nodes);
+            hops.entry(address.parse().unwrap())
+                .or_default()
+                .extend(nodes);
+        }
+        for (address, nodes) in hops {
+            self.table
+                .set(address.into(), Origin::Pools, Vec::from_iter(nodes));
         }
         let changes = self.table.take_changes();
         let sessions = self.table.sessions().unwrap();
@@ -84,6 +92,14 @@ impl Routers {
         let routes = self.routes.iter().map(|(key, it)| format!("{key} {it}"));
         assert_eq!(Vec::from_iter(routes), expected);
     }
+}
+
+fn endpoints(service: &str, is_ready: bool) -> Object {
+    object(
+        json!({"kind": "EndpointSlice", "addressType": "IPv4", "ports": [{"port": 80}],
+        "metadata": {"namespace": "shop", "name": service, "labels": {"kubernetes.io/service-name": service}},
+        "endpoints": [{"addresses": ["192.0.2.99"], "conditions": {"ready": is_ready}}]}),
+    )
 }
 
 fn peer(name: &str, more: Value) -> Input {
@@ -283,7 +299,8 @@ fn a_wrong_object_is_reported_and_the_others_stay_in_force() {
     };
     let secret = json!({"password": "a", "passwordSecret": {"name": "b"}});
     let elsewhere = json!({"name": "other", "namespace": "shop"});
-    let services = json!({"serviceSelectors": [{"matchLabels": {"a": "b"}}]});
+    let services =
+        json!({"serviceSelectors": [{"matchExpressions": [{"key": "a", "operator": "Near"}]}]});
     for (object, expected) in [
         (
             other(json!({"peerAddress": "router"})),
@@ -333,7 +350,7 @@ fn a_wrong_object_is_reported_and_the_others_stay_in_force() {
         ),
         (
             rule("other", services),
-            "spec.serviceSelectors: is not supported",
+            "spec.serviceSelectors[0].matchExpressions",
         ),
         (rule_for("nodes"), "write pools, pods or egress"),
     ] {

@@ -1,0 +1,124 @@
+//! Each line that `status`, `doctor` and `trace` can confirm loses its ✓ when its condition is
+//! false.
+
+use serde_json::{Value, json};
+use weft_compiler::internal::DIRECTLY;
+use weft_inspect::document::Layout;
+use weft_inspect::exam::{Exam, Step};
+use weft_inspect::{Answer, Query};
+
+/// Returns facts in which everything holds.
+fn healthy() -> Value {
+    let node = json!({"is_kept": true, "has_switch": true, "flows_refused": 0});
+    let held = |address, owner, is_routed| {
+        json!({"address": address, "owner": owner, "candidates": ["n1"], "holders": ["n1"],
+            "is_routed": is_routed, "needs_route": is_routed})
+    };
+    let direct = format!("n1{DIRECTLY}IPv4");
+    let replica = json!({"version": "1", "now_ms": 0, "expiries": {}});
+    json!({
+        "is_ready": true,
+        "nodes": {"n1": node, "n2": node},
+        "revisions": [7, 7],
+        "trace": {"notes": ["Clients need a route to 198.18.0.1."], "paths": [{"is_delivered": true, "end": "Delivered.",
+            "nodes": ["n1", "n2"], "hops": ["directly to n2"]}]},
+        "exam": {
+            "answered": ["n1", "n2"],
+            "probed": [["n1", "n2"], [direct, "n2"]],
+            "heard": [["n1", "n2", true], [direct, "n2", true], [direct, "n2", false]],
+            "expiries": {"n1": 4_000_000_000u32},
+            "skew_ms": 0,
+            "replicas": [replica, replica],
+        },
+        "fabric": {
+            "addresses": [held("192.0.2.7", "router r", false), held("198.18.0.1", "web", true)],
+            "sessions": [{"is_established": true, "problem": null, "announced": 1, "routed": ["198.18.0.1"]},
+                {"peer": "b", "is_established": true, "announced": 2}],
+            "floating": [{"address": "192.0.2.8", "inside": "10.0.0.8", "router": "r"}],
+            "next_hops": [{"address": "192.0.2.254", "port": "p", "is_up": true}],
+            "encryption": {"is_wanted": true, "is_plain": false, "waiting": []},
+        },
+    })
+}
+
+/// Each row has the start of a line, a JSON pointer to a fact, and a value that falsifies the line.
+fn check(query: &Query, rows: &[(&str, &str, Value)]) {
+    let text = |facts| {
+        let snapshot = serde_json::from_value(facts).unwrap();
+        Answer::new(query, &snapshot, 1000).text(Layout::default())
+    };
+    let all = text(healthy());
+    for line in all.lines().filter_map(|it| it.strip_prefix("✓ ")) {
+        assert!(rows.iter().any(|it| line.starts_with(it.0)), "{line}");
+    }
+    for (start, pointer, value) in rows {
+        let (line, mut facts) = (format!("✓ {start}"), healthy());
+        *facts.pointer_mut(pointer).expect(pointer) = value.clone();
+        let changed = text(facts);
+        assert!(all.contains(&line), "{line}:\n{all}");
+        assert!(!changed.contains(&line), "{pointer}:\n{changed}");
+    }
+}
+
+#[rustfmt::skip]
+fn of_the_edge() -> Vec<(&'static str, &'static str, Value)> {
+    vec![
+        ("The preferred node", "/fabric/addresses/0/holders", json!([])),
+        ("The preferred node", "/fabric/addresses/0/needs_route", json!(true)),
+        ("All next hops", "/fabric/addresses/1/candidates", json!(["n1", "n2"])),
+        ("All next hops", "/fabric/sessions/0/routed", json!([])),
+        ("BGP announces 1", "/fabric/sessions/0/is_established", json!(false)),
+        ("BGP announces 1", "/fabric/sessions/0/problem", json!("no BFD")),
+        ("Encryption", "/fabric/encryption/is_plain", json!(true)),
+        ("Encryption", "/fabric/encryption/waiting", json!(["n2"])),
+    ]
+}
+
+#[test]
+fn the_status_confirms_only_what_holds() {
+    let mut rows = of_the_edge();
+    rows.extend([
+        ("No problems", "/is_ready", json!(false)),
+        ("No problems", "/nodes/n2/is_kept", json!(false)),
+        ("No problems", "/fabric/sessions", json!([])),
+        ("No problems", "/fabric/sessions/1/announced", json!(0)),
+        ("Configuration", "/revisions/1", json!(6)),
+        ("BFD is up", "/fabric/next_hops/0/is_up", json!(false)),
+        (
+            "Routers translate",
+            "/fabric/addresses/0/holders",
+            json!([]),
+        ),
+    ]);
+    check(&Query::Status, &rows);
+}
+
+#[test]
+fn the_doctor_confirms_only_what_holds() {
+    let mut rows = of_the_edge();
+    rows.extend([
+        ("Nodes", "/nodes", json!({})),
+        ("Nodes", "/nodes/n2/flows_refused", json!(1)),
+        ("Tunnels", "/exam/heard/0/2", json!(false)),
+        ("Direct paths", "/exam/heard/1/2", json!(false)),
+        ("Certificates", "/exam/expiries/n1", json!(0)),
+        ("Clocks", "/exam/skew_ms", json!(3_600_000)),
+        ("Versions", "/exam/replicas/1/version", json!("2")),
+    ]);
+    check(&Query::Exam(Exam::Doctor(1, Step::Close)), &rows);
+}
+
+#[test]
+fn a_trace_confirms_only_what_holds() {
+    let trace = json!({"trace": {"packet": {"microflow": {"text": ""}}, "forms": []}});
+    let rows = [
+        ("/trace/paths/0/is_delivered", json!(false)),
+        ("/nodes/n2/flows_refused", json!(1)),
+        ("/exam/heard", json!([])),
+        ("/fabric/sessions", json!([])),
+        ("/exam/probed", json!([])),
+        ("/trace/notes", json!(["No node announces 192.0.2.7"])),
+    ];
+    let rows = rows.map(|(pointer, value)| ("Delivered", pointer, value));
+    check(&serde_json::from_value(trace).unwrap(), &rows);
+}

@@ -1,0 +1,81 @@
+//! A Service keeps what it was assigned when it gains a family, and across a restart.
+
+use super::*;
+
+#[test]
+fn a_service_with_a_status_gets_a_second_family_when_its_pool_has_one() {
+    let mut index = announcing("");
+    index.apply_input(advertisement("all", Value::Null));
+    index.apply_input(pool("lan", json!({"addresses": [POOL]})));
+    let mut web = balancer("web", 2001, json!({}));
+    settle(&mut index, &mut web);
+    let first = shown(&web)[0].to_owned();
+    web["spec"]["ipFamilyPolicy"] = json!("RequireDualStack");
+    web["spec"]["ipFamilies"] = json!(["IPv4", "IPv6"]);
+    settle(&mut index, &mut web);
+    assert_eq!(shown(&web), [&first]);
+    assert!(
+        messages(&index)
+            .concat()
+            .contains("no IPv6 address: the pool lan")
+    );
+    index.apply_input(pool("lan", json!({"addresses": [POOL, "2001:db8::7/128"]})));
+    settle(&mut index, &mut web);
+    assert_eq!(shown(&web), [&first, "2001:db8::7"]);
+    assert_eq!(messages(&index), [""; 0]);
+}
+
+#[test]
+fn from_files_addresses_and_node_ports_outlive_a_restart_a_larger_pool_and_a_new_family() {
+    let start = |pool: &str| {
+        let networks = |text| weft_schema::internal::settings::networks(text).unwrap();
+        with(Config {
+            hosts: Some(HostConfig::default()),
+            load_balancer_pool: networks(pool),
+            service_cidrs: networks("10.96.0.0/28,fd96::/120"),
+            node_ports: 30000..=30015,
+            ..Config::default()
+        })
+    };
+    let web = |number: u32, policy| {
+        let spec = json!({"type": "LoadBalancer", "ipFamilyPolicy": policy,
+            "selector": {"app": "web"}, "ports": [{"name": "a", "port": 80}, {"name": "b", "port": 81}]});
+        service(&format!("web-{number}"), spec)
+    };
+    let mut old = start("203.0.113.0/29");
+    for number in (1..=6).rev() {
+        old.apply(web(number, "SingleStack"));
+        apply_pods(&mut old);
+    }
+    let mut new = start("203.0.113.0/27,2001:db8::/120");
+    new.restore_services(balancers(&old).values().collect());
+    (0..=6).for_each(|number| new.apply(web(number, "RequireDualStack")));
+    apply_pods(&mut new);
+    let (before, after) = (vips(&old), vips(&new));
+    assert_eq!((before.len(), after.len()), (6 * 6, 7 * 12));
+    assert!(
+        before.iter().all(|it| after.contains(it)),
+        "{before:#?} {after:#?}"
+    );
+}
+
+#[test]
+fn a_port_that_is_added_during_a_restart_takes_no_node_port_of_another() {
+    let (first, second) = (
+        json!({"name": "a", "port": 443}),
+        json!({"name": "b", "port": 80}),
+    );
+    let (mut old, mut new) = (with_hosts(), with_hosts());
+    old.apply(simple(
+        "web",
+        json!({"type": "NodePort", "ports": [second]}),
+    ));
+    apply_pods(&mut old);
+    new.restore_services(balancers(&old).values().collect());
+    new.apply(simple(
+        "web",
+        json!({"type": "NodePort", "ports": [first, second]}),
+    ));
+    apply_pods(&mut new);
+    assert!(vips(&old).iter().all(|it| vips(&new).contains(it)));
+}
