@@ -48,7 +48,12 @@ pub(super) async fn a_separate_controller_reaches_its_nodes_over_the_underlay_an
             .filter(|line| !line.contains("n3"))
             .map(|line| format!("{line}\n"))
             .collect();
+        // If northd read the file first, the controller would still remove the flows of n3's pod.
+        lab.programs.suspend(Role::Northd, true)?;
         write_nodes(&without)?;
+        lab.await_log(&["node left", "n3"]).await?;
+        lab.programs.suspend(Role::Northd, false)?;
+        lab.await_log(&["unknown node \"n3\""]).await?;
         let others = &lab.fabric.nodes()[..2];
         for other in others {
             let its = node.encapsulation().to_string();
