@@ -31,7 +31,7 @@ pub(super) async fn a_machine_of_kubevirt_gets_its_address_by_dhcp_and_keeps_it_
             "new_routers=10.7.0.1",
             "new_host_name=db",
             "new_interface_mtu=1438",
-            "svc.cluster.local",
+            "new_domain_search=vms.svc.cluster.local. svc.cluster.local. cluster.local.",
         ];
         Dhclient::start(guest.pod(), &[], "")?.wait(&lease).await?;
         output_of(guest.pod(), "ip", "route replace default via 10.7.0.1").await?;

@@ -133,7 +133,7 @@ metadata: {{name: web, namespace: shop}}
 spec:
   type: LoadBalancer
   loadBalancerIP: 192.0.2.7
-  ipFamilyPolicy: RequireDualStack
+  ipFamilyPolicy: PreferDualStack
   externalTrafficPolicy: Local
   healthCheckNodePort: 31000
   selector: {{app: web}}

@@ -110,8 +110,11 @@ async fn change_certificates(setting: Setting) -> anyhow::Result<()> {
             .await
             .context("while the files changed")?;
         let streams = lab::streams(&a, &b)?;
-        // Open sessions continue with the old certificates, so this closes them all.
+        // The controller ends a session of the old CA when it is next used. This closes the others.
         for text in [
+            // The controller ends such a session without reading what the node has sent.
+            "Connection reset by peer",
+            "the CA of the peer's certificate has left",
             "switch disconnected; reconnecting",
             "switch is not reachable; trying again",
             "not connected",

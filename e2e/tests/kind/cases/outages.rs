@@ -189,7 +189,7 @@ pub(crate) fn replacing_certificate_authorities_loses_no_packet(cluster: &Cluste
         set_ups_end(cluster, &set_ups, cluster.nodes()?.len())
     })?;
     let have_ended = "! systemctl is-active old-database old-switch";
-    eventually(|| cluster.on_node(&last.node, have_ended))?;
+    eventually(|| cluster.on_node(&last.node, have_ended).map(drop))?;
     new_pod_answers(cluster, first, &last.node)
 }
 
@@ -259,9 +259,9 @@ webhooks:
     cluster.apply(WEBHOOK)?;
     reboot_and(cluster, &[first], || {
         let ping = format!("ip link show weft0 && ping -c 1 -W 5 {}", last.pod_address);
-        let reached = eventually(|| cluster.on_node(&first.node, &ping));
+        let reached = eventually(|| cluster.on_node(&first.node, &ping).map(drop));
         cluster.kubectl("delete validatingwebhookconfiguration down")?;
-        reached.map(drop)
+        reached
     })
 }
 
