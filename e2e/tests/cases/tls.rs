@@ -112,8 +112,10 @@ async fn change_certificates(setting: Setting) -> anyhow::Result<()> {
         let streams = lab::streams(&a, &b)?;
         // The controller ends a session of the old CA when it is next used. This closes the others.
         for text in [
-            // The controller ends such a session without reading what the node has sent.
+            // The controller ends such a session abruptly, which the node logs in several ways.
             "Connection reset by peer",
+            "unexpected eof while reading",
+            "Input/output error",
             "the CA of the peer's certificate has left",
             "switch disconnected; reconnecting",
             "switch is not reachable; trying again",
