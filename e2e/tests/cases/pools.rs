@@ -20,6 +20,13 @@ pub(super) async fn a_pool_takes_only_the_addresses_of_services_and_defends_them
     with_service(2, (POOLS, held), async |lab, pod| {
         let node = lab.fabric.nodes()[0].netns();
         sh(node, "echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter")?;
+        // Each address of the node in the subnet has its own rules.
+        let uplink = format!(
+            "$(ip -o address show to {} | cut -d' ' -f2)",
+            underlay(1)[0]
+        );
+        let second = underlay(101)[0];
+        sh(node, &format!("ip address add {second}/24 dev {uplink}"))?;
         for node in lab.fabric.nodes() {
             set_up_host(node, POOLS).await?;
         }

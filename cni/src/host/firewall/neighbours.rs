@@ -20,10 +20,11 @@ pub(super) fn text(all: &[Bypass], diverted: u32) -> String {
         let (rule, subnet) = (format!("add rule inet {TABLE}"), own.trunc());
         let returned =
             format!("returns iifname \"{INTERFACE}\" {ip} daddr {pool} ct direction original");
+        // A pool can have several bypasses. Without `accept`, the next would drop the packet.
         // The last rule is for programs that bind their socket to the node's address.
         format!(
             "{rule} {returned} {ttl} <= {RETURNED} drop
-{rule} {returned} {ttl} set {RETURNED}
+{rule} {returned} {ttl} set {RETURNED} accept
 {rule} clients {ip} saddr {subnet} {ip} daddr {pool} {ttl} {RETURNED} drop
 {rule} answers {ip} saddr {subnet} {ip} daddr {pool} ct direction original fib daddr type != local meta mark set {diverted:#x}
 "
