@@ -13,7 +13,7 @@ use crate::{
     host::INTERFACE,
     link::open_links,
     machine::within,
-    replace::{failed, replace},
+    replace::{failed, remove, replace},
 };
 
 /// Waits until no other set-up runs on the node with this root. The lock ends with the result.
@@ -44,7 +44,7 @@ pub(super) async fn begin(root: &Path) -> Result<(), Error> {
 }
 
 pub(super) async fn finish(root: &Path) -> Result<(), Error> {
-    within(Some(root), async || remove(UNFINISHED)).await
+    within(Some(root), async || remove(Path::new(UNFINISHED))).await
 }
 
 /// Returns the recorded command line, if there is one and the host lacks its side of the network.
@@ -64,21 +64,12 @@ pub(super) async fn due(root: &Path) -> Result<Option<Vec<String>>, Error> {
 /// Removes the record, if it exists.
 pub(super) async fn forget(root: &Path) -> Result<(), Error> {
     let remove_all = async || {
-        let removed = remove(RECORD).and(remove(UNFINISHED));
+        let removed = remove(Path::new(RECORD)).and(remove(Path::new(UNFINISHED)));
         // Ignored: the directory may have other files.
         let _ = fs::remove_dir(FOLDER);
         removed
     };
     within(Some(root), remove_all).await
-}
-
-fn remove(path: &str) -> Result<(), Error> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(failed(Path::new(path), error))
-        }
-        _ => Ok(()),
-    }
 }
 
 /// No container of Open vSwitch can write here, which matters because `restore` is privileged.
