@@ -92,8 +92,8 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
             snapshot => snapshot,
         },
     };
-    if let (Ok(traced), Ok(source)) = (&mut snapshot, source::Source::new(plugin, &common.target)) {
-        exam::probe_direct_paths(&source, traced).await;
+    if let Ok(traced) = &mut snapshot {
+        exam::probe_direct_paths(plugin, &common.target, traced).await;
     }
     // Without `--check`, `weft status` fails only if it gets no answer.
     let is_report = matches!(command, Inspect::Status(it) if !it.check);

@@ -76,14 +76,19 @@ async fn doctor(source: &Source, cancel: &CancellationToken) -> Result<Answer> {
 
 /// Adds the results of probes to a trace that takes a direct path. Without them, its verdict is
 /// "not known".
-pub(super) async fn probe_direct_paths(source: &Source, traced: &mut Snapshot) {
+pub(super) async fn probe_direct_paths(
+    plugin: Option<Plugin<'_>>,
+    target: &Target,
+    traced: &mut Snapshot,
+) {
     /// Most nodes among which each probes all others.
     const NODES_MAX: usize = 9;
     let mut paths = traced.trace.iter().flat_map(|it| &it.paths);
     if paths.any(|it| weft_inspect::internal::direct_hop(it).is_some())
         && !traced.is_offline
         && traced.nodes.len() <= NODES_MAX
-        && let Ok(all) = probe(source, &CancellationToken::new()).await
+        && let Ok(source) = Source::new(plugin, target)
+        && let Ok(all) = probe(&source, &CancellationToken::new()).await
     {
         traced.exam.probed = all.exam.tunnels().cloned().collect();
         traced.exam.heard = all.exam.heard;
