@@ -32,7 +32,9 @@ pub fn suggest(cluster: &Cluster, namespace: &str, record: &Connections) -> Resu
     let suggesting = Suggesting {
         cluster,
         sweeps: Sweeps::new(cluster, lines),
+        dns_pods: dns_selector(cluster),
     };
+    let to_dns = dns(cluster, &suggesting.dns_pods);
     let mut text = String::from_iter(record.coverage.sentences().iter().map(|it| comment(it)));
     let (mut names, mut documents) = (BTreeSet::new(), Vec::new());
     let groups = cluster.groups_in(namespace);
@@ -46,7 +48,7 @@ pub fn suggest(cluster: &Cluster, namespace: &str, record: &Connections) -> Resu
         };
         let [ingress, mut egress] =
             [false, true].map(|is_egress| suggesting.rules(id, lines, is_egress, &mut notes));
-        egress.push(dns(cluster));
+        egress.push(to_dns.clone());
         let unrecorded = group.unrecorded_ports();
         if !unrecorded.is_empty() {
             let ports = list(unrecorded);
@@ -93,6 +95,7 @@ pub fn suggest(cluster: &Cluster, namespace: &str, record: &Connections) -> Resu
 struct Suggesting<'a> {
     cluster: &'a Cluster,
     sweeps: Sweeps,
+    dns_pods: Selector,
 }
 
 impl Suggesting<'_> {
@@ -225,7 +228,7 @@ impl Suggesting<'_> {
             .groups_in(namespace)
             .filter(|it| names(end, it.0));
         let mut pods = groups.flat_map(|it| it.1.examples());
-        pods.any(|pod| dns_selector(self.cluster).matches(&pod.labels))
+        pods.any(|pod| self.dns_pods.matches(&pod.labels))
     }
 }
 
@@ -237,8 +240,8 @@ fn names(end: &End, id: &WorkloadId) -> bool {
 }
 
 /// Returns the rule for the pods behind the DNS Service. They may listen on another port than 53.
-fn dns(cluster: &Cluster) -> Rule {
-    let (namespace, selector) = (&cluster.features.dns_service.0, dns_selector(cluster));
+fn dns(cluster: &Cluster, selector: &Selector) -> Rule {
+    let (namespace, _) = &cluster.features.dns_service;
     let ports = dns_service(cluster).and_then(|it| it.ports.as_ref());
     let port = ports.into_iter().flatten().find(|it| it.port == 53);
     let target = port.and_then(|it| match it.target_port.as_ref()? {
@@ -253,7 +256,7 @@ fn dns(cluster: &Cluster) -> Rule {
     let port = target.unwrap_or(53);
     Rule {
         comment: "the cluster's DNS".to_owned(),
-        peers: vec![Peer::Pods(namespace.clone(), selector)],
+        peers: vec![Peer::Pods(namespace.clone(), selector.clone())],
         ports: [(Transport::Tcp, port), (Transport::Udp, port)].into(),
     }
 }
