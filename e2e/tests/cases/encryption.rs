@@ -357,7 +357,7 @@ async fn with_pods_in(
     lab::run_with(config, &pods(), async |lab| {
         // The port exists before its interface, and after it.
         lab.expect("weft-guard");
-        lab.expect("status on nonexistent port 65001");
+        lab.expect("on nonexistent port 65001");
         lab.expect("host: encryption: its certificate has no tunnel address");
         let [a, b] = lab.pods(PODS).await?;
         let outcome = case(lab, &a, &b).await;

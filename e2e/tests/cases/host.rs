@@ -221,7 +221,7 @@ pub(super) async fn a_host_without_its_network_settings_is_reported_until_it_is_
         nodes[0].run("ip", &["link", "del", "weft0"]).await?;
         lab.expect("could not open network device");
         // Open vSwitch still asks for the state of the port that it has just lost.
-        lab.expect("STP status on nonexistent port");
+        lab.expect("on nonexistent port");
         lab.expect("failed: No such device");
         restart_switch(lab, &nodes[0]).await?;
         await_host("n1", "missing").await?;

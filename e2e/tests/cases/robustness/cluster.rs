@@ -195,7 +195,7 @@ const PROVOKED: &[&str] = &[
     "no node can hold",
     // The guard's port exists before its interface, and after it.
     "weft-guard",
-    "status on nonexistent port 65001",
+    "on nonexistent port 65001",
     // The controller gets its setting before the nodes.
     "set up for VXLAN",
 ];
