@@ -37,14 +37,22 @@ pub(crate) fn lint(root: &Path) -> Result<()> {
     unselected::check(root)
 }
 
-/// Finds cargo-deny on PATH, or builds it once for each version of cargo. A debug build takes half
-/// the time, and is fast enough.
+/// Finds cargo-deny on PATH, or installs it once for each version of cargo: from conda-forge, or
+/// from its sources. A debug build takes half the time, and is fast enough.
 fn cargo_deny(root: &Path) -> Result<PathBuf> {
     if succeeds(Command::new("cargo-deny").arg("--version")) {
         return Ok(PathBuf::from("cargo-deny"));
     }
     let version = output(cargo::command().arg("--version"))?;
     let folder = weft_lab::cache::for_all_clones("cargo-deny", &version, |folder| {
+        let create = "create -q -y -c conda-forge cargo-deny -p".split(' ');
+        if succeeds(
+            Command::new("micromamba")
+                .args(create)
+                .arg(folder.join("conda")),
+        ) {
+            return Ok(std::os::unix::fs::symlink("conda/bin", folder.join("bin"))?);
+        }
         run(cargo::command()
             .args(["install", "--locked", "--debug", "--root"])
             .arg(folder)
