@@ -14,6 +14,7 @@ mod migration;
 pub(crate) mod node;
 mod pools;
 mod remembered;
+mod service_ranges;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,8 +22,7 @@ use std::time::Duration;
 use futures::{StreamExt as _, TryStreamExt as _};
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1::ConfigMap;
-use k8s_openapi::api::networking::v1::ServiceCIDR;
-use kube::api::{ListParams, Patch, PatchParams};
+use kube::api::{Patch, PatchParams};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client, Resource as _};
 use serde_json::json;
@@ -194,8 +194,8 @@ impl Settings {
         let (mut reported, mut reported_keys) = (None, None);
         let mut polls = tokio::time::interval(POLL_PERIOD);
         let mut leads = leads.clone();
-        let [of_keys, of_values] =
-            [NAME; 2].map(|it| LastingProblems::of(format_args!("ConfigMap {it}")));
+        let [of_keys, of_values, of_ranges] =
+            [NAME; 3].map(|it| LastingProblems::of(format_args!("ConfigMap {it}")));
         loop {
             tokio::select! {
                 event = events.try_next() => match event {
@@ -232,6 +232,9 @@ impl Settings {
                 }
                 Ok(Ok(InForce { configuration, .. })) => {
                     reported = None;
+                    if let Ok(all) = service_ranges::list(&self.client).await {
+                        of_ranges.set(service_ranges::unrouted(&all, &configuration.service_cidrs));
+                    }
                     // Node setup reads its own keys from the saved configuration.
                     let complete = configuration.with_networks(data);
                     let is_due = *leads.borrow() && saved(&known).as_ref() != Some(&complete);
@@ -310,14 +313,7 @@ impl Settings {
         let kubeadm = kubeadm.and_then(|map| map.data?.remove("ClusterConfiguration"));
         let mut ranges = Vec::new();
         if configuration.service_cidrs.is_empty() {
-            let all = Api::<ServiceCIDR>::all(self.client.clone());
-            let all = match all.list(&ListParams::default()).await {
-                Err(kube::Error::Api(status)) if status.code == 404 => Vec::new(),
-                all => all?.items,
-            };
-            let all = all.into_iter().filter_map(|range| range.spec?.cidrs);
-            ranges =
-                settings::networks(&Vec::from_iter(all.flatten()).join(",")).unwrap_or_default();
+            ranges = service_ranges::list(&self.client).await?;
         }
         defaults::fill(configuration, &kubeadm.unwrap_or_default(), &ranges);
         Ok(())
