@@ -48,6 +48,25 @@ spec:
 }
 
 #[test]
+fn the_rule_for_dns_has_the_pods_and_the_target_port_of_the_configured_service() {
+    for target in ["5353", "dns"] {
+        let mut cluster = shop(&format!(
+            "{{kind: Service, metadata: {{name: names, namespace: office}},
+  spec: {{selector: {{dns: default}}, ports: [{{port: 53, targetPort: {target}}}]}}}}
+---
+{{kind: Pod, metadata: {{name: dns, namespace: office, labels: {{dns: default}}}},
+  spec: {{containers: [{{name: main, ports: [{{name: dns, containerPort: 5353}}]}}]}}}}"
+        ));
+        cluster.features.dns_service = ("office".to_owned(), "names".to_owned());
+        let text = suggest(&cluster, "shop", &record(&USUAL)).unwrap();
+        let expected = "{kubernetes.io/metadata.name: office}}
+      podSelector: {matchLabels: {dns: default}}
+    ports: [{port: 5353}, {port: 5353, protocol: UDP}]";
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
 fn the_policies_open_exactly_the_recorded_connections() {
     // Its pods have all labels of the Deployment web, and one more.
     let canary = workload("Deployment", "canary", "app: web, track: 'yes'");
