@@ -40,8 +40,8 @@ pub struct RouteTable {
     destinations: BTreeMap<IpNet, (Origin, Vec<Arc<str>>)>,
     /// Destinations whose nodes are only assumed to be alive.
     assumed: BTreeSet<IpNet>,
-    /// Prefixes that had a route in any session at the last [`RouteTable::take_changes`].
-    announced: BTreeSet<IpNet>,
+    /// The sessions in which each prefix had a route at the last [`RouteTable::take_changes`].
+    announced: BTreeMap<IpNet, Vec<Arc<str>>>,
     /// Prefixes with routes that may have changed since then.
     dirty: BTreeSet<IpNet>,
 }
@@ -88,7 +88,7 @@ impl RouteTable {
 
     /// Makes the next [`RouteTable::take_changes`] return all routes.
     pub fn mark_all_dirty(&mut self) {
-        self.dirty.extend(&self.announced);
+        self.dirty.extend(self.announced.keys());
         for destination in Vec::from_iter(self.destinations.keys().copied()) {
             self.mark_dirty(destination);
         }
@@ -99,32 +99,32 @@ impl RouteTable {
     pub fn take_changes(&mut self) -> Vec<(Arc<str>, IpNet, Option<Route>)> {
         let mut changes = Vec::new();
         for prefix in std::mem::take(&mut self.dirty) {
-            let mut is_announced = false;
+            let mut sessions = Vec::new();
             for (name, session) in self.sessions().into_iter().flatten() {
                 if let route @ Some(_) = self.route(name, session, prefix) {
-                    is_announced = true;
+                    sessions.push(Arc::clone(name));
                     changes.push((Arc::clone(name), prefix, route));
-                } else if self.announced.contains(&prefix) {
+                } else if self.announced.contains_key(&prefix) {
                     changes.push((Arc::clone(name), prefix, None));
                 }
             }
-            match is_announced {
-                true => self.announced.insert(prefix),
-                false => self.announced.remove(&prefix),
+            match sessions.is_empty() {
+                true => self.announced.remove(&prefix),
+                false => self.announced.insert(prefix, sessions),
             };
         }
         changes
     }
 
-    /// Returns whether a session has a route for an address that was [set](Self::set).
+    /// Returns whether [`RouteTable::take_changes`] has given a session a route for an address.
     #[must_use]
     pub fn has_route(&self, name: &str, address: IpAddr) -> bool {
-        let session = self.sessions().and_then(|all| all.get(name));
-        let known = session.zip(self.destinations.get(&address.into()));
-        known.is_some_and(|(session, (origin, _))| {
-            let mut prefixes = self.prefixes(address.into(), *origin).into_iter();
-            prefixes.any(|(prefix, _)| self.route(name, session, prefix).is_some())
-        })
+        let known = self.destinations.get(&address.into()).into_iter();
+        let prefixes = known.flat_map(|(origin, _)| self.prefixes(address.into(), *origin));
+        let mut sessions = prefixes
+            .filter_map(|it| self.announced.get(&it.0))
+            .flatten();
+        sessions.any(|it| **it == *name)
     }
 
     /// Returns whether there is no session.
