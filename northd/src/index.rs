@@ -47,6 +47,7 @@ mod config;
 mod egress;
 mod explain;
 mod foreign;
+mod guests;
 mod holders;
 mod hosts;
 mod id;
@@ -88,6 +89,7 @@ use weft_schema::internal::settings::{Features, SetupNeeds};
 use self::addresses::Addresses;
 use self::bgp::Bgp;
 use self::egress::Egress;
+use self::guests::Guests;
 use self::holders::Holders;
 use self::hosts::Hosts;
 use self::id::{NetworkId, PodId, PolicyId, PortId, ServiceId};
@@ -148,6 +150,7 @@ pub struct Index {
     labels: Labels,
     hosts: Hosts,
     migration: Migration,
+    guests: Guests,
     machines: Machines,
     pods: Pods,
     networks: Networks,
@@ -187,6 +190,7 @@ impl Index {
             labels: Labels::default(),
             hosts: Hosts::new(Arc::clone(&settings)),
             migration: Migration::new(old_cidrs),
+            guests: Guests::default(),
             machines: Machines::default(),
             pods: Pods::new(Arc::clone(&settings)),
             networks: Networks::new(Arc::clone(&settings)),
@@ -253,6 +257,11 @@ impl Index {
         {
             return self.egress.apply(object, &mut self.labels);
         }
+        if let Input::Untyped(object) = &input
+            && object.kind.name == guests::KIND
+        {
+            return self.set_guest(&input.reference(), Some(object));
+        }
         if let Some(object) = input.into_object() {
             self.apply(object);
         }
@@ -269,6 +278,7 @@ impl Index {
             "Namespace" => self.delete_namespace(&name.into()),
             "Pod" => {
                 let pod = PodId::new(namespace, name);
+                self.guests.forget(&pod);
                 match self.machines.remove(&pod, None) {
                     Some(machine) => self.apply_machine(&machine),
                     None => self.delete_pod(&pod),
@@ -291,6 +301,7 @@ impl Index {
                     self.networks.withdraw(&network);
                 }
             }
+            guests::KIND => self.set_guest(object, None),
             egress::KIND => self
                 .egress
                 .remove(name, &mut self.labels, &mut self.problems),
@@ -513,8 +524,15 @@ impl Index {
         }
     }
 
+    fn set_guest(&mut self, instance: &ObjectRef, object: Option<&input::Untyped>) {
+        for launcher in self.guests.set(instance, object, &mut self.problems) {
+            self.apply_pod_or_launcher(launcher);
+        }
+    }
+
     /// Applies a pod. A launcher only changes the pod that stands for its machine.
-    fn apply_pod_or_launcher(&mut self, pod: Pod) {
+    fn apply_pod_or_launcher(&mut self, mut pod: Pod) {
+        self.guests.complete(&mut pod);
         let (id, machine) = (pod.id(), launcher::machine_of(&pod));
         if let Some(former) = self.machines.remove(&id, machine.as_ref()) {
             self.apply_machine(&former);
@@ -606,6 +624,7 @@ impl Index {
             .chain(self.pools.references().cloned())
             .chain(self.bgp.references().cloned())
             .chain(self.egress.references())
+            .chain(self.guests.references().cloned())
             .chain(self.problems.foreign().cloned())
             .collect()
     }

@@ -6,22 +6,22 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::names::is_subdomain;
 
-/// Returns the annotations that make a pod a launcher. There are none unless its machine asks
-/// to keep its address. Other machines are behind their pod's address, which may change.
+/// Returns the annotations that make a pod a launcher. They include [`MACHINE`] only if its machine
+/// asks to keep its address. Other machines are behind their pod's address, which may change.
 pub(super) fn describe(pod: &ObjectMeta) -> Vec<(String, String)> {
-    let read = || {
-        let annotations = pod.annotations.as_ref()?;
-        annotations.get(MIGRATES)?;
-        let role = pod.labels.as_ref()?.get(ROLE)?;
-        let name = annotations.get(DOMAIN).filter(|it| is_subdomain(it))?;
-        (role == "virt-launcher").then(|| (MACHINE.to_owned(), name.clone()))
-    };
-    let Some(machine) = read() else {
+    let annotation = |key| pod.annotations.as_ref()?.get(key);
+    let role = pod.labels.as_ref().and_then(|it| it.get(ROLE));
+    let is_launcher = role.is_some_and(|it| it == "virt-launcher");
+    let Some(name) = annotation(DOMAIN).filter(|it| is_launcher && is_subdomain(it)) else {
         return Vec::new();
     };
-    let created = pod.creation_timestamp.iter();
-    let created = created.map(|it| (CREATED.to_owned(), it.0.as_second().to_string()));
-    created.chain([machine]).collect()
+    let mut all = vec![(DOMAIN.to_owned(), name.clone())];
+    if annotation(MIGRATES).is_some() {
+        let created = pod.creation_timestamp.iter();
+        all.extend(created.map(|it| (CREATED.to_owned(), it.0.as_second().to_string())));
+        all.push((MACHINE.to_owned(), name.clone()));
+    }
+    all
 }
 
 /// Annotation with which a machine on the pod network may migrate. Its value does not count.
@@ -29,7 +29,7 @@ pub(super) const MIGRATES: &str = "kubevirt.io/allow-pod-bridge-network-live-mig
 /// Label with the component of KubeVirt that a pod runs.
 const ROLE: &str = "kubevirt.io";
 /// Annotation with the name of the machine.
-const DOMAIN: &str = "kubevirt.io/domain";
+pub(super) const DOMAIN: &str = "kubevirt.io/domain";
 /// Label of a pod that was created as the target of a migration.
 pub(super) const MIGRATION: &str = "kubevirt.io/migrationJobUID";
 /// Derived annotation: the name of the machine.

@@ -37,6 +37,8 @@ pub(crate) enum Subject {
     Foreign(ObjectRef),
     /// A virtual machine, by the pod that stands for it.
     Machine(PodId),
+    /// A `VirtualMachineInstance`.
+    Guest(ObjectRef),
 }
 
 /// Diagnostics by subject.

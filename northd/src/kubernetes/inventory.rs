@@ -26,7 +26,7 @@ use crate::inventory::workload::{self, Written};
 /// # Errors
 /// A message for the user, with the path of the request that has failed.
 pub async fn list_cluster(client: &Client, features: &Features) -> Result<Inventory, String> {
-    let kinds = Kind::enforced().filter(|kind| kind.is_watched(features));
+    let kinds = Kind::enforced().filter(|it| it.is_watched(features) && !it.api.is_dispensable);
     let objects = try_join_all(kinds.map(|kind| objects(client, kind)));
     let workloads = try_join_all(workload::KINDS.map(async |(kind, api, plural)| {
         let read = |it: Written| it.read(kind, "default");

@@ -4,6 +4,7 @@
 //! that revision, the watch starts again with a list. Failures are retried with back-off.
 
 use std::fmt::Debug;
+use std::time::Duration;
 
 use futures::stream::{self, BoxStream, SelectAll, Stream, StreamExt as _};
 use k8s_openapi::api::core::v1::{Namespace, Node, Service};
@@ -83,10 +84,25 @@ fn untyped(
 ) -> BoxStream<'static, Revised> {
     let api = Api::<DynamicObject>::all_with(client, resource);
     let events = until_removed(watcher(api, watcher::Config::default()));
+    // The refusal is reported, and the list ends empty so that northd does not wait for it. That
+    // resets the back-off.
+    let events = events.flat_map(|event| {
+        if !(kind.api.is_dispensable && is_forbidden(&event)) {
+            return stream::iter([event]).boxed();
+        }
+        let pause = stream::pending().take_until(tokio::time::sleep(AFTER_REFUSAL));
+        stream::iter([Ok(Event::InitDone), event])
+            .chain(pause)
+            .boxed()
+    });
     changes_of(events, kind.name, move |it| {
         let spec = it.data.get("spec").cloned().unwrap_or_default();
         Input::untyped(kind, it.metadata, spec)
     })
+}
+
+fn is_forbidden<T>(event: &watcher::Result<T>) -> bool {
+    matches!(event, Err(watcher::Error::InitialListFailed(kube::Error::Api(it))) if it.code == 403)
 }
 
 fn typed<K>(
@@ -143,6 +159,8 @@ where
     changes.boxed()
 }
 
+/// Pause before a forbidden list is requested again.
+const AFTER_REFUSAL: Duration = Duration::from_secs(20);
 /// Field selector for pods that may have an address: they are bound to a node and have not ended. A
 /// pod that ends is reported as deleted.
 pub(super) const PODS: &str = "spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed";

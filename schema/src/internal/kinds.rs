@@ -37,6 +37,8 @@ pub struct Api {
     pub original: &'static str,
     /// True if its kinds are watched only while weft announces addresses.
     pub needs_announce: bool,
+    /// True if weft works without the permission to read its kinds, and previews do not read them.
+    pub is_dispensable: bool,
 }
 
 /// The place of a kind's objects.
@@ -127,6 +129,9 @@ pub const KINDS: &[Kind] = kinds! {
     Api { needs_announce: true, ..optional("k8s.ovn.org", &["v1"]) } => {
         EgressIP "egressips" Cluster Enforced;
     }
+    Api { is_dispensable: true, ..optional("kubevirt.io", &["v1"]) } => {
+        VirtualMachineInstance "virtualmachineinstances" Namespaced Enforced;
+    }
     optional("cilium.io", &["v2"]) => {
         CiliumNetworkPolicy "ciliumnetworkpolicies" Namespaced Reported(LOCAL);
         CiliumClusterwideNetworkPolicy "ciliumclusterwidenetworkpolicies" Cluster Reported(GLOBAL);
@@ -159,6 +164,7 @@ const fn built_in(group: &'static str, versions: &'static [&'static str]) -> Api
         is_optional: false,
         original: "",
         needs_announce: false,
+        is_dispensable: false,
     }
 }
 

@@ -1,11 +1,12 @@
 //! The port of a machine while its launchers come and go.
 
 use serde_json::{from_value, json};
+use weft_schema::internal::kinds::Kind;
 use weft_schema::nb::LogicalSwitchPort;
 
 use super::*;
 use crate::diagnostic::ObjectRef;
-use crate::index::{Config, Index, Object, Row};
+use crate::index::{Config, Index, Input, Object, Row};
 
 fn index(records: Records, subnets: Option<&str>) -> Index {
     let config = Config {
@@ -65,6 +66,42 @@ fn shown(index: &Index) -> String {
     let address = &port.external_ids["weft-addresses"];
     let options = Vec::from_iter(port.options.values().map(String::as_str));
     format!("{address}: {}", options.join("; "))
+}
+
+#[test]
+fn the_port_has_the_mac_of_a_bridged_guest_whichever_object_comes_first() {
+    let (own, derived) = ("02:00:00:00:00:0a ", "0a:58:");
+    for (binding, mac, expected, problems) in [
+        ("bridge", json!("02:00:00:00:00:0A"), own, 0),
+        ("bridge", json!("02-00-00-00-00-0a"), own, 0),
+        ("bridge", json!("0200.0000.000a"), own, 0),
+        ("bridge", json!(""), derived, 0),
+        ("masquerade", json!("02:00:00:00:00:0a"), derived, 0),
+        ("bridge", json!("01:00:5e:00:00:01"), derived, 1),
+        ("bridge", json!(7), derived, 1),
+    ] {
+        let spec = json!({
+            "domain": {"devices": {"interfaces": [
+                {"name": "other", "macAddress": "02:00:00:00:00:0b"},
+                {"name": "main", "macAddress": mac, binding: {}},
+            ]}},
+            "networks": [{"name": "other", "multus": {}}, {"name": "main", "pod": {}}],
+        });
+        let metadata = from_value(json!({"namespace": "shop", "name": "db"})).unwrap();
+        let kind = Kind::named("VirtualMachineInstance").unwrap();
+        let instance = Input::untyped(kind, metadata, spec);
+        let pod = Input::Typed(Object::Pod(Box::new(launcher("a", "n1", 1))));
+        for inputs in [[&instance, &pod], [&pod, &instance]] {
+            let mut index = index(Records::Annotations, Some(SUBNET));
+            for input in inputs {
+                index.apply_input(input.clone());
+            }
+            settle(&mut index);
+            let allowed = port(&index).unwrap().port_security.first().unwrap();
+            assert!(allowed.starts_with(expected), "{mac}: {allowed}");
+            assert_eq!(index.diagnostics().count(), problems, "{mac}");
+        }
+    }
 }
 
 #[test]
@@ -158,7 +195,7 @@ fn a_launcher_that_does_not_ask_to_migrate_is_an_ordinary_pod() {
     });
     assert_eq!(
         crate::index::kubevirt::describe(&from_value(metadata).unwrap()),
-        []
+        [("kubevirt.io/domain".to_owned(), "db".to_owned())]
     );
     let mut index = index(Records::Rows, Some(SUBNET));
     let mut pod = launcher("a", "n1", 1);

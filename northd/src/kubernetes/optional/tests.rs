@@ -29,7 +29,7 @@ struct Server {
 #[derive(Default)]
 struct State {
     kinds: BTreeSet<&'static str>,
-    /// Names of the objects of each kind.
+    /// Names of the objects of each kind. The list of a kind without an entry is forbidden.
     objects: BTreeMap<&'static str, Vec<&'static str>>,
     /// Number of requests to each path, without those for built-in kinds.
     requests: BTreeMap<String, usize>,
@@ -92,9 +92,10 @@ impl Server {
             let list = json!({"metadata": {"resourceVersion": "7"}, "items": items});
             return Some(reply(200, &list));
         }
-        let missing = json!({"kind": "Status", "apiVersion": "v1", "metadata": {},
-            "status": "Failure", "message": "not found", "reason": "NotFound", "code": 404});
-        Some(reply(404, &missing))
+        let code = if state.kinds.contains(kind) { 403 } else { 404 };
+        let refusal = json!({"kind": "Status", "apiVersion": "v1", "metadata": {},
+            "status": "Failure", "message": "refused", "code": code});
+        Some(reply(code, &refusal))
     }
 
     fn install(&self, kind: &'static str, names: &[&'static str]) {
@@ -153,6 +154,26 @@ async fn the_kinds_of_metallb_are_read_only_if_weft_announces_addresses() {
         let is_asked = requests.contains_key("/apis/metallb.io/v1beta1");
         assert_eq!(is_asked, features.announces(), "{requests:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_forbidden_list_counts_as_empty_for_machines_and_never_for_policies() {
+    let server = Server::default();
+    let mut changes = changes(&server.client(), &Features::default());
+    seen(&mut changes, Duration::from_secs(5)).await;
+    server.state.lock().unwrap().kinds.extend([
+        "kubevirt.io/v1/virtualmachineinstances",
+        "policy.networking.k8s.io/v1alpha2/clusternetworkpolicies",
+    ]);
+    let changes = changes.take_until(sleep(Duration::from_secs(60)));
+    let complete = changes.filter_map(async |(_, change)| match change {
+        Change::Complete(kind) => Some(kind),
+        _ => None,
+    });
+    let mut complete: Vec<_> = complete.collect().await;
+    assert!(complete.len() < 20, "no back-off: {complete:?}");
+    complete.dedup();
+    assert_eq!(complete, ["VirtualMachineInstance"]);
 }
 
 #[tokio::test(start_paused = true)]

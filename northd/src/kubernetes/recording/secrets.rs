@@ -5,7 +5,7 @@ use serde_json::Value;
 /// Returns whether the bodies of a request may contain a password or a key.
 pub(super) fn has_secrets(uri: &str) -> bool {
     let mut parts = uri.split(['/', '?']);
-    parts.any(|part| matches!(part, "bgppeers" | "secrets"))
+    parts.any(|part| matches!(part, "bgppeers" | "secrets" | "virtualmachineinstances"))
 }
 
 /// Removes the complete JSON values from the start of `bytes`, and returns them without their
@@ -28,6 +28,8 @@ fn clean(value: &mut Value) {
         Value::Object(fields) => {
             // kubectl and other tools copy the whole object into an annotation.
             fields.retain(|key, _| !matches!(&**key, "annotations" | "data" | "stringData"));
+            // The volumes of a virtual machine have the scripts of cloud-init.
+            fields.remove("volumes");
             if let Some(password) = fields.get_mut("password").filter(|it| **it != "") {
                 *password = "hidden".into();
             }
