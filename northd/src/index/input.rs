@@ -7,11 +7,12 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{self as meta, ObjectMeta};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 use weft_schema::internal::kinds::{Kind, Scope};
 
+use super::labels::LabelSelector;
 use super::object::{ClusterPolicy, NetworkDefinition, Object, PolicyKind, namespace_of};
 use crate::diagnostic::ObjectRef;
 
@@ -49,6 +50,26 @@ impl Untyped {
             let field = field.trim_end_matches('.').to_owned();
             (field, error.into_inner().to_string())
         })
+    }
+}
+
+/// A label selector in a `spec`. An unknown field is an error, because a selector with a misspelt
+/// one would match every object.
+#[derive(Debug, Default, serde::Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct WrittenSelector {
+    match_labels: Option<BTreeMap<String, String>>,
+    match_expressions: Option<Vec<meta::LabelSelectorRequirement>>,
+}
+
+impl WrittenSelector {
+    /// Checks the selector in this field.
+    pub(crate) fn read(self, field: &str) -> Result<LabelSelector, Problem> {
+        let read = LabelSelector::read(&meta::LabelSelector {
+            match_labels: self.match_labels,
+            match_expressions: self.match_expressions,
+        });
+        read.map_err(|(below, message)| (format!("{field}.{below}"), message))
     }
 }
 

@@ -4,10 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
 use k8s_openapi::jiff::Timestamp;
 
-use super::input::{Problem, Untyped};
+use super::input::{Problem, Untyped, WrittenSelector};
 use super::labels::{LabelSelector, LabelSet};
 use super::settings::Settings;
 use crate::diagnostic::ObjectRef;
@@ -39,7 +38,7 @@ pub(super) trait Parse: Default + PartialEq {
 pub(crate) struct Selectors(pub(super) Vec<LabelSelector>);
 
 /// A list of selectors, as an object has it.
-pub(super) type WrittenSelectors = Option<Vec<meta::LabelSelector>>;
+pub(super) type WrittenSelectors = Option<Vec<WrittenSelector>>;
 
 /// The pools, Services and nodes that an L2Advertisement or a BGPAdvertisement applies to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -99,10 +98,7 @@ impl<C: Parse> Written<C> {
 impl Selectors {
     /// Parses the list in this field.
     pub(super) fn read(field: &str, written: WrittenSelectors) -> Result<Self, Problem> {
-        let read = |(number, selector)| {
-            let read = LabelSelector::read(&selector);
-            read.map_err(|(below, message)| (format!("{field}[{number}].{below}"), message))
-        };
+        let read = |(number, it): (_, WrittenSelector)| it.read(&format!("{field}[{number}]"));
         let all = written.into_iter().flatten().enumerate().map(read);
         all.collect::<Result<_, _>>().map(Self)
     }

@@ -5,12 +5,11 @@
 
 use std::net::IpAddr;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
 use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 
-use crate::index::input::{Problem, Unknown, Untyped, report_unknown};
-use crate::index::labels::{LabelSelector, PodSelector};
+use crate::index::input::{Problem, Unknown, Untyped, WrittenSelector, report_unknown};
+use crate::index::labels::PodSelector;
 
 /// The field with the addresses.
 pub(super) const ADDRESSES: &str = "spec.egressIPs";
@@ -31,8 +30,8 @@ pub(super) struct Written {
 struct Spec {
     #[serde(rename = "egressIPs")]
     egress_ips: Option<Vec<String>>,
-    namespace_selector: Option<meta::LabelSelector>,
-    pod_selector: Option<meta::LabelSelector>,
+    namespace_selector: Option<WrittenSelector>,
+    pod_selector: Option<WrittenSelector>,
     #[serde(flatten)]
     unknown: Unknown,
 }
@@ -56,8 +55,11 @@ impl Written {
             let message = "is missing, and {} would select all namespaces".to_owned();
             return Err(("spec.namespaceSelector".to_owned(), message));
         };
-        let namespaces = selector("namespaceSelector", &namespaces)?;
-        let pods = selector("podSelector", &spec.pod_selector.unwrap_or_default())?;
+        let namespaces = namespaces.read("spec.namespaceSelector")?;
+        let pods = spec
+            .pod_selector
+            .unwrap_or_default()
+            .read("spec.podSelector")?;
         self.selector = Some(PodSelector::across(namespaces, pods));
         let texts = spec.egress_ips.unwrap_or_default();
         if texts.is_empty() {
@@ -79,11 +81,6 @@ impl Written {
         }
         Ok(())
     }
-}
-
-fn selector(field: &str, written: &meta::LabelSelector) -> Result<LabelSelector, Problem> {
-    let read = LabelSelector::read(written);
-    read.map_err(|(below, message)| (format!("spec.{field}.{below}"), message))
 }
 
 /// Returns whether routers forward packets from this address.

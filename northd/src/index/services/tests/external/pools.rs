@@ -44,6 +44,22 @@ fn check_message(index: &Index, parts: &[&str]) {
 }
 
 #[test]
+fn a_misspelt_selector_is_reported_and_selects_nothing() {
+    let mut index = announcing("");
+    let spec = json!({"serviceSelectors": [{"matchLabel": {"app": "web"}}]});
+    index.apply_input(advertisement("some", spec));
+    index.translate();
+    let text = messages(&index).concat();
+    for part in [
+        "spec.serviceSelectors[0]",
+        "unknown field `matchLabel`",
+        "object is ignored",
+    ] {
+        assert!(text.contains(part), "{text}");
+    }
+}
+
+#[test]
 fn the_configuration_has_several_pools_and_only_networks_spare_their_first_and_last_address() {
     let mut index = announcing("203.0.113.0/30,203.0.113.8-203.0.113.9,203.0.113.20/32");
     let mut found = exhaust(&mut index);
