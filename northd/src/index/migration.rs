@@ -67,6 +67,11 @@ impl Node {
 }
 
 impl Migration {
+    /// Returns the networks of the old pods.
+    pub(crate) fn old_cidrs(&self) -> &[IpNet] {
+        &self.old_cidrs
+    }
+
     pub(crate) fn new(old_cidrs: Vec<IpNet>) -> Self {
         Self {
             old_cidrs,

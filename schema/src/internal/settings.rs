@@ -470,6 +470,22 @@ pub const SETTINGS: &[Setting] = &[
         ..PLAIN
     },
     Setting {
+        key: "egressExceptions",
+        parser: Networks(|it| &mut it.features.egress_exceptions),
+        meaning: "further networks that pods reach through their own node, without their \
+            [egress address](egress.md#which-packets-get-the-address)",
+        default: "none",
+        example: "fd00::10/128",
+        flag: Some(Flag {
+            name: "egress-exception",
+            value_name: "CIDR",
+            help: "Networks that pods reach without their egress address",
+            default: "none",
+            needs_hosts: true,
+        }),
+        ..PLAIN
+    },
+    Setting {
         key: "dnsService",
         parser: Text(|it, text| {
             let (namespace, name) = text.trim().split_once('/').unwrap_or_default();

@@ -1,7 +1,7 @@
 //! The rows of egress addresses, except those of their candidates (docs/design/edge.md).
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::IpNet;
 use uuid::Uuid;
@@ -66,11 +66,18 @@ pub(super) fn translation(object: &str, address: IpAddr) -> Row {
     row.into()
 }
 
-/// Returns the policies that let packets to the nodes' own addresses keep their route. That
-/// includes link-local ones, such as that of a DNS cache on each node.
+/// Returns the policies that let packets keep their route if they stay on the node or in the
+/// cluster. A DNS cache on each node has a link-local address, or one of the Services' network.
 pub(super) fn exceptions(is_ipv4: bool, cluster: &Cluster<'_>) -> Vec<Row> {
     let addresses = cluster.hosts.nodes().values().flat_map(|it| &it.listed);
-    let networks = addresses.copied().map(IpNet::from).chain([LINK_LOCAL]);
+    let inside = [
+        &ON_NODES,
+        cluster.migration.old_cidrs(),
+        &cluster.settings.service_cidrs,
+        &cluster.settings.reserved_cidrs,
+        &cluster.settings.features.egress_exceptions,
+    ];
+    let networks = addresses.copied().map(IpNet::from).chain(inside.concat());
     let networks = networks.filter(|it| it.addr().is_ipv4() == is_ipv4);
     let networks = IpNet::aggregate(&networks.collect());
     let lists = networks.chunks(NETWORKS_MAX);
@@ -103,8 +110,15 @@ const fn family(is_ipv4: bool) -> &'static str {
     if is_ipv4 { "ip4" } else { "ip6" }
 }
 
-/// Pods reach no link-local IPv6 address through their router.
-const LINK_LOCAL: IpNet = IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(169, 254, 0, 0)), 16);
+/// Link-local addresses, and those that AWS uses in their place. Pods reach no link-local IPv6
+/// address through their router.
+const ON_NODES: [IpNet; 2] = [
+    IpNet::new_assert(IpAddr::V4(Ipv4Addr::new(169, 254, 0, 0)), 16),
+    IpNet::new_assert(
+        IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0)),
+        32,
+    ),
+];
 /// Priorities of the policies.
 const REROUTE: i64 = 100;
 const EXCEPTION: i64 = 101;

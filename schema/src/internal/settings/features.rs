@@ -1,5 +1,7 @@
 //! Values that northd's index uses.
 
+use ipnet::IpNet;
+
 use crate::internal::AddressRange;
 
 /// The settings that reach northd's index as they are, from the ConfigMap and from the options.
@@ -28,6 +30,8 @@ pub struct Features {
     pub dns_service: (String, String),
     /// The domain of the names in the cluster's DNS.
     pub cluster_domain: String,
+    /// Further destinations that pods reach without their egress address.
+    pub egress_exceptions: Vec<IpNet>,
 }
 
 impl Features {
@@ -84,6 +88,7 @@ impl Default for Features {
             records: None,
             dns_service: ("kube-system".to_owned(), "kube-dns".to_owned()),
             cluster_domain: "cluster.local".to_owned(),
+            egress_exceptions: Vec::new(),
         }
     }
 }
