@@ -96,7 +96,7 @@ pub(crate) struct Services {
     /// The Services that use each pod selector. Empty if endpoints come from EndpointSlices.
     selecting: BTreeMap<SelectorId, BTreeSet<ServiceId>>,
     claims: Claims,
-    /// The virtual addresses from before a restart. The next translation uses and clears them.
+    /// The virtual addresses from before a restart.
     former: BTreeMap<ServiceId, FormerVips>,
     /// Services that need their claims and rows recomputed.
     dirty: BTreeSet<ServiceId>,
@@ -367,13 +367,7 @@ impl Services {
     /// Recomputes the dirty Services in three passes: their claims, their assignments, and their
     /// rows. A changed claim adds the other claimants to the work.
     pub(crate) fn translate(&mut self, cluster: &Cluster<'_>, problems: &mut Problems) {
-        for (id, vips) in std::mem::take(&mut self.former) {
-            if let Some(entry) = self.entries.get_mut(&id)
-                && let Some(spec) = &entry.spec
-            {
-                entry.assigned = Assigned::restored(&id, spec, &vips, &self.settings);
-            }
-        }
+        self.take_former();
         let mut seen: BTreeSet<ServiceId> = BTreeSet::new();
         // All requested addresses are claimed first, so that none of them is assigned to another
         // Service.
@@ -400,6 +394,24 @@ impl Services {
             problems.set(Subject::Service(id.clone()), drafted.problems);
         }
         self.unstored.append(&mut seen);
+    }
+
+    /// Gives dirty Services what they had before a restart. The file of a Service or of its pool
+    /// may be unreadable at first, so the addresses are kept until both exist.
+    fn take_former(&mut self) {
+        for id in &self.dirty {
+            if let Some(vips) = self.former.get(id)
+                && let Some(entry) = self.entries.get_mut(id)
+                && let Some(spec) = &entry.spec
+            {
+                let former = Assigned::restored(id, spec, vips, &self.settings);
+                let is_free = |claim| self.claims.is_free_for(id, &claim);
+                entry.assigned.fill(former, is_free);
+                if !spec.offered.is_empty() {
+                    self.former.remove(id);
+                }
+            }
+        }
     }
 
     /// Registers the claims for everything that a Service requests or was assigned. Returns the

@@ -89,6 +89,23 @@ impl Assigned {
         assigned
     }
 
+    /// Takes each kind of assignment that it lacks from `former`, except those of other Services.
+    pub(super) fn fill(&mut self, former: Self, is_free: impl Fn(Claim) -> bool) {
+        if self.cluster.is_empty() {
+            self.cluster = former.cluster;
+            self.cluster.retain(|it| is_free(Claim::Address(*it)));
+        }
+        if self.pool.is_empty() {
+            self.pool = former.pool;
+            self.pool.retain(|it| is_free(Claim::External(*it)));
+        }
+        if self.node_ports.is_empty() {
+            self.node_ports = former.node_ports;
+            self.node_ports
+                .retain(|at, it| is_free(Claim::NodePort(at.0, *it)));
+        }
+    }
+
     /// Returns the new assignments of a Service, where `self` has the previous ones. A previous
     /// value is kept if the Service still needs it and holds its claim. If no value is free, it is
     /// left out.

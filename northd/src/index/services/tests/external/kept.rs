@@ -79,3 +79,35 @@ fn a_port_that_is_added_during_a_restart_takes_no_node_port_of_another() {
     apply_pods(&mut new);
     assert!(vips(&old).iter().all(|it| vips(&new).contains(it)));
 }
+
+#[test]
+fn a_pool_or_service_that_is_unreadable_at_a_restart_gets_its_addresses_back() {
+    let start = || {
+        let config = Config {
+            hosts: Some(HostConfig::default()),
+            ..Config::default()
+        };
+        let mut index = Index::with(config, Features::of_new_cluster(), Vec::new()).unwrap();
+        index.apply(node("n1", "a", "192.0.2.1"));
+        apply_pods(&mut index);
+        index
+    };
+    let lan = vec![pool("lan", json!({"addresses": ["203.0.113.0/29"]}))];
+    let web = |number| simple(&format!("web-{number}"), json!({"type": "LoadBalancer"}));
+    let services = Vec::from_iter((1..=6).rev().map(web).map(Input::Typed));
+    let mut old = start();
+    for input in lan.iter().chain(&services) {
+        old.apply_input(input.clone());
+        old.translate();
+    }
+    assert_eq!(format!("{:?}", vips(&old)).matches("203.0.113.").count(), 6);
+    for files in [[&lan, &services], [&services, &lan]] {
+        let mut new = start();
+        new.restore_services(balancers(&old).values().collect());
+        for file in files {
+            file.iter().for_each(|it| new.apply_input(it.clone()));
+            new.translate();
+        }
+        assert_eq!(vips(&new), vips(&old));
+    }
+}
