@@ -9,6 +9,7 @@
 //! | `weft0/accept_local` | 1, with networks of load balancers | replies come from the load balancer's address, which may be one of the node's |
 //! | IPv6 `accept_ra` if it is 1 | 2 | a host that forwards ignores router advertisements at 1, and would lose its default route |
 //! | `nf_conntrack_tcp_timeout_close_wait` if it is 60, the default | 3600 | as with kube-proxy, a half-closed connection keeps its translation while it waits for an answer |
+//! | `nf_conntrack_tcp_be_liberal` | 1 | a node that holds an egress address again has missed a part of its connections, and firewalls would drop their packets as invalid |
 //! | `nf_conntrack_max` if it is lower | 32,768 for each processor, at least 131,072 | as with kube-proxy; the kernel's default depends on the memory alone |
 //! | `nf_conntrack_buckets` if it is lower | a quarter of that | look-ups stay short |
 //!
@@ -70,6 +71,7 @@ pub(super) fn apply(record: &Path) -> Result<(), Error> {
     if read(close_wait)?.as_deref() == Some("60") {
         wanted.push((close_wait.to_owned(), "3600"));
     }
+    wanted.push(("netfilter/nf_conntrack_tcp_be_liberal".to_owned(), "1"));
     let mut changes = Vec::new();
     for (path, value) in wanted {
         match read(&path)? {
