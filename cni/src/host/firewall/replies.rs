@@ -1,11 +1,12 @@
 //! Gives a UDP reply of the node the address to which the client has sent.
 //!
 //! A server that listens on all addresses leaves the source of its replies to the kernel. For a
-//! client behind `weft0`, the kernel chooses the join address, and the client ignores the reply.
+//! client behind `weft0`, the kernel chooses the join address, and the client ignores the reply. If
+//! a Service has kept the client's address, the kernel chooses that of the interface to the client.
 //!
 //! ```text
 //! input    to such a server, at another address    remember it, by client and ports
-//! output   from the join address                   replace that, before connection tracking
+//! output   to that client                          replace the source, before connection tracking
 //! ```
 
 use std::fmt::Write as _;
@@ -30,24 +31,25 @@ add chain inet {TABLE} replies {{ type route hook output priority raw; }}\n"
         };
         let client = format!("{destination} . udp dport . udp sport");
         let request = format!("{source} . udp sport . udp dport : {ip} daddr");
-        // Entries last as long as connection tracking keeps an exchange of datagrams.
+        let (map, rule) = (format!("@asked_{ip}"), format!("add rule inet {TABLE}"));
+        let udp = format!("meta nfproto {version} meta l4proto udp");
+        let replace =
+            format!("{ip} saddr set {client} map {map} update {map} {{ {client} : {ip} saddr }}");
+        // Entries last as long as connection tracking keeps an exchange of datagrams. `update`
+        // keeps the address of an entry, so a new exchange removes that first.
         let _ = writeln!(
             text,
             "add map inet {TABLE} asked_{ip} {{ typeof {request}; flags dynamic,timeout; timeout 2m; size 65535; }}
-add rule inet {TABLE} replies {ip} saddr {join} meta l4proto udp {ip} saddr set {client} map @asked_{ip} update @asked_{ip} {{ {client} : {ip} saddr }}"
+{rule} replies {udp} {ip} saddr {join} {replace}
+{rule} replies {udp} oifname != \"{INTERFACE}\" {replace}
+{rule} requests {udp} ct status & confirmed == 0 delete {map} {{ {request} }}"
         );
         let pools = sets(pools).filter(|it| it.0 == ip);
         let clients = pools.map(|(_, set)| format!("{ip} saddr {set}"));
         for clients in clients.chain([format!("iifname \"{INTERFACE}\"")]) {
-            let rule = format!(
-                "add rule inet {TABLE} requests meta nfproto {version} meta l4proto udp {clients}"
-            );
-            let entry = format!("@asked_{ip} {{ {request} }}");
-            // `update` keeps the address of an entry, so a new exchange removes that first.
             let _ = writeln!(
                 text,
-                "{rule} ct status & confirmed == 0 delete {entry}
-{rule} {ip} daddr != {join} fib daddr type local socket wildcard 1 update {entry}"
+                "{rule} requests {udp} {clients} {ip} daddr != {join} fib daddr type local socket wildcard 1 update {map} {{ {request} }}"
             );
         }
     }
