@@ -33,7 +33,7 @@ mod uplinks;
 
 use std::{net::IpAddr, ops::RangeInclusive, path::PathBuf, time::Duration};
 
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use weft_schema::internal::holder::UPLINKS;
 use weft_schema::internal::settings::{Blocked, Encapsulation};
 use weft_schema::internal::vxlan;
@@ -151,7 +151,7 @@ pub(crate) async fn set_up_host_with(
     let external = trunc(options.external_cidrs.clone());
     let bypasses = underlay.bypasses(&external);
     // The filter first, so that it exists before weft0 can receive a packet.
-    set_up_filter(setup, options, &external, &bypasses).await?;
+    set_up_filter(setup, options, &underlay, &external, &bypasses).await?;
     settings::apply(&setup.record)?;
     if let Err(error) = settings::size_connections(&setup.record) {
         tracing::warn!(error = %error.with_causes(), "the table of connections keeps its size");
@@ -180,8 +180,11 @@ pub(crate) async fn set_up_host_with(
     update_database(setup, overlap, record).await?;
     let attached = attach_with(&what, Destinations::Networks(setup.networks())).await?;
     settings::apply_to_interface(INTERFACE, &external)?;
-    let diverted = routes(&attached.addresses, &attached.gateways, &external);
-    open_links()?.divert(DIVERTED, INTERFACE, &diverted).await?;
+    let everything = [Ipv4Net::default().into(), Ipv6Net::default().into()];
+    for (marked, networks) in [(DIVERTED, &external[..]), (STRAYS, &everything)] {
+        let routes = routes(&attached.addresses, &attached.gateways, networks);
+        open_links()?.divert(marked, INTERFACE, &routes).await?;
+    }
     open_links()?.set_bypasses(INTERFACE, &bypasses).await?;
     route_answers(&attached).await?;
     let mut ovsdb = LocalOvsdb::new(&setup.ovsdb, setup.patience);
@@ -205,6 +208,7 @@ pub(crate) async fn set_up_host_with(
 async fn set_up_filter(
     setup: &HostSetup,
     options: &HostOptions,
+    underlay: &Underlay,
     external: &[IpNet],
     bypasses: &[Bypass],
 ) -> Result<(), Error> {
@@ -218,6 +222,8 @@ async fn set_up_filter(
             range.end()
         );
     }
+    // During a migration, kube-proxy serves the clients outside.
+    let uplinks = options.old.is_none().then(|| underlay.uplinks());
     let rules = firewall::Rules {
         own: &own,
         node_ports: &setup.node_ports,
@@ -225,6 +231,7 @@ async fn set_up_filter(
         answers: ANSWERS.mark,
         external,
         diverted: DIVERTED.mark,
+        strays: (&uplinks.unwrap_or_default(), STRAYS.mark),
         encapsulation: options.encapsulation,
         pods: &setup.cluster_cidrs,
         services: &setup.service_cidrs,
@@ -337,6 +344,7 @@ async fn remove_routing() -> Result<(), Error> {
     let links = open_links()?;
     let answers = links.remove_marked_rules(ANSWERS).await;
     let diverted = links.remove_diversion(DIVERTED).await;
+    let diverted = diverted.and(links.remove_diversion(STRAYS).await);
     let bypasses = links.set_bypasses(INTERFACE, &[]).await;
     let unreachable = links.set_unreachable(&[]).await;
     answers.and(diverted).and(bypasses).and(unreachable)
@@ -365,6 +373,12 @@ const DIVERTED: Marked = Marked {
     mark: 0x76,
     table: 178,
     priority: 0,
+};
+/// Packets that another load balancer has sent to this node. The packet filter marks them.
+const STRAYS: Marked = Marked {
+    mark: 0x75,
+    table: 180,
+    priority: 180,
 };
 /// Used where a pod's interface has a container ID.
 const SANDBOX: &str = "host";

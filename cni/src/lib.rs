@@ -74,7 +74,15 @@ pub mod internal {
     use weft_schema::internal::settings::Encapsulation;
 
     use crate::host::{HostOptions, set_up_host_with};
+    use crate::machine::firewall::{Tunnels, ports};
     use crate::{Attached, Error, HostSetup};
+
+    /// Returns the ports that the set-up opens in a firewall, each with its protocol.
+    pub fn opened_ports(has_bfd: bool) -> impl Iterator<Item = (u16, &'static str)> {
+        let mut tunnels = Tunnels::new(Encapsulation::Geneve, false);
+        tunnels.has_bfd = has_bfd;
+        ports(tunnels)
+    }
 
     /// Like [`crate::set_up_host`], with the node's tunnel address and the networks of load
     /// balancers.

@@ -95,8 +95,6 @@ profiles:
     services: [10.0.0.0/16]
     network: Create the cluster with --network-plugin none.
     kubeProxy: 'Run az aks update --kube-proxy-config FILE, with {"enabled": false} in the file.'
-    caveats:
-      - "Azure's load balancers keep their own address in the packets, which nodes do not route. Annotate each Service of that type with service.beta.kubernetes.io/azure-disable-load-balancer-floating-ip: \"true\"."
   - name: gke
     title: GKE
     signs: {version: -gke.}

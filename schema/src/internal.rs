@@ -59,6 +59,10 @@ pub const PASSTHRU: &str = "vlan-passthru";
 /// Option of a virtual port: the ports that may have its address.
 pub const VIRTUAL_PARENTS: &str = "virtual-parents";
 
+/// The TTL with which a host offers its switch a packet that it would otherwise forward itself. The
+/// router returns the packet if no Service takes it.
+pub const OFFERED_TTL: u8 = 30;
+
 /// Source addresses that Istio's ambient mode gives the kubelet's probes. They count as the
 /// host's own, so hosts forward no packet from them to pods.
 pub const MESH_PROBES: [IpAddr; 2] = [

@@ -60,6 +60,7 @@ pub(super) mod migration;
 mod neighbours;
 mod programs;
 mod replies;
+mod strays;
 
 use std::{io, net::IpAddr, ops::RangeInclusive, process::Stdio, time::Duration};
 
@@ -89,6 +90,8 @@ pub(super) struct Rules<'a> {
     pub external: &'a [IpNet],
     /// Mark of packets to addresses in these networks that the node has itself.
     pub diverted: u32,
+    /// The interfaces at which packets of other load balancers arrive, and the mark of these.
+    pub strays: (&'a [&'a str], u32),
     /// The way in which packets between pods cross nodes.
     pub encapsulation: Encapsulation,
     /// Networks of the addresses of pods.
@@ -111,6 +114,7 @@ pub(super) async fn apply(rules: &Rules<'_>) -> Result<(), Error> {
     let beside = rules.old.map(beside).unwrap_or_default() + &against_returns(rules.services);
     let beside =
         beside + &neighbours::text(rules.bypasses, rules.diverted) + &blocked::text(rules.blocked);
+    let beside = beside + &strays::text(rules.strays.0, rules.strays.1);
     let beside = match rules.encapsulation {
         Encapsulation::Geneve => beside,
         Encapsulation::Vxlan => beside + &against_forged_vxlan(),
@@ -495,6 +499,7 @@ mod tests {
             answers: 0x77,
             external: &[],
             diverted: 0x78,
+            strays: (&[], 0x79),
             encapsulation: Encapsulation::Geneve,
             pods: &[],
             services: &[],

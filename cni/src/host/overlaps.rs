@@ -108,6 +108,17 @@ impl Underlay {
         Some(interface)
     }
 
+    /// Returns the interfaces with the tunnel address or a default route.
+    pub(super) fn uplinks(&self) -> Vec<&str> {
+        let defaults = self.routes.iter().filter(|it| it.0.prefix_len() == 0);
+        let mut all = Vec::from_iter(defaults.map(|it| &*it.1).chain(self.interface_of_tunnel()));
+        // The names go into rules, between quotes.
+        all.retain(|name| !name.contains(['"', '\\']));
+        all.sort_unstable();
+        all.dedup();
+        all
+    }
+
     /// Describes the first address or route that overlaps a network.
     fn overlap(&self, kind: Kind, network: IpNet) -> Result<Option<String>, Error> {
         let mut found = None;

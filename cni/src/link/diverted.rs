@@ -1,4 +1,5 @@
-//! Routes marked packets to an interface even if their destination is an address of the node.
+//! Routes marked packets to an interface. With the priority 0, that includes packets to an address
+//! of the node.
 //!
 //! ```text
 //! 0: from all fwmark MARK lookup TABLE
@@ -58,8 +59,8 @@ impl Links {
         }
         for is_ipv4 in [true, false] {
             let changed = match routes.iter().any(|it| it.via.is_ipv4() == is_ipv4) {
-                true => self.add_first_rule(marked, is_ipv4).await,
-                false => self.remove_first_rule(marked, is_ipv4).await,
+                true => self.add_rule_of(marked, is_ipv4).await,
+                false => self.remove_rule_of(marked, is_ipv4).await,
             };
             changed.map_err(|error| failed_rule(marked, error))?;
         }
@@ -69,14 +70,17 @@ impl Links {
     /// Removes the rules of [`Links::divert`]. Its routes disappear with the interface.
     pub(crate) async fn remove_diversion(&self, marked: Marked) -> Result<(), Error> {
         for is_ipv4 in [true, false] {
-            let removed = self.remove_first_rule(marked, is_ipv4).await;
+            let removed = self.remove_rule_of(marked, is_ipv4).await;
             removed.map_err(|error| failed_rule(marked, error))?;
         }
         Ok(())
     }
 
-    async fn add_first_rule(&self, marked: Marked, is_ipv4: bool) -> io::Result<()> {
+    async fn add_rule_of(&self, marked: Marked, is_ipv4: bool) -> io::Result<()> {
         self.add_rule(marked.rule_for_all(is_ipv4)).await?;
+        if marked.priority > 0 {
+            return Ok(());
+        }
         let family = match is_ipv4 {
             true => IpVersion::V4,
             false => IpVersion::V6,
@@ -101,7 +105,7 @@ impl Links {
         removed.await.map_err(io_error)
     }
 
-    async fn remove_first_rule(&self, marked: Marked, is_ipv4: bool) -> io::Result<()> {
+    async fn remove_rule_of(&self, marked: Marked, is_ipv4: bool) -> io::Result<()> {
         let removed = self.handle.rule().del(marked.rule_for_all(is_ipv4));
         match removed.execute().await.map_err(io_error) {
             Err(error) if !is_missing(&error) => Err(error),

@@ -257,7 +257,7 @@ fn address(address: &RouteAddress) -> Option<IpAddr> {
 
 /// Returns `None` for a route that [`write`] does not produce.
 pub(super) fn read(message: &RouteMessage) -> Option<Route> {
-    let (to, via) = (destination(message)?, gateway(message)?);
+    let (to, via) = (network(message)?, gateway(message)?);
     let source = message
         .attributes
         .iter()
@@ -266,7 +266,6 @@ pub(super) fn read(message: &RouteMessage) -> Option<Route> {
             _ => None,
         })?;
     let is_on_link = message.header.flags.contains(RouteFlags::Onlink);
-    let to = IpNet::new(to, message.header.destination_prefix_length).ok()?;
     is_on_link.then_some(Route { to, via, source })
 }
 

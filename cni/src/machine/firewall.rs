@@ -218,7 +218,7 @@ fn write_record(reverts: &BTreeSet<Call>) -> Result<(), Error> {
 }
 
 /// Returns the ports of OVSDB, OpenFlow, the tunnels, health checks of load balancers, IKE and BFD.
-fn ports(tunnel: Tunnels) -> impl Iterator<Item = (u16, &'static str)> {
+pub(crate) fn ports(tunnel: Tunnels) -> impl Iterator<Item = (u16, &'static str)> {
     let always = [
         (6640, "tcp"),
         (6653, "tcp"),

@@ -263,6 +263,7 @@ priorities! {
         UNUSED_ADDRESS      125 "does the same if no Service has an address in the node's subnet";
         BACK_TO_HOST        120 "sends other load-balanced packets back to the host";
         ERROR_TO_HOST       115 "sends the router's errors back to the host";
+        OFFERED             112 "returns a packet that the host has only offered to the load balancers";
         HOST_LOOP           110 "drops all other packets from the host that would return to it";
         CHOSEN_ROUTE        100 "applies the route that was chosen";
         LIMITED_PORT         50 "continues with the length check of the egress port";

@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use weft_expr::{Action, Expr, NatSide, Predicate, Symbol, inport, outport};
-use weft_schema::service;
+use weft_schema::{internal::OFFERED_TTL, service};
 
 use super::draft::Draft;
 use super::location::{destined_to, sent_from};
@@ -127,6 +127,8 @@ pub(crate) fn send_back(
         back(priority::UNUSED_ADDRESS, unused, to_masquerade.clone());
     }
     back(priority::MASQUERADE, of_host, to_masquerade);
+    let is_offered = Symbol::IpTtl.is(OFFERED_TTL - 1);
+    back(priority::OFFERED, is_offered, onwards.clone());
     back(priority::BACK_TO_HOST, is_translated(), onwards);
     // After the translation, the packet continues in the next stage, which checks the MTU. Ports
     // without an MTU normally skip that stage and have no flow in it, so add one.

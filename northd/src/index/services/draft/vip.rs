@@ -228,28 +228,20 @@ impl Draft<'_> {
         }
     }
 
-    /// Reports an external address at which only pods can reach the Service. Either hosts do not
-    /// route the address to their switch, or it is a node's own, which that node's network stack
-    /// handles itself.
+    /// Reports an external address that is a node's own, which that node's network stack handles
+    /// itself. Another controller may serve it there, as k3s's ServiceLB does with a hostPort.
     fn check_routing(&mut self, external: &Address) {
         let address = external.address;
-        if !self.has_hosts() {
-            return;
-        }
         let mut nodes = self.cluster.hosts.nodes().iter();
-        let message = match nodes.find(|(_, node)| node.addresses.contains(&address)) {
-            // The other controller serves it there, as k3s's ServiceLB does with a hostPort.
-            Some(_) if self.spec.given.contains(&address) => return,
-            Some((node, _)) => format!(
+        if self.has_hosts()
+            && !self.spec.given.contains(&address)
+            && let Some((node, _)) = nodes.find(|(_, node)| node.addresses.contains(&address))
+        {
+            let message = format!(
                 "{address} is node {node}'s own: only pods reach the Service there; use a node port or a hostPort"
-            ),
-            None if self.cluster.settings.is_for_services(address) => return,
-            None if self.spec.pool_of(address).is_some() => return,
-            None => format!(
-                "{address}: only pods reach the Service there, because nodes do not route this address; add its network to externalCIDRs (--external-cidr)"
-            ),
-        };
-        self.problem(external.field.clone(), message);
+            );
+            self.problem(external.field.clone(), message);
+        }
     }
 
     /// Adds an address for each of `views`, with every port of the Service that no other Service

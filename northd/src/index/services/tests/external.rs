@@ -374,7 +374,6 @@ fn addresses_of_other_controllers_are_served_wherever_they_are_and_stay_in_the_s
     let entries = json!([{"ip": "192.0.2.77", "ipMode": "VIP"}, {"hostname": "lb.example.org"},
         {"ip": "192.0.2.78", "ipMode": "Proxy"}]);
     let others = ["192.0.2.77", "lb.example.org", "192.0.2.78"];
-    // Only pods reach an address that nodes do not route, and an Event tells that.
     let mut index = cluster(&[POOL], &[EXTERNAL]);
     let service = balancer("web", 2010, json!({}));
     let mut service = with_entries(service, entries.clone());
@@ -382,8 +381,7 @@ fn addresses_of_other_controllers_are_served_wherever_they_are_and_stay_in_the_s
     settle(&mut index, &mut service);
     assert_eq!(service, before);
     assert_eq!(served(&index, "web"), ["192.0.2.77"]);
-    let [told] = messages(&index).try_into().expect("one message");
-    assert!(told.contains("only pods reach the Service there"), "{told}");
+    assert_eq!(messages(&index), [""; 0]);
     // Addresses of weft's own are added, replaced and removed, and the others stay.
     for (named, own) in [
         (Some("198.51.100.7"), vec!["198.51.100.7"]),
