@@ -29,6 +29,11 @@ pub(super) fn check(cluster: &Cluster, values: &mut Values, report: &mut Report)
         }
         if values.get("config.announce").as_deref() == Some("none") {
             route_addresses(cluster, values, report);
+        } else if values.get("config.announce").is_some() {
+            report.warning(
+                &format!("weft and another program may announce the same addresses: {sets}."),
+                &["Set config.announce=none, or give each its own addresses and Services."],
+            );
         }
     } else if let Some(sets) = running(cluster, |set| name(set).contains("frr-k8s")) {
         report.warning(

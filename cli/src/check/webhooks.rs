@@ -1,4 +1,4 @@
-//! Admission webhooks that need the pod network, and can refuse the pods and Jobs that create it.
+//! Admission webhooks that need the pod network, and can refuse the objects that create it.
 
 use serde_json::{Value, json};
 use weft_inspect::internal::{Report, list};
@@ -14,31 +14,40 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     let names = list(all.filter(|it| can_refuse(it)).map(|it| text(it, "/name")));
     if !names.is_empty() {
         report.warning(
-            &format!("While webhooks are unreachable, they refuse weft's pods or Jobs: {names}."),
+            &format!("While webhooks are unreachable, they refuse weft's Leases, pods or Jobs: {names}."),
             &[&format!("No node is then set up or repaired. Exclude {NAMESPACE} in their namespaceSelector.")],
         );
     }
 }
 
 fn can_refuse(webhook: &Value) -> bool {
-    let applies = |rule: &Value| {
-        let has = |list, word: &str| {
-            let mut all = items(rule, list).iter();
-            all.any(|it| it == word || it == "*" || it == "*/*")
-        };
-        let names = |(group, kind)| has("/apiGroups", group) && has("/resources", kind);
-        has("/operations", "CREATE") && [("", "pods"), ("batch", "jobs")].into_iter().any(names)
+    let applies = |operation, (group, kind)| {
+        items(webhook, "/rules").iter().any(|rule| {
+            let has = |list, word: &str| {
+                let mut all = items(rule, list).iter();
+                all.any(|it| it == word || it == "*" || it == "*/*")
+            };
+            has("/operations", operation) && has("/apiGroups", group) && has("/resources", kind)
+        })
     };
+    let creates = |kind| applies("CREATE", kind);
+    let leases = ("coordination.k8s.io", "leases");
     let of_namespace = json!({
         "kubernetes.io/metadata.name": NAMESPACE,
         "app.kubernetes.io/name": "weft",
         "pod-security.kubernetes.io/enforce": "privileged",
     });
-    let of_pod = json!({"app.kubernetes.io/component": "setup"});
+    let components = ["controller", "health", "openvswitch", "setup"];
+    let of_pods = components.map(|it| json!({"app.kubernetes.io/component": it}));
     webhook["failurePolicy"] != "Ignore"
-        && items(webhook, "/rules").iter().any(applies)
+        && ([("", "pods"), ("batch", "jobs"), leases]
+            .into_iter()
+            .any(creates)
+            || applies("UPDATE", leases))
         && selects(&webhook["namespaceSelector"], &of_namespace)
-        && selects(&webhook["objectSelector"], &of_pod)
+        && of_pods
+            .iter()
+            .any(|it| selects(&webhook["objectSelector"], it))
 }
 
 fn selects(selector: &Value, labels: &Value) -> bool {

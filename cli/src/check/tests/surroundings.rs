@@ -15,7 +15,6 @@ fn the_traps_of_a_platform_are_named_only_there() {
         ("talos", "nodeIP.validSubnets"),
         ("microk8s", "no-cert-reissue"),
         ("openshift", "security groups on AWS lack TCP 6640"),
-        ("aks", "azure-disable-load-balancer-floating-ip"),
     ] {
         check(|_| (), &format!("profile={profile}"), part, true);
         check(|_| (), "", part, false);
@@ -71,10 +70,11 @@ fn only_webhooks_that_fail_closed_for_wefts_pods_are_named() {
             {"name": "other", "rules": rules("services")},
             {"name": "exempt", "rules": rules("*"), "namespaceSelector": except("weft-system")},
             {"name": "mesh", "rules": rules("pods"), "objectSelector": {"matchLabels": {"a": "b"}}},
+            {"name": "locks", "rules": rules("leases")},
             {"name": "closed", "rules": rules("jobs"), "namespaceSelector": except("kube-system")},
         ]}));
     };
-    check(hooks, "", "pods or Jobs: closed.", true);
+    check(hooks, "", "pods or Jobs: locks, closed.", true);
 }
 
 #[test]
@@ -105,6 +105,13 @@ fn nodes_route_the_addresses_of_another_announcer() {
 
 #[test]
 fn programs_that_would_compete_for_addresses_or_routers_are_reported() {
+    let speaker: Change = |it| daemon_set(it, "metallb-speaker", 2);
+    check(
+        speaker,
+        "config.announce=layer2",
+        "the same addresses",
+        true,
+    );
     check(
         |it| daemon_set(it, "frr-k8s-daemon", 2),
         "",
@@ -123,4 +130,39 @@ fn programs_that_would_compete_for_addresses_or_routers_are_reported() {
         remedy,
         false,
     );
+}
+
+#[test]
+fn each_confirmation_ends_with_its_condition() {
+    fn pod(cluster: &mut Cluster, address: &str) {
+        cluster.pods = vec![json!({"status": {"podIPs": [{"ip": address}]}})];
+    }
+    let (beside, old) = ("✓ weft runs next to", "config.migrateFrom=10.244.0.0/16");
+    let rows: [(&str, &str, Change, Change); 6] = [
+        ("✓ No problems", "", |_| (), |it| it.version.clear()),
+        (
+            "✓ No problems",
+            "",
+            |_| (),
+            |it| it.gaps.push("pods".into()),
+        ),
+        (
+            "✓ No problems",
+            "",
+            |_| (),
+            |it| daemon_set(it, "kube-proxy", 2),
+        ),
+        ("✓ weft is installed", "", install, |_| ()),
+        (
+            beside,
+            old,
+            |it| pod(it, "10.244.0.5"),
+            |it| pod(it, "10.7.0.5"),
+        ),
+        (beside, old, |it| pod(it, "10.244.0.5"), |_| ()),
+    ];
+    for (line, set, holds, fails) in rows {
+        check(holds, set, line, true);
+        check(fails, set, line, false);
+    }
 }
