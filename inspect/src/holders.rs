@@ -288,7 +288,8 @@ pub(crate) fn findings(all: &[Held], sessions: &[BgpSession]) -> Vec<Finding> {
     let unrouted = (!unrouted.is_empty()).then(|| {
         let names = list(unrouted.iter().map(|held| held.describe()));
         let summary = format!("Not known whether packets arrive where weft announces {names}.");
-        Finding::new(Level::Unknown, summary).with([NO_ROUTE])
+        // A warning, because a working static route must not fail `weft doctor` for ever.
+        Finding::new(Level::Warning, summary).with([NO_ROUTE])
     });
     let finding = |(state, is_routed)| {
         let some = all.iter().filter(|held| held.is_routed == is_routed);

@@ -443,7 +443,7 @@ async fn traces_follow_outside_clients() -> anyhow::Result<()> {
     for (to, status, parts) in [
         (
             "shop/to-b:t",
-            0,
+            3,
             &["Delivered to shop/b", "for 192.0.2.2:80 reach n1"][..],
         ),
         (

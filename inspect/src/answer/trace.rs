@@ -169,7 +169,9 @@ fn unseen(path: &Path, snapshot: &Snapshot) -> Option<Finding> {
     let mut notes = snapshot.trace.iter().flat_map(|it| &it.notes);
     let lacks_route = |note: &str| {
         let mut sent = snapshot.fabric.sessions.iter().flat_map(|it| &it.routed);
-        note.starts_with(ROUTED) && sent.all(|it| note != format!("{ROUTED}{it}."))
+        !snapshot.is_offline
+            && note.starts_with(ROUTED)
+            && sent.all(|it| note != format!("{ROUTED}{it}."))
     };
     if notes.any(|it| it.starts_with(UNANNOUNCED) || lacks_route(it)) {
         return Some(unknown("the packet reaches a node".to_owned()));

@@ -282,7 +282,11 @@ impl<'a> Ends<'a, '_> {
             let address = target.0;
             self.notes.push(format!("{}{address}, so only a route brings packets there. For the reason, run: weft status", crate::snapshot::UNANNOUNCED));
         }
-        if held.clone().map(|it| it.needs_route).min() == Some(true) {
+        // Unless the user names the node, an address that weft does not announce needs a route too.
+        let is_assumed = self.request.via.is_none()
+            && !matches!(to, Named::Port(_))
+            && client.is_some_and(|it| target.0 != node_ports(it));
+        if held.map(|it| it.needs_route).min().unwrap_or(is_assumed) {
             self.notes
                 .push(format!("{}{}.", crate::snapshot::ROUTED, target.0));
         }
