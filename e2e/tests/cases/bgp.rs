@@ -13,17 +13,19 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use ipnet::IpNet;
+use weft_cni::internal::opened_ports;
 use weft_cni::netns::Netns;
 use weft_cni::offload::disable_transmit_checksums;
 use weft_fabric::internal::{
-    Client, Neighbour, Router, RouterConfig, RouterKind, await_watches, set_silent, set_up_host,
+    Client, Neighbour, Router, RouterBfd, RouterConfig, RouterKind, await_watches, set_silent,
+    set_up_host,
 };
 use weft_fabric::patience::scaled;
 
 use super::inspect::{answers, eventually};
-use super::lab::{self, Lab, PATIENCE, underlay};
+use super::lab::{self, Lab, PATIENCE, sh, underlay};
 use super::programs::{Role, Setting};
 use super::witness::{Over, Witness, ask, is_seen};
 
@@ -91,6 +93,87 @@ pub(super) async fn frr_gets_only_nodes_with_an_endpoint_for_a_local_service() -
     .await
 }
 
+/// The router accepts only n3 as a next hop. An address has fewer next hops than there are nodes.
+pub(super) async fn the_router_of_a_small_rack_gets_a_route_to_every_address() -> Result<()> {
+    lab::run_as(Setting::WithHosts, 10, "", async |lab| {
+        let client = Client::start(&lab.fabric).await?.netns;
+        lab.programs
+            .set_controller_options(&["--watch-interval=10000"]);
+        for node in lab.fabric.nodes() {
+            set_up_host(node, NETWORKS).await?;
+        }
+        let router = add_router(lab, &client, RouterKind::Bird).await?;
+        let of_rack = "nodeSelectors: [{matchLabels: {name: n3}}], myASN";
+        let other = PEER.replace("core", "other").replace(".210", ".212");
+        let peers = format!("{}---\n{other}", PEER.replace("myASN", of_rack));
+        lab.write("peer", Some(&peers))?;
+        let [pool, advertisement, _] = Vec::from_iter(ROUTES.split("---"))[..] else {
+            bail!("not three objects");
+        };
+        let (pod, service) = WEB.split_once("---").context("two objects")?;
+        let pool = pool.replace("198.18.0.1/32", "198.18.0.1-198.18.0.14");
+        let mut objects = vec![pool, advertisement.to_owned(), format!("\n{pod}")];
+        let service = service.replace("RequireDualStack", "SingleStack");
+        objects.extend((1..=14).map(|it| service.replace("name: web", &format!("name: s{it}"))));
+        lab.write("web", Some(&objects.join("---")))?;
+        // No machine has the address of the other router.
+        lab.expect("BGP session is down");
+        lab.restart_weft()?;
+        let [pod] = lab.pods(["default/web"]).await?;
+        let _witness = Witness::start(pod.netns(), "web", PORT)?;
+        for to in (1..=14).map(|it| SocketAddr::from(([198, 18, 0, it], PORT))) {
+            router
+                .await_next_hops(to.ip().into(), &[underlay(3)[0]])
+                .await?;
+            eventually(async || ask(&client, Over::Tcp, to).await.context(to)).await?;
+        }
+        lab.write("web", None)?;
+        for node in lab.fabric.nodes() {
+            node.uninstall_host(scaled(PATIENCE)).await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+pub(super) async fn the_status_names_a_firewall_against_bfd_and_a_router_without_graceful_restart()
+-> Result<()> {
+    lab::run_as(Setting::WithHosts, 1, "", async |lab| {
+        let client = Client::start(&lab.fabric).await?.netns;
+        let weft = Neighbour {
+            bfd: Some(RouterBfd::Plain),
+            has_graceful_restart: false,
+            ..Neighbour::new(underlay(WEFT)[0], 64512)
+        };
+        let (router, host) = add_router_for(lab, &client, RouterKind::Bird, weft).await?;
+        let set_firewall = |has_bfd| {
+            let ports =
+                opened_ports(has_bfd).map(|(port, of)| format!("{of} dport {port} accept;"));
+            let rules = String::from_iter(ports) + "iif lo accept; ct state established accept;";
+            let chain = format!("type filter hook input priority 0; policy drop; {rules}");
+            sh(
+                &host,
+                &format!("nft 'flush ruleset; table ip wall {{ chain in {{ {chain} }}; }}'"),
+            )
+        };
+        set_firewall(false)?;
+        let peer = PEER.replace("myASN", "bfdProfile: slow, myASN") + PROFILE;
+        lab.write("peer", Some(&peer))?;
+        lab.restart_weft()?;
+        answers("status", 0, &["BFD is not up"]).await?;
+        set_firewall(true)?;
+        router.await_bfd(underlay(WEFT)[0], true).await?;
+        answers("status", 0, &["the router has no graceful restart"]).await?;
+        lab.expect("BGP session is down");
+        lab.write(
+            "peer",
+            Some(&peer.replace("myASN", "enableGracefulRestart: false, myASN")),
+        )?;
+        answers("status", 0, &["✓ BGP announces"]).await
+    })
+    .await
+}
+
 /// Runs a case once the router reaches the Service and the pod, and the pod reaches the router from
 /// its egress address. Afterwards the routes must end with their advertisement.
 async fn with_router(
@@ -145,19 +228,30 @@ async fn with_router(
 /// peer. Ends weft, which has no route to the router. From its next start, it runs on a host of
 /// its own.
 pub(super) async fn add_router(lab: &mut Lab, on: &Netns, kind: RouterKind) -> Result<Router> {
+    let weft = Neighbour::new(underlay(WEFT)[0], 64512);
+    Ok(add_router_for(lab, on, kind, weft).await?.0)
+}
+
+/// Like [`add_router`], with the router's settings for weft. Also returns weft's host.
+async fn add_router_for(
+    lab: &mut Lab,
+    on: &Netns,
+    kind: RouterKind,
+    weft: Neighbour,
+) -> Result<(Router, Netns)> {
     let config = RouterConfig {
         kind,
         asn: 64513,
-        neighbours: vec![Neighbour::new(underlay(WEFT)[0], 64512)],
+        neighbours: vec![weft],
     };
     let router = Router::start(on, Path::new("/run/weft/router"), &config).await?;
     let own = lab.fabric.add_host("speaker", WEFT).await?;
     own.run(|| disable_transmit_checksums("eth0"))??;
     lab.kill_weft()?;
-    lab.programs.set_controller_host(own);
+    lab.programs.set_controller_host(own.clone());
     lab.write("nodes", Some(&nodes(lab.fabric.nodes().len())))?;
     lab.write("peer", Some(PEER))?;
-    Ok(router)
+    Ok((router, own))
 }
 
 /// Waits until the routes to these addresses have the nodes with these numbers as next hops.
@@ -218,7 +312,7 @@ fn nodes(count: usize) -> String {
             "---
 apiVersion: v1
 kind: Node
-metadata: {{name: n{number}, labels: {{{label}: ''}}}}
+metadata: {{name: n{number}, labels: {{name: n{number}, {label}: ''}}}}
 status: {{addresses: [{{type: InternalIP, address: {ipv4}}}, {{type: InternalIP, address: '{ipv6}'}}]}}
 "
         )
@@ -230,6 +324,12 @@ const PEER: &str = "apiVersion: metallb.io/v1beta2
 kind: BGPPeer
 metadata: {name: core, namespace: metallb-system}
 spec: {myASN: 64512, peerASN: 64513, peerAddress: 172.30.0.210, dualStackAddressFamily: true}
+";
+const PROFILE: &str = "---
+apiVersion: metallb.io/v1beta1
+kind: BFDProfile
+metadata: {name: slow, namespace: metallb-system}
+spec: {receiveInterval: 1000, transmitInterval: 1000, detectMultiplier: 10}
 ";
 const ROUTES: &str = "apiVersion: metallb.io/v1beta1
 kind: IPAddressPool

@@ -9,11 +9,11 @@
 //! Watches run at 1 s, because a busy machine would raise false alarms at the default.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
-use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use futures::future::try_join_all;
+use futures::future::{try_join, try_join_all};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::timeout;
@@ -23,30 +23,13 @@ use weft_fabric::patience::scaled;
 use weft_fabric::pod::Pod;
 
 use super::inspect::{answers, eventually};
-use super::lab::{self, Lab, PATIENCE, underlay};
+use super::lab::{self, Lab, PATIENCE, sh, underlay};
 use super::programs::Setting;
 use super::witness::{Over, Witness, ask, is_seen};
 
 pub(super) async fn selected_pods_leave_with_an_egress_address_and_connections_survive_its_holder()
 -> Result<()> {
-    lab::run_as(Setting::WithHosts, 3, "", async |lab| {
-        let interval = scaled(Duration::from_secs(1)).as_millis().min(10_000);
-        let interval = format!("--watch-interval={interval}");
-        lab.programs.set_controller_options(&[&interval]);
-        lab.write("nodes", Some(&nodes(2)))?;
-        lab.write("pods", Some(PODS))?;
-        lab.restart_weft()?;
-        let names = ["default/far", "default/near", "default/other"];
-        let [far, near, other] = lab.pods(names).await?;
-        for node in lab.fabric.nodes() {
-            set_up_host(node, POOLS).await?;
-        }
-        lab.flows_are_as_computed().await?;
-        let client = Client::start(&lab.fabric).await?;
-        let _witness = Witness::start(&client.netns, "client", PORT)?;
-        lab.write("egress", Some(&egress_ip("fixed")))?;
-        all_watches_are_up(lab).await?;
-
+    with_egress(async |lab, client, [far, near, other]| {
         for (pod, source) in [(&far, egress()), (&near, egress()), (&other, underlay(3))] {
             for over in [Over::Tcp, Over::Udp, Over::Fragments] {
                 is_seen(pod.netns(), over, (underlay(CLIENT), PORT), source).await?;
@@ -79,7 +62,82 @@ pub(super) async fn selected_pods_leave_with_an_egress_address_and_connections_s
             (underlay(CLIENT), PORT),
             underlay(3),
         )
-        .await?;
+        .await
+    })
+    .await
+}
+
+/// The hosts drop what their conntrack calls invalid, as firewalld does.
+pub(super) async fn the_old_connections_of_a_returning_holder_harm_no_packet() -> Result<()> {
+    with_egress(async |lab, client, [far, near, _]| {
+        let chain = "type filter hook forward priority 10; ct state invalid drop;";
+        for node in lab.fabric.nodes() {
+            let rules = format!("nft 'table inet wall {{ chain through {{ {chain} }}; }}'");
+            sh(node.netns(), &rules)?;
+        }
+        let listener = listen(&client)?;
+        let open = async |pod: &Pod, port| {
+            let mut both = Vec::new();
+            for server in underlay(CLIENT) {
+                let connection = timeout(scaled(PATIENCE), connect(pod, port, server, &listener));
+                both.push(connection.await.context(port)??);
+            }
+            exchange(&mut both).await.context(port).map(|()| both)
+        };
+        let (mut busy, mut idle) = (open(&far, 20_000).await?, open(&far, 20_001).await?);
+        let ended = [open(&far, 20_002).await?, open(&far, 20_003).await?];
+        set_silent(&lab.fabric, "n1", true)?;
+        exchange(&mut busy).await.context("after the failover")?;
+        for [pod, server] in &mut busy {
+            transfer(pod, server, 1 << 20).await?;
+            transfer(server, pod, 1 << 20).await?;
+        }
+        for end in ended.into_iter().flatten().flatten() {
+            end.set_zero_linger()?;
+        }
+        set_silent(&lab.fabric, "n1", false)?;
+        all_watches_are_up(lab).await?;
+        is_held_by(lab, &client, "n1").await?;
+        exchange(&mut busy).await.context("beyond the old window")?;
+        // Only the old entry lets the server speak first.
+        for [pod, server] in &mut idle {
+            transfer(server, pod, 1).await.context("idle")?;
+        }
+        open(&far, 20_002).await.context("the same pod and port")?;
+        open(&near, 20_003).await.context("another pod")?;
+        lab.write("egress", None)
+    })
+    .await
+}
+
+/// Runs a case once the pods `far` and `near` have the egress addresses, and `other` has none.
+async fn with_egress(
+    case: impl AsyncFnOnce(&mut Lab, Client, [Arc<Pod>; 3]) -> Result<()>,
+) -> Result<()> {
+    lab::run_as(Setting::WithHosts, 3, "", async |lab| {
+        let interval = scaled(Duration::from_secs(1)).as_millis().min(10_000);
+        let interval = format!("--watch-interval={interval}");
+        lab.programs
+            .set_controller_options(&[&interval, "--egress-exception=fd00::10/128"]);
+        lab.write("nodes", Some(&nodes(2)))?;
+        lab.write("pods", Some(PODS))?;
+        lab.restart_weft()?;
+        let pods = lab
+            .pods(["default/far", "default/near", "default/other"])
+            .await?;
+        for node in lab.fabric.nodes() {
+            set_up_host(node, POOLS).await?;
+        }
+        lab.flows_are_as_computed().await?;
+        let client = Client::start(&lab.fabric).await?;
+        let _witness = Witness::start(&client.netns, "client", PORT)?;
+        lab.write("egress", Some(&egress_ip("fixed")))?;
+        all_watches_are_up(lab).await?;
+        for pod in &pods[..2] {
+            is_seen(pod.netns(), Over::Tcp, (underlay(CLIENT), PORT), egress()).await?;
+        }
+        is_held_by(lab, &client, "n1").await?;
+        case(lab, client, pods).await?;
         for node in lab.fabric.nodes() {
             node.uninstall_host(scaled(PATIENCE)).await?;
         }
@@ -93,13 +151,16 @@ async fn other_ways_stay(lab: &Lab, client: &Client, pod: &Pod) -> Result<()> {
     let (own, outside) = (pod.netns(), &client.netns);
     let _on_node = Witness::start(lab.fabric.nodes()[0].netns(), "n1", PORT)?;
     is_seen(own, Over::Tcp, (underlay(1), PORT), underlay(3)).await?;
-    // Only the pod's own node has this address, as that of a DNS cache.
-    let cache = SocketAddr::from(([169, 254, 20, 10], PORT));
-    pod.node()
-        .run("ip", &["address", "add", "169.254.20.10/32", "dev", "lo"])
-        .await?;
+    // Only the pod's own node has these addresses, as those of a DNS cache.
     let _cache = Witness::start(pod.node().netns(), "n3", PORT)?;
-    eventually(async || ask(own, Over::Udp, cache).await.context(cache)).await?;
+    for address in ["169.254.20.10", "10.96.20.10", "fd00::10"] {
+        sh(
+            pod.node().netns(),
+            &format!("ip address add {address} dev lo"),
+        )?;
+        let cache = SocketAddr::new(address.parse()?, PORT);
+        eventually(async || ask(own, Over::Udp, cache).await.context(cache)).await?;
+    }
     let service = [IpAddr::from([10, 96, 0, 77])];
     is_seen(own, Over::Tcp, (service, PORT), [underlay(3)[0]]).await?;
 
@@ -107,15 +168,7 @@ async fn other_ways_stay(lab: &Lab, client: &Client, pod: &Pod) -> Result<()> {
     let _in_pod = Witness::start(own, "far", PORT)?;
     let addresses: [IpAddr; 2] = pod.addresses().try_into().expect("both families");
     for (address, node) in addresses.into_iter().zip(underlay(3)) {
-        let route = [
-            "route",
-            "add",
-            &address.to_string(),
-            "via",
-            &node.to_string(),
-        ];
-        let added = outside.run(|| Command::new("ip").args(route).status())??;
-        ensure!(added.success(), "ip {route:?}");
+        sh(outside, &format!("ip route add {address} via {node}"))?;
     }
     for over in [Over::Tcp, Over::Udp] {
         is_seen(outside, over, (underlay(3), NODE_PORT), underlay(CLIENT)).await?;
@@ -126,10 +179,7 @@ async fn other_ways_stay(lab: &Lab, client: &Client, pod: &Pod) -> Result<()> {
 
 /// Moves the addresses three times, under 20 connections of each family from each pod.
 async fn connections_survive(lab: &mut Lab, client: &Client, pods: [&Pod; 2]) -> Result<()> {
-    let listener =
-        (client.netns).run(|| std::net::TcpListener::bind((Ipv6Addr::UNSPECIFIED, 7)))??;
-    listener.set_nonblocking(true)?;
-    let listener = TcpListener::from_std(listener)?;
+    let listener = listen(client)?;
     let mut connections = Vec::new();
     for (pod, server) in pods
         .iter()
@@ -184,6 +234,20 @@ async fn connections_survive(lab: &mut Lab, client: &Client, pods: [&Pod; 2]) ->
     all_watches_are_up(lab).await?;
     lab.restart_weft()?;
     is_held_by(lab, client, "n1").await
+}
+
+fn listen(client: &Client) -> Result<TcpListener> {
+    let bind = || std::net::TcpListener::bind((Ipv6Addr::UNSPECIFIED, 7));
+    let listener = client.netns.run(bind)??;
+    listener.set_nonblocking(true)?;
+    Ok(TcpListener::from_std(listener)?)
+}
+
+async fn transfer(from: &mut TcpStream, to: &mut TcpStream, bytes: usize) -> Result<()> {
+    let (sent, mut received) = (vec![0; bytes], vec![0; bytes]);
+    let both = try_join(from.write_all(&sent), to.read_exact(&mut received));
+    timeout(scaled(PATIENCE), both).await??;
+    Ok(())
 }
 
 /// Returns both ends of a new connection from a port of a pod.

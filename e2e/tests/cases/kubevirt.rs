@@ -3,15 +3,19 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use weft_e2e::internal::Dhclient;
+use weft_cni::netns::Netns;
+use weft_cni::offload::disable_transmit_checksums;
+use weft_e2e::internal::{Dhclient, Dnsmasq};
 use weft_fabric::internal::Guest;
 use weft_fabric::patience::scaled;
 use weft_fabric::pod::{Pod, PodSpec};
+use weft_fabric::probe::Family;
 
 use super::errors::output_of;
 use super::inspect::{answers, eventually};
-use super::lab::{self, Lab, PATIENCE, manifests};
+use super::lab::{self, Lab, PATIENCE, manifests, sh};
 use super::live_migration::{Download, count_copies};
+use super::witness::{Over, Witness, is_seen};
 
 pub(super) async fn a_machine_of_kubevirt_gets_its_address_by_dhcp_and_keeps_it_on_other_nodes()
 -> Result<()> {
@@ -81,6 +85,56 @@ pub(super) async fn a_machine_of_kubevirt_gets_its_address_by_dhcp_and_keeps_it_
     .await
 }
 
+/// The launcher is set up as by KubeVirt's binding `bridge`. Its DHCP server offers the pod's
+/// routes in option 121, those without a gateway first.
+pub(super) async fn a_bridged_guest_with_its_own_mac_reaches_pods_by_the_routes_of_its_launcher()
+-> Result<()> {
+    let cluster = manifests(&[("shop", &[])], &[("shop/a", "n2")]) + BRIDGED;
+    lab::run(2, &cluster, async |lab| {
+        let [launcher, other] = lab.pods(["shop/launcher", "shop/a"]).await?;
+        let address = lab::address(&launcher, Family::Ipv4)?;
+        let list = r#"ip -4 route show scope link | awk '{ printf ",%s/32,0.0.0.0", $1 }'
+            ip -4 route show default | awk '{ printf ",0.0.0.0/0,%s", $3 }'"#;
+        let routes = sh(launcher.netns(), list)?;
+        let guest = Netns::create("/run/netns/guest")?;
+        let bridge = "ip address flush dev eth0; ip link set eth0 address 02:00:00:00:00:01
+            ip link add k6t up type bridge; ip address add 169.254.75.10/32 dev k6t
+            ip link add tap0 type veth peer eth0 address 02:00:00:00:00:77 netns guest
+            ip link set tap0 master k6t up; ip link set eth0 master k6t";
+        sh(launcher.netns(), bridge)?;
+        sh(&guest, "ip link set eth0 up")?;
+        guest.run(|| disable_transmit_checksums("eth0"))??;
+        launcher
+            .netns()
+            .run(|| disable_transmit_checksums("k6t"))??;
+        let options = [
+            format!("--shared-network=k6t,{address}"),
+            format!("--dhcp-range={address},{address},255.0.0.0"),
+            format!("--dhcp-option=121{routes}"),
+            "--dhcp-option=1,255.255.255.255".to_owned(),
+            "--dhcp-broadcast".to_owned(),
+            "--leasefile-ro".to_owned(),
+            "--no-ping".to_owned(),
+        ];
+        let _server = Dnsmasq::start(&launcher, &options)?;
+        let mut client = Dhclient::start_on((&guest, "eth0"), &[], "")?;
+        let lease = client
+            .wait(&["reason=BOUND", "new_subnet_mask=255.255.255.255"])
+            .await?;
+        let routes = lease.get("new_routes").context("no option 121")?;
+        let hook = format!(
+            "reason=BOUND interface=eth0 new_rfc3442_classless_static_routes='{routes}' \
+             sh /etc/dhcp/dhclient-exit-hooks.d/rfc3442-classless-routes"
+        );
+        sh(&guest, &hook)?;
+        let _witness = Witness::start(other.netns(), "a", 8080)?;
+        let to = [lab::address(&other, Family::Ipv4)?];
+        is_seen(&guest, Over::Tcp, (to, 8080), [address]).await?;
+        Ok(Netns::remove(guest.path())?)
+    })
+    .await
+}
+
 /// Writes the manifest of a launcher that was created in this minute, and attaches it as a kubelet
 /// would.
 async fn launch(lab: &Lab, suffix: &str, node: &str, minute: u8) -> Result<Pod> {
@@ -117,4 +171,21 @@ metadata: {namespace: vms, name: db}
 spec:
   podSelector: {matchLabels: {vm.kubevirt.io/name: db}}
   ingress: [{from: [{namespaceSelector: {}}], ports: [{protocol: UDP}]}]
+";
+const BRIDGED: &str = "---
+apiVersion: v1
+kind: Pod
+metadata:
+  namespace: shop
+  name: launcher
+  labels: {kubevirt.io: virt-launcher}
+  annotations: {kubevirt.io/domain: db}
+spec: {nodeName: n1}
+---
+apiVersion: kubevirt.io/v1
+kind: VirtualMachineInstance
+metadata: {namespace: shop, name: db}
+spec:
+  domain: {devices: {interfaces: [{name: default, bridge: {}, macAddress: '02:00:00:00:00:77'}]}}
+  networks: [{name: default, pod: {}}]
 ";

@@ -12,6 +12,7 @@ use std::{
 
 use anyhow::{Context, bail, ensure};
 use futures::future::try_join;
+use weft_cni::netns::Netns;
 use weft_e2e::{
     audit::{self, Auditor},
     steady::Steady,
@@ -385,6 +386,13 @@ fn warnings(log: &str) -> String {
         .filter(|line| !line.contains("|INFO|"))
         .collect::<Vec<_>>()
         .join("\n")
+}
+
+/// Runs a script in a network namespace, and returns its output. Any failed command is an error.
+pub(super) fn sh(netns: &Netns, script: &str) -> anyhow::Result<String> {
+    let output = netns.run(|| Command::new("sh").args(["-ec", script]).output())??;
+    ensure!(output.status.success(), "{script}: {output:?}");
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 /// Returns a command that runs this program as `weft`.

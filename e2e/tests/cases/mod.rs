@@ -13,6 +13,7 @@ mod by_hand;
 mod by_nbctl;
 mod case;
 mod churn;
+mod clouds;
 mod cni;
 mod connection_lines;
 mod connections;
@@ -234,13 +235,19 @@ cases! {
     holders::each_pool_is_answered_on_its_interface_by_a_node_that_has_it,
     pools::a_pool_takes_only_the_addresses_of_services_and_defends_them,
     pools::an_address_goes_to_a_node_with_a_link_to_its_network,
+    pools::services_keep_their_addresses_with_a_new_family_a_larger_pool_and_a_restart,
+    clouds::nodes_serve_the_address_that_another_load_balancer_keeps_in_its_packets.datapath(),
+    clouds::a_reply_from_outside_needs_three_hops_to_reach_a_pod,
     reach::udp_replies_of_a_host_come_from_the_address_that_was_asked,
     reach::a_pod_with_a_policy_uses_one_port_for_a_service_and_its_endpoint,
     reach::pods_do_not_reach_blocked_ports_and_addresses,
     holders::huge_changes_of_flows_raise_no_false_alarm.heavy("huge").more_seconds(180),
     egress::selected_pods_leave_with_an_egress_address_and_connections_survive_its_holder,
+    egress::the_old_connections_of_a_returning_holder_harm_no_packet.datapath().kernel_only("userspace checks sequence numbers against the old window"),
     encapsulation::without_encapsulation_pods_cross_nodes_as_they_are_with_the_same_verdicts,
     bgp::bird_gets_routes_through_the_live_nodes_and_keeps_them_in_a_restart.datapath(),
+    bgp::the_router_of_a_small_rack_gets_a_route_to_every_address.more_seconds(120),
+    bgp::the_status_names_a_firewall_against_bfd_and_a_router_without_graceful_restart,
     bgp::frr_gets_only_nodes_with_an_endpoint_for_a_local_service,
     encryption::with_encryption_the_underlay_shows_no_byte_of_a_pod.datapath().kernel_only(IPSEC).more_seconds(180),
     encryption::the_userspace_datapath_is_reported_and_sends_nothing.userspace_only("it is about a node that cannot encrypt").more_seconds(180),
@@ -307,6 +314,7 @@ cases! {
     switches::dns_records_are_answered_and_other_names_need_no_controller,
     switches::a_switch_answers_as_a_proxy_and_carries_vlan_tags,
     live_migration::a_machine_migrates_with_its_connections_and_without_the_controller,
+    kubevirt::a_bridged_guest_with_its_own_mac_reaches_pods_by_the_routes_of_its_launcher,
     kubevirt::a_machine_of_kubevirt_gets_its_address_by_dhcp_and_keeps_it_on_other_nodes,
     autoconfiguration::hosts_configure_ipv6_by_advertisements_and_dhclient,
     autoconfiguration::systemd_networkd_configures_both_families,

@@ -1,17 +1,17 @@
-//! Pools in a subnet that has other machines too, or that only some nodes reach.
+//! Pools that change, share their subnet with other machines, or are reached by only some nodes.
 
 use std::net::{IpAddr, SocketAddr};
-use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
+use ipnet::IpNet;
 use weft_cni::netns::Netns;
 use weft_cni::offload::disable_transmit_checksums;
-use weft_fabric::internal::{POOLS, set_up_host};
+use weft_fabric::internal::{Client, POOLS, set_up_host};
 use weft_fabric::patience::scaled;
 use weft_fabric::pod::Pod;
 
 use super::inspect::{answers, eventually};
-use super::lab::{self, Lab, PATIENCE, underlay};
+use super::lab::{self, Lab, PATIENCE, sh, underlay};
 use super::programs::Setting;
 use super::witness::{Over, Witness, ask, is_seen};
 
@@ -102,6 +102,68 @@ pub(super) async fn an_address_goes_to_a_node_with_a_link_to_its_network() -> Re
     .await
 }
 
+pub(super) async fn services_keep_their_addresses_with_a_new_family_a_larger_pool_and_a_restart()
+-> Result<()> {
+    lab::run_as(Setting::WithHosts, 1, "", async |lab| {
+        let restart = |lab: &mut Lab, ipv4: &str| {
+            let pools = format!("--load-balancer-pool={ipv4},fd30::e0/124");
+            let options = [&pools, "--nb-db=/run/weft/nb.db"];
+            lab.programs.set_controller_options(&options);
+            lab.restart_weft()
+        };
+        let service = |name: &str, families: &str| {
+            format!(
+                "{{apiVersion: v1, kind: Service, metadata: {{name: {name}}}, spec: {{type: LoadBalancer,
+  ipFamilyPolicy: {families}, selector: {{app: web}}, ports: [{{port: {PORT}}}]}}}}"
+            )
+        };
+        restart(lab, "172.30.0.232/29")?;
+        lab.write("web", WEB.split("---").next())?;
+        let [pod] = lab.pods(["default/web"]).await?;
+        let _witness = Witness::start(pod.netns(), "web", PORT)?;
+        set_up_host(pod.node(), POOLS).await?;
+        let client = Client::start(&lab.fabric).await?.netns;
+        let mut all = Vec::new();
+        for name in ["c", "b", "a"] {
+            lab.write(name, Some(&service(name, "SingleStack")))?;
+            let [first] = assigned(lab, name).await?;
+            lab.write(name, Some(&service(name, "RequireDualStack")))?;
+            let both: [IpAddr; 2] = assigned(lab, name).await?;
+            ensure!(both[0] == first, "{name}: {first} became {both:?}");
+            all.push((name, both));
+        }
+        lab.kill_weft()?;
+        lab.write("new", Some(&service("new", "SingleStack")))?;
+        restart(lab, "172.30.0.224/28")?;
+        reaches::<1>(&client, assigned(lab, "new").await?).await?;
+        for (name, before) in all {
+            let now = assigned(lab, name).await?;
+            ensure!(now == before, "{name}: {before:?} became {now:?}");
+            reaches(&client, now).await?;
+        }
+        lab.audit().await?;
+        for name in ["a", "b", "c", "new", "web"] {
+            lab.write(name, None)?;
+        }
+        pod.node().uninstall_host(scaled(PATIENCE)).await
+    })
+    .await
+}
+
+/// Waits until a Service has this many addresses of [`POOLS`], and returns them.
+async fn assigned<const N: usize>(lab: &Lab, service: &str) -> Result<[IpAddr; N]> {
+    let pools: Vec<IpNet> = POOLS.split(',').map(str::parse).collect::<Result<_, _>>()?;
+    eventually(async || {
+        let command = format!("get Load_Balancer default/{service}:tcp vips");
+        let text = lab.nbctl(&command).await?;
+        let all = text.split('"').flat_map(str::parse::<SocketAddr>);
+        let all = all.map(|it| it.ip());
+        let own = Vec::from_iter(all.filter(|it| pools.iter().any(|pool| pool.contains(it))));
+        own.try_into().ok().context(text)
+    })
+    .await
+}
+
 /// Runs a case with a Service that has these addresses of these pools, and its pod on n1.
 async fn with_service(
     nodes: u8,
@@ -142,12 +204,6 @@ async fn reaches<const N: usize>(from: &Netns, addresses: [IpAddr; N]) -> Result
         let (name, _) = eventually(async || ask(from, Over::Tcp, to).await.context(to)).await?;
         ensure!(name == "web", "{name} has {to}");
     }
-    Ok(())
-}
-
-fn sh(netns: &Netns, script: &str) -> Result<()> {
-    let output = netns.run(|| Command::new("sh").args(["-ec", script]).output())??;
-    ensure!(output.status.success(), "{script}: {output:?}");
     Ok(())
 }
 

@@ -7,6 +7,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpSocket;
 use tokio::time::timeout;
 use weft_cni::netns::Netns;
+use weft_cni::offload::disable_transmit_checksums;
 use weft_fabric::internal::Client;
 use weft_fabric::patience::scaled;
 use weft_fabric::pod::Pod;
@@ -19,7 +20,9 @@ use super::witness::{Over, Witness, ask};
 
 /// The server listens on all addresses, and leaves the source of its replies to the kernel.
 pub(super) async fn udp_replies_of_a_host_come_from_the_address_that_was_asked() -> Result<()> {
-    with_pods(&[], async |_, [client, _], outside| {
+    with_pods(&[], async |lab, [client, _], outside| {
+        let second = lab.fabric.add_outside_host("second", client.node()).await?;
+        second.run(|| disable_transmit_checksums("eth0"))??;
         let node = client.node().netns();
         let _witness = Witness::start(node, "n1", PORT)?;
         let service = ["10.96.0.7".parse()?, "fd77:6566:7400:3::7".parse()?];
@@ -28,6 +31,8 @@ pub(super) async fn udp_replies_of_a_host_come_from_the_address_that_was_asked()
             (client.netns(), service, PORT),
             (node, service, PORT),
             (outside, underlay(1), 30007),
+            (outside, underlay(1), 30008),
+            (&second, underlay(1), 30008),
         ] {
             for to in addresses.map(|it| SocketAddr::new(it, port)) {
                 eventually(async || ask(from, Over::Udp, to).await.context(to)).await?;
@@ -140,6 +145,15 @@ items:
     clusterIPs: [10.96.0.7, 'fd77:6566:7400:3::7']
     selector: {app: collector}
     ports: [{port: 8080, nodePort: 30007, protocol: UDP}]
+- apiVersion: v1
+  kind: Service
+  metadata: {name: local}
+  spec:
+    type: NodePort
+    externalTrafficPolicy: Local
+    ipFamilyPolicy: RequireDualStack
+    selector: {app: collector}
+    ports: [{port: 8080, nodePort: 30008, protocol: UDP}]
 - apiVersion: v1
   kind: Service
   metadata: {name: server}

@@ -47,7 +47,11 @@ fn session(asn: u32, neighbour: &Neighbour) -> String {
     let (name, address) = (protocol(neighbour.address), neighbour.address);
     let mut lines = vec![
         format!("local as {asn}; neighbor {address} as {};", neighbour.asn),
-        "passive on; graceful restart aware; error wait time 1, 1;".to_owned(),
+        "passive on; error wait time 1, 1;".to_owned(),
+        match neighbour.has_graceful_restart {
+            true => "graceful restart aware;".to_owned(),
+            false => "graceful restart off; long lived graceful restart off;".to_owned(),
+        },
         match neighbour.multihop_from {
             Some(own) => format!("multihop; source address {own};"),
             None => "direct;".to_owned(),

@@ -22,7 +22,7 @@ pub struct RouterConfig {
     pub neighbours: Vec<Neighbour>,
 }
 
-/// A speaker that may connect to a router. The router honours its graceful restart.
+/// A speaker that may connect to a router.
 #[derive(Clone, Debug)]
 pub struct Neighbour {
     /// Its address.
@@ -33,6 +33,8 @@ pub struct Neighbour {
     pub password: Option<String>,
     /// True if the router accepts several paths to a prefix.
     pub has_add_path: bool,
+    /// True if the router keeps its routes during a restart. FRR always does.
+    pub has_graceful_restart: bool,
     /// True if the router accepts IPv6 routes besides IPv4 routes.
     pub has_ipv6: bool,
     /// The router's own address, if it treats the neighbour as not directly connected.
@@ -50,6 +52,7 @@ impl Neighbour {
             asn,
             password: None,
             has_add_path: true,
+            has_graceful_restart: true,
             has_ipv6: true,
             multihop_from: None,
             bfd: None,
