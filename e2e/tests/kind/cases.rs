@@ -18,6 +18,7 @@ mod maintenance;
 mod migration;
 mod outages;
 mod page;
+mod platforms;
 mod policies;
 mod pools;
 mod previews;
@@ -102,6 +103,7 @@ pub(crate) const SUITES: &[(&str, &[Group])] = &[
         "upgrade-features",
         &[alone(Cluster::previous_on_kind, UPGRADE_FEATURES)],
     ),
+    ("crowd", &[alone(Cluster::on_kind, CROWD)]),
     ("guides", &[alone(guides::start, GUIDES)]),
     ("migration", &[alone(migration::start, MIGRATION)]),
     ("conformance", &[alone(Cluster::on_kind, CONFORMANCE)]),
@@ -139,7 +141,6 @@ const USUAL: &[Case] = cases![
     tenants::a_namespace_with_subnets_keeps_them_while_it_has_pods,
     life::errors_of_a_pod_are_reported_as_events,
     speed::a_pod_needs_one_request_to_the_api_server,
-    speed::two_hundred_pods_at_once,
     faults::a_leader_crash_while_pods_start_affects_no_pod,
     southbound::ovn_sbctl_shows_the_nodes_and_their_pods,
     // These must be last and in this order, because the first one removes the network.
@@ -165,6 +166,15 @@ const FAULTS: &[Case] = cases![
     outages::a_reboot_needs_no_admission_webhook,
     outages::nodes_that_all_reboot_at_once_recover,
     outages::a_removed_node_can_join_again,
+    platforms::a_launcher_gets_the_mac_of_its_virtual_machine,
+    platforms::a_service_range_outside_the_setting_is_reported,
+    // Last, because it changes the API server.
+    platforms::the_profile_for_gke_has_the_quota_that_admits_critical_pods,
+];
+
+const CROWD: &[Case] = cases![
+    install::every_node_becomes_ready,
+    speed::two_hundred_pods_at_once,
 ];
 
 const UPGRADE: &[Case] = cases![

@@ -28,6 +28,7 @@ pub(crate) const STEPS: &[Step] = &[
     ("migration", "make e2e-migration"),
     ("upgrade", "make e2e-upgrade FROM=c228228"),
     ("upgrade-features", "make e2e-upgrade WEFT_SUITE=upgrade-features"),
+    ("crowd", "make e2e WEFT_SUITE=crowd"),
     ("guides", "make e2e WEFT_SUITE=guides"),
     ("conformance-policies", "make conformance CASES='every_node tests_of_network_policies'"),
     ("conformance-network", "make conformance CASES='tests_of_the_network external_addresses'"),

@@ -77,7 +77,7 @@ fn values_for_kind(cluster: &Cluster) -> String {
     format!("--values={}", cluster.overlay("kind/values.yaml"))
 }
 
-fn helm(cluster: &Cluster, words: &[&str]) -> Result<String> {
+pub(super) fn helm(cluster: &Cluster, words: &[&str]) -> Result<String> {
     let mut helm = program("helm");
     helm.env("KUBECONFIG", cluster.kubeconfig()).args(words);
     run(helm.args([
@@ -87,7 +87,7 @@ fn helm(cluster: &Cluster, words: &[&str]) -> Result<String> {
     ]))
 }
 
-fn objects(text: &str) -> Result<Vec<Value>> {
+pub(super) fn objects(text: &str) -> Result<Vec<Value>> {
     let mut objects: Vec<Value> = serde_saphyr::from_multiple(text)?;
     objects.retain(|object| !object.is_null());
     Ok(objects)
