@@ -49,8 +49,8 @@ impl Case {
             || ["datapath", "both"].contains(&word) && self.depends_on_datapath
     }
 
-    /// Marks a case whose feature each datapath implements in its own way. It also runs in
-    /// userspace with every change, and on the oldest kernel every night.
+    /// Marks a case whose feature each datapath implements in its own way. It also runs on the
+    /// oldest kernel every night.
     pub(super) fn datapath(mut self) -> Case {
         self.depends_on_datapath = true;
         self
