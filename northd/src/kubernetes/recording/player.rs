@@ -17,6 +17,7 @@ use kube::client::Body;
 use thiserror::Error;
 use tokio::sync::watch;
 use tower::BoxError;
+use weft_schema::internal::kinds::KINDS;
 
 use super::{Line, text_of};
 
@@ -128,6 +129,11 @@ impl Player {
             } => *method == asked_method && *uri == asked_uri && *body == asked_body,
             _ => false,
         };
+        // A recording of an earlier version has no request for such an API.
+        if is_dispensable(&asked_uri) && !self.lines.iter().any(is_it) {
+            let nothing = StreamBody::new(futures::stream::empty().boxed());
+            return Ok(Response::builder().status(404).body(nothing)?);
+        }
         let found = {
             let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
             let mut lines = self.lines.iter().enumerate();
@@ -193,6 +199,12 @@ impl Player {
             is_next
         });
     }
+}
+
+fn is_dispensable(uri: &str) -> bool {
+    let group = uri.split('/').nth(2);
+    let mut apis = KINDS.iter().map(|kind| &kind.api);
+    apis.any(|api| api.is_dispensable && Some(api.group) == group)
 }
 
 impl Line {
