@@ -32,7 +32,7 @@ pub(super) fn check(cluster: &Cluster, values: &mut Values, report: &mut Report)
         } else if values.get("config.announce").is_some() {
             report.warning(
                 &format!("weft and another program may announce the same addresses: {sets}."),
-                &["Set config.announce=none, or give each its own addresses and Services."],
+                &["Set announce to none, or give each its own addresses and Services."],
             );
         }
     } else if let Some(sets) = running(cluster, |set| name(set).contains("frr-k8s")) {
