@@ -14,6 +14,7 @@ use weft_stream::{
 };
 
 use super::{
+    inspect::eventually,
     lab::{self, Lab, manifests},
     programs::{Database, Reach, Setting},
 };
@@ -56,10 +57,13 @@ pub(super) async fn a_nodes_certificate_gives_no_access_to_other_nodes() -> anyh
                 "{program} was accepted with the certificate of n2"
             );
         }
-        let logged = n1.logs();
-        let refusals = logged.matches("certificate verify failed").count();
-        ensure!(refusals >= 2, "n1 did not refuse both: {logged}");
-        Ok(())
+        // A server sends its alert before it writes the line.
+        eventually(async || {
+            let refusals = n1.logs().matches("certificate verify failed").count();
+            ensure!(refusals >= 2, "n1 has logged {refusals} of 2 refusals");
+            Ok(())
+        })
+        .await
     })
     .await
 }
