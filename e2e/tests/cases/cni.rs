@@ -291,7 +291,8 @@ pub(super) async fn pods_start_and_stop_concurrently_and_a_new_sandbox_takes_ove
         // Open vSwitch may open the interface after it was removed.
         lab.expect("could not open network device");
         lab.expect("port_del failed (No such device)");
-        lab.expect("on nonexistent port");
+        lab.expect("STP status on nonexistent port");
+        lab.expect("STP stats on nonexistent port");
         let late = Container::of_pod("late", "shop/late", UID)?;
         let host = host_interface_name(&late.id, "eth0");
         let end = async {
