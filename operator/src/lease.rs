@@ -26,6 +26,11 @@
 //! The clocks of the replicas need not agree. A Lease has expired when this replica has seen no
 //! change of it for `LEASE_DURATION`.
 //!
+//! The election *stands still* if the Leases can be read and all have expired. An admission webhook
+//! causes that while it is down, and it may need weft's network to return. So the replicas then
+//! continue in the roles that the leader's Lease has. A replica that can write again lets no Lease
+//! expire for `LEASE_DURATION`. Within that time the others see its write, or stop.
+//!
 //! Invariant: a replica that cannot renew its Lease stops writing before another replica may take
 //! it.
 
@@ -156,6 +161,7 @@ impl Candidate {
         // `None` until the first success. Before that this replica holds no Lease that it could
         // lose.
         let mut renewed: Option<Instant> = None;
+        let mut written = None;
         loop {
             let left = renewed.map_or(RENEW_DEADLINE, |it| {
                 RENEW_DEADLINE.saturating_sub(it.elapsed())
@@ -165,7 +171,7 @@ impl Candidate {
             let requested = Instant::now();
             let known = standing.borrow().clone();
             let own = (known.term, *acknowledged.own.borrow());
-            let round = tokio::time::timeout(left, self.round(&mut observed, own));
+            let round = tokio::time::timeout(left, self.round(&mut observed, &mut written, own));
             let round = tokio::select! {
                 () = cancel.cancelled() => break,
                 round = round => round,
@@ -247,10 +253,11 @@ impl Candidate {
     }
 
     /// Renews this replica's Lease, and renews or takes the leader's if possible. Returns the
-    /// resulting role.
+    /// resulting role. `written` is the time of this replica's last successful write.
     async fn round(
         &self,
         observed: &mut BTreeMap<String, Observed>,
+        written: &mut Option<Instant>,
         (term, acknowledged): (u64, i64),
     ) -> Result<Standing, kube::Error> {
         let listed = self.leases.list(&ListParams::default()).await?;
@@ -269,9 +276,23 @@ impl Candidate {
             (TERM, term.to_string()),
             (FORMAT, FORMAT_NUMBER.to_string()),
         ];
-        self.write(&own, leases.remove(&own), &self.own, &annotations)
-            .await?;
         let leader = leases.remove(NAME);
+        let renewal = self.write(&own, leases.remove(&own), &self.own, &annotations);
+        let is_renewed = match self.at_standstill(leader.as_ref(), observed, now) {
+            None => renewal.await?,
+            Some(standing) => match tokio::time::timeout(STANDSTILL_TIMEOUT, renewal).await {
+                Ok(Ok(is_renewed)) => is_renewed,
+                Ok(Err(error)) => return Ok(continue_as(standing, &error)),
+                Err(error) => return Ok(continue_as(standing, &error)),
+            },
+        };
+        // Other replicas may have taken this one's silence for a standstill.
+        if written.is_none_or(|it| it.elapsed() >= LEASE_DURATION) {
+            observed
+                .values_mut()
+                .for_each(|it| it.since = Instant::now());
+        }
+        *written = is_renewed.then_some(now).or(*written);
         let before = leader.as_ref().map(membership).unwrap_or_default();
         if !may_take(observed.get(NAME), &self.own, now) {
             let holder = observed.get(NAME).map(|leader| leader.holder.clone());
@@ -332,6 +353,24 @@ impl Candidate {
         })
     }
 
+    /// Returns this replica's last role, if the election stands still and it has had one.
+    fn at_standstill(
+        &self,
+        leader: Option<&coordination::Lease>,
+        observed: &BTreeMap<String, Observed>,
+        now: Instant,
+    ) -> Option<Standing> {
+        let standing = Standing {
+            leads: observed.get(NAME)?.holder == self.own,
+            ..membership(leader?)
+        };
+        let mut all = observed
+            .iter()
+            .filter(|it| it.0 == NAME || it.0.starts_with(REPLICA));
+        let stands_still = all.all(|it| has_expired(Some(it.1), now));
+        (stands_still && standing.replicas.contains(&self.own)).then_some(standing)
+    }
+
     /// Writes a Lease with this holder and these annotations.
     ///
     /// `current` is the Lease as it was read, `None` if there was none. Returns `false`, and
@@ -376,6 +415,13 @@ impl Candidate {
             Err(error) => Err(error),
         }
     }
+}
+
+/// Reports a write that has failed during a standstill, and returns the role.
+fn continue_as(standing: Standing, error: &impl std::fmt::Display) -> Standing {
+    warn!(%error, "no replica can renew its Lease, so all keep their roles; check the admission webhooks");
+    note_retry("renew Leases", error);
+    standing
 }
 
 /// Does work that only the leader may do. Returns `None` at once if this replica does not lead, and
@@ -500,6 +546,8 @@ const LEASE_DURATION: Duration = Duration::from_secs(15);
 /// A replica that could not renew its Leases for this long stops. It must be shorter than
 /// [`LEASE_DURATION`].
 const RENEW_DEADLINE: Duration = Duration::from_secs(10);
+/// Time limit of a write during a standstill. Two such rounds fit into [`RENEW_DEADLINE`].
+const STANDSTILL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause between two rounds.
 const RETRY_PERIOD: Duration = Duration::from_secs(2);
 /// Longest delay of a replica's end for the release of its Leases.

@@ -14,22 +14,29 @@ use super::*;
 struct Server {
     leases: BTreeMap<String, Value>,
     is_away: bool,
+    /// The replicas whose writes wait for an admission webhook for ever.
+    unadmitted: Vec<&'static str>,
+    writes: u32,
 }
 
-fn candidate(server: &Arc<Mutex<Server>>) -> Candidate {
+fn candidate(server: &Arc<Mutex<Server>>, own: &'static str) -> Candidate {
     let server = Arc::clone(server);
     let service = tower::service_fn(move |request: Request<Body>| {
         let server = Arc::clone(&server);
         async move {
-            if server.lock().unwrap().is_away {
+            let waits =
+                request.method() != Method::GET && server.lock().unwrap().unadmitted.contains(&own);
+            if waits || server.lock().unwrap().is_away {
                 return std::future::pending().await;
             }
             let (head, body) = request.into_parts();
             let body = body.collect_bytes().await?;
-            let leases = &mut server.lock().unwrap().leases;
+            let Server { leases, writes, .. } = &mut *server.lock().unwrap();
             let answer = match head.method {
                 Method::POST | Method::PUT => {
-                    let lease: Value = serde_json::from_slice(&body).unwrap();
+                    let mut lease: Value = serde_json::from_slice(&body).unwrap();
+                    *writes += 1;
+                    lease["metadata"]["resourceVersion"] = json!(format!("w{writes}"));
                     let name = lease["metadata"]["name"].as_str().unwrap();
                     leases.insert(name.to_owned(), lease.clone());
                     lease
@@ -39,7 +46,7 @@ fn candidate(server: &Arc<Mutex<Server>>) -> Candidate {
             Ok::<_, kube::Error>(Response::new(Body::from(answer.to_string().into_bytes())))
         }
     });
-    Candidate::new(&kube::Client::new(service, "default"), "weft", "a".into())
+    Candidate::new(&kube::Client::new(service, "default"), "weft", own.into())
 }
 
 fn acknowledged() -> Acknowledged {
@@ -52,7 +59,7 @@ fn acknowledged() -> Acknowledged {
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_loses_its_lease_keeps_its_nodes_and_is_paused_until_it_is_listed_again() {
     let server = Arc::default();
-    let (candidate, cancel) = (candidate(&server), CancellationToken::new());
+    let (candidate, cancel) = (candidate(&server, "a"), CancellationToken::new());
     let member = Member::new(watch::channel(true).1, acknowledged());
     let mut role = member.role.subscribe();
     let mut next = async || {
@@ -91,9 +98,46 @@ async fn a_replica_that_loses_its_lease_keeps_its_nodes_and_is_paused_until_it_i
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn replicas_keep_their_roles_while_none_can_write_and_two_never_lead() {
+    let (server, cancel) = (Arc::default(), CancellationToken::new());
+    let candidates = ["a", "b"].map(|name| candidate(&server, name));
+    let members = [(); 2].map(|()| Member::new(watch::channel(true).1, acknowledged()));
+    let role = |member: &Member| match &*member.role.borrow() {
+        role if role.is_paused => "paused",
+        role if role.standing.leads => "leads",
+        _ => "follows",
+    };
+    let steps = async {
+        for (unadmitted, expected) in [
+            (vec!["b"], ["leads", "follows"]),
+            (vec![], ["leads", "follows"]),
+            (vec!["a", "b"], ["leads", "follows"]),
+            (vec!["a"], ["paused", "leads"]),
+            (vec![], ["follows", "leads"]),
+        ] {
+            server.lock().unwrap().unadmitted.clone_from(&unadmitted);
+            let mut ticks = tokio::time::interval(Duration::from_millis(100));
+            // The roles have 40 s to settle, and then stay.
+            for tick in 0..800 {
+                ticks.tick().await;
+                let roles = members.each_ref().map(role);
+                assert_ne!(roles, ["leads"; 2], "{unadmitted:?}");
+                assert!(tick < 400 || roles == expected, "{unadmitted:?}: {roles:?}");
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        () = steps => {}
+        () = members[0].take_part(&candidates[0], &cancel) => panic!("a has ended"),
+        () = members[1].take_part(&candidates[1], &cancel) => panic!("b has ended"),
+    }
+}
+
 #[tokio::test]
 async fn the_lease_is_taken_while_the_runtime_of_the_other_parts_is_blocked() {
-    let candidate = async { Ok(candidate(&Arc::default())) };
+    let candidate = async { Ok(candidate(&Arc::default(), "a")) };
     let (is_ready, everything) = (watch::channel(true).1, CancellationToken::new());
     let membership = Membership::start(candidate, is_ready, acknowledged(), everything.clone());
     let mut leads = membership.leads.clone();

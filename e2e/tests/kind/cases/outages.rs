@@ -242,7 +242,7 @@ pub(crate) fn a_rebooted_node_recovers(cluster: &Cluster) -> Result<()> {
     reboot_and(cluster, &[last], || Ok(()))
 }
 
-/// The API server admits no Job and no pod until the network is back.
+/// The API server admits no Job, no pod and no Lease of weft until the network is back.
 pub(crate) fn a_reboot_needs_no_admission_webhook(cluster: &Cluster) -> Result<()> {
     const WEBHOOK: &str = "
 apiVersion: admissionregistration.k8s.io/v1
@@ -254,9 +254,21 @@ webhooks:
   sideEffects: None
   clientConfig: {service: {namespace: default, name: missing}}
   rules: [{operations: [CREATE], apiGroups: ['*'], apiVersions: [v1], resources: [jobs, pods]}]
+- name: leases.example.com
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  clientConfig: {service: {namespace: default, name: missing}}
+  namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: weft-system}}
+  rules: [{operations: ['*'], apiGroups: ['*'], apiVersions: [v1], resources: ['*']}]
 ";
     let (first, last) = shop::ends(cluster)?;
     cluster.apply(WEBHOOK)?;
+    eventually(|| {
+        let log =
+            cluster.kubectl("logs -n weft-system -l app.kubernetes.io/component=controller")?;
+        ensure!(log.contains("no replica can renew"), "{log}");
+        Ok(())
+    })?;
     reboot_and(cluster, &[first], || {
         let ping = format!("ip link show weft0 && ping -c 1 -W 5 {}", last.pod_address);
         let reached = eventually(|| cluster.on_node(&first.node, &ping).map(drop));
