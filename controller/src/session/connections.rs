@@ -8,6 +8,9 @@
 //! removed, its translation ends. This is derived from the difference between the switch and the
 //! desired flows, so it also works for removals while no controller was connected.
 //!
+//! A connection to an address that only later becomes a virtual one would stay untranslated for as
+//! long as its client sends. So a new group ends such connections.
+//!
 //! A switch caches decisions for known packets, and revalidates them after a change of flows. Until
 //! then, a packet could create a flushed connection again. So the flush follows a moment after the
 //! bundle, and is repeated later.
@@ -28,7 +31,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use weft_compiler::internal::{FlowLayer, GroupLayer};
 use weft_compiler::{CompiledFlow, CompiledGroup, Ofport};
 
-use super::ledger::{Change, Ledger};
+use super::ledger::{Change, Held, Ledger};
 use super::request::encode;
 
 /// See the [module](self).
@@ -135,6 +138,7 @@ impl Connections {
             };
             self.ending.extend(old.and_then(|old| of_flow(old)));
         }
+        let (mut begun, mut known) = (Vec::new(), FxHashSet::default());
         for change in groups {
             let old = match change {
                 Change::Put { held, .. } => held.entry(),
@@ -142,7 +146,19 @@ impl Connections {
             };
             self.ending
                 .extend(old.into_iter().flat_map(|old| of_group(old)));
+            known.extend(old.and_then(|old| untranslated(old)));
+            if let Change::Put {
+                entry,
+                held: Held::Nothing,
+                ..
+            } = change
+            {
+                begun.extend(untranslated(entry));
+            }
         }
+        begun.retain(|it| known.insert(it.clone()));
+        // With more, the switch is new. They would delay the flushes that matter.
+        self.ending.extend(begun.into_iter().take(MANY));
         if self.ending.is_empty() && self.ended.is_empty() {
             return;
         }
@@ -283,6 +299,14 @@ fn of_group(group: &CompiledGroup) -> Vec<CtFlush> {
     connections.map_or_else(Vec::new, |connections| {
         of_buckets(&group.group(), connections).collect()
     })
+}
+
+/// Returns the connections to the virtual address of a group that no endpoint has.
+fn untranslated(group: &CompiledGroup) -> Option<CtFlush> {
+    let mut connections = group.connections.as_deref()?.clone();
+    connections.reply.source = Some(connections.original.destination?);
+    connections.original.destination_port = None;
+    Some(connections)
 }
 
 fn of_buckets(group: &Group, connections: &CtFlush) -> impl Iterator<Item = CtFlush> {

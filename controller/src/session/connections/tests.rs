@@ -68,6 +68,15 @@ impl Switch {
         self.settle()
     }
 
+    /// Adds the first groups. Only connections from before the address was virtual must end.
+    fn begin(&mut self, groups: &[(u32, Option<Arc<CompiledGroup>>)]) {
+        let mut earlier = service();
+        earlier.original.destination_port = None;
+        earlier.reply.source = earlier.original.destination;
+        let sent = [self.want(groups), self.flush(), self.flush()].concat();
+        assert_eq!(sent, [earlier.clone(), earlier]);
+    }
+
     /// Applies all changes. Returns the next flushes.
     fn settle(&mut self) -> Vec<CtFlush> {
         let (flows, groups) = (self.flows.plan(), self.groups.plan());
@@ -107,7 +116,7 @@ impl Switch {
 #[test]
 fn connections_to_a_removed_endpoint_are_flushed_twice_and_all_others_are_kept() {
     let mut switch = Switch::new();
-    assert_eq!(switch.want(&[(1, Some(group(1, [1, 2, 3])))]), []);
+    switch.begin(&[(1, Some(group(1, [1, 2, 3])))]);
     let began = switch.now;
     assert_eq!(
         switch.want(&[(1, Some(group(1, [1, 3, 4])))]),
@@ -127,7 +136,7 @@ fn connections_to_a_removed_endpoint_are_flushed_twice_and_all_others_are_kept()
 #[test]
 fn one_flush_covers_many_removed_endpoints_of_one_address() {
     let mut switch = Switch::new();
-    switch.want(&[(1, Some(group(1, 1..200))), (2, Some(group(2, 200..=255)))]);
+    switch.begin(&[(1, Some(group(1, 1..200))), (2, Some(group(2, 200..=255)))]);
     assert_eq!(
         switch.want(&[(1, Some(group(1, [1]))), (2, None)]),
         [service()]
@@ -148,7 +157,7 @@ fn flushes_are_sent_in_small_batches() {
             Some(Arc::new(group.with_connections(Some(connections)))),
         )
     };
-    switch.want(&groups().map(own).collect::<Vec<_>>());
+    switch.begin(&groups().map(own).collect::<Vec<_>>());
     let gone: Vec<_> = (1..=100).map(|id| (id, None)).collect();
     let mut sent = switch.want(&gone);
     let began = switch.now;
