@@ -269,7 +269,9 @@ impl Space {
             None => Ok(()),
             Some((other, _)) => {
                 let pod = &other.pod;
-                let message = format!("{mac} is the MAC address of pod {pod}; choose another");
+                let message = format!(
+                    "{mac} is the MAC address of pod {pod}; choose another, for a virtual machine in its macAddress"
+                );
                 Err(interface.problem(annotations::field(MAC), message))
             }
         }
