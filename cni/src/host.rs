@@ -16,8 +16,8 @@
 //! Invariants:
 //! - A second set-up changes nothing, and the removal restores the node's previous state.
 //! - No route of another program is removed or replaced.
-//! - Packets for weft's networks do not follow the default route, even without `weft0`. After a
-//!   boot that holds from the set-up or the first pod on.
+//! - Packets for the cluster's networks do not follow the default route, even without `weft0`.
+//!   After a boot that holds from the set-up or the first pod on.
 //!
 //! Must not: depend on a Service, a pod or another node.
 
@@ -34,7 +34,7 @@ mod uplinks;
 use std::{net::IpAddr, ops::RangeInclusive, path::PathBuf, time::Duration};
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-use weft_schema::internal::holder::UPLINKS;
+use weft_schema::internal::holder::{BLOCKED, OWN_ADDRESS, OWN_ADDRESSES_MAX, UPLINKS};
 use weft_schema::internal::settings::{Blocked, Encapsulation};
 use weft_schema::internal::vxlan;
 use weft_schema::{host_ports, service};
@@ -44,7 +44,7 @@ use crate::{
     attach::{Destinations, attach_with, routes},
     detach::{detach, remove_ports},
     host_interface::is_gone,
-    link::{Bypass, Mac, Marked, open_links},
+    link::{Detour, Mac, Marked, open_links},
     netns::Netns,
     ovs::LocalOvsdb,
     problems,
@@ -106,10 +106,18 @@ pub(crate) struct HostOptions {
 }
 
 impl HostOptions {
+    /// Returns the networks that the main table routes to `weft0`. Those of load balancers take a
+    /// [`Detour`] instead.
+    fn routed(&self, setup: &HostSetup) -> Vec<IpNet> {
+        let (mut networks, pools) = (setup.networks(), trunc(self.external_cidrs.clone()));
+        networks.retain(|network| !pools.contains(network));
+        networks
+    }
+
     /// Returns the networks that are unreachable without `weft0`. During a migration kube-proxy
     /// serves the host, and a program needs a route to a Service before it can connect.
     pub(crate) fn guarded(&self, setup: &HostSetup) -> Vec<IpNet> {
-        let mut networks = setup.networks();
+        let mut networks = self.routed(setup);
         if self.old.is_some() {
             let services = trunc(setup.service_cidrs.clone());
             networks.retain(|network| !services.contains(network));
@@ -149,9 +157,9 @@ pub(crate) async fn set_up_host_with(
         .set_unreachable(&options.guarded(setup))
         .await?;
     let external = trunc(options.external_cidrs.clone());
-    let bypasses = underlay.bypasses(&external);
+    let pools = underlay.detour(&external, &setup.service_cidrs);
     // The filter first, so that it exists before weft0 can receive a packet.
-    set_up_filter(setup, options, &underlay, &external, &bypasses).await?;
+    set_up_filter(setup, options, &underlay, &pools).await?;
     settings::apply(&setup.record)?;
     if let Err(error) = settings::size_connections(&setup.record) {
         tracing::warn!(error = %error.with_causes(), "the table of connections keeps its size");
@@ -175,42 +183,51 @@ pub(crate) async fn set_up_host_with(
     // The filter exists by now, so other nodes may accept VXLAN from this one.
     let is_vxlan = options.encapsulation == Encapsulation::Vxlan;
     let crossing = direct.or(is_vxlan.then(|| vxlan::ENTRY.to_owned()));
-    let records = Vec::from_iter(uplinks.record().into_iter().chain(crossing.clone()));
-    let record = (!records.is_empty()).then(|| records.join(","));
-    update_database(setup, overlap, record).await?;
-    let attached = attach_with(&what, Destinations::Networks(setup.networks())).await?;
+    let facts = Vec::from_iter(crossing.into_iter().chain(host_facts(options, &pools)));
+    update_database(setup, overlap, record(uplinks.record(), &facts)).await?;
+    // Before the main table loses the routes of pools that an earlier version has put there.
+    open_links()?
+        .set_detour(DIVERTED.table, INTERFACE, &pools)
+        .await?;
+    let attached = attach_with(&what, Destinations::Networks(options.routed(setup))).await?;
     settings::apply_to_interface(INTERFACE, &external)?;
     let everything = [Ipv4Net::default().into(), Ipv6Net::default().into()];
     for (marked, networks) in [(DIVERTED, &external[..]), (STRAYS, &everything)] {
         let routes = routes(&attached.addresses, &attached.gateways, networks);
         open_links()?.divert(marked, INTERFACE, &routes).await?;
     }
-    open_links()?.set_bypasses(INTERFACE, &bypasses).await?;
     route_answers(&attached).await?;
     let mut ovsdb = LocalOvsdb::new(&setup.ovsdb, setup.patience);
-    let is_apart = |it: &&Bypass| Some(&*it.interface) != underlay.interface_of_tunnel();
-    let apart = Vec::from_iter(bypasses.iter().filter(is_apart));
-    carriers::set(
-        &mut ovsdb,
-        &apart,
-        if is_vxlan { "vxlan" } else { "geneve" },
-    )
-    .await?;
+    let tunnel = if is_vxlan { "vxlan" } else { "geneve" };
+    carriers::set(&mut ovsdb, &underlay.apart(&external), tunnel).await?;
     if let Err(error) = uplinks.apply(&setup.record).await {
         tracing::warn!(error = %error.with_causes(), "this node can hold no address of a load balancer; that needs the kernel modules nft_dup_netdev and nft_fwd_netdev");
-        problems::set_external_id(&mut ovsdb, UPLINKS, crossing).await?;
+        problems::set_external_id(&mut ovsdb, UPLINKS, record(None, &facts)).await?;
     }
     upcalls::check(&attached.gateways).await?;
     tracing::info!(node = %setup.node, addresses = ?attached.addresses, "host side set up");
     Ok(attached)
 }
 
+/// Returns the entries about the host itself for the record of uplinks. Only egress addresses need
+/// the node's further addresses, and they are among the pools.
+fn host_facts(options: &HostOptions, pools: &Detour) -> impl Iterator<Item = String> {
+    let is_needed = |it: &&IpAddr| !pools.networks.is_empty() && Some(**it) != options.tunnel;
+    let own = pools.own.iter().filter(is_needed).take(OWN_ADDRESSES_MAX);
+    let blocked = options.blocked.iter().map(|it| format!("{BLOCKED} {it}"));
+    own.map(|it| format!("{OWN_ADDRESS} {it}")).chain(blocked)
+}
+
+/// Returns the value of [`UPLINKS`]. `None` without entries.
+fn record(uplinks: Option<String>, others: &[String]) -> Option<String> {
+    Some([uplinks.as_slice(), others].concat().join(",")).filter(|it| !it.is_empty())
+}
+
 async fn set_up_filter(
     setup: &HostSetup,
     options: &HostOptions,
     underlay: &Underlay,
-    external: &[IpNet],
-    bypasses: &[Bypass],
+    pools: &Detour,
 ) -> Result<(), Error> {
     let own: Vec<IpNet> = trunc([&setup.cluster_cidrs[..], &setup.join_cidrs].concat());
     let kept = ports::kept(&setup.node_ports);
@@ -229,14 +246,13 @@ async fn set_up_filter(
         node_ports: &setup.node_ports,
         kept: &kept,
         answers: ANSWERS.mark,
-        external,
+        pools,
         diverted: DIVERTED.mark,
         strays: (&uplinks.unwrap_or_default(), STRAYS.mark),
         encapsulation: options.encapsulation,
         pods: &setup.cluster_cidrs,
         services: &setup.service_cidrs,
         join: &setup.join_cidrs,
-        bypasses,
         blocked: &options.blocked,
         old: options.old.as_ref(),
     };
@@ -345,9 +361,10 @@ async fn remove_routing() -> Result<(), Error> {
     let answers = links.remove_marked_rules(ANSWERS).await;
     let diverted = links.remove_diversion(DIVERTED).await;
     let diverted = diverted.and(links.remove_diversion(STRAYS).await);
-    let bypasses = links.set_bypasses(INTERFACE, &[]).await;
+    let none = Detour::default();
+    let detour = links.set_detour(DIVERTED.table, INTERFACE, &none).await;
     let unreachable = links.set_unreachable(&[]).await;
-    answers.and(diverted).and(bypasses).and(unreachable)
+    answers.and(diverted).and(detour).and(unreachable)
 }
 
 fn trunc(networks: Vec<IpNet>) -> Vec<IpNet> {

@@ -5,7 +5,7 @@
 //! exists.
 
 mod alias;
-mod bypass;
+mod detour;
 mod diverted;
 mod marked;
 mod route;
@@ -37,7 +37,7 @@ use crate::{
 };
 
 pub(crate) use alias::ALIAS_MAX;
-pub(crate) use bypass::Bypass;
+pub(crate) use detour::Detour;
 pub use marked::Marked;
 #[expect(deprecated, reason = "still public")]
 pub use route::Way;

@@ -10,23 +10,23 @@ use uuid::Uuid;
 use weft_schema::internal::holder::LINK_OF;
 use weft_schema::vswitch::Interface;
 
-use super::bridge::add_port;
-use crate::{Error, detach::remove_ports, link::Bypass, ovs::LocalOvsdb};
+use super::{bridge::add_port, overlaps::ConnectedPool};
+use crate::{Error, detach::remove_ports, ovs::LocalOvsdb};
 
 /// Replaces the ports. `kind` is the type of the node's tunnel, so that no further UDP port opens.
 pub(super) async fn set(
     ovsdb: &mut LocalOvsdb,
-    pools: &[&Bypass],
+    pools: &[ConnectedPool<'_>],
     kind: &str,
 ) -> Result<(), Error> {
     let mut uplinks = BTreeMap::new();
-    for Bypass {
+    for ConnectedPool {
         pool,
         own,
         interface,
     } in pools
     {
-        let first = || (own.addr(), interface.clone());
+        let first = || (*own, (*interface).to_owned());
         uplinks.entry(interface).or_insert_with(first).1 += &format!(" {pool}");
     }
     let wanted = uplinks

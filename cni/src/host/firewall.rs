@@ -73,7 +73,7 @@ use weft_schema::internal::{
 use weft_schema::{host_ports::Ports, node_health, service};
 
 use super::INTERFACE;
-use crate::{Error, link::Bypass};
+use crate::{Error, link::Detour};
 
 /// Parameters of the table.
 pub(super) struct Rules<'a> {
@@ -87,7 +87,7 @@ pub(super) struct Rules<'a> {
     /// is compared, because other programs may set single bits.
     pub answers: u32,
     /// Networks of load balancers.
-    pub external: &'a [IpNet],
+    pub pools: &'a Detour,
     /// Mark of packets to addresses in these networks that the node has itself.
     pub diverted: u32,
     /// The interfaces at which packets of other load balancers arrive, and the mark of these.
@@ -100,8 +100,6 @@ pub(super) struct Rules<'a> {
     pub services: &'a [IpNet],
     /// Networks of the addresses of hosts.
     pub join: &'a [IpNet],
-    /// The networks of load balancers that are a part of the node's subnets.
-    pub bypasses: &'a [Bypass],
     /// Destinations that pods must not reach.
     pub blocked: &'a [Blocked],
     /// The pod network that weft is replacing.
@@ -113,7 +111,7 @@ pub(super) async fn apply(rules: &Rules<'_>) -> Result<(), Error> {
     let beside = |old| migration::text(old, rules.own, rules.services);
     let beside = rules.old.map(beside).unwrap_or_default() + &against_returns(rules.services);
     let beside =
-        beside + &neighbours::text(rules.bypasses, rules.diverted) + &blocked::text(rules.blocked);
+        beside + &neighbours::text(rules.pools, rules.diverted) + &blocked::text(rules.blocked);
     let beside = beside + &strays::text(rules.strays.0, rules.strays.1);
     let beside = match rules.encapsulation {
         Encapsulation::Geneve => beside,
@@ -133,7 +131,7 @@ pub(super) async fn apply(rules: &Rules<'_>) -> Result<(), Error> {
     if let Err(error) = nft(what, &programs::text(rules.node_ports)).await {
         tracing::warn!(%error, "this node will not reach its own programs that start later on a node port; that needs Linux 5.11 and the modules nft_dup_ipv4 and nft_dup_ipv6");
     }
-    if let Err(error) = nft(what, &replies::text(rules.join, rules.external)).await {
+    if let Err(error) = nft(what, &replies::text(rules.join, &rules.pools.networks)).await {
         tracing::warn!(%error, "UDP servers of this node must bind to an address to reply to its pods; otherwise they need Linux 5.11");
     }
     for family in FAMILIES {
@@ -163,7 +161,7 @@ fn diversion(rules: &Rules<'_>) -> String {
         let kept: Vec<String> = kept.map(|(_, port)| port.to_string()).collect();
         format!("{protocol} dport != {{ {} }}", kept.join(", "))
     };
-    for network in rules.external {
+    for network in &rules.pools.networks {
         let family = if network.addr().is_ipv4() {
             "ip"
         } else {
@@ -224,6 +222,11 @@ fn beside_direct_path(pods: &[IpNet]) -> String {
         );
     }
     text
+}
+
+/// Returns whether a rule can have the name of an interface between quotes.
+pub(super) fn is_quotable(name: &str) -> bool {
+    !name.contains(['"', '\\'])
 }
 
 /// Returns each family that has one of these networks, with the set of its networks.
@@ -475,7 +478,7 @@ fn missing(what: &'static str) -> impl FnOnce(io::Error) -> Error {
 
 /// Names of the address families in nftables.
 const FAMILIES: [&str; 2] = ["ip", "ip6"];
-const TABLE: &str = "weft";
+pub(super) const TABLE: &str = "weft";
 /// Priority of the translation of node ports: after `dstnat`, which is -100.
 const TRANSLATION: i32 = -98;
 /// Port of Geneve (RFC 8926 §3.3).
@@ -497,14 +500,13 @@ mod tests {
             node_ports: &(30000..=32767),
             kept,
             answers: 0x77,
-            external: &[],
+            pools: &Detour::default(),
             diverted: 0x78,
             strays: (&[], 0x79),
             encapsulation: Encapsulation::Geneve,
             pods: &[],
             services: &[],
             join: &[],
-            bypasses: &[],
             blocked: &[],
             old: None,
         };

@@ -11,14 +11,14 @@
 //!
 //! An address is *additional* if the node does not need it to reach its neighbours.
 
-use std::net::IpAddr;
+use std::{collections::BTreeSet, net::IpAddr};
 
 use ipnet::IpNet;
 
-use super::{HostSetup, INTERFACE};
+use super::{HostSetup, INTERFACE, firewall::is_quotable};
 use crate::{
     Error,
-    link::{Bypass, open_links},
+    link::{Detour, open_links},
 };
 
 /// Addresses and routes of the node without those of `weft0`, each with its interface.
@@ -28,6 +28,15 @@ pub(super) struct Underlay {
     routes: Vec<(IpNet, String)>,
     /// The tunnel address, if it is known.
     tunnel: Option<IpAddr>,
+}
+
+/// A pool within a subnet of the node.
+pub(super) struct ConnectedPool<'a> {
+    pub(super) pool: IpNet,
+    /// The node's address in that subnet.
+    pub(super) own: IpAddr,
+    /// The interface with that address.
+    pub(super) interface: &'a str,
 }
 
 impl Underlay {
@@ -81,19 +90,38 @@ impl Underlay {
         Some(&self.around(network).max_by_key(|it| it.0.prefix_len())?.1)
     }
 
-    /// Returns a bypass for each address of the node beside one of these pools.
-    pub(super) fn bypasses(&self, pools: &[IpNet]) -> Vec<Bypass> {
-        let of_pool = |pool: IpNet| {
-            let uplink = self.interface_around(pool);
-            let all = self.around(pool).filter(move |it| Some(&*it.1) == uplink);
-            let beside = all.filter(|it| !pools.iter().any(|pool| pool.contains(&it.0.addr())));
-            beside.cloned().map(move |(own, interface)| Bypass {
-                pool,
+    /// Returns the packets for these pools that go to the switch first. `services` has all networks
+    /// of Services: an address in them is not the node's own.
+    pub(super) fn detour(&self, pools: &[IpNet], services: &[IpNet]) -> Detour {
+        let is_own = |address: &IpAddr| {
+            let is_link_local = matches!(address, IpAddr::V6(it) if it.is_unicast_link_local());
+            !is_link_local
+                && !address.is_loopback()
+                && !services.iter().any(|it| it.contains(address))
+        };
+        let own = self.addresses.iter().map(|it| it.0.addr()).filter(is_own);
+        let except = pools.iter().flat_map(|pool| self.routes_within(*pool));
+        Detour {
+            networks: pools.to_vec(),
+            except: except.map(|it| it.0).collect(),
+            own: BTreeSet::from_iter(own).into_iter().collect(),
+        }
+    }
+
+    /// Returns the pools in the subnets of other interfaces than that of the tunnel.
+    pub(super) fn apart(&self, pools: &[IpNet]) -> Vec<ConnectedPool<'_>> {
+        let of_pool = |pool: &IpNet| {
+            let interface = self.interface_around(*pool)?;
+            let all = self.around(*pool).filter(|it| it.1 == interface);
+            let is_beside = |own: &IpAddr| !pools.iter().any(|it| it.contains(own));
+            let own = all.map(|it| it.0.addr()).find(is_beside)?;
+            (Some(interface) != self.interface_of_tunnel()).then_some(ConnectedPool {
+                pool: *pool,
                 own,
                 interface,
             })
         };
-        pools.iter().copied().flat_map(of_pool).collect()
+        pools.iter().filter_map(of_pool).collect()
     }
 
     fn around(&self, network: IpNet) -> impl Iterator<Item = &(IpNet, String)> {
@@ -112,8 +140,7 @@ impl Underlay {
     pub(super) fn uplinks(&self) -> Vec<&str> {
         let defaults = self.routes.iter().filter(|it| it.0.prefix_len() == 0);
         let mut all = Vec::from_iter(defaults.map(|it| &*it.1).chain(self.interface_of_tunnel()));
-        // The names go into rules, between quotes.
-        all.retain(|name| !name.contains(['"', '\\']));
+        all.retain(|name| is_quotable(name));
         all.sort_unstable();
         all.dedup();
         all
@@ -140,10 +167,15 @@ impl Underlay {
             let address = || format!("{own} of interface {interface}");
             found = found.or(is_problem.then(address));
         }
-        let is_of_address = |to: &IpNet| self.addresses.iter().any(|it| it.0.trunc() == *to);
-        let mut routes = self.routes.iter().filter(|(to, _)| !is_of_address(to));
-        let route = routes.find(|(to, _)| *to != network && network.contains(to));
+        let route = self.routes_within(network).next();
         Ok(found.or(route.map(|(to, name)| format!("the route to {to} through {name}"))))
+    }
+
+    /// Returns the routes to a part of a network, except those to the node's subnets.
+    fn routes_within(&self, network: IpNet) -> impl Iterator<Item = &(IpNet, String)> {
+        let is_of_address = |to: &IpNet| self.addresses.iter().any(|it| it.0.trunc() == *to);
+        let routes = self.routes.iter();
+        routes.filter(move |(to, _)| *to != network && network.contains(to) && !is_of_address(to))
     }
 
     /// Returns whether an address in a network is alone in its subnet, or shares the subnet with

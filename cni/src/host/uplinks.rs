@@ -4,6 +4,7 @@
 //! ```text
 //! table netdev weft
 //!   ingress of an interface   requests about these networks          a copy to weft0
+//!                             claims of other machines in them       the same
 //!   ingress of weft0          answers with that interface's MAC      out of the interface
 //! ```
 //!
@@ -14,12 +15,16 @@
 //! An interface receives solicitations only for multicast groups that it has joined, and the host
 //! has none of these addresses. So an uplink of IPv6 receives all multicast.
 //!
+//! The table also tags the controller's probes of the host, and `inet weft` translates only tagged
+//! ones. So the controller notices if this table is gone.
+//!
 //! Must not: depend on an address of a Service, or on which node holds it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use ipnet::IpNet;
+use weft_schema::service::PROBES;
 
 use super::overlaps::Underlay;
 use super::{INTERFACE, firewall, settings};
@@ -48,8 +53,7 @@ impl Uplinks {
             let connected = underlay.interface_around(*network);
             let name = connected.or_else(|| underlay.interface_of_tunnel());
             let link = all.iter().find(|link| Some(link.name.as_str()) == name);
-            // The name goes into rules, between quotes.
-            let link = link.filter(|link| !link.name.contains(['"', '\\']));
+            let link = link.filter(|link| firewall::is_quotable(&link.name));
             if let Some((link, mac)) = link.and_then(|link| Some((link, link.mac?)))
                 && mac != Mac([0; 6])
             {
@@ -114,15 +118,18 @@ impl Uplinks {
             let networks = IpNet::aggregate(networks);
             let (ipv4, ipv6): (Vec<_>, Vec<_>) =
                 networks.iter().partition(|it| it.addr().is_ipv4());
-            let mut add = |request: String, answer: String| {
-                *requests.entry(interface).or_default() +=
-                    &format!("        {request} dup to \"{INTERFACE}\" accept\n");
+            let mut add = |request: String, claim: String, answer: String| {
+                for frames in [request, claim] {
+                    *requests.entry(interface).or_default() +=
+                        &format!("        {frames} dup to \"{INTERFACE}\" accept\n");
+                }
                 answers += &format!("        ether saddr {mac} {answer} fwd to \"{interface}\"\n");
             };
             if !ipv4.is_empty() {
                 let all = set(&ipv4, ToString::to_string);
                 add(
                     format!("arp operation request arp daddr ip {all}"),
+                    format!("ether daddr ff:ff:ff:ff:ff:ff arp saddr ip {all}"),
                     format!("arp saddr ip {all}"),
                 );
             }
@@ -131,6 +138,9 @@ impl Uplinks {
                 let (targets, all) = (set(&ipv6, range), set(&ipv6, ToString::to_string));
                 add(
                     format!("icmpv6 type nd-neighbor-solicit @th,64,128 {targets}"),
+                    format!(
+                        "ip6 daddr ff02::1 icmpv6 type nd-neighbor-advert @th,64,128 {targets}"
+                    ),
                     format!("ip6 saddr {all} icmpv6 type nd-neighbor-advert"),
                 );
             }
@@ -138,6 +148,7 @@ impl Uplinks {
         if requests.is_empty() {
             return String::new();
         }
+        answers += &format!("        udp sport {PROBES} meta priority set {PASSED}\n");
         let chains = requests
             .into_iter()
             .chain([(INTERFACE, answers)])
@@ -148,7 +159,12 @@ impl Uplinks {
                 "    chain ingress_{number} {{\n        {hook}; policy accept;\n{rules}    }}\n"
             )
         });
-        format!("table netdev weft {{\n{}}}\n", String::from_iter(chains))
+        format!(
+            "table netdev weft {{\n{}}}
+insert rule inet {} node_ports iifname \"{INTERFACE}\" udp sport {PROBES} meta priority != {PASSED} return\n",
+            String::from_iter(chains),
+            firewall::TABLE
+        )
     }
 }
 
@@ -165,3 +181,6 @@ fn range(network: &IpNet) -> String {
     let (first, last) = (network.network(), network.broadcast());
     format!("{:#x}-{:#x}", first.to_bits(), last.to_bits())
 }
+
+/// The tag of probes, a class of traffic control. Other programs may overwrite a mark.
+const PASSED: &str = "77:65";

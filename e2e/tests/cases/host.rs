@@ -11,6 +11,7 @@ use std::{
 use anyhow::{Context, ensure};
 use tokio::{io::AsyncReadExt, net::UnixStream};
 use weft_cni::netns::Netns;
+use weft_fabric::internal::{POOLS, set_up_host};
 use weft_fabric::{
     host::{GATEWAY4, GATEWAY6, Networks, OUTSIDE4, OUTSIDE6},
     node::{Node, underlay_ipv4, underlay_ipv6},
@@ -196,6 +197,7 @@ pub(super) async fn a_host_without_its_network_settings_is_reported_until_it_is_
                 "the IPv6 address or the routes",
             ),
             ("nft delete table inet weft", "the nftables table"),
+            ("nft delete table netdev weft", "netdev weft"),
             (
                 "echo 0 > /proc/sys/net/ipv4/ip_forward",
                 "it forwards no IPv4 packets",
@@ -210,9 +212,7 @@ pub(super) async fn a_host_without_its_network_settings_is_reported_until_it_is_
             let reported = await_lines(lab, "host of n1 does not answer", number);
             let line = reported.await.with_context(|| fault.to_owned())?;
             ensure!(line.contains(reason), "{fault}: {line}");
-            nodes[0]
-                .set_up_host(&Networks::default(), scaled(PATIENCE))
-                .await?;
+            set_up_host(&nodes[0], POOLS).await?;
             let repaired = await_lines(lab, "host of n1 answers again", number);
             repaired.await.with_context(|| fault.to_owned())?;
         }
@@ -221,7 +221,8 @@ pub(super) async fn a_host_without_its_network_settings_is_reported_until_it_is_
         nodes[0].run("ip", &["link", "del", "weft0"]).await?;
         lab.expect("could not open network device");
         // Open vSwitch still asks for the state of the port that it has just lost.
-        lab.expect("on nonexistent port");
+        lab.expect("STP status on nonexistent port");
+        lab.expect("STP stats on nonexistent port");
         lab.expect("failed: No such device");
         restart_switch(lab, &nodes[0]).await?;
         await_host("n1", "missing").await?;

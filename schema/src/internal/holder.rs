@@ -21,6 +21,14 @@ pub const SPARES: &str = "weft-spares";
 /// The [direct path](super::direct) and [VXLAN](super::vxlan) have entries of other kinds.
 pub const UPLINKS: &str = "weft-uplinks";
 
+/// First word of an entry of [`UPLINKS`] with a further address of the node.
+pub const OWN_ADDRESS: &str = "own";
+/// Most such entries of a node.
+pub const OWN_ADDRESSES_MAX: usize = 16;
+
+/// First word of an entry of [`UPLINKS`] with a destination that the host refuses to pods.
+pub const BLOCKED: &str = "blocked";
+
 /// Key of `Interface.external_ids` on a port that shows the link of an uplink: the name of that
 /// interface, then its networks, separated by spaces.
 pub const LINK_OF: &str = "weft-link-of";
@@ -38,6 +46,9 @@ pub const EGRESS_IP: &str = "weft-egress-ip";
 /// Name of an address set without a row, for the matches of `Logical_Router_Policy`. It has the
 /// tunnel addresses of all nodes.
 pub const TUNNEL_ADDRESSES: &str = "weft_tunnel_addresses";
+
+/// Name of another such set. It has the [further addresses](OWN_ADDRESS) of all nodes.
+pub const HOST_ADDRESSES: &str = "weft_host_addresses";
 
 /// Returns the addresses in the `external_ids` of an `HA_Chassis_Group`, whether held or routed.
 #[must_use]

@@ -13,8 +13,10 @@ pub(super) fn text(all: &[Blocked]) -> String {
         text += &format!("add chain {chain} {{ type filter hook {hook} priority filter; }}\n");
         text += &rule(&format!("iifname != \"{INTERFACE}\" return"));
         text += &rule("ct direction reply return");
-        // Some clouds have their resolver at the address of their metadata service.
-        text += &rule("meta l4proto { tcp, udp } th dport 53 return");
+        let dns = Blocked::EXCEPT;
+        text += &rule(&format!(
+            "meta l4proto {{ tcp, udp }} th dport {dns} return"
+        ));
         for blocked in all {
             text += &rule(&match blocked {
                 Blocked::Port(port) => format!("tcp dport {port} reject with tcp reset"),

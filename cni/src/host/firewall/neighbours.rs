@@ -1,37 +1,42 @@
-//! Rules for pools that are a part of the node's subnet, where other machines may have addresses.
+//! Rules for the pools of load balancers, in which other machines may have addresses.
 //!
-//! Packets for such a pool go to the switch first. It returns those for which it has no Service,
-//! and [`Bypass`] routes them to the subnet.
+//! Packets for a pool take a [`Detour`] through the switch. It returns those for which it has no
+//! Service, and the node's own routes apply to them.
 //!
 //! Another node may know a Service that this switch does not have yet. It would take a pod's packet
 //! for that of a client outside, and other policies would apply. So returned packets leave with a
-//! fixed TTL, which nodes drop.
+//! TTL that no other sender uses, and no node passes them to its switch. That also prevents loops.
 
-use super::{INTERFACE, TABLE};
-use crate::link::Bypass;
+use std::ops::RangeInclusive;
+
+use ipnet::IpNet;
+
+use super::{INTERFACE, TABLE, sets};
+use crate::link::Detour;
 
 /// Returns the commands that add this to weft's table. The mark `diverted` routes to `weft0`.
-pub(super) fn text(all: &[Bypass], diverted: u32) -> String {
-    let of_pool = |Bypass { pool, own, .. }: &Bypass| {
-        let (ip, ttl) = match pool.addr().is_ipv4() {
-            true => ("ip", "ip ttl"),
-            false => ("ip6", "ip6 hoplimit"),
-        };
-        let (rule, subnet) = (format!("add rule inet {TABLE}"), own.trunc());
-        let returned =
-            format!("returns iifname \"{INTERFACE}\" {ip} daddr {pool} ct direction original");
-        // A pool can have several bypasses. Without `accept`, the next would drop the packet.
-        // The last rule is for programs that bind their socket to the node's address.
-        format!(
-            "{rule} {returned} {ttl} <= {RETURNED} drop
-{rule} {returned} {ttl} set {RETURNED} accept
-{rule} clients {ip} saddr {subnet} {ip} daddr {pool} {ttl} {RETURNED} drop
-{rule} answers {ip} saddr {subnet} {ip} daddr {pool} ct direction original fib daddr type != local meta mark set {diverted:#x}
-"
-        )
-    };
-    all.iter().map(of_pool).collect()
+pub(super) fn text(detour: &Detour, diverted: u32) -> String {
+    let own = Vec::from_iter(detour.own.iter().copied().map(IpNet::from));
+    let (rule, (least, first)) = (format!("add rule inet {TABLE}"), RETURNED.into_inner());
+    let mut text = String::new();
+    for (ip, pools) in sets(&detour.networks) {
+        let ttl = if ip == "ip" { "ip ttl" } else { "ip6 hoplimit" };
+        let except = sets(&detour.except).filter(|it| it.0 == ip);
+        let except = String::from_iter(except.map(|(_, set)| format!(" {ip} daddr != {set}")));
+        let to_pool = format!("{ip} daddr {pools}{except} ct direction original");
+        text += &format!(
+            "{rule} returns iifname \"{INTERFACE}\" {to_pool} {ttl} set {first}
+{rule} returns oifname \"{INTERFACE}\" {ttl} {least}-{first} {to_pool} drop\n"
+        );
+        // Programs that bind their socket to the node's address need the Services too.
+        for (_, own) in sets(&own).filter(|it| it.0 == ip) {
+            text += &format!(
+                "{rule} answers {to_pool} {ip} saddr {own} fib daddr type != local meta mark set {diverted:#x}\n"
+            );
+        }
+    }
+    text
 }
 
-/// Systems start with a TTL of 64, 128 or 255, and a neighbour's packet passes no router.
-const RETURNED: u8 = 37;
+/// The TTL of a returned packet, within 20 hops. Systems start with 64, 128 or 255.
+const RETURNED: RangeInclusive<u8> = 170..=190;

@@ -252,7 +252,9 @@ impl Target {
                 format!("it forwards no {family} packets, or another packet filter drops them")
             }
             Cause::NotTranslated => {
-                format!("the {family} rules of the nftables table \"inet weft\" are missing")
+                format!(
+                    "the {family} rules of the nftables table \"inet weft\" are missing, or the table \"netdev weft\""
+                )
             }
             Cause::NotRouted => format!("the {family} route to the pods' network is missing"),
         }

@@ -136,7 +136,7 @@ pub(crate) fn a_reinstallation_with_helm_attaches_running_pods_again(
 /// Prints leftovers of the host network, Open vSwitch and the CNI plugin. It matches whole words,
 /// because interfaces of running pods can have names such as weft0c1f….
 const LEFT: &str = "ip -o link | grep -wE 'weft0|br-int|br-phy|ovs-netdev'
-(ip route; ip -6 route; ip rule) | grep -wE 'weft0|br-phy|metric 2003134068|lookup 17[78]'
+(ip route; ip -6 route; ip rule) | grep -wE 'weft0|br-phy|metric 2003134068|lookup 17[78]|180:|goto'
 nft list tables | grep weft
 ls -d /opt/cni/bin/weft-* /etc/cni/net.d/* /etc/openvswitch/weft /run/weft/* 2>/dev/null
 find -L /etc/openvswitch /var/lib/openvswitch -type f 2>/dev/null

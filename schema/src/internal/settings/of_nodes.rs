@@ -13,10 +13,30 @@ pub enum Blocked {
     Address(std::net::IpAddr),
 }
 
+impl Blocked {
+    /// The port that stays open. Some clouds have their resolver at the address of their metadata
+    /// service.
+    pub const EXCEPT: u16 = 53;
+}
+
+impl std::fmt::Display for Blocked {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Blocked::Port(port) => port.fmt(f),
+            Blocked::Address(address) => address.fmt(f),
+        }
+    }
+}
+
 impl std::str::FromStr for Blocked {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        if text.parse() == Ok(Self::EXCEPT) {
+            return Err(format!(
+                "port {text} stays open for DNS; deny it with a policy"
+            ));
+        }
         let (port, address) = (
             text.parse().map(Self::Port),
             text.parse().map(Self::Address),
