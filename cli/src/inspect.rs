@@ -57,12 +57,7 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
             };
         }
         Inspect::Ui(it) => {
-            let controllers = match plugin {
-                Some(plugin) => {
-                    ui::Controllers::Cluster(Replicas::new(plugin.options, &it.target)?)
-                }
-                None => ui::Controllers::Here(it.target.checked_socket()?),
-            };
+            let controllers = source::Source::new(plugin, &it.target)?;
             return ui::run(it.port, controllers).await.map(fine);
         }
         Inspect::Examine(it) => return exam::run(it, plugin).await,
@@ -92,8 +87,10 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
             snapshot => snapshot,
         },
     };
-    if let Ok(traced) = &mut snapshot {
-        exam::probe_direct_paths(plugin, &common.target, traced).await;
+    if let Ok(snapshot) = &mut snapshot
+        && let Ok(source) = source::Source::new(plugin, &common.target)
+    {
+        exam::probes::complete(&source, &query, snapshot).await;
     }
     // Without `--check`, `weft status` fails only if it gets no answer.
     let is_report = matches!(command, Inspect::Status(it) if !it.check);

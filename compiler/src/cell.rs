@@ -210,6 +210,8 @@ macro_rules! table {
     relation PluggedNodes(port: Arc<str>) -> NodeName;
     /// Networks that a subnet of some node contains.
     relation ConnectedUplinks -> IpNet;
+    /// The addresses that nodes have besides those of their tunnels.
+    relation HostAddresses -> IpAddr;
     /// Nodes in a topology zone, according to the ports of their hosts.
     relation NodesInZone(zone: Arc<str>) -> NodeName;
     /// Sets and routers that list a load balancer directly, not in a group.

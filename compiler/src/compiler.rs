@@ -10,6 +10,7 @@ use uuid::Uuid;
 use weft_schema::internal::ExtraChange;
 use weft_schema::internal::RECORD;
 use weft_schema::internal::encryption::Step;
+use weft_schema::internal::settings::Blocked;
 use weft_schema::nb::{self, support::Unserved};
 
 use crate::cell::{self, Assignments, Context, Emission, Engine, HolderChanges, Holding, Value};
@@ -213,15 +214,26 @@ pub fn apply_extra(compiler: &mut Compiler, input: ExtraInput) {
         }
         ExtraInput::Uplinks(node, uplinks) => {
             let emissions = |value: Option<&Value>| {
-                let networks = value.and_then(cell::Uplinks::held).into_iter();
-                let networks = networks.flat_map(|uplinks| uplinks.connected());
-                Vec::from_iter(networks.map(|it| Emission::member(cell::ConnectedUplinks, it)))
+                let Some(uplinks) = value.and_then(cell::Uplinks::held) else {
+                    return Vec::new();
+                };
+                let network = |it| Emission::member(cell::ConnectedUplinks, it);
+                let address = |it| Emission::member(cell::HostAddresses, it);
+                let networks = uplinks.connected().map(network);
+                Vec::from_iter(networks.chain(uplinks.own_addresses().map(address)))
             };
             let (key, value) = (cell::Uplinks(node).into(), uplinks.map(cell::Uplinks::hold));
             let engine = &mut compiler.engine;
             engine.set_input(key, value, |old, new| (emissions(new), emissions(old)));
         }
     }
+}
+
+/// Returns whether the host of a node refuses a destination to pods, according to its set-up.
+#[must_use]
+pub fn host_blocks(compiler: &Compiler, node: &str, what: Blocked) -> bool {
+    let uplinks = compiler.engine.get(cell::Uplinks(node.into()));
+    uplinks.is_some_and(|it| it.blocks(what))
 }
 
 /// Returns the groups of candidates and the watches that have changed since the last call.

@@ -16,6 +16,7 @@
 //! Must not: import `flow.rs` or `address.rs` from `row.rs`.
 
 pub(crate) mod address;
+pub(crate) mod claim;
 pub(crate) mod flow;
 pub(crate) mod model;
 pub(crate) mod row;

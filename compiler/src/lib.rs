@@ -95,7 +95,7 @@ pub mod internal {
     };
     pub use crate::compilation::shared_map::{Difference, Packed, SHARDS, SharedMap};
     pub use crate::compiler::{
-        apply_extra, bandwidth_meter, compile_layered, is_bandwidth_meter, layered,
+        apply_extra, bandwidth_meter, compile_layered, host_blocks, is_bandwidth_meter, layered,
         take_assignments, take_holder_changes, take_inherited, take_reused,
     };
     pub use crate::dhcp::dhcp_reply;
@@ -111,6 +111,7 @@ pub mod internal {
     pub use crate::encryption::{GUARD_OFPORT, encrypted, plain};
     pub use crate::gateway_port::takeover::Takeover;
     pub use crate::holder::address::HeldAddress;
+    pub use crate::holder::claim::read_claim;
     pub use crate::holder::model::{Duty, HolderGroup, Uplink, Uplinks, Watch, Watches};
     pub use crate::input::extra::ExtraInput;
     pub use crate::mirror::model::Tunnels as MirrorTunnels;

@@ -26,6 +26,7 @@ use openflow_rs::{
 use tokio::sync::oneshot;
 use weft_compiler::internal::Kind;
 use weft_compiler::tap::{FIRST_METER, TAPS_MAX};
+use weft_inspect::internal::BUSY;
 
 /// An order. Numbers are IDs of taps.
 #[derive(Debug)]
@@ -127,11 +128,7 @@ impl Taps {
             Order::Reserve(id, place, rate) => {
                 let meter = match self.taps.iter().find(|it| it.1.place == place) {
                     Some((meter, tap)) if now >= tap.polled + YIELD => *meter,
-                    Some(_) => {
-                        return Err(
-                            "another command examines the same packets; try again when it has ended",
-                        );
-                    }
+                    Some(_) => return Err(BUSY),
                     None => (METERS.into_iter().find(|it| !self.taps.contains_key(it)))
                         .ok_or("too many commands examine its packets; end one")?,
                 };

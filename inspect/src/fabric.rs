@@ -4,6 +4,7 @@
 //! Must not: change a field, because it is part of a [`Snapshot`](crate::Snapshot).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +32,12 @@ pub struct Fabric {
     /// Where the port of a query is, if a port of its type has no single interface.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) whereabouts: Option<String>,
+    /// True if packets between pods cross nodes without a tunnel.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_direct_paths: bool,
+    /// The egress addresses of a trace whose replies need a route.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) routed_sources: BTreeSet<IpAddr>,
     pub(crate) columns: Vec<Column>,
     pub(crate) rows: Vec<Row>,
     /// Number of switches without a row.

@@ -18,6 +18,7 @@
 mod answer;
 mod bgp;
 mod connections;
+mod crossings;
 mod directory;
 pub mod document;
 mod encryption;
@@ -48,10 +49,11 @@ pub mod internal {
     use weft_compiler::{Input, NodeName};
 
     pub use crate::answer::report::Report;
-    pub use crate::answer::trace::direct_hop;
     pub use crate::bgp::BgpSession;
+    pub use crate::crossings::{BUSY, crossings_to_probe, set_direct_paths};
     pub use crate::directory::policy_of;
     pub use crate::encryption::{ENCRYPTION_FAULT, EncryptionFacts, NodeEncryption};
+    pub use crate::holders::CONTESTED;
     pub use crate::holders::NextHops;
     pub use crate::live_migration::Migration;
     pub use crate::observer::floods::{DroppedRequests, dropped_requests};

@@ -409,6 +409,10 @@ impl Observer {
                 }
                 Err(failure) => snapshot.failure = Some(failure),
             },
+            (Query::Crossings(.., pairs), _) => {
+                let ends = BTreeSet::from_iter(pairs.iter().flat_map(|it| [&it.0, &it.1]));
+                snapshot.nodes.retain(|name, _| ends.contains(name));
+            }
             (Query::Trace(_), None) => snapshot.is_ready = false,
         }
         if let Some(failure) = &snapshot.failure {

@@ -2,6 +2,8 @@
 //!
 //! Must not: change a field, because a command may be older or newer than the replica.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::connections::{Detail, Selection};
@@ -34,6 +36,9 @@ pub enum Query {
     /// Recorded connections.
     #[doc(hidden)]
     Connections(Selection),
+    /// Like [`Exam::Doctor`], but only from the first node of each pair to the second.
+    #[doc(hidden)]
+    Crossings(u64, Step, BTreeSet<(String, String)>),
 }
 
 impl Query {
@@ -43,6 +48,7 @@ impl Query {
         match self {
             Query::Trace(_) | Query::Exam(Exam::Flows(_) | Exam::Doctor(_, Step::Poll)) => true,
             Query::Exam(Exam::Drops { sample, .. }) => sample.is_some(),
+            Query::Crossings(_, step, _) => *step == Step::Poll,
             Query::Connections(selection) => selection.detail != Detail::Namespaces,
             _ => false,
         }

@@ -372,6 +372,14 @@ impl Snapshot {
             if other.is_ready {
                 all.source_trouble = all.source_trouble.or(other.source_trouble);
             }
+            // Only the replicas of an address's candidates see another machine announce it.
+            for problem in other.problems {
+                if problem.object.starts_with(crate::holders::CONTESTED)
+                    && !all.problems.contains(&problem)
+                {
+                    all.add_problem(ProblemKind::Other, || problem);
+                }
+            }
             all.fabric.sessions.extend(other.fabric.sessions);
             all.fabric.flooding.extend(other.fabric.flooding);
             if let Some(theirs) = other.fabric.connections {

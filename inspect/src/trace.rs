@@ -8,6 +8,7 @@
 mod denial;
 mod domain_names;
 mod ends;
+mod exits;
 mod listing;
 pub(crate) mod offline;
 mod packet;
@@ -155,7 +156,11 @@ fn follow(
                 resolved.map(|(name, it)| (name, paths::of(directory, held, sending, &it)));
             domain_names::qualify(&mut paths, sending, resolved);
         }
+        let exits = exits::of(directory, &outcome);
+        let sources = exits.iter().filter_map(|it| it.routed_source(held));
+        snapshot.fabric.routed_sources.extend(sources);
         for path in &mut paths {
+            exits::refuse_blocked(path, &exits, compiler);
             if sending.is_ping_by_default && !path.is_delivered && !path.is_open {
                 path.notes
                     .push("This traced a ping. For TCP, add :PORT to the receiver.".to_owned());

@@ -25,10 +25,11 @@ impl Source {
 
     pub(super) async fn ask(&self, query: &Query) -> Result<Snapshot> {
         // Only polls keep their `kubectl exec`. Ctrl-C ends those processes, and the last step must
-        // still arrive.
+        // still arrive. The probes of a trace are short, so their nodes may wait for the expiry.
         let is_poll = matches!(
             query,
             Query::Exam(Exam::Capture(_, Step::Poll, _) | Exam::Doctor(_, Step::Poll))
+                | Query::Crossings(..)
         );
         match self {
             Source::Cluster(replicas) if !is_poll => replicas.ask_once(query).await,

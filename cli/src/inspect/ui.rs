@@ -23,29 +23,23 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
 use weft_inspect::{Query, Snapshot, page};
 
-use super::{Replicas, now_ms};
+use super::{exam::probes, now_ms, source::Source};
 use crate::terminal::in_one_line;
 use crate::{shutdown, terminal};
 use access::{Access, Admission};
 
-/// The controllers that the pages are about.
-pub(super) enum Controllers {
-    Here(PathBuf),
-    Cluster(Replicas),
-}
-
-impl page::Source for Controllers {
+impl page::Source for Source {
     async fn ask(&self, query: &Query) -> Result<Snapshot, String> {
-        let snapshot = match self {
-            Controllers::Here(socket) => super::ask(socket, query).await,
-            Controllers::Cluster(replicas) => replicas.ask(query).await,
-        };
-        snapshot.map_err(|error| in_one_line(&error))
+        let mut snapshot = self.poll(query).await.map_err(|it| in_one_line(&it))?;
+        if matches!(query, Query::Trace(_)) {
+            probes::complete(self, query, &mut snapshot).await;
+        }
+        Ok(snapshot)
     }
 }
 
 /// Serves until SIGINT, SIGTERM or SIGHUP.
-pub(super) async fn run(port: u16, controllers: Controllers) -> Result<()> {
+pub(super) async fn run(port: u16, controllers: Source) -> Result<()> {
     page::Source::ask(&controllers, &Query::Nodes)
         .await
         .map_err(anyhow::Error::msg)?;
@@ -72,13 +66,12 @@ pub(crate) fn of_demo() -> Result<(String, impl FnOnce(PathBuf) -> Result<()> + 
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
-        runtime.block_on(async {
-            serve(listener.try_into()?, &access, &Controllers::Here(socket)).await
-        })
+        runtime
+            .block_on(async { serve(listener.try_into()?, &access, &Source::Here(socket)).await })
     }))
 }
 
-async fn serve(listener: TcpListener, access: &Access, controllers: &Controllers) -> Result<()> {
+async fn serve(listener: TcpListener, access: &Access, controllers: &Source) -> Result<()> {
     let mut clients = FuturesUnordered::new();
     loop {
         tokio::select! {
@@ -90,7 +83,7 @@ async fn serve(listener: TcpListener, access: &Access, controllers: &Controllers
     }
 }
 
-async fn converse(stream: TcpStream, access: &Access, controllers: &Controllers) {
+async fn converse(stream: TcpStream, access: &Access, controllers: &Source) {
     let user = access::user_of(&stream);
     let service = service_fn(|request: Request<_>| async move {
         let (request, _) = request.into_parts();
@@ -101,11 +94,7 @@ async fn converse(stream: TcpStream, access: &Access, controllers: &Controllers)
     let _browser_is_gone = http.serve_connection(TokioIo::new(stream), service).await;
 }
 
-async fn respond(
-    request: &Parts,
-    admission: Admission,
-    controllers: &Controllers,
-) -> Response<String> {
+async fn respond(request: &Parts, admission: Admission, controllers: &Source) -> Response<String> {
     let mut response = Response::builder()
         .header(header::CONTENT_SECURITY_POLICY, POLICY)
         .header(header::CACHE_CONTROL, "no-store")

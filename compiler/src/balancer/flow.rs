@@ -25,6 +25,7 @@ mod address;
 mod affinity;
 mod answer;
 mod buckets;
+mod direct;
 mod router;
 mod slots;
 mod sources;

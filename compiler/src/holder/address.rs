@@ -19,6 +19,7 @@ use openflow_rs::{Action, Field, Match};
 use uuid::Uuid;
 use weft_expr::Mac;
 
+use super::claim;
 use super::flow::{Purpose, compile_group, forget_ingress_port};
 use super::model::Outlet;
 use super::row::outlet;
@@ -34,7 +35,8 @@ use crate::unit::draft::{Draft, physical_flow};
 /// An address that a node holds if no preferred candidate is alive.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HeldAddress {
-    address: IpAddr,
+    /// The address.
+    pub address: IpAddr,
     /// The node's watch ports for the candidates that are preferred to it. Empty on the first one.
     pub preferred: Vec<u16>,
 }
@@ -103,9 +105,13 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, group: Uuid, u
     }
     let (here, note) = (Scope::At(user.clone()), preferred.concat());
     for address in &resolved.addresses {
+        let mac = |node| Some(outlet(reader, node, *address)?.uplink.mac);
+        let macs = Vec::from_iter(resolved.candidates.iter().filter_map(mac));
         let Some(outlet) = outlet(reader, user, *address) else {
             continue;
         };
+        let frames = from_owner(Match::new(), *address).0;
+        draft.physical(&here, claim::flow(*address, frames, outlet.host, &macs));
         let (request, answer) = answer(*address, outlet);
         let flow = physical_flow(table::CLASSIFY, priority::HELD_ADDRESS, request, answer);
         draft.physical(&here, flow);
@@ -180,16 +186,7 @@ fn answer(address: IpAddr, outlet: Outlet) -> (Match, Vec<Action>) {
 /// the MAC of this node's interface and send it.
 fn send(address: IpAddr, outlet: Outlet, group: GroupId) -> (Match, Vec<Action>) {
     let any = Match::new().exact(Field::Metadata, 0u8);
-    let (frames, own) = match address {
-        IpAddr::V4(address) => {
-            let arp = any.exact(Field::EthType, EtherType::ARP.0);
-            (arp.exact(Field::ArpSpa, address.to_bits()), Field::ArpSha)
-        }
-        IpAddr::V6(address) => {
-            let all = discovery(any, ADVERTISEMENT);
-            (all.exact(Field::NdTarget, address.to_bits()), Field::NdTll)
-        }
-    };
+    let (frames, own) = from_owner(any, address);
     let mac = outlet.uplink.mac.to_bits();
     let actions = vec![
         Action::set(Field::EthSrc, mac),
@@ -198,6 +195,21 @@ fn send(address: IpAddr, outlet: Outlet, group: GroupId) -> (Match, Vec<Action>)
         Action::Group(group.get()),
     ];
     (frames, actions)
+}
+
+/// Limits a match to the frames whose sender states that it has an address. Also returns their
+/// field with the sender's MAC.
+fn from_owner(any: Match, address: IpAddr) -> (Match, Field) {
+    match address {
+        IpAddr::V4(address) => {
+            let arp = any.exact(Field::EthType, EtherType::ARP.0);
+            (arp.exact(Field::ArpSpa, address.to_bits()), Field::ArpSha)
+        }
+        IpAddr::V6(address) => {
+            let all = discovery(any, ADVERTISEMENT);
+            (all.exact(Field::NdTarget, address.to_bits()), Field::NdTll)
+        }
+    }
 }
 
 /// Matches the solicitations that the host has passed on. One that it has routed has a lower hop

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use weft_expr::Mac;
-use weft_schema::internal::{direct, holder::NO_LINK, vxlan};
+use weft_schema::internal::holder::{BLOCKED, NO_LINK, OWN_ADDRESS, OWN_ADDRESSES_MAX};
+use weft_schema::internal::{direct, settings::Blocked, vxlan};
 
 use crate::node::{NodeName, Ofport};
 
@@ -103,6 +104,10 @@ enum Role {
     Gateway,
     /// The node is set up for VXLAN. Network and MAC have no meaning.
     Vxlan,
+    /// The node has this address besides that of its tunnel. Network and MAC have no meaning.
+    Own(IpAddr),
+    /// The host refuses this destination to pods. Network and MAC have no meaning.
+    Blocked(Blocked),
 }
 
 /// The uplinks of a node.
@@ -120,13 +125,18 @@ impl Uplinks {
     #[must_use]
     pub fn parse(text: &str) -> Option<Uplinks> {
         let uplink = |entry: &str| {
-            if entry == vxlan::ENTRY {
+            let of_host = match entry.split_once(' ') {
+                Some((OWN_ADDRESS, address)) => Some(Role::Own(address.parse().ok()?)),
+                Some((BLOCKED, what)) => Some(Role::Blocked(what.parse().ok()?)),
+                _ => (entry == vxlan::ENTRY).then_some(Role::Vxlan),
+            };
+            if let Some(role) = of_host {
                 return Some(Uplink {
                     network: IpNet::default(),
                     mac: Mac::default(),
                     is_connected: false,
                     has_link: true,
-                    role: Role::Vxlan,
+                    role,
                 });
             }
             let mut words = entry.split_whitespace();
@@ -157,6 +167,25 @@ impl Uplinks {
         all.filter(|it| it.is_connected).map(|it| it.network)
     }
 
+    /// Returns the networks of load balancers that the host routes to its switch.
+    pub(crate) fn pools(&self) -> impl Iterator<Item = IpNet> {
+        self.with(Role::Pool).map(|it| it.network)
+    }
+
+    /// Returns the node's addresses besides that of its tunnel.
+    pub(crate) fn own_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        let own = self.all().iter().filter_map(|it| match it.role {
+            Role::Own(address) => Some(address),
+            _ => None,
+        });
+        own.take(OWN_ADDRESSES_MAX)
+    }
+
+    /// Returns whether the host refuses a destination to pods.
+    pub(crate) fn blocks(&self, what: Blocked) -> bool {
+        self.with(Role::Blocked(what)).next().is_some()
+    }
+
     /// Returns whether the node is set up for VXLAN.
     pub(crate) fn has_vxlan(&self) -> bool {
         self.with(Role::Vxlan).next().is_some()
@@ -180,11 +209,14 @@ impl Uplinks {
     }
 
     fn with(&self, role: Role) -> impl Iterator<Item = Uplink> {
-        let all: &[Uplink] = match self {
+        self.all().iter().copied().filter(move |it| it.role == role)
+    }
+
+    fn all(&self) -> &[Uplink] {
+        match self {
             Uplinks::Unknown => &[],
             Uplinks::Known(all) => all,
-        };
-        all.iter().copied().filter(move |it| it.role == role)
+        }
     }
 
     /// Returns the uplink for an address, by preference a connected one.

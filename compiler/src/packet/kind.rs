@@ -70,6 +70,8 @@ kinds! {
     /// The packet is a DNS query on a switch with records, and the switch has paused it. Each port
     /// has its own meter.
     DnsQuery = 20, None, Own;
+    /// Another machine announces a held address.
+    Claim = 21, Some(NEIGHBOURS), Shared;
 }
 
 /// A tenth of a Linux host's own limit (`icmp_msgs_per_sec`), because one controller answers for
@@ -93,7 +95,7 @@ pub(crate) const PROBES: Meter = Meter {
 pub(crate) const NEIGHBOURS: Meter = Meter {
     id: 4,
     rate: 100,
-    meaning: "packets to neighbours that no port lists, as long as their MAC is not known",
+    meaning: "packets to neighbours that no port lists, as long as their MAC is not known; announcements of a held address by other machines",
 };
 pub(crate) const LOGS: Meter = Meter {
     id: 5,

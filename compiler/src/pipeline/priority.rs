@@ -116,6 +116,8 @@ priorities! {
         EXEMPT              110 "lets a port's packets to itself or its host skip the ACLs";
         STATELESS_EARLY     105 "skips tracking, because an earlier stateless ACL allowed it";
         POLICED             100 "sends the packets of a port with ACLs to them";
+        NO_BALANCERS         60 "skips the next flow for routers, and for switches without load balancers";
+        TO_ENDPOINT          50 "commits a datagram to the port number of an endpoint";
     }
     "ls_in_track and ls_out_track" {
         UNTRACKABLE         110 "skips tracking for multicast and ND";
@@ -260,7 +262,7 @@ priorities! {
     "lr_in_ip_routing_ecmp" {
         POLICY             1000 "applies a policy of the router; plus the policy's priority";
         MASQUERADE          130 "masquerades the host's load-balanced packets back to the host";
-        UNUSED_ADDRESS      125 "does the same if no Service has an address in the node's subnet";
+        UNUSED_ADDRESS      125 "does the same if no Service has an address of a pool";
         BACK_TO_HOST        120 "sends other load-balanced packets back to the host";
         ERROR_TO_HOST       115 "sends the router's errors back to the host";
         OFFERED             112 "returns a packet that the host has only offered to the load balancers";
@@ -305,6 +307,7 @@ priorities! {
         TAP_SENT          65535 "copies the packets of a port for a capture";
         PROBE_REPLY       65534 "counts the replies to a probe of `weft doctor`";
         CHECK_REPLY         200 "sends the reply to a health check or host probe to the controller";
+        CLAIM               180 "reports another machine that announces a held address";
         NO_ASKER            170 "defends a held address against a duplicate";
         HELD_ADDRESS        160 "answers ARP or ND that the host has passed on";
         NESTED_PORT         150 "finds a nested port by its VLAN";

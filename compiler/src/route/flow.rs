@@ -200,7 +200,7 @@ fn compile_for_one_node(
     }
     if read.side == Side::Destination {
         let uplinks = reader.read(cell::Uplinks(node)).into_iter();
-        let pools = IpNet::aggregate(&uplinks.flat_map(|it| it.connected()).collect());
+        let pools = IpNet::aggregate(&uplinks.flat_map(|it| it.pools()).collect());
         host::send_back(
             &mut add,
             &router_port,

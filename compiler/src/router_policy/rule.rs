@@ -11,12 +11,13 @@
 //! With several next hops, the policy selects a number, and stores its own in `reg5`. The following
 //! stage then has a flow for each next hop.
 
-use std::net::IpAddr;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::{Action, Constant, Expr, Sets, Symbol};
-use weft_schema::internal::holder::TUNNEL_ADDRESSES;
+use weft_schema::internal::holder::{HOST_ADDRESSES, TUNNEL_ADDRESSES};
 
 use super::flow::{STAGE, is_decided, keep_route, nodes_of, of_router, rank, undecided};
 use super::model::{Effect, Rule, Verdict};
@@ -118,25 +119,32 @@ fn number(reader: &mut Reader<'_>, of: Uuid) -> u32 {
 }
 
 fn with_members(reader: &mut Reader<'_>, matches: &Expr) -> Result<Expr, String> {
-    let mut tunnels = Vec::new();
-    if matches.to_string().contains(TUNNEL_ADDRESSES) {
+    let (text, mut built_in) = (matches.to_string(), BTreeMap::new());
+    if text.contains(TUNNEL_ADDRESSES) {
         let nodes = reader.members(cell::Nodes).into_iter();
-        tunnels.extend(nodes.filter_map(|node| tunnel_address(reader, &node)));
+        let all = nodes.filter_map(|node| tunnel_address(reader, &node));
+        built_in.insert(TUNNEL_ADDRESSES, all.map(IpNet::from).collect());
     }
-    let matches = matches.with_members(&WithTunnels(listed_sets(reader), tunnels));
+    if text.contains(HOST_ADDRESSES) {
+        let all = reader.each(cell::HostAddresses).copied().map(IpNet::from);
+        built_in.insert(HOST_ADDRESSES, IpNet::aggregate(&all.collect()));
+    }
+    let matches = matches.with_members(&WithBuiltIn(listed_sets(reader), built_in));
     matches.map_err(|error| error.to_string())
 }
 
-/// Other sets, and the set [`TUNNEL_ADDRESSES`] with these members.
-struct WithTunnels<S>(S, Vec<IpAddr>);
+/// Other sets, and the members of the sets without a row.
+struct WithBuiltIn<S>(S, BTreeMap<&'static str, Vec<IpNet>>);
 
-impl<S: Sets> Sets for WithTunnels<S> {
+impl<S: Sets> Sets for WithBuiltIn<S> {
     fn address_set(&self, name: &str, width: u8) -> Option<Vec<Constant>> {
-        if name != TUNNEL_ADDRESSES {
+        let Some(all) = self.1.get(name) else {
             return self.0.address_set(name, width);
-        }
-        let fitting = self.1.iter().filter(|it| it.is_ipv4() == (width == 32));
-        Some(fitting.map(|it| Constant::prefix(*it, width)).collect())
+        };
+        let fitting = all.iter().filter(|it| it.max_prefix_len() == width);
+        Some(Vec::from_iter(
+            fitting.map(|it| Constant::prefix(it.addr(), it.prefix_len())),
+        ))
     }
 
     /// Always returns `None`, because port groups contain no ports of routers.

@@ -87,8 +87,7 @@ pub(super) fn replace_source(
 /// `returning` matches packets from the host whose route leads back to it, and `way` has the
 /// actions of that route.
 ///
-/// The host's own packets to `pools` return too. These are a part of its subnet, where another
-/// machine may have an address that no Service has.
+/// Packets to `pools` return too. Another machine may have an address there that no Service has.
 pub(crate) fn send_back(
     mut add: impl FnMut(Stage, u16, Expr, Vec<Action>),
     router_port: &RouterPort,
@@ -125,6 +124,9 @@ pub(crate) fn send_back(
     {
         let unused = sent_from(host.into()) & destined_to(*pool);
         back(priority::UNUSED_ADDRESS, unused, to_masquerade.clone());
+        // Packets to the address of a Service are tracked, also those to another port.
+        let in_transit = !Expr::from(Predicate::CtTrk) & destined_to(*pool);
+        back(priority::OFFERED, in_transit, onwards.clone());
     }
     back(priority::MASQUERADE, of_host, to_masquerade);
     let is_offered = Symbol::IpTtl.is(OFFERED_TTL - 1);

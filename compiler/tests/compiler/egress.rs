@@ -194,7 +194,7 @@ fn a_port_costs_two_flows_for_each_family_on_its_own_node_and_none_elsewhere() {
     );
     assert_eq!(added(&one[0], &two[0]), port);
     // IPv6 has one more flow for neighbour discovery.
-    let (gateway, held, translated) = (4, 2 * 3 + 1, 2 * 5 + 1);
+    let (gateway, held, translated) = (4, 2 * 4 + 1, 2 * 5 + 1);
     assert_eq!(added(&none[1], &empty[1]), gateway + held + translated);
 }
 

@@ -107,13 +107,13 @@ fn a_routed_address_costs_only_watches_and_may_be_held_too() {
 }
 
 #[test]
-fn an_address_costs_its_candidates_two_flows_and_a_group_and_other_nodes_nothing() {
+fn an_address_costs_its_candidates_three_flows_and_a_group_and_other_nodes_nothing() {
     let none = hosts();
     let mut compiler = compile(&none);
     let (empty, mut one) = (size(&compiler, 1), none.clone());
     group(&mut one, "a", "192.0.2.7", &[1, 2, 3]);
     assert_eq!(change(&mut compiler, &none, &one), [1, 2, 3].map(node_name));
-    let (address, gateway, watches) = (3, 4, 2 * 2);
+    let (address, gateway, watches) = (4, 4, 2 * 2);
     assert_eq!(size(&compiler, 1), empty + address + gateway + watches);
     let changes = take_holder_changes(&mut compiler);
     assert_eq!(

@@ -16,7 +16,13 @@ use crate::examination::{Compiled, Job, Probe, Visit};
 
 impl Main {
     /// Returns a visit for each node of the snapshot that this controller has a session with.
-    pub(super) fn plan(&self, exam: &Exam, snapshot: &mut Snapshot) -> Vec<Visit> {
+    /// `pairs` are the senders and receivers of probes. Without them, nodes probe their neighbours.
+    pub(super) fn plan(
+        &self,
+        exam: &Exam,
+        pairs: Option<&BTreeSet<(String, String)>>,
+        snapshot: &mut Snapshot,
+    ) -> Vec<Visit> {
         snapshot.exam.mtu = self.cluster.pod_mtu();
         let mut nodes = Vec::from_iter(snapshot.nodes.iter().filter(|it| it.1.has_switch));
         // A node that is known to be silent would delay the answer about all others.
@@ -54,8 +60,18 @@ impl Main {
         let ring = Vec::from_iter(self.nodes.keys());
         let visits = nodes.into_iter().filter_map(|(name, _)| {
             let node = NodeName::from(name.as_str());
+            let peers = match pairs {
+                Some(pairs) => {
+                    let own = pairs.iter().filter(|it| it.0 == *name);
+                    Vec::from_iter(own.map(|it| NodeName::from(it.1.as_str())))
+                }
+                None => {
+                    let near = neighbours(ring.binary_search(&&node).ok()?, ring.len());
+                    Vec::from_iter(near.iter().filter_map(|it| ring.get(*it).copied().cloned()))
+                }
+            };
             Some(Visit {
-                job: self.job(exam, &node, &ring, snapshot)?,
+                job: self.job(exam, &node, &peers, snapshot)?,
                 orders: self.nodes.get(&node)?.orders.clone(),
                 node: name.clone(),
             })
@@ -98,7 +114,7 @@ impl Main {
         &self,
         exam: &Exam,
         node: &NodeName,
-        ring: &[&NodeName],
+        peers: &[NodeName],
         snapshot: &Snapshot,
     ) -> Option<Job> {
         let compiler = self.compiler.as_deref();
@@ -134,11 +150,7 @@ impl Main {
             }
             Exam::Capture(id, step, capture) => Job::Capture(*id, *step, capture.clone()),
             Exam::Doctor(id, step) => {
-                let peers = neighbours(ring.binary_search(&node).ok()?, ring.len());
-                let peers = peers
-                    .into_iter()
-                    .filter_map(|it| ring.get(it))
-                    .filter(|_| *step == Step::Poll);
+                let peers = peers.iter().filter(|_| *step == Step::Poll);
                 let probes = peers.flat_map(|peer| self.probes(node, peer)).collect();
                 Job::Probe {
                     id: *id,

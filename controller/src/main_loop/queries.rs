@@ -12,7 +12,9 @@ use openflow_rs::PortNo;
 use tokio::sync::{mpsc, oneshot};
 use weft_compiler::NodeName;
 use weft_compiler::internal::tunnel_fault;
+use weft_inspect::exam::Exam;
 use weft_inspect::internal::connections::find_rules;
+use weft_inspect::internal::set_direct_paths;
 use weft_inspect::snapshot::{Node, Traffic};
 use weft_inspect::{Query, Snapshot};
 
@@ -39,7 +41,10 @@ impl Main {
         }
         let Request { query, reply, .. } = request;
         let exam = match &query {
-            Query::Exam(exam) => Some(exam.clone()),
+            Query::Exam(exam) => Some((exam.clone(), None)),
+            Query::Crossings(id, step, pairs) => {
+                Some((Exam::Doctor(*id, *step), Some(pairs.clone())))
+            }
             _ => None,
         };
         let mut observer = std::mem::take(&mut self.observer);
@@ -73,12 +78,13 @@ impl Main {
         }
         self.cluster.describe_encryption(&mut snapshot);
         self.cluster.describe_migrations(&mut snapshot);
+        set_direct_paths(&mut snapshot, self.cluster.direct_mtu().is_some());
         if let Some(pod) = &mut snapshot.pod {
             pod.mtu = Some(self.cluster.mtu_of(&pod.port)).filter(|mtu| *mtu != 0);
         }
         let exam = exam.filter(|_| snapshot.is_ready && snapshot.failure.is_none());
         let visits = match exam {
-            Some(exam) => self.plan(&exam, &mut snapshot),
+            Some((exam, pairs)) => self.plan(&exam, pairs.as_ref(), &mut snapshot),
             None => self.plan_probes(&snapshot),
         };
         let _caller_is_gone = reply.send(Reply {

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! A [`Responder`] handles the packets of one [`Kind`]. A [`Sender`] sends packets on a schedule.
-//! Health checks, probes of the host, router advertisements, DNS and domain names are both. Each
-//! learns all that it needs from userdata or from flows. A new protocol is a row in
+//! Health checks, probes of the host, announcements, router advertisements, DNS and domain names
+//! are both. Each learns all that it needs from userdata or from flows. A new protocol is a row in
 //! `compiler/src/packet/kind.rs`, a file beside the ones below, and an entry in
 //! [`Packets::responder`] or [`Packets::senders`].
 //!
@@ -119,6 +119,7 @@ impl Packets {
             Kind::HealthCheck => &mut self.health_checks,
             Kind::HostProbe => &mut self.host_probes,
             Kind::AclLog => &mut self.acl_logs,
+            Kind::Claim => &mut self.announcements,
             Kind::Dhcp => &mut self.dhcp,
             Kind::DnsQuery => &mut self.dns,
             Kind::RouterSolicitation => &mut self.advertisements,

@@ -1,7 +1,7 @@
 //! The three stages of ACLs with real packets: each action, logs and labels, and load balancing
 //! between the stages.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, time::Duration};
 
 use anyhow::{Context, ensure};
 use tokio::{
@@ -16,6 +16,7 @@ use weft_fabric::{
 };
 
 use super::{
+    inspect::eventually,
     lab::PATIENCE,
     lan::{self, Client, STAGES, balancer, port_of, set_acls},
     refusal::is_refused,
@@ -115,22 +116,47 @@ pub(super) async fn acls_and_load_balancers_share_the_connections_of_a_port() ->
 
 pub(super) async fn one_source_port_reaches_a_service_and_its_endpoint_at_once()
 -> anyhow::Result<()> {
-    lan::run(async |lab, [a, b, _]| {
-        let datagrams = balancer(lab, "udp", 70, &[b]).await?;
+    lan::run(async |lab, [a, b, c]| {
+        let datagrams = balancer(lab, "udp", 70, &[c]).await?;
         lab.nbctl("ls-lb-add lan udp-70").await?;
         let acls = [
             (STAGES[2], "allow-related", "udp.dst==7"),
             (STAGES[2], "drop", "udp"),
         ];
-        set_acls(lab, &acls).await?;
-        for target in datagrams {
-            let direct = port_of(b, Family::of(target.ip()), 7)?;
-            for order in [[target, direct], [direct, target]] {
-                let client = Client::new(a, SHORT)?;
-                for to in order.repeat(2) {
-                    client.is_echoed(to).await?;
+        for acls in [&[][..], &acls] {
+            set_acls(lab, acls).await?;
+            for (pod, target) in [a, b]
+                .into_iter()
+                .flat_map(|pod| datagrams.map(|it| (pod, it)))
+            {
+                let direct = port_of(c, Family::of(target.ip()), 7)?;
+                for order in [[target, direct], [direct, target]] {
+                    let client = Client::new(pod, SHORT)?;
+                    for to in order.repeat(2) {
+                        client.is_echoed(to).await?;
+                    }
                 }
             }
+        }
+        Ok(())
+    })
+    .await
+}
+
+pub(super) async fn a_udp_client_that_began_before_its_service_is_served() -> anyhow::Result<()> {
+    lan::run(async |lab, [a, b, _]| {
+        balancer(lab, "udp", 70, &[b]).await?;
+        lab.nbctl("ls-lb-add lan udp-70").await?;
+        let stateful = [(STAGES[1], "allow-related", "udp")];
+        for (acls, later) in [(&[][..], "10.96.1.1:7"), (&stateful, "10.96.1.2:7")] {
+            set_acls(lab, acls).await?;
+            let (client, later) = (Client::new(a, SHORT)?, later.parse()?);
+            client.is_dropped(later, b).await?;
+            lab.nbctl(&format!("lb-add udp-70 {later} 10.91.0.3:7 udp"))
+                .await?;
+            // The attempts keep the old connection alive.
+            let pause = scaled(Duration::from_millis(500));
+            eventually(async || timeout(pause, client.is_echoed(later)).await?).await?;
         }
         Ok(())
     })

@@ -210,10 +210,14 @@ async fn with_router(
 
         lab.write("peer", Some(PEER))?;
         router.await_session(underlay(WEFT)[0], true).await?;
+        let trace = "trace default/web 192.0.2.9:80";
+        answers(trace, 0, &["source 198.18.0.12"]).await?;
+        lab.write("routes", Some(&ROUTES.replace(", egress'", "'")))?;
+        leads_to(&router, EGRESS, &[]).await?;
+        answers(trace, 3, &["whether replies to 198.18.0.12 reach a node"]).await?;
         lab.write("web", None)?;
         leads_to(&router, BALANCED, &[]).await?;
         lab.write("routes", None)?;
-        leads_to(&router, EGRESS, &[]).await?;
         for node in lab.fabric.nodes() {
             node.uninstall_host(scaled(PATIENCE)).await?;
         }

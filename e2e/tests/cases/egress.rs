@@ -161,12 +161,22 @@ async fn other_ways_stay(lab: &Lab, client: &Client, pod: &Pod) -> Result<()> {
         let cache = SocketAddr::new(address.parse()?, PORT);
         eventually(async || ask(own, Over::Udp, cache).await.context(cache)).await?;
     }
+    // The set-up of a node reports its further addresses.
+    let further: [IpAddr; 2] = ["10.50.0.3".parse()?, "fd50::3".parse()?];
+    for address in further {
+        sh(
+            pod.node().netns(),
+            &format!("ip address add {address} dev lo"),
+        )?;
+    }
+    set_up_host(pod.node(), POOLS).await?;
+    let addresses: [IpAddr; 2] = pod.addresses().try_into().expect("both families");
+    is_seen(own, Over::Tcp, (further, PORT), addresses).await?;
     let service = [IpAddr::from([10, 96, 0, 77])];
     is_seen(own, Over::Tcp, (service, PORT), [underlay(3)[0]]).await?;
 
     // The pod sees the client's address: through a node port, and without a Service.
     let _in_pod = Witness::start(own, "far", PORT)?;
-    let addresses: [IpAddr; 2] = pod.addresses().try_into().expect("both families");
     for (address, node) in addresses.into_iter().zip(underlay(3)) {
         sh(outside, &format!("ip route add {address} via {node}"))?;
     }

@@ -192,6 +192,7 @@ async fn doctor_notices_a_lost_table(node: &Node) -> Result<()> {
     answers("doctor", 1, &lost).await?;
     let trace = "trace default/client default/server:80";
     answers(trace, 1, &["from n1 to n2 carries no probe"]).await?;
+    answers("status --check", 1, &lost[..2]).await?;
     set_up(node, "none").await
 }
 

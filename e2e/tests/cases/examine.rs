@@ -206,8 +206,11 @@ pub(super) async fn the_doctor_finds_narrow_and_closed_tunnels_and_a_bundle_has_
             &["✗ Tunnels", "carry nothing: n1 → n2", "6081"],
         )
         .await?;
+        let trace = format!("trace {} {}", PODS[0], PODS[1]);
+        answers(&trace, 1, &["the tunnel from n1 to n2 carries no probe"]).await?;
         node.run("ip", &["link", "set", "eth0", "mtu", "1500"])
             .await?;
+        answers(&trace, 0, &["✓ Delivered"]).await?;
 
         // A script stands in for kubectl, with one replica that answers and one that does not.
         let (folder, kubectl) = (node.directory(), node.directory().join("kubectl"));

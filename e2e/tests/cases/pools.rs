@@ -1,17 +1,20 @@
 //! Pools that change, share their subnet with other machines, or are reached by only some nodes.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use anyhow::{Context as _, Result, ensure};
 use ipnet::IpNet;
+use tokio::time::timeout;
+use weft_cni::link::Mac;
 use weft_cni::netns::Netns;
 use weft_cni::offload::disable_transmit_checksums;
 use weft_fabric::internal::{Client, POOLS, set_up_host};
 use weft_fabric::patience::scaled;
-use weft_fabric::pod::Pod;
+use weft_fabric::{host::OUTSIDE, pod::Pod, tap::Tap};
 
 use super::inspect::{answers, eventually};
 use super::lab::{self, Lab, PATIENCE, sh, underlay};
+use super::packet::{ARP, BROADCAST, IPV6, arp, ethernet, icmpv6, multicast_mac};
 use super::programs::Setting;
 use super::witness::{Over, Witness, ask, is_seen};
 
@@ -51,10 +54,17 @@ pub(super) async fn a_pool_takes_only_the_addresses_of_services_and_defends_them
         reaches(&inside, held).await?;
 
         // A packet that another node's switch has returned must not pass for a client's.
-        sh(&inside, "echo 37 >/proc/sys/net/ipv4/ip_default_ttl")?;
+        sh(&inside, "echo 190 >/proc/sys/net/ipv4/ip_default_ttl")?;
         let seen = ask(&inside, Over::Udp, (held[0], PORT).into()).await;
         ensure!(seen.is_none(), "{seen:?}");
 
+        claims_are_contested(&inside, held).await?;
+        answers(
+            "status",
+            0,
+            &["! Address 172.30.0.225", "02:00:00:00:00:09"],
+        )
+        .await?;
         sh(
             &inside,
             "cd /proc/sys/net/ipv6/conf/eth0; echo 1 >accept_dad; echo 3 >dad_transmits",
@@ -65,6 +75,88 @@ pub(super) async fn a_pool_takes_only_the_addresses_of_services_and_defends_them
             eventually(async || sh(&inside, &has_it)).await?;
         }
         Ok(())
+    })
+    .await
+}
+
+/// Announces addresses from a machine, more often than their holder does so by itself.
+async fn claims_are_contested(machine: &Netns, addresses: [IpAddr; 2]) -> Result<()> {
+    let (tap, own) = (Tap::open(machine, "eth0")?, Mac([2, 0, 0, 0, 0, 9]));
+    let all_nodes: Ipv6Addr = "ff02::1".parse()?;
+    let contests = async {
+        for (address, operation) in addresses.repeat(4).into_iter().zip([1, 1, 2, 2].repeat(2)) {
+            let claim = match address {
+                IpAddr::V4(it) => ethernet(own, BROADCAST, ARP, &arp(operation, own, it, own, it)),
+                IpAddr::V6(it) => {
+                    let body = [&[0x20, 0, 0, 0][..], &it.octets(), &[2, 1], &own.0].concat();
+                    let packet = icmpv6(address, all_nodes.into(), 255, 136, &body);
+                    ethernet(own, multicast_mac(all_nodes), IPV6, &packet)
+                }
+            };
+            // The machine stands for a client that has believed the claim.
+            let entry = format!("{address} dev eth0");
+            sh(
+                machine,
+                &format!("ip neighbour replace {entry} lladdr {own} nud stale"),
+            )?;
+            tap.send(&claim).await?;
+            let is_corrected = format!("ip neighbour show {entry} | grep lladdr | grep -v {own}");
+            eventually(async || sh(machine, &is_corrected)).await?;
+        }
+        anyhow::Ok(())
+    };
+    timeout(scaled(PATIENCE), contests)
+        .await
+        .context("no defence")?
+}
+
+/// One pool is behind a router, and one on a second interface, which goes down and up.
+pub(super) async fn machines_inside_a_pool_are_reached_by_the_current_routes_of_the_node()
+-> Result<()> {
+    let parse = |ipv4: &str, ipv6: &str| anyhow::Ok([ipv4.parse::<IpAddr>()?, ipv6.parse()?]);
+    let held = parse("198.18.0.1", "2001:db8:7::1")?;
+    let machines = [
+        parse("198.18.0.9", "2001:db8:7::9")?,
+        parse("198.51.100.20", "2001:db8:1::22")?,
+    ];
+    let own = parse("198.51.100.1", "2001:db8:1::1")?;
+    let pools = "198.18.0.0/28,2001:db8:7::/124,198.51.100.16/28,2001:db8:1::20/124";
+    with_service(1, (pools, held), async |lab, pod| {
+        let router = lab.fabric.add_outside_host("router", pod.node()).await?;
+        let node = pod.node().netns();
+        set_up_host(pod.node(), pools).await?;
+        reaches(node, held).await?;
+        let flap = format!(
+            "cd /proc/sys/net; echo 1 >ipv4/conf/all/rp_filter; echo 1 >ipv6/conf/all/keep_addr_on_down
+            ip link set {OUTSIDE} down; ip link set {OUTSIDE} up"
+        );
+        sh(node, &flap)?;
+        for (((far, near), own), held) in machines[0].into_iter().zip(machines[1]).zip(own).zip(held) {
+            sh(node, &format!("ip route add default via {near}"))?;
+            sh(&router, &format!("ip address add {far} dev lo"))?;
+            sh(&router, &format!("ip address add {near} dev eth0"))?;
+            let route = format!("ip route add {held} via {own} src {far}");
+            eventually(async || sh(&router, &route)).await?;
+        }
+        let _witness = Witness::start(&router, "router", PORT)?;
+        for from in [node, pod.netns()] {
+            for machine in machines {
+                is_seen(from, Over::Tcp, (machine, PORT), own).await?;
+            }
+        }
+        for (far, own) in machines[0].into_iter().zip(own) {
+            eventually(async || sh(&router, &format!("ping -c1 -W1 -I {far} {own}"))).await?;
+        }
+        let client = Client::start(&lab.fabric).await?.netns;
+        for (family, sender) in underlay(Client::NUMBER).into_iter().enumerate() {
+            let (machine, gateway) = (machines[1][family], underlay(1)[family]);
+            sh(&client, &format!("ip route add {machine} via {gateway}"))?;
+            sh(&router, &format!("ip route add {sender} via {}", own[family]))?;
+        }
+        reaches(&router, held).await?;
+        sh(node, "echo 2 >/proc/sys/net/ipv4/conf/all/rp_filter")?;
+        is_seen(&client, Over::Tcp, (machines[1], PORT), underlay(Client::NUMBER)).await.context("through the node")?;
+        reaches(node, held).await
     })
     .await
 }
@@ -190,7 +282,7 @@ async fn with_service(
         for node in lab.fabric.nodes() {
             node.uninstall_host(scaled(PATIENCE)).await?;
             let all = "ip rule; ip -6 rule; ip route show table all";
-            sh(node.netns(), &format!("! ({all}) | grep -w 179"))?;
+            sh(node.netns(), &format!("! ({all}) | grep -wE '17[89]|180'"))?;
             let ports = node.vsctl(&["list-ports", "br-int"]).await?;
             ensure!(!ports.contains("weft-link"), "{ports}");
         }

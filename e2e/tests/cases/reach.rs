@@ -13,7 +13,7 @@ use weft_fabric::patience::scaled;
 use weft_fabric::pod::Pod;
 
 use super::host::set_up_with;
-use super::inspect::eventually;
+use super::inspect::{answers, eventually};
 use super::lab::{self, Lab, PATIENCE, underlay};
 use super::programs::Setting;
 use super::witness::{Over, Witness, ask};
@@ -82,6 +82,13 @@ pub(super) async fn pods_do_not_reach_blocked_ports_and_addresses() -> Result<()
                 eventually(async || ask(from, Over::Tcp, to).await.context(to)).await?;
                 let seen = ask(client.netns(), Over::Tcp, to).await;
                 ensure!(seen.is_some() == is_open, "{to}: {seen:?}");
+                let verdict = if is_open {
+                    "Leaves"
+                } else {
+                    "blockedForPods has"
+                };
+                let trace = format!("trace default/client {to}");
+                answers(&trace, (!is_open).into(), &[verdict]).await?;
             }
         }
         Ok(())

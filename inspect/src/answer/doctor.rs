@@ -28,11 +28,7 @@ pub(super) fn answer(snapshot: &Snapshot, now_ms: u64) -> Answer {
             format!("Nodes: {0} of {0} work.", snapshot.nodes.len()),
         ));
     }
-    findings.extend(
-        [TUNNELS, DIRECT_PATHS]
-            .iter()
-            .flat_map(|it| probed(exam, it)),
-    );
+    findings.extend(crossings(exam));
     findings.extend(snapshot.fabric.encryption.as_ref().map(|it| it.finding()));
     findings.extend(holders::findings(
         &snapshot.fabric.addresses,
@@ -58,6 +54,13 @@ pub(super) fn answer(snapshot: &Snapshot, now_ms: u64) -> Answer {
         exit: worst.map_or(Exit::Fine, Exit::from),
         ..Answer::of(findings, facts)
     }
+}
+
+/// Returns the findings about all probed tunnels and direct paths.
+pub(super) fn crossings(exam: &Examined) -> impl Iterator<Item = Finding> {
+    [TUNNELS, DIRECT_PATHS]
+        .iter()
+        .flat_map(|it| probed(exam, it))
 }
 
 /// A way between nodes, with the words for its faults.

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::nodes::{self, State};
-use super::{Answer, NOT_READY, caveats, warnings};
+use super::{Answer, NOT_READY, caveats, doctor, exam, warnings};
 use crate::document::{Finding, Level};
 use crate::snapshot::{ProblemKind, Snapshot};
 use crate::words::{count, list};
@@ -35,6 +35,10 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
         &fabric.addresses,
     ));
     of_addresses.extend(floods(snapshot));
+    // The probes are a sample, so their success is no finding.
+    of_addresses.extend(doctor::crossings(&snapshot.exam).filter(|it| it.level != Level::Fine));
+    let unprobed = Vec::from_iter(snapshot.exam.failed.keys());
+    findings.extend(exam::unknown_nodes(snapshot, "direct paths", &unprobed));
     let encryption = snapshot.fabric.encryption.as_ref().map(|it| it.finding());
     let of_fabric = || of_addresses.iter().chain(&encryption);
     let at = |level| of_fabric().filter(|it| it.level == level).count();

@@ -8,15 +8,15 @@
 use std::collections::BTreeSet;
 
 use serde_json::json;
-use weft_compiler::internal::DIRECTLY;
 
 use super::nodes::State;
 use super::{Answer, Exit, warnings};
 use crate::document::{Block, Finding, Layout, Level};
 use crate::encryption::ENCRYPTION_FAULT;
 use crate::query::Trace;
-use crate::snapshot::{DIRECT_HOP, Path, ROUTED, Snapshot, TUNNEL_HOP, Traced, UNANNOUNCED};
+use crate::snapshot::{Path, ROUTED, Snapshot, TUNNEL_HOP, Traced, UNANNOUNCED};
 use crate::words::list;
+use crate::{crossings, holders};
 
 pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
     let mut evaluated = Vec::from_iter(
@@ -176,28 +176,13 @@ fn unseen(path: &Path, snapshot: &Snapshot) -> Option<Finding> {
     if notes.any(|it| it.starts_with(UNANNOUNCED) || lacks_route(it)) {
         return Some(unknown("the packet reaches a node".to_owned()));
     }
-    let to = direct_hop(path).filter(|_| !snapshot.is_offline)?;
-    let from = path.nodes.iter().take_while(|it| *it != to).last()?;
-    let is_own = |pair: &&(String, String)| {
-        pair.1 == to && pair.0.split_once(DIRECTLY).is_some_and(|it| it.0 == from)
-    };
-    let probes = snapshot.exam.probed.iter().filter(is_own).cloned();
-    let heard = Vec::from_iter(probes.map(|(a, b)| snapshot.exam.heard.contains(&(a, b, false))));
-    let way = format!("the direct path from {from} to {to}");
-    let finding = match (heard.contains(&true), heard.contains(&false)) {
-        (true, false) => return None,
-        (false, true) => Finding::new(Level::Problem, format!("Lost: {way} carries no probe.")),
-        _ => unknown(format!("{way} carries it")),
-    };
-    Some(finding.with(["To check the paths between nodes, run: weft doctor"]))
-}
-
-/// Returns the node that a path reaches without a tunnel.
-#[must_use]
-pub fn direct_hop(path: &Path) -> Option<&str> {
-    path.hops
-        .iter()
-        .find_map(|hop| hop.strip_prefix(DIRECT_HOP))
+    let sessions = &snapshot.fabric.sessions;
+    let mut sources = snapshot.fabric.routed_sources.iter();
+    let unrouted = sources.find(|source| sessions.iter().all(|it| !it.routed.contains(source)));
+    let unrouted = unrouted.filter(|_| !snapshot.is_offline);
+    crossings::doubt(path, snapshot).or(unrouted.map(|source| {
+        unknown(format!("replies to {source} reach a node")).with([holders::NO_ROUTE])
+    }))
 }
 
 /// The verdict about a path that delivers, with the answer to `--send`.

@@ -607,13 +607,17 @@ pub(super) fn direction(acl: &Acl) -> &'static str {
 
 /// Returns whether a load balancer has no source ranges, or one with the packet's source.
 fn admits(row: &LoadBalancer, packet: &Packet) -> bool {
-    let source: IpAddr = match packet.get(Symbol::EthType) {
-        0x0800 => Ipv4Addr::from_bits(packet.get(Symbol::Ip4Src).try_into().unwrap_or(0)).into(),
-        _ => Ipv6Addr::from_bits(packet.get(Symbol::Ip6Src)).into(),
-    };
+    let source = source(packet);
     let has_source = |word: &str| word.parse().is_ok_and(|it: IpNet| it.contains(&source));
     let ranges = row.options.get(SOURCE_RANGES);
     ranges.is_none_or(|ranges| ranges.split_whitespace().any(has_source))
+}
+
+pub(super) fn source(packet: &Packet) -> IpAddr {
+    match packet.get(Symbol::EthType) {
+        0x0800 => Ipv4Addr::from_bits(packet.get(Symbol::Ip4Src).try_into().unwrap_or(0)).into(),
+        _ => Ipv6Addr::from_bits(packet.get(Symbol::Ip6Src)).into(),
+    }
 }
 
 pub(super) fn destination(packet: &Packet) -> Option<IpAddr> {

@@ -15,6 +15,9 @@ pub(super) async fn add(snapshot: &mut Snapshot, certificates: Option<TlsFiles>)
         return;
     }
     let mut problems = lasting_problems();
+    // The sessions of several nodes may report the same.
+    let mut known = std::collections::BTreeSet::new();
+    problems.retain(|it| known.insert(it.clone()));
     // Sessions read changed files only at their next handshake, which may be days away.
     if let Some(files) = certificates
         && let Ok(Err(error)) = tokio::task::spawn_blocking(|| Tls::load(files)).await

@@ -58,6 +58,8 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, ba
             }
         }
         if !sets.is_empty() {
+            let scope = nodes_of(&Vec::from_iter(sets.iter().map(|it| it.0)));
+            super::direct::compile(draft, &scope, address);
             let unit = AddressUnit {
                 balancer,
                 address,

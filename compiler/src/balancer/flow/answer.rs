@@ -7,7 +7,7 @@
 //!
 //! So an endpoint's FIN or RST marks its connection as *ended* in `ct_mark`. An endpoint sends no
 //! SYN ACK after that, so one that matches an ended connection belongs to a new one. It passes
-//! untranslated, and the old connection is deleted. UDP has no such signs, and is not covered.
+//! untranslated, and the old connection is deleted. UDP has no such signs: see `direct.rs`.
 //!
 //! ```text
 //!   packet     table answer     table known

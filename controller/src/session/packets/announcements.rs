@@ -7,6 +7,7 @@
 //! | held, on the first candidate | when the switch has its flow | 1, 1, then 60 for ever |
 //! | held, on another candidate | [`SETTLING`] later | the same |
 //! | held, after a preferred candidate has gone or returned | at once | 0.1, 0.2, 0.7, 1, then 60 for ever |
+//! | held, after another machine has announced it | [`DEFENCE`] later | as before |
 //!
 //! The addresses of a router with several candidates count as held. They are announced after any
 //! other candidate has gone or returned, and never passed on.
@@ -16,15 +17,18 @@
 //! alarm, of which it knows nothing. A switch reports a watch before its groups follow it, so the
 //! very first one may still go to the dead holder.
 
+mod rival;
+
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use openflow_rs::{Action, EncodedKey, PortReason, PortStatus};
+use openflow_rs::{Action, EncodedKey, PacketIn2, PortReason, PortStatus};
 use weft_compiler::CompiledFlow;
 use weft_compiler::announcement::Announcement;
-use weft_compiler::internal::{HeldAddress, Takeover};
+use weft_compiler::internal::{HeldAddress, Takeover, read_claim};
 
-use super::{Effect, Sender, packet_out};
+use self::rival::Rival;
+use super::{Effect, Responder, Sender, packet_out};
 
 /// The announcements that are not finished.
 #[derive(Debug, Default)]
@@ -42,6 +46,7 @@ struct Pending {
     sent: usize,
     /// True if a watch has caused the current series.
     is_after_change: bool,
+    rival: Option<Rival>,
 }
 
 #[derive(Debug)]
@@ -74,6 +79,24 @@ impl Announcements {
     }
 }
 
+impl Responder for Announcements {
+    fn respond(&mut self, packet: &PacketIn2, now: Instant, _: &mut Vec<Effect>) {
+        let Some((claimed, mac)) = read_claim(&packet.userdata, &packet.packet) else {
+            return;
+        };
+        // Before its first announcement, a standby may still take itself for the holder.
+        for pending in self.pending.values_mut().filter(|it| it.sent > 0) {
+            if matches!(&pending.address, Address::Held(it) if it.address == claimed) {
+                pending.due = pending.due.map(|due| due.min(now + DEFENCE));
+                // During the first announcements, the sender may be the previous holder.
+                if pending.sent > HELD_PAUSES.len() {
+                    pending.rival = Some(Rival::report(claimed, mac, now));
+                }
+            }
+        }
+    }
+}
+
 impl Sender for Announcements {
     fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
         self.pending.remove(key);
@@ -89,6 +112,7 @@ impl Sender for Announcements {
                 due: None,
                 sent: 0,
                 is_after_change: false,
+                rival: None,
             };
             self.pending.insert(key.clone(), pending);
         }
@@ -108,7 +132,7 @@ impl Sender for Announcements {
     fn stop(&mut self) {
         self.is_live.clear();
         for pending in self.pending.values_mut() {
-            pending.due = None;
+            (pending.due, pending.rival) = (None, None);
             // The holder may change before the switch is back.
             if let Address::Held(_) | Address::OfRouter(..) = pending.address {
                 (pending.sent, pending.is_after_change) = (0, false);
@@ -126,6 +150,7 @@ impl Sender for Announcements {
             if pending.due.is_none_or(|due| due > now) {
                 return true;
             }
+            pending.rival.take_if(|it| it.is_gone(now));
             let (actions, frame, pause) = pending.next();
             messages.extend(packet_out(actions, frame));
             pending.due = pause.map(|it| now + Duration::from_millis(it));
@@ -172,6 +197,9 @@ const PAUSES_AFTER_CHANGE: [u64; 4] = [100, 200, 700, 1_000];
 const REPETITION: u64 = 60_000;
 /// A new watch needs about two seconds to come up. Until then its node takes itself for the holder.
 const SETTLING: Duration = Duration::from_secs(5);
+/// The delay limits the rate of a fight. It also lets a node learn that it is no candidate any
+/// more, if the new holder is faster.
+const DEFENCE: Duration = Duration::from_millis(500);
 /// `OFPPS_LIVE`
 const LIVE: u32 = 1 << 2;
 

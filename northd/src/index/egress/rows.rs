@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_schema::RowId;
-use weft_schema::internal::holder::{EGRESS_IP, TUNNEL_ADDRESSES};
+use weft_schema::internal::holder::{EGRESS_IP, HOST_ADDRESSES, TUNNEL_ADDRESSES};
 use weft_schema::nb::{LogicalRouterPolicy, Nat, PortGroup};
 
 use crate::index::cluster::Cluster;
@@ -85,6 +85,7 @@ pub(super) fn exceptions(is_ipv4: bool, cluster: &Cluster<'_>) -> Vec<Row> {
     // Without an API server, the nodes file has the tunnel addresses, and northd gets only names.
     let from_files = cluster.settings.derives_endpoints;
     let lists = lists.chain(from_files.then(|| format!("${TUNNEL_ADDRESSES}")));
+    let lists = lists.chain([format!("${HOST_ADDRESSES}")]);
     let ip = family(is_ipv4);
     let policy = |(list, number): (String, i64)| {
         let row = LogicalRouterPolicy {

@@ -133,8 +133,10 @@ fn an_object_becomes_a_group_policies_translations_and_candidates_and_leaves_not
     let expected = [
         "192.0.2.77 on n1 n2",
         "2001:db8::77 on n1 n2",
+        "allow ip4.dst == {$weft_host_addresses}",
         "allow ip4.dst == {$weft_tunnel_addresses}",
         "allow ip4.dst == {10.96.0.0/16, 169.254.0.0/16, 192.0.2.1/32, 192.0.2.2/31}",
+        "allow ip6.dst == {$weft_host_addresses}",
         "allow ip6.dst == {$weft_tunnel_addresses}",
         "allow ip6.dst == {fd00:ec2::/32, fd77:6566:7400:3::/112}",
         "fixed: shop_web",

@@ -1,0 +1,44 @@
+//! A *claim* is a frame in which another machine tells all its neighbours that it has a held
+//! address. They believe the last such frame, so the session announces the address again.
+//!
+//! A flow could reply by itself, but two machines that both do would flood their network.
+//!
+//! Userdata: version, opcode, family, the address, then the MAC of each candidate. Their frames
+//! are no claims, because the address may be moving between them.
+
+use std::net::IpAddr;
+
+use openflow_rs::{Field, Flow, Match};
+use weft_expr::Mac;
+
+use crate::node::Ofport;
+use crate::packet::Ethernet;
+use crate::packet::kind::Kind;
+use crate::packet::userdata::{family, put_address, take, take_address};
+use crate::pipeline::{priority, table};
+use crate::unit::draft::physical_flow;
+
+/// Returns the flow that sends `frames` from the host to the controller, if they go to a group.
+pub(super) fn flow(address: IpAddr, frames: Match, host: Ofport, candidates: &[Mac]) -> Flow {
+    let mut userdata = Kind::Claim.userdata(&[family(address)]);
+    put_address(&mut userdata, address);
+    userdata.extend(candidates.iter().flat_map(|it| it.0));
+    let from_host = frames.exact(Field::InPort, host.get());
+    let claims = from_host.masked(Field::EthDst, GROUP, GROUP);
+    let report = vec![Kind::Claim.action(userdata)];
+    physical_flow(table::CLASSIFY, priority::CLAIM, claims, report)
+}
+
+/// Returns the address that a frame claims, and the MAC of its sender. `None` if a candidate has
+/// sent it.
+#[must_use]
+pub fn read_claim(userdata: &[u8], frame: &[u8]) -> Option<(IpAddr, Mac)> {
+    let mut rest = Kind::Claim.body(userdata)?;
+    let [family] = take(&mut rest)?;
+    let address = take_address(&mut rest, family)?;
+    let sender = Ethernet::parse(frame)?.source;
+    (!rest.as_chunks().0.contains(&sender.0)).then_some((address, sender))
+}
+
+/// The bit of a MAC that broadcast and multicast have.
+const GROUP: u64 = 1 << 40;

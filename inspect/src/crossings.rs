@@ -1,0 +1,125 @@
+//! A *crossing* is the way of a packet from one node to another: a tunnel, or the direct path.
+//!
+//! The flows do not show whether the nodes' network carries it. So a command probes the crossings
+//! that its answer depends on, and adds the results to the snapshot.
+
+use std::collections::BTreeSet;
+
+use weft_compiler::internal::DIRECTLY;
+
+use crate::document::{Finding, Level};
+use crate::query::Query;
+use crate::snapshot::{DIRECT_HOP, Path, Snapshot, TUNNEL_HOP};
+
+/// The reason why a node refuses to listen. A command may try again.
+pub const BUSY: &str = "another command examines the same packets; try again when it has ended";
+
+/// Notes whether packets between pods cross nodes without a tunnel.
+pub fn set_direct_paths(snapshot: &mut Snapshot, are_used: bool) {
+    snapshot.fabric.has_direct_paths = are_used;
+}
+
+/// Returns the senders and receivers of the probes that the answer to a query needs.
+#[must_use]
+pub fn crossings_to_probe(query: &Query, snapshot: &Snapshot) -> BTreeSet<(String, String)> {
+    let works = |name: &str| {
+        let node = snapshot.nodes.get(name);
+        !snapshot.is_offline && node.is_some_and(|it| it.has_switch && it.trouble.is_none())
+    };
+    let paths = snapshot.trace.iter().flat_map(|it| &it.paths);
+    let traced = paths.filter(|it| it.is_delivered).flat_map(of);
+    let mut pairs = Vec::from_iter(traced.flat_map(|it| [(it.from, it.to), (it.to, it.from)]));
+    if *query == Query::Status && snapshot.fabric.has_direct_paths {
+        // A probe needs the addresses of pods at both ends.
+        let nodes = snapshot
+            .nodes
+            .iter()
+            .filter(|it| it.1.pods > 0 && works(it.0));
+        let nodes = Vec::from_iter(nodes.map(|it| it.0.as_str()));
+        let ring = nodes
+            .iter()
+            .copied()
+            .step_by(nodes.len().div_ceil(RING_MAX).max(1));
+        pairs.extend(ring.clone().zip(ring.cycle().skip(1)));
+    }
+    pairs.retain(|(from, to)| from != to && works(from) && works(to));
+    BTreeSet::from_iter(pairs.into_iter().map(|(from, to)| (from.into(), to.into())))
+}
+
+/// Returns the verdict about a path that the flows deliver, if a crossing is broken or in doubt.
+pub(crate) fn doubt(path: &Path, snapshot: &Snapshot) -> Option<Finding> {
+    let all = of(path).filter(|_| !snapshot.is_offline);
+    // Replies may take another kind of way, so only a loss counts for them.
+    let lost_reply = of(path).find_map(|it| {
+        let back = Crossing {
+            from: it.to,
+            to: it.from,
+            ..it
+        };
+        back.doubt(path, snapshot)
+            .filter(|it| it.level == Level::Problem)
+    });
+    let lost_reply = lost_reply.map(|it| it.with(["The packet arrives, but no reply returns."]));
+    let worst = all
+        .filter_map(|it| it.doubt(path, snapshot))
+        .min_by_key(|it| it.level)
+        .or(lost_reply)?;
+    Some(worst.with(["To check the paths between nodes, run: weft doctor"]))
+}
+
+struct Crossing<'a> {
+    from: &'a str,
+    to: &'a str,
+    is_direct: bool,
+}
+
+fn of(path: &Path) -> impl Iterator<Item = Crossing<'_>> {
+    let is_crossing = |hop: &&String| hop.starts_with(DIRECT_HOP) || hop.starts_with(TUNNEL_HOP);
+    let ends = path.nodes.iter().zip(path.nodes.iter().skip(1));
+    let all = ends.zip(path.hops.iter().filter(is_crossing));
+    all.map(|((from, to), hop)| Crossing {
+        from,
+        to,
+        is_direct: hop.starts_with(DIRECT_HOP),
+    })
+}
+
+impl Crossing<'_> {
+    fn doubt(&self, path: &Path, snapshot: &Snapshot) -> Option<Finding> {
+        let (exam, from, to) = (&snapshot.exam, self.from, self.to);
+        let is_own = |sender: &str| match sender.split_once(DIRECTLY) {
+            Some((node, _family)) => self.is_direct && node == from,
+            None => !self.is_direct && sender == from,
+        };
+        let probes = exam.probed.iter().filter(|it| it.1 == to && is_own(&it.0));
+        let heard = probes
+            .cloned()
+            .map(|(a, b)| exam.heard.contains(&(a, b, false)));
+        let heard = Vec::from_iter(heard);
+        let refusal = exam
+            .failed
+            .get_key_value(from)
+            .or(exam.failed.get_key_value(to));
+        let kind = if self.is_direct {
+            "direct path"
+        } else {
+            "tunnel"
+        };
+        let way = format!("the {kind} from {from} to {to}");
+        Some(match (heard.contains(&true), heard.contains(&false)) {
+            (true, false) => return None,
+            // The replicas that were asked cannot probe it, so the verdict is about the flows.
+            (false, false) if !self.is_direct && refusal.is_none() => return None,
+            (false, true) => Finding::new(Level::Problem, format!("Lost: {way} carries no probe.")),
+            _ => Finding::new(
+                Level::Unknown,
+                format!("Not known: whether {way} carries it."),
+            )
+            .with([&path.end])
+            .with(refusal.map(|(node, reason)| format!("{node}: {reason}."))),
+        })
+    }
+}
+
+/// Most nodes that `weft status` probes.
+const RING_MAX: usize = 32;
