@@ -259,7 +259,7 @@ webhooks:
   sideEffects: None
   clientConfig: {service: {namespace: default, name: missing}}
   namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: weft-system}}
-  rules: [{operations: ['*'], apiGroups: ['*'], apiVersions: [v1], resources: ['*']}]
+  rules: [{operations: ['*'], apiGroups: ['*'], apiVersions: [v1], resources: ['*'], scope: Namespaced}]
 ";
     let (first, last) = shop::ends(cluster)?;
     cluster.apply(WEBHOOK)?;
@@ -270,8 +270,10 @@ webhooks:
         Ok(())
     })?;
     reboot_and(cluster, &[first], || {
-        let ping = format!("ip link show weft0 && ping -c 1 -W 5 {}", last.pod_address);
+        // The policies of other cases admit only a pod's own host, and the other web servers.
+        let ping = format!("ip link show weft0 && ping -c 1 -W 5 {}", first.pod_address);
         let reached = eventually(|| cluster.on_node(&first.node, &ping).map(drop));
+        let reached = reached.and_then(|()| answers(cluster, first, &last.pod_address));
         cluster.kubectl("delete validatingwebhookconfiguration down")?;
         reached
     })
