@@ -108,8 +108,20 @@ impl Crossing<'_> {
         let way = format!("the {kind} from {from} to {to}");
         Some(match (heard.contains(&true), heard.contains(&false)) {
             (true, false) => return None,
-            // The replicas that were asked cannot probe it, so the verdict is about the flows.
-            (false, false) if !self.is_direct && refusal.is_none() => return None,
+            (false, false) if !self.is_direct && refusal.is_none() => {
+                // Only the replicas of both ends together can probe it. This is a warning, so
+                // that scripts inside one replica keep their exit status.
+                let mut ends = [from, to]
+                    .into_iter()
+                    .filter_map(|it| snapshot.nodes.get(it));
+                ends.find(|it| !it.is_kept && path.socket.is_none())?;
+                let doubt = format!(
+                    "Not known: whether {way} carries it. To ask all replicas, run: kubectl weft trace"
+                );
+                Finding::new(Level::Warning, &path.end)
+                    .with([doubt])
+                    .with(&path.notes)
+            }
             (false, true) => Finding::new(Level::Problem, format!("Lost: {way} carries no probe.")),
             _ => Finding::new(
                 Level::Unknown,

@@ -122,3 +122,38 @@ fn a_trace_confirms_only_what_holds() {
     let rows = rows.map(|(pointer, value)| ("Delivered", pointer, value));
     check(&serde_json::from_value(trace).unwrap(), &rows);
 }
+
+#[test]
+fn a_trace_through_a_tunnel_needs_its_probes_in_both_directions() {
+    let trace = json!({"trace": {"packet": {"microflow": {"text": ""}}, "forms": []}});
+    let query = serde_json::from_value(trace).unwrap();
+    let probed = json!([["n1", "n2"], ["n2", "n1"]]);
+    let (out, back) = (json!(["n1", "n2", false]), json!(["n2", "n1", false]));
+    for (exam, is_kept, start) in [
+        (
+            json!({"probed": probed, "heard": [out, back]}),
+            true,
+            "✓ Delivered",
+        ),
+        (
+            json!({"probed": probed, "heard": [back]}),
+            true,
+            "✗ Lost: the tunnel from n1",
+        ),
+        (
+            json!({"probed": probed, "heard": [out]}),
+            true,
+            "✗ Lost: the tunnel from n2",
+        ),
+        (json!({"failed": {"n2": "busy"}}), true, "? Not known"),
+        (json!({}), false, "! Delivered"),
+    ] {
+        let mut facts = healthy();
+        facts["trace"]["paths"][0]["hops"] = json!(["tunnel to n2"]);
+        facts["nodes"]["n2"]["is_kept"] = json!(is_kept);
+        facts["exam"] = exam;
+        let snapshot = serde_json::from_value(facts).unwrap();
+        let text = Answer::new(&query, &snapshot, 1000).text(Layout::default());
+        assert!(text.starts_with(start), "{text}");
+    }
+}
