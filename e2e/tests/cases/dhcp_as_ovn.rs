@@ -59,7 +59,7 @@ pub(super) async fn replies_and_advertisements_equal_those_of_ovn() -> Result<()
     for mode in MODES {
         nbctl(&ovn, &set_mode(mode)).await?;
         // The switch's cache may still have the previous flow.
-        ovn.appctl("revalidator/purge", &[]).await?;
+        lab::flush_datapath(&ovn).await?;
         ask(&Tap::open(ovn.netns(), "vm")?, mode, &mut of_ovn).await?;
     }
 

@@ -567,9 +567,17 @@ impl Watch {
 /// in `main`).
 async fn forget_cached_flows(node: &Node) -> anyhow::Result<()> {
     if node.datapath() == Datapath::Kernel {
-        node.appctl("revalidator/purge", &[]).await?;
+        flush_datapath(node).await?;
     }
     Ok(())
+}
+
+/// Removes the cached flows of a switch, and updates its counters.
+///
+/// Megaflows are on anyway. This command flushes while the switch's threads are stopped.
+/// `revalidator/purge` lets them run, and the switch aborts if one is just failing to add a flow.
+pub(super) async fn flush_datapath(node: &Node) -> anyhow::Result<()> {
+    node.appctl("upcall/enable-megaflows", &[]).await.map(drop)
 }
 
 /// Returns the underlay addresses of the node or host with this number.

@@ -123,7 +123,7 @@ pub(super) async fn forget_cached_flows(lab: &Lab) -> anyhow::Result<()> {
         if node.datapath() != Datapath::Kernel
             && node.appctl("version", &[]).await?.contains(" 3.1.0")
         {
-            node.appctl("revalidator/purge", &[]).await?;
+            lab::flush_datapath(node).await?;
         }
     }
     Ok(())
