@@ -20,6 +20,8 @@ use crate::session::packets::SECOND;
 pub(super) struct Addresses {
     rules: BTreeMap<Pattern, BTreeSet<Clause>>,
     known: BTreeMap<IpAddr, Known>,
+    /// The known addresses by the time of their last answer.
+    by_age: BTreeSet<(Instant, IpAddr)>,
     /// The flows on the switch, by address and priority. One without clauses may have any actions,
     /// or be missing.
     installed: BTreeMap<(IpAddr, u16), AddressFlow>,
@@ -51,6 +53,7 @@ impl Addresses {
         Addresses {
             rules: BTreeMap::new(),
             known: BTreeMap::new(),
+            by_age: BTreeSet::new(),
             installed: BTreeMap::new(),
             changed: BTreeSet::new(),
             additions: Allowance::new(ADDITIONS, SECOND),
@@ -207,6 +210,8 @@ impl Addresses {
             answered: now,
             leases: Vec::new(),
         });
+        self.by_age.remove(&(known.answered, address));
+        self.by_age.insert((now, address));
         known.answered = now;
         match known.leases.iter_mut().find(|it| it.pattern == *pattern) {
             Some(lease) => {
@@ -229,16 +234,11 @@ impl Addresses {
 
     /// Forgets the addresses with the oldest answers, if there are too many.
     fn evict(&mut self) {
-        let Some(excess @ 1..) = self.known.len().checked_sub(ADDRESSES_MAX) else {
-            return;
-        };
-        let mut by_age = Vec::from_iter(
-            self.known
-                .iter()
-                .map(|(address, it)| (it.answered, *address)),
-        );
-        let (oldest, ..) = by_age.select_nth_unstable(excess);
-        oldest.iter().for_each(|(_, address)| self.forget(*address));
+        while self.known.len() > ADDRESSES_MAX
+            && let Some((_, oldest)) = self.by_age.pop_first()
+        {
+            self.forget(oldest);
+        }
     }
 
     /// Keeps only these leases.
@@ -255,7 +255,9 @@ impl Addresses {
     }
 
     fn forget(&mut self, address: IpAddr) {
-        self.known.remove(&address);
+        if let Some(known) = self.known.remove(&address) {
+            self.by_age.remove(&(known.answered, address));
+        }
         match self.installed.range(all_of(address)).next() {
             Some(_) => self.changed.insert(address),
             None => self.changed.remove(&address),
