@@ -14,7 +14,7 @@ use std::{
     io::Write,
     process::ExitCode,
     sync::{
-        Mutex,
+        Mutex, RwLock,
         atomic::{AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
@@ -88,7 +88,10 @@ fn select(arguments: &Arguments) -> anyhow::Result<Vec<&'static cases::Case>> {
         );
     }
     let is_meant = |case: &&cases::Case| only.split(',').any(|word| case.is_in(word));
-    Ok(all().filter(is_meant).collect())
+    let mut selected = Vec::from_iter(all().filter(is_meant));
+    // At the start, they wait for no long case.
+    selected.sort_by_key(|case| !case.runs_alone);
+    Ok(selected)
 }
 
 /// The last lines of each failed case.
@@ -96,6 +99,9 @@ static FAILURES: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 fn run_in_sandbox(case: &cases::Case) -> Result<(), Failed> {
     static TURNS: AtomicUsize = AtomicUsize::new(0);
+    static MACHINE: RwLock<()> = RwLock::new(());
+    let _whole = case.runs_alone.then(|| MACHINE.write());
+    let _shared = (!case.runs_alone).then(|| MACHINE.read());
     let turn = TURNS.fetch_add(1, Ordering::Relaxed);
     let (time, begin) = (case.limit, Instant::now());
     let captured = Runtime::new()?.block_on(sandbox::run_captured(

@@ -20,6 +20,8 @@ pub(crate) struct Case {
     pub needs_kernel: Option<&'static str>,
     /// Why it cannot run on the kernel datapath. `None` if it can.
     pub needs_userspace: Option<&'static str>,
+    /// True if no other case may run on its machine meanwhile.
+    pub runs_alone: bool,
     /// Its file, without `.rs`.
     module: &'static str,
     /// [`USUAL`], or the name of a set of heavy cases.
@@ -35,6 +37,7 @@ impl Case {
             limit: Duration::from_secs(90),
             needs_kernel: None,
             needs_userspace: None,
+            runs_alone: false,
             module,
             set: USUAL,
             depends_on_datapath: false,
@@ -65,6 +68,12 @@ impl Case {
     /// Marks a case whose lab has the userspace datapath on every machine.
     pub(super) fn userspace_only(mut self, reason: &'static str) -> Case {
         self.needs_userspace = Some(reason);
+        self
+    }
+
+    /// Marks a case that would starve others.
+    pub(super) fn alone(mut self) -> Case {
+        self.runs_alone = true;
         self
     }
 

@@ -3,13 +3,17 @@
 //! [`must_pass`] sends a single datagram and never repeats it. So it fails if the first packet
 //! after an answer is lost.
 
+use std::collections::BTreeSet;
+use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::time::MissedTickBehavior;
 use weft_e2e::internal::{
     DNS_ADDRESSES, DNS_MANIFESTS, Dnsmasq, dns_query, resolve, resolve_over_tcp,
 };
@@ -263,42 +267,72 @@ pub(super) async fn a_flood_of_names_harms_no_other_pod_and_other_servers_open_n
         }
         must_be_denied(&[(&twin, b)]).await?;
 
+        prefer_controller_and_switch(lab)?;
         let socket = web
             .netns()
             .run(|| std::net::UdpSocket::bind("0.0.0.0:0"))??;
         socket.set_nonblocking(true)?;
         let flood = async {
             let mut ticks = tokio::time::interval(Duration::from_millis(5));
-            for number in 0..1 << 17 {
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            for number in (0..1 << 17).cycle() {
                 if number % 50 == 0 {
                     ticks.tick().await;
+                    tokio::task::yield_now().await;
                 }
                 let address = Ipv4Addr::from_bits(Ipv4Addr::new(198, 18, 0, 0).to_bits() + number);
                 let name = format!("{}.cdn.example", address.to_string().replace('.', "-"));
                 let _may_be_lost =
                     socket.send_to(&dns_query(&name, Family::Ipv4), DNS_ADDRESSES[0]);
             }
-            std::future::pending().await
         };
         let meanwhile = async {
-            let is_full = async |others: usize| {
-                let open = open_addresses(lab).await?;
-                ensure!(open == 1_024 + others, "{open} addresses are open");
+            let mut opened = BTreeSet::new();
+            eventually(async || {
+                opened.extend(address_flows(lab).await?);
+                ensure!(opened.len() > 1_024, "only {} were opened", opened.len());
                 Ok(())
-            };
-            eventually(async || is_full(0).await).await?;
+            })
+            .await?;
             // Both pods share the server, which may drop queries.
             eventually(async || must_resolve(&twin, "a.cdn.example", Family::Ipv4).await).await?;
             let answer = ask(twin.netns(), Over::Tcp, (a[0], PORT).into()).await;
-            answer.context("the other pod cannot connect")?;
-            eventually(async || is_full(1).await).await
+            answer.context("the other pod cannot connect")
         };
-        tokio::select! {
+        let result = tokio::select! {
             result = meanwhile => result,
             () = flood => unreachable!("it never ends"),
+        };
+        for name in ["rconn_overflow", "packet_in_overflow"] {
+            let count = web.node().appctl("coverage/read-counter", &[name]).await?;
+            lab::tell(&format!("{name}: {}", count.trim()));
         }
+        result?;
+        eventually(async || {
+            let open = open_addresses(lab).await?;
+            ensure!(open == 1_024 + 1, "{open} addresses are open");
+            Ok(())
+        })
+        .await
     })
     .await
+}
+
+/// Gives the controller and the switch of n1 a higher priority than the pods, which share their
+/// processor here. If either is starved, answers of all pods are lost
+/// (docs/reference/domain-names.md).
+fn prefer_controller_and_switch(lab: &Lab) -> Result<()> {
+    let switch = fs::read_to_string(lab.fabric.nodes()[0].directory().join("ovs-vswitchd.pid"))?;
+    for process in [lab.programs.id(Role::Controller)?, switch.trim().parse()?] {
+        let threads = fs::read_dir(format!("/proc/{process}/task"))?;
+        let threads = threads.flatten().map(|it| it.file_name());
+        let output = Command::new("renice").arg("-15").args(threads).output()?;
+        // A thread may have ended, and a container may lack the privilege.
+        if !output.status.success() {
+            lab::tell(&String::from_utf8_lossy(&output.stderr));
+        }
+    }
+    Ok(())
 }
 
 /// The pods of `shop` may reach the DNS pod, and port [`PORT`] of some names. `dns` is the node of
@@ -415,11 +449,16 @@ async fn must_be_denied(ways: &[(&Pod, [IpAddr; 2])]) -> Result<()> {
 
 /// Counts the flows of addresses on n1.
 async fn open_addresses(lab: &Lab) -> Result<usize> {
+    Ok(address_flows(lab).await?.len())
+}
+
+async fn address_flows(lab: &Lab) -> Result<Vec<String>> {
     let own = "cookie=0x6e616d6500000000/0xffffffff00000000";
     let flows = lab.fabric.nodes()[0]
-        .ofctl(&["dump-flows", "%", own])
+        .ofctl(&["--no-stats", "dump-flows", "%", own])
         .await?;
-    Ok(flows.matches("cookie=").count())
+    let flows = flows.lines().filter(|line| line.contains("cookie="));
+    Ok(flows.map(str::to_owned).collect())
 }
 
 /// Opens a connection. `None` if that takes longer than `patience`.

@@ -218,20 +218,22 @@ impl Programs {
         Ok(())
     }
 
+    /// Returns the process ID of a program.
+    pub(super) fn id(&self, role: Role) -> anyhow::Result<u32> {
+        let child = self.running.get(&role);
+        Ok(child.context("the program does not run")?.id())
+    }
+
     /// Suspends a program, as if it hung, or lets it continue.
     pub(super) fn suspend(&self, role: Role, is_suspended: bool) -> anyhow::Result<()> {
         use nix::sys::signal::{Signal, kill};
-        let child = self
-            .running
-            .get(&role)
-            .context("the program does not run")?;
         let signal = if is_suspended {
             Signal::SIGSTOP
         } else {
             Signal::SIGCONT
         };
         Ok(kill(
-            nix::unistd::Pid::from_raw(child.id().try_into()?),
+            nix::unistd::Pid::from_raw(self.id(role)?.try_into()?),
             signal,
         )?)
     }
