@@ -26,6 +26,7 @@ mod carriers;
 mod direct;
 mod firewall;
 mod overlaps;
+mod pool_checks;
 mod ports;
 mod settings;
 mod upcalls;
@@ -203,6 +204,9 @@ pub(crate) async fn set_up_host_with(
     if let Err(error) = uplinks.apply(&setup.record).await {
         tracing::warn!(error = %error.with_causes(), "this node can hold no address of a load balancer; that needs the kernel modules nft_dup_netdev and nft_fwd_netdev");
         problems::set_external_id(&mut ovsdb, UPLINKS, record(None, &facts)).await?;
+    }
+    if let Err(error) = pool_checks::add(&external, &uplinks, &underlay).await {
+        tracing::warn!(error = %error.with_causes(), "probes will not notice if this node loses the routes of pools");
     }
     upcalls::check(&attached.gateways).await?;
     tracing::info!(node = %setup.node, addresses = ?attached.addresses, "host side set up");

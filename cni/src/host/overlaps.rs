@@ -129,6 +129,12 @@ impl Underlay {
         all.filter(move |(own, _)| own.contains(&network) && own.trunc() != network)
     }
 
+    /// Returns the subnets of an interface.
+    pub(super) fn subnets_of(&self, interface: &str) -> Vec<IpNet> {
+        let own = self.addresses.iter().filter(|it| it.1 == interface);
+        own.map(|it| it.0.trunc()).collect()
+    }
+
     /// Returns the interface with the tunnel address.
     pub(super) fn interface_of_tunnel(&self) -> Option<&str> {
         let mut all = self.addresses.iter();

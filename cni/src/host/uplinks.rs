@@ -68,6 +68,11 @@ impl Uplinks {
         Ok(uplinks)
     }
 
+    /// Returns whether an interface is the uplink of a network.
+    pub(super) fn contains(&self, interface: &str) -> bool {
+        self.0.keys().any(|it| it.interface == interface)
+    }
+
     /// Returns the value for `external_ids:weft-uplinks`. `None` without uplinks.
     pub(super) fn record(&self) -> Option<String> {
         let entries = self.0.iter().flat_map(|(uplink, networks)| {

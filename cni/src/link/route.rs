@@ -70,6 +70,21 @@ impl Links {
         Ok(routes.iter().filter(is_main).filter_map(entry).collect())
     }
 
+    /// Returns the index of the interface by which the node's own packets leave for an address.
+    /// `None` without a route.
+    pub(crate) async fn interface_towards(&self, address: IpAddr) -> Option<u32> {
+        let mut question = RouteMessage::default();
+        let (family, to) = match address {
+            IpAddr::V4(it) => (AddressFamily::Inet, RouteAddress::Inet(it)),
+            IpAddr::V6(it) => (AddressFamily::Inet6, RouteAddress::Inet6(it)),
+        };
+        question.header.address_family = family;
+        question.header.destination_prefix_length = IpNet::from(address).prefix_len();
+        question.attributes.push(RouteAttribute::Destination(to));
+        let route = self.handle.route().get(question).execute().next().await?;
+        Some(entry(&route.ok()?)?.interface)
+    }
+
     /// Replaces the static routes through an interface that is up. Does not touch routes that are
     /// already correct. A route of another interface to the same network stays, and the new one
     /// takes precedence.

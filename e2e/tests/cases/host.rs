@@ -261,7 +261,7 @@ async fn await_host(node: &str, expected: &str) -> anyhow::Result<()> {
 }
 
 /// Waits until weft has logged this number of lines with a text. Returns the last one.
-async fn await_lines(lab: &Lab, text: &str, count: usize) -> anyhow::Result<String> {
+pub(super) async fn await_lines(lab: &Lab, text: &str, count: usize) -> anyhow::Result<String> {
     let deadline = Instant::now() + scaled(PATIENCE);
     let mut ticks = tokio::time::interval(Duration::from_millis(50));
     loop {

@@ -1,6 +1,7 @@
 //! Pools that change, share their subnet with other machines, or are reached by only some nodes.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use ipnet::IpNet;
@@ -12,6 +13,7 @@ use weft_fabric::internal::{Client, POOLS, set_up_host};
 use weft_fabric::patience::scaled;
 use weft_fabric::{host::OUTSIDE, pod::Pod, tap::Tap};
 
+use super::host::await_lines;
 use super::inspect::{answers, eventually};
 use super::lab::{self, Lab, PATIENCE, sh, underlay};
 use super::packet::{ARP, BROADCAST, IPV6, arp, ethernet, icmpv6, multicast_mac};
@@ -157,6 +159,46 @@ pub(super) async fn machines_inside_a_pool_are_reached_by_the_current_routes_of_
         sh(node, "echo 2 >/proc/sys/net/ipv4/conf/all/rp_filter")?;
         is_seen(&client, Over::Tcp, (machines[1], PORT), underlay(Client::NUMBER)).await.context("through the node")?;
         reaches(node, held).await
+    })
+    .await
+}
+
+pub(super) async fn a_node_that_loses_the_rules_or_the_interface_of_a_pool_is_reported()
+-> Result<()> {
+    let pools = "198.51.100.128/28,2001:db8:1::80/124";
+    let new_uplink = "ip link add lan type veth peer name far; ip link set far up
+        ip link set lan up; ip address add 198.51.100.1/24 dev lan";
+    lab::run_as(Setting::WithHosts, 1, "", async |lab| {
+        let interval = scaled(Duration::from_secs(1)).as_secs().to_string();
+        lab.programs
+            .set_controller_options(&["--probe-interval", &interval]);
+        lab.restart_weft()?;
+        lab.expect("host of n1 does not answer");
+        let node = &lab.fabric.nodes()[0];
+        sh(node.netns(), new_uplink)?;
+        set_up_host(node, pools).await?;
+        let faults = [
+            ("ip rule del priority 179", "IPv4"),
+            (
+                "ip -6 rule del priority 179; ip -6 rule del priority 32768",
+                "IPv6",
+            ),
+            (&format!("ip link del lan; {new_uplink}"), "IPv4"),
+        ];
+        for (number, (fault, family)) in (1..).zip(faults) {
+            sh(node.netns(), fault)?;
+            let line = await_lines(lab, "host of n1 does not answer", number).await;
+            let line = line.with_context(|| fault.to_owned())?;
+            ensure!(
+                line.contains(family) && line.contains("a pool has lost"),
+                "{fault}: {line}"
+            );
+            answers("status --check", 1, &["does not answer"]).await?;
+            set_up_host(node, pools).await?;
+            await_lines(lab, "host of n1 answers again", number).await?;
+        }
+        node.uninstall_host(scaled(PATIENCE)).await?;
+        sh(node.netns(), "ip link del lan").map(drop)
     })
     .await
 }

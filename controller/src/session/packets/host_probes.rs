@@ -249,7 +249,9 @@ impl Target {
         match self.cause {
             Cause::Silent => format!("the {family} address or the routes of weft0 are missing"),
             Cause::NotForwarded => {
-                format!("it forwards no {family} packets, or another packet filter drops them")
+                format!(
+                    "it forwards no {family} packets, another packet filter drops them, or a pool has lost its routing rules or its interface"
+                )
             }
             Cause::NotTranslated => {
                 format!(
