@@ -259,6 +259,7 @@ webhooks:
   sideEffects: None
   clientConfig: {service: {namespace: default, name: missing}}
   namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: weft-system}}
+  matchConditions: [{name: others, expression: request.userInfo.username != 'kubernetes-admin'}]
   rules: [{operations: ['*'], apiGroups: ['*'], apiVersions: [v1], resources: ['*'], scope: Namespaced}]
 ";
     let (first, last) = shop::ends(cluster)?;
@@ -269,6 +270,8 @@ webhooks:
         ensure!(log.contains("no replica can renew"), "{log}");
         Ok(())
     })?;
+    // A leader that stops in order releases its Lease, so the network must return without one.
+    cluster.kubectl(r#"patch lease weft -n weft-system -p {"spec":{"holderIdentity":""}}"#)?;
     reboot_and(cluster, &[first], || {
         // The policies of other cases admit only a pod's own host, and the other web servers.
         let ping = format!("ip link show weft0 && ping -c 1 -W 5 {}", first.pod_address);
