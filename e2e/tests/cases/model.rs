@@ -486,7 +486,7 @@ impl<'a> Outside<'a> {
         let all_seen = async {
             loop {
                 // Counters are updated when datapath flows are revalidated.
-                super::lab::flush_datapath(&self.node).await?;
+                super::lab::flush_datapath(self.node).await?;
                 seen = self
                     .node
                     .ofctl(&["dump-flows", &self.openflow(), &matches])
