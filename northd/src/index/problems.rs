@@ -33,12 +33,12 @@ pub(crate) enum Subject {
     /// An EgressIP.
     Egress(Arc<str>),
     Policy(PolicyId),
-    /// A policy of another network.
-    Foreign(ObjectRef),
     /// A virtual machine, by the pod that stands for it.
     Machine(PodId),
     /// A `VirtualMachineInstance`.
     Guest(ObjectRef),
+    /// A policy of another network. [`Problems::foreign`] needs it to be the last variant.
+    Foreign(ObjectRef),
 }
 
 /// Diagnostics by subject.
@@ -145,3 +145,21 @@ impl InterfaceId {
 const SHOWN: usize = 32;
 /// Field of a NetworkAttachmentDefinition that holds its configuration.
 pub(crate) const CONFIG: &str = "spec.config";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn foreign_policies_are_listed_beside_the_problems_of_machines() {
+        let (mut problems, object) = (Problems::default(), ObjectRef::pod("shop", "a"));
+        for subject in [
+            Subject::Foreign(object.clone()),
+            Subject::Guest(object.clone()),
+            Subject::Machine(PodId::new("shop", "a")),
+        ] {
+            problems.set_of(subject, &object, vec![Problem::default()]);
+        }
+        assert_eq!(Vec::from_iter(problems.foreign()), [&object]);
+    }
+}
