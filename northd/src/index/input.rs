@@ -80,6 +80,31 @@ pub(crate) fn report_unknown(parent: &str, unknown: &Unknown, problems: &mut Vec
     problems.extend(unknown.keys().map(problem));
 }
 
+/// Fails if an unknown field looks like one of these, which narrow what an object applies to. The
+/// object would apply to everything otherwise.
+pub(crate) fn refuse_misspelt(
+    parent: &str,
+    unknown: &Unknown,
+    fields: &[&str],
+) -> Result<(), Problem> {
+    for name in unknown.keys() {
+        let is_like = |field: &&&str| {
+            name.len().abs_diff(field.len()) <= TYPOS
+                && strsim::osa_distance(&name.to_lowercase(), &field.to_lowercase()) <= TYPOS
+        };
+        if let Some(field) = fields.iter().find(is_like) {
+            return Err((
+                format!("{parent}.{name}"),
+                format!("is unknown; write {field}"),
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Most edits by which a misspelt field differs from the right one.
+const TYPOS: usize = 2;
+
 impl Input {
     pub(crate) fn untyped(kind: &'static Kind, metadata: ObjectMeta, spec: Value) -> Self {
         Self::Untyped(Box::new(Untyped {

@@ -117,6 +117,14 @@ impl Selectors {
 }
 
 impl Advertisement {
+    /// The fields of a `spec` that it is read from.
+    pub(super) const FIELDS: [&str; 4] = [
+        "ipAddressPools",
+        "ipAddressPoolSelectors",
+        "nodeSelectors",
+        "serviceSelectors",
+    ];
+
     /// Parses `ipAddressPools`, `ipAddressPoolSelectors`, `nodeSelectors` and `serviceSelectors`.
     pub(super) fn read(
         names: Option<Vec<String>>,

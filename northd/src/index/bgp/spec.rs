@@ -16,7 +16,7 @@ use serde_json::Value;
 use weft_bgp::internal::{Bfd, Password, Peer, PeerAsn};
 
 use crate::index::annotations;
-use crate::index::input::{Problem, Unknown, Untyped, report_unknown};
+use crate::index::input::{Problem, Unknown, Untyped, refuse_misspelt, report_unknown};
 use crate::index::metallb::{Advertisement, Parse, Selectors, WrittenSelectors};
 
 /// The meaning of an object of any of the [`KINDS`].
@@ -107,6 +107,7 @@ impl Community {
 
 fn read_peer(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Content, Problem> {
     let spec: PeerSpec = object.spec()?;
+    refuse_misspelt("spec", &spec.unknown, &["nodeSelectors"])?;
     report_unknown("spec", &spec.unknown, problems);
     if given(spec.vrf).is_some() {
         return Err(problem("vrf", "is not supported; remove it"));
@@ -183,6 +184,11 @@ fn peer_asn(number: Option<u32>, dynamic: Option<String>) -> Result<PeerAsn, Pro
 
 fn read_advertisement(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Content, Problem> {
     let spec: AdvertisementSpec = object.spec()?;
+    refuse_misspelt(
+        "spec",
+        &spec.unknown,
+        &[&Advertisement::FIELDS[..], &["peers"]].concat(),
+    )?;
     report_unknown("spec", &spec.unknown, problems);
     let communities = spec.communities.unwrap_or_default();
     if communities.len() > COMMUNITIES_MAX {

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use weft_schema::internal::AddressRange;
 
 use super::pool::{Reservation, Terms};
-use crate::index::input::{Problem, Unknown, Untyped, report_unknown};
+use crate::index::input::{Problem, Unknown, Untyped, refuse_misspelt, report_unknown};
 use crate::index::labels::{LabelSelector, LabelSet, NAME_LABEL};
 use crate::index::metallb::{Advertisement, Parse, Selectors, WrittenSelectors};
 
@@ -41,6 +41,7 @@ impl Parse for Content {
 
 fn read_pool(object: &Untyped, problems: &mut Vec<Problem>) -> Result<WrittenPool, Problem> {
     let spec: PoolSpec = object.spec()?;
+    refuse_misspelt("spec", &spec.unknown, &["serviceAllocation"])?;
     report_unknown("spec", &spec.unknown, problems);
     let addresses = spec.addresses.unwrap_or_default();
     if addresses.is_empty() {
@@ -73,6 +74,11 @@ fn read_reservation(
     problems: &mut Vec<Problem>,
 ) -> Result<Reservation, Problem> {
     const FIELD: &str = "spec.serviceAllocation";
+    refuse_misspelt(
+        FIELD,
+        &spec.unknown,
+        &["namespaces", "namespaceSelectors", "serviceSelectors"],
+    )?;
     report_unknown(FIELD, &spec.unknown, problems);
     let field = |name| format!("{FIELD}.{name}");
     let mut namespaces = Selectors::read(&field("namespaceSelectors"), spec.namespace_selectors)?;
@@ -94,6 +100,7 @@ fn read_advertisement(
     problems: &mut Vec<Problem>,
 ) -> Result<Advertisement, Problem> {
     let spec: AdvertisementSpec = object.spec()?;
+    refuse_misspelt("spec", &spec.unknown, &Advertisement::FIELDS)?;
     report_unknown("spec", &spec.unknown, problems);
     if spec.interfaces.is_some_and(|it| !it.is_empty()) {
         let message = "has no effect: a node announces an address on the interface with its subnet, or else on that of the node's address; remove it";

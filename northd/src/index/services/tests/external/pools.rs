@@ -45,17 +45,25 @@ fn check_message(index: &Index, parts: &[&str]) {
 
 #[test]
 fn a_misspelt_selector_is_reported_and_selects_nothing() {
-    let mut index = announcing("");
-    let spec = json!({"serviceSelectors": [{"matchLabel": {"app": "web"}}]});
-    index.apply_input(advertisement("some", spec));
-    index.translate();
-    let text = messages(&index).concat();
-    for part in [
-        "spec.serviceSelectors[0]",
-        "unknown field `matchLabel`",
-        "object is ignored",
+    for (spec, parts) in [
+        (
+            json!({"serviceSelectors": [{"matchLabel": {"app": "web"}}]}),
+            ["spec.serviceSelectors[0]", "unknown field `matchLabel`"],
+        ),
+        (
+            json!({"serviceSelector": [{"matchLabels": {"app": "web"}}]}),
+            ["spec.serviceSelector", "write serviceSelectors"],
+        ),
+        (
+            json!({"IPAdressPool": ["a"]}),
+            ["spec.IPAdressPool", "write ipAddressPools"],
+        ),
     ] {
-        assert!(text.contains(part), "{text}");
+        let mut index = announcing("");
+        index.apply_input(advertisement("some", spec));
+        index.translate();
+        check_message(&index, &parts);
+        check_message(&index, &["object is ignored"]);
     }
 }
 
