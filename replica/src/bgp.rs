@@ -143,8 +143,12 @@ impl Task {
     async fn await_turn(&mut self, table: &mut watch::Receiver<RouteTable>) -> Option<Place> {
         self.next_hops.wait_for(Option::is_some).await.ok()?;
         let place = loop {
-            table.wait_for(has_sessions).await.ok()?;
-            if let Some(place) = Place::take("weft-bgp").await {
+            let silence = {
+                let table = table.wait_for(has_sessions).await.ok()?;
+                let sessions = table.sessions().into_iter().flatten();
+                place::silence(sessions.map(|it| it.1.peer.hold_time))
+            };
+            if let Some(place) = Place::take("weft-bgp", silence).await {
                 break place;
             }
             tokio::time::sleep(place::RETRY).await;

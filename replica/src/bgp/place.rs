@@ -26,10 +26,10 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// Returns `None` if another process has the place with this name, and is not hung.
-    pub(super) async fn take(name: &str) -> Option<Place> {
+    /// Returns `None` if another process has the place with this name, and reacts within `silence`.
+    pub(super) async fn take(name: &str, silence: Duration) -> Option<Place> {
         match Self::lock(name, false) {
-            None if is_hung(name).await => Self::lock(name, true),
+            None if is_hung(name, silence).await => Self::lock(name, true),
             own => own,
         }
     }
@@ -38,7 +38,7 @@ impl Place {
     /// again.
     pub(super) async fn keep(&mut self) {
         while self.is_substitute {
-            let is_hung = is_hung(&self.name).await;
+            let is_hung = is_hung(&self.name, SILENCE_MAX).await;
             match Self::lock(&self.name, false) {
                 Some(own) => *self = own,
                 None if is_hung => sleep(RETRY).await,
@@ -71,16 +71,22 @@ impl Place {
 }
 
 /// An owner of an earlier version does not listen, and counts as running.
-async fn is_hung(name: &str) -> bool {
+async fn is_hung(name: &str, silence: Duration) -> bool {
     match UnixStream::connect(format!("\0{name}-alive")).await {
-        Ok(mut stream) => timeout(SILENCE, stream.read_u8()).await.is_err(),
+        Ok(mut stream) => timeout(silence, stream.read_u8()).await.is_err(),
         // Its queue of connections is full.
         Err(error) => error.kind() == io::ErrorKind::WouldBlock,
     }
 }
 
-/// Time without a reaction after which the owner counts as hung.
-const SILENCE: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 10 });
+/// Returns the time without a reaction after which the owner of sessions with these hold times
+/// counts as hung. A router drops the routes two thirds of a hold time after the hang, or later.
+pub(super) fn silence(hold_times: impl Iterator<Item = Duration>) -> Duration {
+    let thirds = hold_times.filter(|it| !it.is_zero()).map(|it| it / 3);
+    thirds.fold(SILENCE_MAX, Duration::min)
+}
+
+const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// Time between two attempts to take over from another replica on this host.
 pub(super) const RETRY: Duration = Duration::from_secs(1);
 
@@ -88,30 +94,38 @@ pub(super) const RETRY: Duration = Duration::from_secs(1);
 mod tests {
     use super::*;
 
+    #[test]
+    fn a_substitute_speaks_before_the_shortest_hold_time_ends() {
+        for (hold_times, seconds) in [([90, 0], 10), ([90, 9], 3)] {
+            let found = silence(hold_times.into_iter().map(Duration::from_secs));
+            assert_eq!(found.as_secs(), seconds);
+        }
+    }
+
     #[tokio::test]
     async fn a_place_has_one_owner_and_is_free_when_that_has_gone() {
         let name = format!("weft-bgp-test-{}", std::process::id());
-        let first = Place::take(&name).await;
-        assert!(first.is_some() && Place::take(&name).await.is_none());
+        let first = Place::take(&name, RETRY).await;
+        assert!(first.is_some() && Place::take(&name, RETRY).await.is_none());
         drop(first);
-        assert!(Place::take(&name).await.is_some());
+        assert!(Place::take(&name, RETRY).await.is_some());
     }
 
     #[tokio::test]
     async fn one_substitute_has_the_place_for_as_long_as_the_owner_hangs() {
         let name = format!("weft-bgp-hung-{}", std::process::id());
-        let mut owner = Place::take(&name).await.unwrap();
+        let mut owner = Place::take(&name, RETRY).await.unwrap();
         let mut running = std::pin::pin!(owner.keep());
         tokio::select! {
             biased;
             () = &mut running => unreachable!(),
-            other = Place::take(&name) => assert!(other.is_none()),
+            other = Place::take(&name, RETRY) => assert!(other.is_none()),
         }
-        let mut substitute = Place::take(&name).await.unwrap();
-        assert!(Place::take(&name).await.is_none());
+        let mut substitute = Place::take(&name, RETRY).await.unwrap();
+        assert!(Place::take(&name, RETRY).await.is_none());
         tokio::select! {
             () = running => unreachable!(),
-            ended = timeout(SILENCE * 60, substitute.keep()) => ended.unwrap(),
+            ended = timeout(RETRY * 60, substitute.keep()) => ended.unwrap(),
         }
     }
 }
