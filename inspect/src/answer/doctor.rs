@@ -35,7 +35,7 @@ pub(super) fn answer(snapshot: &Snapshot, now_ms: u64) -> Answer {
         &snapshot.fabric.sessions,
     ));
     findings.extend(bgp::findings(&snapshot.fabric.sessions));
-    findings.extend([certificates(exam, now_ms), clocks(exam), versions(exam)]);
+    findings.extend([certificates(snapshot, now_ms), clocks(exam), versions(exam)]);
     findings.sort_by_key(|it| it.level);
     let worst = findings
         .iter()
@@ -105,7 +105,22 @@ fn probed(exam: &Examined, way: &Way) -> Vec<Finding> {
     findings
 }
 
-fn certificates(exam: &Examined, now_ms: u64) -> Finding {
+fn certificates(snapshot: &Snapshot, now_ms: u64) -> Finding {
+    let first = first_expiry(&snapshot.exam, now_ms);
+    let absent = snapshot.nodes.iter().filter(|it| !it.1.has_switch);
+    let unseen = list(
+        absent
+            .map(|it| it.0)
+            .filter(|it| !snapshot.exam.expiries.contains_key(*it)),
+    );
+    if first.level != Level::Fine || unseen.is_empty() {
+        return first;
+    }
+    let summary = format!("Certificates: not known without a connection to {unseen}.");
+    Finding::new(Level::Unknown, summary)
+}
+
+fn first_expiry(exam: &Examined, now_ms: u64) -> Finding {
     let expiries = exam.replicas.iter().flat_map(|it| &it.expiries);
     let of_nodes = exam
         .expiries

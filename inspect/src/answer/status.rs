@@ -106,7 +106,9 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
         0,
         Finding::new(level, format!("{verdict} ({})", size.join(", "))),
     );
-    if let [compiled @ (1..), reached] = snapshot.revisions {
+    if let [compiled @ (1..), reached] = snapshot.revisions
+        && snapshot.nodes.values().any(|it| it.has_switch)
+    {
         findings.push(Finding::new(
             if reached < compiled {
                 Level::Unknown

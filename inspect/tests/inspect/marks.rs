@@ -36,6 +36,7 @@ fn healthy() -> Value {
                 {"peer": "b", "is_established": true, "announced": 2}],
             "floating": [{"address": "192.0.2.8", "inside": "10.0.0.8", "router": "r"}],
             "next_hops": [{"address": "192.0.2.254", "port": "p", "is_up": true}],
+            "migrations": [{"port": "vm", "source": "n1", "target": "n2"}],
             "encryption": {"is_wanted": true, "is_plain": false, "waiting": []},
         },
     })
@@ -43,16 +44,20 @@ fn healthy() -> Value {
 
 /// Each row has the start of a line, a JSON pointer to a fact, and a value that falsifies the line.
 fn check(query: &Query, rows: &[(&str, &str, Value)]) {
+    check_from(&healthy(), query, rows);
+}
+
+fn check_from(healthy: &Value, query: &Query, rows: &[(&str, &str, Value)]) {
     let text = |facts| {
         let snapshot = serde_json::from_value(facts).unwrap();
         Answer::new(query, &snapshot, 1000).text(Layout::default())
     };
-    let all = text(healthy());
+    let all = text(healthy.clone());
     for line in all.lines().filter_map(|it| it.strip_prefix("✓ ")) {
         assert!(rows.iter().any(|it| line.starts_with(it.0)), "{line}");
     }
     for (start, pointer, value) in rows {
-        let (line, mut facts) = (format!("✓ {start}"), healthy());
+        let (line, mut facts) = (format!("✓ {start}"), healthy.clone());
         *facts.pointer_mut(pointer).expect(pointer) = value.clone();
         let changed = text(facts);
         assert!(all.contains(&line), "{line}:\n{all}");
@@ -83,6 +88,8 @@ fn the_status_confirms_only_what_holds() {
         ("No problems", "/fabric/sessions", json!([])),
         ("No problems", "/fabric/sessions/1/announced", json!(0)),
         ("Configuration", "/revisions/1", json!(6)),
+        ("Configuration", "/nodes", json!({"n1": {"is_kept": true}})),
+        ("Port vm is migrating", "/fabric/migrations", json!([])),
         ("BFD is up", "/fabric/next_hops/0/is_up", json!(false)),
         (
             "Routers translate",
@@ -101,11 +108,15 @@ fn the_doctor_confirms_only_what_holds() {
         ("Nodes", "/nodes/n2/flows_refused", json!(1)),
         ("Tunnels", "/exam/heard/0/2", json!(false)),
         ("Direct paths", "/exam/heard/1/2", json!(false)),
-        ("Certificates", "/exam/expiries/n1", json!(0)),
+        ("Certificates", "/exam/expiries", json!({"n1": 0})),
+        ("Certificates", "/nodes/n2/has_switch", json!(false)),
         ("Clocks", "/exam/skew_ms", json!(3_600_000)),
         ("Versions", "/exam/replicas/1/version", json!("2")),
     ]);
-    check(&Query::Exam(Exam::Doctor(1, Step::Close)), &rows);
+    let (query, mut without_tls) = (Query::Exam(Exam::Doctor(1, Step::Close)), healthy());
+    check(&query, &rows);
+    without_tls["exam"]["expiries"] = json!({});
+    check_from(&without_tls, &query, &rows);
 }
 
 #[test]
@@ -120,7 +131,12 @@ fn a_trace_confirms_only_what_holds() {
         ("/trace/notes", json!(["No node announces 192.0.2.7"])),
     ];
     let rows = rows.map(|(pointer, value)| ("Delivered", pointer, value));
-    check(&serde_json::from_value(trace).unwrap(), &rows);
+    let (query, mut balanced) = (serde_json::from_value(trace).unwrap(), healthy());
+    check(&query, &rows);
+    let path = balanced["trace"]["paths"][0].clone();
+    balanced["trace"]["paths"] = json!([path, path]);
+    let rows = rows.map(|(_, pointer, value)| ("Delivered on all 2", pointer, value));
+    check_from(&balanced, &query, &rows);
 }
 
 #[test]
