@@ -82,7 +82,9 @@ async fn is_hung(name: &str, silence: Duration) -> bool {
 /// Returns the time without a reaction after which the owner of sessions with these hold times
 /// counts as hung. A router drops the routes two thirds of a hold time after the hang, or later.
 pub(super) fn silence(hold_times: impl Iterator<Item = Duration>) -> Duration {
-    let thirds = hold_times.filter(|it| !it.is_zero()).map(|it| it / 3);
+    let thirds = hold_times
+        .filter(|it| !it.is_zero())
+        .filter_map(|it| it.checked_div(3));
     thirds.fold(SILENCE_MAX, Duration::min)
 }
 
