@@ -235,7 +235,6 @@ impl Task {
         let mut turn = Claim::new(Arc::clone(&self.shared.turns));
         let mut count_at = Instant::now() + self.probe;
         let (mut echo_due, mut is_silent) = (None, false);
-        let mut unyielded = 0;
         let mut verdict = self.handle(Event::Connected, &mut queue).await;
         loop {
             if let Verdict::Close(reason) = verdict {
@@ -280,11 +279,7 @@ impl Task {
                     Ok(Some((Header { xid, length, .. }, bytes))) => {
                         // A switch may send faster than this task reads. Then it would never wait,
                         // and others would.
-                        unyielded += usize::from(length).max(YIELD_BYTES / YIELD_MESSAGES);
-                        if unyielded >= YIELD_BYTES {
-                            unyielded = 0;
-                            tokio::task::yield_now().await;
-                        }
+                        tokio::task::yield_now().await;
                         turn.note_transfer(length.into());
                         if let Some(next) = self.handle_listing(xid, &bytes, &mut queue).await
                         {
@@ -587,10 +582,6 @@ const GRACE: Duration = Duration::from_secs(2);
 const BUNDLE_LINES: usize = 1_000;
 /// Time for a switch to update its cached flows. Until then, it still sends queries.
 const LINGER: Duration = Duration::from_secs(1);
-/// Other tasks run after this many received bytes or messages. With a turn of all tasks for each
-/// message, a busy controller would read too slowly, and the switch would drop packet-ins.
-const YIELD_BYTES: usize = 16 << 10;
-const YIELD_MESSAGES: usize = 32;
 const QUEUE_MAX: usize = 1024;
 /// Length of the queue to the switch from which answers to packet-ins are dropped.
 const ANSWERS_QUEUED: usize = 128;
