@@ -292,7 +292,10 @@ fn unexpected_of(node: &Node) -> Vec<String> {
             .any(|level| line.contains(level))
     };
     let log = node.logs();
-    let is_explained = |line: &str| line.contains(UNRECORDED_FLOW) && log.contains(LATE_PACKET);
+    let is_explained = |line: &str| {
+        line.contains(UNRECORDED_FLOW) && log.contains(LATE_PACKET)
+            || is_from_removed_port(line, &log)
+    };
     let lines = log.lines().filter(is_bad);
     let lines = lines.filter(|line| !is_expected(line) && !is_explained(line));
     lines
@@ -378,6 +381,20 @@ fn is_about_removed_veth(line: &str) -> bool {
             message.trim_end_matches(')').ends_with("No such device")
                 && message.split([' ', ':']).any(is_veth)
         })
+}
+
+/// Returns whether a line is about a packet from a port whose removal the log has. A bridge with
+/// the action `NORMAL` warns of one that arrives during the removal, such as an announcement.
+fn is_from_removed_port(line: &str, log: &str) -> bool {
+    let rest = line.split_once("received packet on unknown port ");
+    let words = Vec::from_iter(rest.unwrap_or_default().1.split(' '));
+    let [port, "on", "bridge", bridge, ..] = words[..] else {
+        return false;
+    };
+    let removal = format!("bridge {bridge}: deleted interface ");
+    let end = format!(" on port {port}");
+    log.lines()
+        .any(|it| it.contains(&removal) && it.ends_with(&end))
 }
 
 /// Compiles the current rows and bindings from scratch.
@@ -559,5 +576,18 @@ mod tests {
         let left =
             format!("now|00042|bridge|WARN|could not open network device {veth} (No such device)");
         assert!(!is_expected(&left), "a port has outlived its veth");
+    }
+
+    #[test]
+    fn only_the_removal_of_the_same_port_explains_a_packet_from_an_unknown_one() {
+        let log = "|bridge|INFO|bridge br-eth1: deleted interface patch-a on port 2\n";
+        for (place, is_explained) in [
+            ("2 on bridge br-eth1", true),
+            ("3 on bridge br-eth1", false),
+            ("2 on bridge br-int", false),
+        ] {
+            let line = format!("|WARN|received packet on unknown port {place} while processing");
+            assert_eq!(is_from_removed_port(&line, log), is_explained, "{line}");
+        }
     }
 }
