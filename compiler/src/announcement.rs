@@ -46,7 +46,7 @@ impl Announcement {
     /// Returns the frame.
     #[must_use]
     pub fn frame(self) -> Vec<u8> {
-        arp_request(self.mac, self.address)
+        arp_request((self.mac, self.address), self.address)
     }
 
     /// Returns the actions that send the frame.

@@ -23,7 +23,7 @@
 pub(crate) mod kind;
 pub(crate) mod userdata;
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use etherparse::checksum::Sum16BitWords;
 use etherparse::{
@@ -305,8 +305,18 @@ impl Envelope {
     }
 }
 
-/// Builds a broadcast ARP request in which `address` is both sender and target (RFC 5227 §2.3).
-pub(crate) fn arp_request(mac: Mac, address: Ipv4Addr) -> Vec<u8> {
+/// Returns a neighbour solicitation (RFC 4861 §4.3) with an option for the sender's MAC.
+pub(crate) fn solicitation((mac, sender): (Mac, Ipv6Addr), target: Ipv6Addr) -> Option<Vec<u8>> {
+    // Solicited-node multicast addresses end like their target (RFC 4291 §2.7.1).
+    let [.., a, b, c] = target.octets();
+    let group = IpAddr::from([0xff, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0xff, a, b, c]);
+    let group = (Mac([0x33, 0x33, 0xff, a, b, c]), group);
+    let body = [&target.octets()[..], &[1, 1], &mac.0].concat();
+    Envelope::new((mac, sender.into()), group).icmp((135, 0), 0, &body)
+}
+
+/// Returns a broadcast ARP request. It is gratuitous if the sender asks for its own address.
+pub(crate) fn arp_request((mac, sender): (Mac, Ipv4Addr), target: Ipv4Addr) -> Vec<u8> {
     let ethernet = Ethernet2Header {
         source: mac.0,
         destination: Mac::BROADCAST.0,
@@ -315,9 +325,9 @@ pub(crate) fn arp_request(mac: Mac, address: Ipv4Addr) -> Vec<u8> {
     let request = ArpEthIpv4Packet {
         operation: ArpOperation::REQUEST,
         sender_mac: mac.0,
-        sender_ipv4: address.octets(),
+        sender_ipv4: sender.octets(),
         target_mac: [0; 6],
-        target_ipv4: address.octets(),
+        target_ipv4: target.octets(),
     };
     [&ethernet.to_bytes()[..], &request.to_bytes()].concat()
 }

@@ -6,6 +6,7 @@
 //!   ingress of an interface   requests about these networks          a copy to weft0
 //!                             claims of other machines in them       the same
 //!   ingress of weft0          answers with that interface's MAC      out of the interface
+//!                             searches for duplicates, likewise      the same
 //! ```
 //!
 //! The *uplink* of a network is the interface with a subnet around it. Without one, it is the
@@ -124,17 +125,20 @@ impl Uplinks {
             let (ipv4, ipv6): (Vec<_>, Vec<_>) =
                 networks.iter().partition(|it| it.addr().is_ipv4());
             let mut add = |request: String, claim: String, answer: String| {
-                for frames in [request, claim] {
+                for frames in [&request, &claim] {
                     *requests.entry(interface).or_default() +=
                         &format!("        {frames} dup to \"{INTERFACE}\" accept\n");
                 }
-                answers += &format!("        ether saddr {mac} {answer} fwd to \"{interface}\"\n");
+                for frames in [answer, request] {
+                    answers +=
+                        &format!("        ether saddr {mac} {frames} fwd to \"{interface}\"\n");
+                }
             };
             if !ipv4.is_empty() {
                 let all = set(&ipv4, ToString::to_string);
                 add(
                     format!("arp operation request arp daddr ip {all}"),
-                    format!("ether daddr ff:ff:ff:ff:ff:ff arp saddr ip {all}"),
+                    format!("arp saddr ip {all}"),
                     format!("arp saddr ip {all}"),
                 );
             }
@@ -143,9 +147,7 @@ impl Uplinks {
                 let (targets, all) = (set(&ipv6, range), set(&ipv6, ToString::to_string));
                 add(
                     format!("icmpv6 type nd-neighbor-solicit @th,64,128 {targets}"),
-                    format!(
-                        "ip6 daddr ff02::1 icmpv6 type nd-neighbor-advert @th,64,128 {targets}"
-                    ),
+                    format!("icmpv6 type nd-neighbor-advert @th,64,128 {targets}"),
                     format!("ip6 saddr {all} icmpv6 type nd-neighbor-advert"),
                 );
             }

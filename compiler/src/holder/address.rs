@@ -15,7 +15,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use etherparse::{EtherType, IpNumber};
-use openflow_rs::{Action, Field, Match};
+use openflow_rs::{Action, Field, Match, PortNo};
 use uuid::Uuid;
 use weft_expr::Mac;
 
@@ -39,6 +39,8 @@ pub struct HeldAddress {
     pub address: IpAddr,
     /// The node's watch ports for the candidates that are preferred to it. Empty on the first one.
     pub preferred: Vec<u16>,
+    /// The MAC of the node's uplink, and the port of its host.
+    outlet: Option<(Mac, PortNo)>,
 }
 
 impl HeldAddress {
@@ -56,7 +58,31 @@ impl HeldAddress {
         // A switch pads a note with zeros.
         let ports = note.as_chunks().0.iter().map(|it| u16::from_be_bytes(*it));
         let preferred = ports.filter(|port| *port != 0).collect();
-        Some(HeldAddress { address, preferred })
+        let written = |wanted| {
+            flow.actions.iter().find_map(|action| match action {
+                Action::SetField { field, value, .. } if *field == wanted => Some(*value),
+                _ => None,
+            })
+        };
+        let mac = written(Field::EthSrc).and_then(|it| it.try_into().ok());
+        let host = written(Field::Reg(register::OFPORT)).and_then(|it| it.try_into().ok());
+        let outlet = mac.map(Mac::from_bits).zip(host.map(PortNo::from_u16));
+        Some(HeldAddress {
+            address,
+            preferred,
+            outlet,
+        })
+    }
+
+    /// Returns the actions and the frame that ask whether another machine has the address. `None`
+    /// on all but the first candidate.
+    #[must_use]
+    pub fn search(&self) -> Option<(Vec<Action>, Vec<u8>)> {
+        let (mac, host) = self.outlet.filter(|_| self.preferred.is_empty())?;
+        Some((
+            vec![Action::Output(host)],
+            claim::search(self.address, mac)?,
+        ))
     }
 
     /// Returns a gratuitous ARP request (RFC 5227 §2.3), or an unsolicited neighbour advertisement
@@ -64,7 +90,7 @@ impl HeldAddress {
     #[must_use]
     pub fn frame(&self) -> Vec<u8> {
         match self.address {
-            IpAddr::V4(address) => arp_request(PLACEHOLDER, address),
+            IpAddr::V4(address) => arp_request((PLACEHOLDER, address), address),
             IpAddr::V6(address) => {
                 let body = [&address.octets()[..], &[TARGET_OPTION, 1], &PLACEHOLDER.0].concat();
                 let all = (ALL_NODES.0, ALL_NODES.1.into());

@@ -29,7 +29,7 @@ use etherparse::{IpNumber, TcpHeader};
 use weft_expr::Mac;
 
 use super::{Opcode, Request};
-use crate::packet::{Envelope, Ethernet, Ip, arp_request, port_unreachable};
+use crate::packet::{Envelope, Ethernet, Ip, arp_request, port_unreachable, solicitation};
 
 /// Returns the packet that a request asks for. `packet` is the one that came with the request.
 ///
@@ -37,8 +37,15 @@ use crate::packet::{Envelope, Ethernet, Ip, arp_request, port_unreachable};
 #[must_use]
 pub fn make(request: &Request, packet: &[u8]) -> Option<Vec<u8>> {
     match request.opcode {
-        Opcode::Arp => return Some(arp_request(Mac::default(), Ipv4Addr::UNSPECIFIED)),
-        Opcode::NeighbourSolicitation => return solicitation(),
+        // The request's actions set all addresses of these two.
+        Opcode::Arp => {
+            let none = Ipv4Addr::UNSPECIFIED;
+            return Some(arp_request((Mac::default(), none), none));
+        }
+        Opcode::NeighbourSolicitation => {
+            let none = Ipv6Addr::UNSPECIFIED;
+            return solicitation((Mac::default(), none), none);
+        }
         _ => {}
     }
     let frame =
@@ -61,16 +68,6 @@ pub fn make(request: &Request, packet: &[u8]) -> Option<Vec<u8>> {
         (Opcode::Reject, _) => error(&ip, back, port_unreachable(ip.source), 0),
         _ => None,
     }
-}
-
-/// Returns a neighbour solicitation (RFC 4861 §4.3) with an empty option for the sender's MAC. The
-/// request's actions set all addresses.
-fn solicitation() -> Option<Vec<u8>> {
-    let sender = (Mac::default(), Ipv6Addr::UNSPECIFIED.into());
-    let group = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 1, 0xff00, 0);
-    let group = (Mac([0x33, 0x33, 0xff, 0, 0, 0]), group.into());
-    let (target, option) = ([0; 16], [1, 1, 0, 0, 0, 0, 0, 0]);
-    Envelope::new(sender, group).icmp((135, 0), 0, &[&target[..], &option].concat())
 }
 
 /// Returns whether a packet is between two single hosts, and is no error or later fragment.

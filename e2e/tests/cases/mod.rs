@@ -234,6 +234,7 @@ cases! {
     holders::a_restart_of_the_controller_and_a_new_order_disturb_no_watch,
     holders::each_pool_is_answered_on_its_interface_by_a_node_that_has_it,
     pools::a_pool_takes_only_the_addresses_of_services_and_defends_them,
+    pools::a_silent_machine_with_the_address_of_a_service_is_reported,
     pools::machines_inside_a_pool_are_reached_by_the_current_routes_of_the_node,
     pools::a_node_that_loses_the_rules_or_the_interface_of_a_pool_is_reported.datapath(),
     pools::an_address_goes_to_a_node_with_a_link_to_its_network,

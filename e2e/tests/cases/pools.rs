@@ -81,6 +81,35 @@ pub(super) async fn a_pool_takes_only_the_addresses_of_services_and_defends_them
     .await
 }
 
+/// The machine sends nothing from these addresses, and only replies to requests.
+pub(super) async fn a_silent_machine_with_the_address_of_a_service_is_reported() -> Result<()> {
+    let [ipv4, ipv6] = underlay(225);
+    lab::run_as(Setting::WithHosts, 1, "", async |lab| {
+        let printer = lab.fabric.add_host("printer", 230).await?;
+        for command in [
+            "ip link set eth0 address 02:00:00:00:00:09".to_owned(),
+            format!("ip address add {ipv4}/32 dev eth0"),
+            format!("ip address add {ipv6}/128 dev eth0 nodad preferred_lft 0"),
+        ] {
+            sh(&printer, &command)?;
+        }
+        set_up_host(&lab.fabric.nodes()[0], POOLS).await?;
+        let pools = format!("--load-balancer-pool={POOLS}");
+        lab.programs.set_controller_options(&[&pools]);
+        lab.write(
+            "web",
+            Some(&WEB.replace("ADDRESSES", &format!("{ipv4},{ipv6}"))),
+        )?;
+        lab.restart_weft()?;
+        let [_pod] = lab.pods(["default/web"]).await?;
+        let [ipv4, ipv6] = [ipv4, ipv6].map(|it| format!("! Address {it}"));
+        answers("status", 0, &[&ipv4, &ipv6, "02:00:00:00:00:09"]).await?;
+        lab.write("web", None)?;
+        lab.fabric.nodes()[0].uninstall_host(scaled(PATIENCE)).await
+    })
+    .await
+}
+
 /// Announces addresses from a machine, more often than their holder does so by itself.
 async fn claims_are_contested(machine: &Netns, addresses: [IpAddr; 2]) -> Result<()> {
     let (tap, own) = (Tap::open(machine, "eth0")?, Mac([2, 0, 0, 0, 0, 9]));

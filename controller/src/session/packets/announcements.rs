@@ -9,6 +9,9 @@
 //! | held, after a preferred candidate has gone or returned | at once | 0.1, 0.2, 0.7, 1, then 60 for ever |
 //! | held, after another machine has announced it | [`DEFENCE`] later | as before |
 //!
+//! The first candidate also searches for other machines with a held address: after
+//! [`FIRST_SEARCH`], and then every minute.
+//!
 //! The addresses of a router with several candidates count as held. They are announced after any
 //! other candidate has gone or returned, and never passed on.
 //!
@@ -22,6 +25,7 @@ mod rival;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use openflow_rs::{Action, EncodedKey, PacketIn2, PortReason, PortStatus};
 use weft_compiler::CompiledFlow;
 use weft_compiler::announcement::Announcement;
@@ -46,6 +50,8 @@ struct Pending {
     sent: usize,
     /// True if a watch has caused the current series.
     is_after_change: bool,
+    /// Time of the next search for a rival. `None` if this node sends none.
+    search: Option<Instant>,
     rival: Option<Rival>,
 }
 
@@ -112,6 +118,7 @@ impl Sender for Announcements {
                 due: None,
                 sent: 0,
                 is_after_change: false,
+                search: None,
                 rival: None,
             };
             self.pending.insert(key.clone(), pending);
@@ -119,20 +126,20 @@ impl Sender for Announcements {
     }
 
     fn start(&mut self, now: Instant) {
-        for pending in self.pending.values_mut() {
+        for pending in self.pending.values_mut().filter(|it| it.due.is_none()) {
             let is_first = match &pending.address {
                 Address::OfRouter(_, takeover) => takeover.is_first,
                 Address::OfPort(_) | Address::Held(_) => pending.watches().is_empty(),
             };
-            let first = if is_first { now } else { now + SETTLING };
-            pending.due.get_or_insert(first);
+            pending.due = Some(if is_first { now } else { now + SETTLING });
+            pending.search = pending.search().map(|_| now + FIRST_SEARCH);
         }
     }
 
     fn stop(&mut self) {
         self.is_live.clear();
         for pending in self.pending.values_mut() {
-            (pending.due, pending.rival) = (None, None);
+            (pending.due, pending.search, pending.rival) = (None, None, None);
             // The holder may change before the switch is back.
             if let Address::Held(_) | Address::OfRouter(..) = pending.address {
                 (pending.sent, pending.is_after_change) = (0, false);
@@ -141,12 +148,17 @@ impl Sender for Announcements {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        self.pending.values().filter_map(|it| it.due).min()
+        let times = self.pending.values().flat_map(|it| [it.due, it.search]);
+        times.flatten().min()
     }
 
     fn run(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let mut messages = Vec::new();
         self.pending.retain(|_, pending| {
+            if pending.search.is_some_and(|due| due <= now) {
+                messages.extend(pending.search());
+                pending.search = Some(now + Duration::from_millis(REPETITION));
+            }
             if pending.due.is_none_or(|due| due > now) {
                 return true;
             }
@@ -169,6 +181,15 @@ impl Pending {
             Address::Held(held) => &held.preferred,
             Address::OfRouter(_, takeover) => &takeover.watches,
         }
+    }
+
+    /// Returns the message that searches for a rival.
+    fn search(&self) -> Option<Bytes> {
+        let Address::Held(held) = &self.address else {
+            return None;
+        };
+        let (actions, frame) = held.search()?;
+        packet_out(actions, frame)
     }
 
     /// Returns the next packet with its actions, and the milliseconds until another one follows.
@@ -197,6 +218,8 @@ const PAUSES_AFTER_CHANGE: [u64; 4] = [100, 200, 700, 1_000];
 const REPETITION: u64 = 60_000;
 /// A new watch needs about two seconds to come up. Until then its node takes itself for the holder.
 const SETTLING: Duration = Duration::from_secs(5);
+/// A previous holder that is no candidate any more must have lost its flows by then.
+const FIRST_SEARCH: Duration = Duration::from_secs(10);
 /// The delay limits the rate of a fight. It also lets a node learn that it is no candidate any
 /// more, if the new holder is faster.
 const DEFENCE: Duration = Duration::from_millis(500);

@@ -1,4 +1,4 @@
-//! A *rival* is another machine that has announced a held address. It also answers the requests of
+//! A *rival* is another machine that has claimed a held address. It also answers the requests of
 //! clients, and no announcement prevents that. So `weft status` names it.
 
 use std::net::IpAddr;
@@ -19,7 +19,7 @@ impl Rival {
     pub(super) fn report(address: IpAddr, mac: Mac, now: Instant) -> Rival {
         let report = LastingProblems::of(format_args!("{CONTESTED}{address}"));
         report.set([format!(
-            "the machine with the MAC {mac} has announced it too, and may get its clients; remove the address there"
+            "the machine with the MAC {mac} has it too, and may get its clients; remove the address there"
         )]);
         Rival {
             _report: report,

@@ -96,3 +96,20 @@ fn only_a_change_of_a_preferred_candidate_makes_the_holder_announce_again() {
         assert_eq!(schedule(&mut announcements, start), expected);
     }
 }
+
+#[test]
+fn only_the_first_candidate_searches_for_rivals() {
+    let outlet = format!(
+        "set_field:0a:00:00:00:00:01->eth_src,set_field:3->reg{},group",
+        weft_compiler::pipeline::register::OFPORT
+    );
+    for (text, seconds) in [
+        (FIRST, [0, 1, 2, 10, 62, 70]),
+        (STANDBY, [5, 6, 7, 67, 127, 187]),
+    ] {
+        let (mut announcements, start) = (with(&text.replace("group", &outlet)), Instant::now());
+        announcements.start(start);
+        let expected = seconds.map(|second| (second * 1_000, false));
+        assert_eq!(schedule(&mut announcements, start), expected);
+    }
+}
