@@ -74,31 +74,30 @@ impl WrittenSelector {
 }
 
 /// Adds a problem for each unknown field below `parent`.
-pub(crate) fn report_unknown(parent: &str, unknown: &Unknown, problems: &mut Vec<Problem>) {
-    let message = "is unknown to weft, and has no effect; correct or remove it";
-    let problem = |name| (format!("{parent}.{name}"), message.to_owned());
-    problems.extend(unknown.keys().map(problem));
-}
-
-/// Fails if an unknown field looks like one of these, which narrow what an object applies to. The
-/// object would apply to everything otherwise.
-pub(crate) fn refuse_misspelt(
+///
+/// Fails if one looks like one of `narrowing`, the fields that narrow what an object applies to.
+/// The object would apply to everything otherwise.
+pub(crate) fn check_unknown(
     parent: &str,
     unknown: &Unknown,
-    fields: &[&str],
+    narrowing: &[&str],
+    problems: &mut Vec<Problem>,
 ) -> Result<(), Problem> {
     for name in unknown.keys() {
         let is_like = |field: &&&str| {
             name.len().abs_diff(field.len()) <= TYPOS
                 && strsim::osa_distance(&name.to_lowercase(), &field.to_lowercase()) <= TYPOS
         };
-        if let Some(field) = fields.iter().find(is_like) {
+        if let Some(field) = narrowing.iter().find(is_like) {
             return Err((
                 format!("{parent}.{name}"),
                 format!("is unknown; write {field}"),
             ));
         }
     }
+    let message = "is unknown to weft, and has no effect; correct or remove it";
+    let problem = |name| (format!("{parent}.{name}"), message.to_owned());
+    problems.extend(unknown.keys().map(problem));
     Ok(())
 }
 

@@ -16,7 +16,7 @@ use serde_json::Value;
 use weft_bgp::internal::{Bfd, Password, Peer, PeerAsn};
 
 use crate::index::annotations;
-use crate::index::input::{Problem, Unknown, Untyped, refuse_misspelt, report_unknown};
+use crate::index::input::{Problem, Unknown, Untyped, check_unknown};
 use crate::index::metallb::{Advertisement, Parse, Selectors, WrittenSelectors};
 
 /// The meaning of an object of any of the [`KINDS`].
@@ -107,8 +107,7 @@ impl Community {
 
 fn read_peer(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Content, Problem> {
     let spec: PeerSpec = object.spec()?;
-    refuse_misspelt("spec", &spec.unknown, &["nodeSelectors"])?;
-    report_unknown("spec", &spec.unknown, problems);
+    check_unknown("spec", &spec.unknown, &["nodeSelectors"], problems)?;
     if given(spec.vrf).is_some() {
         return Err(problem("vrf", "is not supported; remove it"));
     }
@@ -184,12 +183,12 @@ fn peer_asn(number: Option<u32>, dynamic: Option<String>) -> Result<PeerAsn, Pro
 
 fn read_advertisement(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Content, Problem> {
     let spec: AdvertisementSpec = object.spec()?;
-    refuse_misspelt(
+    check_unknown(
         "spec",
         &spec.unknown,
         &[&Advertisement::FIELDS[..], &["peers"]].concat(),
+        problems,
     )?;
-    report_unknown("spec", &spec.unknown, problems);
     let communities = spec.communities.unwrap_or_default();
     if communities.len() > COMMUNITIES_MAX {
         let message = format!("has more than {COMMUNITIES_MAX} entries");
@@ -228,7 +227,7 @@ fn read_advertisement(object: &Untyped, problems: &mut Vec<Problem>) -> Result<C
 
 fn read_profile(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Content, Problem> {
     let spec: ProfileSpec = object.spec()?;
-    report_unknown("spec", &spec.unknown, problems);
+    check_unknown("spec", &spec.unknown, &[], problems)?;
     if spec.echo_mode == Some(true) {
         let message = "has no effect, because weft sends no echo packets; remove it";
         problems.push(problem("echoMode", message));
@@ -249,7 +248,7 @@ fn read_profile(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Content
 
 fn read_aliases(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Content, Problem> {
     let spec: AliasesSpec = object.spec()?;
-    report_unknown("spec", &spec.unknown, problems);
+    check_unknown("spec", &spec.unknown, &[], problems)?;
     let mut aliases = BTreeMap::new();
     for (number, Alias { name, value }) in spec.communities.into_iter().flatten().enumerate() {
         let Some(community) = Community::parse(&value) else {

@@ -8,9 +8,7 @@ use std::net::IpAddr;
 use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 
-use crate::index::input::{
-    Problem, Unknown, Untyped, WrittenSelector, refuse_misspelt, report_unknown,
-};
+use crate::index::input::{Problem, Unknown, Untyped, WrittenSelector, check_unknown};
 use crate::index::labels::PodSelector;
 
 /// The field with the addresses.
@@ -52,8 +50,7 @@ impl Written {
     }
 
     fn fill(&mut self, spec: Spec) -> Result<(), Problem> {
-        refuse_misspelt("spec", &spec.unknown, &["podSelector"])?;
-        report_unknown("spec", &spec.unknown, &mut self.problems);
+        check_unknown("spec", &spec.unknown, &["podSelector"], &mut self.problems)?;
         let Some(namespaces) = spec.namespace_selector else {
             let message = "is missing, and {} would select all namespaces".to_owned();
             return Err(("spec.namespaceSelector".to_owned(), message));

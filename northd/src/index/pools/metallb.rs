@@ -7,7 +7,7 @@ use serde::Deserialize;
 use weft_schema::internal::AddressRange;
 
 use super::pool::{Reservation, Terms};
-use crate::index::input::{Problem, Unknown, Untyped, refuse_misspelt, report_unknown};
+use crate::index::input::{Problem, Unknown, Untyped, check_unknown};
 use crate::index::labels::{LabelSelector, LabelSet, NAME_LABEL};
 use crate::index::metallb::{Advertisement, Parse, Selectors, WrittenSelectors};
 
@@ -41,8 +41,7 @@ impl Parse for Content {
 
 fn read_pool(object: &Untyped, problems: &mut Vec<Problem>) -> Result<WrittenPool, Problem> {
     let spec: PoolSpec = object.spec()?;
-    refuse_misspelt("spec", &spec.unknown, &["serviceAllocation"])?;
-    report_unknown("spec", &spec.unknown, problems);
+    check_unknown("spec", &spec.unknown, &["serviceAllocation"], problems)?;
     let addresses = spec.addresses.unwrap_or_default();
     if addresses.is_empty() {
         let message = "is empty; write a network or a range, such as 192.0.2.10-192.0.2.20";
@@ -74,12 +73,12 @@ fn read_reservation(
     problems: &mut Vec<Problem>,
 ) -> Result<Reservation, Problem> {
     const FIELD: &str = "spec.serviceAllocation";
-    refuse_misspelt(
+    check_unknown(
         FIELD,
         &spec.unknown,
         &["namespaces", "namespaceSelectors", "serviceSelectors"],
+        problems,
     )?;
-    report_unknown(FIELD, &spec.unknown, problems);
     let field = |name| format!("{FIELD}.{name}");
     let mut namespaces = Selectors::read(&field("namespaceSelectors"), spec.namespace_selectors)?;
     let named = |name| LabelSelector::all_of(&[(NAME_LABEL.to_owned(), name)].into());
@@ -100,8 +99,7 @@ fn read_advertisement(
     problems: &mut Vec<Problem>,
 ) -> Result<Advertisement, Problem> {
     let spec: AdvertisementSpec = object.spec()?;
-    refuse_misspelt("spec", &spec.unknown, &Advertisement::FIELDS)?;
-    report_unknown("spec", &spec.unknown, problems);
+    check_unknown("spec", &spec.unknown, &Advertisement::FIELDS, problems)?;
     if spec.interfaces.is_some_and(|it| !it.is_empty()) {
         let message = "has no effect: a node announces an address on the interface with its subnet, or else on that of the node's address; remove it";
         problems.push(("spec.interfaces".to_owned(), message.to_owned()));
