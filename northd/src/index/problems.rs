@@ -32,12 +32,14 @@ pub(crate) enum Subject {
     NextHop(Arc<str>),
     /// An EgressIP.
     Egress(Arc<str>),
+    /// The Service of the cluster's DNS, as tenants need it.
+    Dns,
     Policy(PolicyId),
     /// A virtual machine, by the pod that stands for it.
     Machine(PodId),
     /// A `VirtualMachineInstance`.
     Guest(ObjectRef),
-    /// A policy of another network. [`Problems::foreign`] needs it to be the last variant.
+    /// A policy of another network.
     Foreign(ObjectRef),
 }
 
@@ -87,9 +89,9 @@ impl Problems {
 
     /// Policies of other networks. Each of them has a problem.
     pub(crate) fn foreign(&self) -> impl Iterator<Item = &ObjectRef> {
-        let subjects = self.current.keys().rev();
-        // They are the last variant, so they come last.
-        subjects.map_while(|subject| match subject {
+        let lowest = Subject::Foreign(ObjectRef::new("", "", ""));
+        let subjects = self.current.range(lowest..);
+        subjects.map_while(|(subject, _)| match subject {
             Subject::Foreign(policy) => Some(policy),
             _ => None,
         })

@@ -490,6 +490,13 @@ impl Services {
         before != self.dns
     }
 
+    /// Returns whether the DNS is missing in a cluster of Kubernetes, which always has the Service
+    /// of its API server. Manifests in files often have no DNS on purpose.
+    pub(crate) fn misses_dns(&self) -> bool {
+        let api_server = || ServiceId::new("default", "kubernetes");
+        self.dns.is_empty() && self.entries.contains_key(&api_server())
+    }
+
     /// Cluster addresses of the cluster's DNS.
     pub(crate) fn dns(&self) -> &[IpAddr] {
         &self.dns

@@ -111,6 +111,7 @@ impl Index {
             self.policies.set_dns(self.services.dns());
             touched.machines.extend(self.machines.ids().cloned());
         }
+        self.report_missing_dns();
         let nodes = self.translate_holders(nodes);
         let cluster = cluster!(self);
         let (pods, outputs) = (
@@ -196,6 +197,16 @@ impl Index {
         self.services.mark_ports_dirty(ports, &cluster);
         self.services.translate(&cluster, &mut self.problems);
         self.services.take_notes(&cluster)
+    }
+
+    /// Reports tenants' pods without DNS. Other pods reach a DNS Service of any name.
+    fn report_missing_dns(&mut self) {
+        let is_missed = self.services.misses_dns() && self.pods.first_of_tenants().next().is_some();
+        let (namespace, name) = &self.settings.features.dns_service;
+        let message = "is missing or has no cluster address, so the pods of tenants reach no DNS; name the Service of the cluster's DNS in dnsService (--dns-service)";
+        let problem = || Diagnostic::new(ObjectRef::service(namespace, name), "", message);
+        self.problems
+            .set(Subject::Dns, Vec::from_iter(is_missed.then(problem)));
     }
 
     /// First ports of tenants' pods whose peers have changed: the host of their node, or the

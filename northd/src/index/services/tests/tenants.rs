@@ -190,3 +190,27 @@ fn a_tenants_router_has_a_route_to_the_shown_address_of_a_pod_while_it_exists() 
     index.translate();
     assert_eq!(*index.rows(), before);
 }
+
+#[test]
+fn a_missing_dns_service_is_reported_while_a_tenant_has_pods() {
+    let system = |namespace: &str, name: &str| {
+        object(
+            json!({"kind": "Service", "metadata": {"namespace": namespace, "name": name},
+            "spec": {"ports": [{"port": 53}]}}),
+        )
+    };
+    let mut index = with_hosts();
+    index.apply(namespace(json!({"weft.dev/router": "red"})));
+    for (object, expected) in [
+        (system("default", "kubernetes"), 0),
+        (pod("web-1", "n1", json!({})), 1),
+        (system("kube-system", "coredns"), 1),
+        (system("kube-system", "kube-dns"), 0),
+    ] {
+        index.apply(object);
+        index.translate();
+        let all = messages(&index);
+        let reports = all.iter().filter(|it| it.contains("dnsService"));
+        assert_eq!(reports.count(), expected, "{all:?}");
+    }
+}
