@@ -7,6 +7,7 @@ use tempfile::TempDir;
 use weft_lab::machines::ROUTER;
 use weft_lab::program::{program, run};
 
+use super::outages::replicas_have_all_nodes;
 use super::pools::{add_kinds, await_set_up, remove_kinds};
 use super::shop::{self, answers_of};
 use crate::cluster::{Cluster, eventually};
@@ -14,6 +15,45 @@ use crate::cluster::{Cluster, eventually};
 pub(crate) fn a_router_reaches_a_service_by_bgp_also_after_the_replicas_have_restarted(
     cluster: &Cluster,
 ) -> Result<()> {
+    route_outlasts(cluster, |_| {
+        cluster.kubectl("rollout restart -n weft-system deployment/weft")?;
+        cluster.wait("rollout status -n weft-system deployment/weft")
+    })
+}
+
+/// Both replicas run on the control-plane node, where only one may speak.
+pub(crate) fn another_replica_speaks_while_the_one_with_the_session_is_suspended(
+    cluster: &Cluster,
+) -> Result<()> {
+    let node = cluster.kubectl(
+        "get pods -n weft-system -l app.kubernetes.io/component=controller -o jsonpath={.items[0].spec.nodeName}",
+    )?;
+    let speaker = || {
+        let list = "ss -Htnp state established dport = 179 | grep -o 'pid=[0-9]*' | cut -d= -f2";
+        let list = cluster.on_node(&node, list)?;
+        ensure!(
+            list.lines().count() == 1,
+            "processes with a session: {list}"
+        );
+        Ok(list.trim().to_owned())
+    };
+    route_outlasts(cluster, |router| {
+        let first = speaker()?;
+        for (signal, speaks) in [("STOP", false), ("CONT", true)] {
+            cluster.on_node(&node, &format!("kill -{signal} {first}"))?;
+            eventually(|| {
+                ensure!((speaker()? == first) == speaks, "no change after {signal}");
+                let sessions = router.ask("show protocols")?;
+                ensure!(sessions.contains("Established"), "{sessions}");
+                Ok(())
+            })?;
+        }
+        replicas_have_all_nodes(cluster)
+    })
+}
+
+/// Announces a Service to a router, which must not lose the route during `fault`.
+fn route_outlasts(cluster: &Cluster, fault: impl FnOnce(&Router) -> Result<()>) -> Result<()> {
     let shop = shop::open(cluster)?;
     let sessions = shop
         .places
@@ -46,8 +86,7 @@ pub(crate) fn a_router_reaches_a_service_by_bgp_also_after_the_replicas_have_res
     eventually(is_reached)?;
 
     let before = router.withdrawals()?;
-    cluster.kubectl("rollout restart -n weft-system deployment/weft")?;
-    cluster.wait("rollout status -n weft-system deployment/weft")?;
+    fault(&router)?;
     says("BGP announces 1 route to BGPPeer core")?;
     is_reached()?;
     let after = router.withdrawals()?;
@@ -114,14 +153,18 @@ impl Router {
 
     /// Returns BIRD's count of the routes that it has removed from the kernel.
     pub(super) fn withdrawals(&self) -> Result<String> {
+        let text = self.ask("show protocols all kernel1")?;
+        let line = text.lines().find(|it| it.contains("Export withdraws"));
+        Ok(line.with_context(|| text.clone())?.to_owned())
+    }
+
+    fn ask(&self, command: &str) -> Result<String> {
         let (beside, folder) = match self {
             Router::Container => ("docker exec weft-router", String::new()),
             Router::Process(_, folder) => ("", folder.path().display().to_string()),
         };
         let ask = format!("{beside} /usr/sbin/birdc -s {folder}/socket \"$1\"");
-        let text = shell(&ask, "show protocols all kernel1")?;
-        let line = text.lines().find(|it| it.contains("Export withdraws"));
-        Ok(line.with_context(|| text.clone())?.to_owned())
+        shell(&ask, command)
     }
 }
 

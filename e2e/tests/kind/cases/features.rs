@@ -1,4 +1,5 @@
-//! An upgrade and a rollback with several features in use. The previous version sets them up.
+//! Replaces the controllers while features are in use. Before an upgrade and its rollback, the
+//! previous version sets them up.
 //!
 //! | feature | holds throughout |
 //! | --- | --- |
@@ -14,7 +15,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use super::domain_names::allow_only_names;
 use super::faults::configure;
 use super::guides::{announce_by_bgp, give_egress_address};
-use super::outages::{loses_nothing, new_pod_answers};
+use super::outages::{loses_nothing, new_pod_answers, replicas_have_all_nodes};
 use super::shop;
 use super::underlay::await_status;
 use super::upgrade::{roll_back, upgrade, without_loss};
@@ -25,6 +26,31 @@ pub(crate) fn bgp_egress_and_names_work_throughout_an_upgrade_and_a_rollback(
     cluster: &Cluster,
 ) -> Result<()> {
     upgrade_and_roll_back(cluster, |_| Ok(()))
+}
+
+pub(crate) fn a_rollout_loses_no_dns_answer_of_a_pod_with_domain_names(
+    cluster: &Cluster,
+) -> Result<()> {
+    let (first, last) = shop::ends(cluster)?;
+    add_reader(cluster, &first.node)?;
+    let in_reader = |script: &str| cluster.in_pod("library", "reader", script).map(drop);
+    let get = GET.replace("ADDRESS", &last.pod_address);
+    eventually(|| in_reader(&get))?;
+    allow_only_names(cluster, "library", last)?;
+    eventually(|| in_reader(&format!("! {get}")))?;
+    let by_name = repeated(&format!(
+        "nslookup -retry=1 -type=a open.shop.svc.weft.example. && {get}"
+    ));
+    always_succeed(
+        &[("queries that are sent once", &|| in_reader(&by_name))],
+        || {
+            cluster.kubectl("rollout restart -n weft-system deployment/weft")?;
+            replicas_have_all_nodes(cluster)
+        },
+    )?;
+    cluster.kubectl("delete clusternetworkpolicy names")?;
+    cluster.kubectl("delete -n shop networkpolicy readers")?;
+    cluster.kubectl("delete -n library pod reader").map(drop)
 }
 
 /// Encryption needs the kernel datapath.
@@ -59,8 +85,7 @@ fn upgrade_and_roll_back(
     complete: impl Fn(Version) -> Result<()>,
 ) -> Result<()> {
     let (first, last) = shop::ends(cluster)?;
-    cluster.apply(&READER.replace("NODE", &first.node))?;
-    cluster.wait("wait -n library --for=condition=Ready pod/reader")?;
+    add_reader(cluster, &first.node)?;
     let in_reader = |script: &str| cluster.in_pod("library", "reader", script).map(drop);
     let [allowed, denied] = [last, first].map(|it| GET.replace("ADDRESS", &it.pod_address));
     eventually(|| in_reader(&denied))?;
@@ -106,6 +131,11 @@ fn upgrade_and_roll_back(
         ensure!(now == withdrawals, "before: {withdrawals}\nafter: {now}");
     }
     Ok(())
+}
+
+fn add_reader(cluster: &Cluster, node: &str) -> Result<()> {
+    cluster.apply(&READER.replace("NODE", node))?;
+    cluster.wait("wait -n library --for=condition=Ready pod/reader")
 }
 
 /// A check with its name.
