@@ -1,0 +1,237 @@
+//! The flows by which a switch learns the MACs of [neighbours](super) from ARP and ND messages.
+//!
+//! Must not: learn addresses outside the networks of the switch's routers.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+use openflow_rs::{Action as OfAction, Field, Learn, LearnPart, LearnSource, Match};
+use uuid::Uuid;
+
+use super::{networks, next_hop, within};
+use crate::cell::{self, Reader};
+use crate::logical_flow::Scope;
+use crate::lowering::resubmit;
+use crate::node::NodeName;
+use crate::packet::IP6;
+use crate::pipeline::{Cookie, DatapathKey, PortKey, Stage, priority, register, table};
+use crate::topology::residence::homes_of_port;
+use crate::unit::draft::{Draft, physical_flow, tunnel_address, tunnel_to};
+
+/// Adds the flows that learn the neighbours in `networks` from packets of a localnet port. `node`
+/// runs a router of the switch. If it is one of the `candidates`, the others get a copy of unicast
+/// messages. So a standby knows the neighbours before it takes over, and needs no controller then.
+pub(crate) fn learn_from_network(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (switch, localnet): (DatapathKey, PortKey),
+    (node, candidates): (&NodeName, &BTreeSet<NodeName>),
+    networks: &BTreeSet<IpNet>,
+) {
+    let stage = Stage::LsInPreLb;
+    let past = resubmit(Stage::LsInHairpin.following().unwrap_or(stage).table());
+    let (outport, learners) = (Field::Reg(register::OUTPORT), PortKey::LEARNERS.get());
+    let others = candidates.iter().filter(|it| *it != node);
+    let others = others.filter_map(|it| tunnel_address(reader, it));
+    let mut copy = vec![OfAction::set(outport, learners)];
+    copy.extend(others.flat_map(tunnel_to));
+    let mut add = |table, priority, matches: Match, actions| {
+        let matches = matches.exact(Field::Metadata, switch.get());
+        let flow = physical_flow(table, priority, matches, actions);
+        draft.physical(&Scope::At(node.clone()), flow);
+    };
+    learn(switch, networks, |priority, matches, learn| {
+        let from_network = matches.clone();
+        let from_network = from_network.exact(Field::Reg(register::INPORT), localnet.get());
+        let actions = learn.iter().chain([&past]).cloned().collect();
+        add(stage.table(), priority, from_network.clone(), actions);
+        if !candidates.contains(node) {
+            return;
+        }
+        let copied = matches.exact(outport, learners);
+        add(
+            table::OUTPUT,
+            priority,
+            copied,
+            Vec::from_iter(learn.clone()),
+        );
+        if let Some(learn) = learn {
+            let unicast = from_network.masked(Field::EthDst, 0u8, GROUP);
+            let actions = vec![learn, OfAction::Clone(copy.clone()), past.clone()];
+            add(stage.table(), priority::LEARN_AND_COPY, unicast, actions);
+        }
+    });
+}
+
+/// Adds the flows by which `node` learns neighbours that are behind switch ports. A reply does not
+/// show which node has sent the request, so all nodes of the routers get a copy through the action
+/// `to_others`. Port security has checked the message by then.
+pub(crate) fn learn_from_ports(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (switch, key): (Uuid, DatapathKey),
+    node: &NodeName,
+    to_others: Option<OfAction>,
+) {
+    let mut add = |table, priority, matches: Match, actions| {
+        let matches = matches.exact(Field::Metadata, key.get());
+        let flow = physical_flow(table, priority, matches, actions);
+        draft.physical(&Scope::At(node.clone()), flow);
+    };
+    let outport = Field::Reg(register::OUTPORT);
+    let mut copy = vec![OfAction::set(outport, PortKey::LEARNERS.get())];
+    copy.extend(to_others);
+    copy.push(resubmit(table::OUTPUT));
+    let flood = [
+        OfAction::set(outport, PortKey::FLOOD.get()),
+        resubmit(table::OUTPUT),
+    ];
+    let messages = [Match::new().exact(Field::EthType, ARP), nd(ADVERTISEMENT)];
+    let flags = Field::Reg(register::FLAGS);
+    let messages = messages.map(|message| message.masked(flags, 0u8, register::FROM_OUTSIDE));
+    let lookup = Stage::LsInL2Lkup.table();
+    for message in messages.clone() {
+        let to_all = message.masked(Field::EthDst, GROUP, GROUP);
+        let actions = [&copy[..], &flood].concat();
+        add(lookup, priority::COPY_TO_LEARNERS, to_all, actions);
+    }
+    let mut learned = BTreeSet::new();
+    for port in reader.members(cell::RouterPortsOn(switch)) {
+        let Some(router_port) = reader.read(cell::RouterPort(port)).cloned() else {
+            continue;
+        };
+        for message in messages.clone() {
+            let to_router = message.exact(Field::EthDst, router_port.mac.to_bits());
+            add(lookup, priority::COPY_TO_LEARNERS, to_router, copy.clone());
+        }
+        let homes = homes_of_port(reader, &router_port);
+        if homes.is_empty() || homes.contains(node) {
+            learned.extend(networks(reader, port, &router_port));
+        }
+    }
+    learn(key, &learned, |priority, matches, learn| {
+        let matches = matches.exact(outport, PortKey::LEARNERS.get());
+        add(table::OUTPUT, priority, matches, Vec::from_iter(learn));
+    });
+}
+
+/// Adds the flows that let routers learn an address from these ports of a switch, and from no
+/// others.
+pub(crate) fn learn_only_from(
+    draft: &mut Draft,
+    scope: &Scope,
+    (switch, address): (DatapathKey, IpAddr),
+    ports: &[PortKey],
+) {
+    learn(switch, &[address.into()].into(), |_, matches, learn| {
+        let Some(OfAction::Learn(learn)) = learn else {
+            return;
+        };
+        let copy = matches
+            .exact(Field::Metadata, switch.get())
+            .exact(Field::Reg(register::OUTPORT), PortKey::LEARNERS.get());
+        for port in ports {
+            // With a cookie of its own, a learned MAC is deleted when its port leaves the list.
+            let mut learn = learn.clone();
+            learn.cookie = Cookie::of(&[&learn.cookie, port]).get().into();
+            let from = copy.clone().exact(Field::Reg(register::INPORT), port.get());
+            let actions = vec![OfAction::Learn(learn)];
+            let flow = physical_flow(table::OUTPUT, priority::LEARN_PARENT, from, actions);
+            draft.physical(scope, flow);
+        }
+        let others = physical_flow(table::OUTPUT, priority::NOT_A_PARENT, copy, Vec::new());
+        draft.physical(scope, others);
+    });
+}
+
+/// Calls `add` with a priority, a match and a `learn` action for each kind of ARP and ND message
+/// from these networks. For messages that must not be learned from, the action is `None`.
+fn learn(
+    switch: DatapathKey,
+    networks: &BTreeSet<IpNet>,
+    mut add: impl FnMut(u16, Match, Option<OfAction>),
+) {
+    let mut learn = |matches: Match, network: &IpNet, address: Field, mac: Field| {
+        let (kind, hop) = next_hop(*network);
+        let learn = Learn {
+            table: table::NEIGHBOUR.get(),
+            idle_timeout: IDLE,
+            delete_learned: true,
+            cookie: Cookie::of(&[&"neighbour", &switch.get(), network, &address, &mac])
+                .get()
+                .into(),
+            limit: NEIGHBOURS,
+            parts: vec![
+                LearnPart::exact(Field::Reg(register::NEIGHBOURS), switch.get()),
+                LearnPart::exact(Field::EthType, kind),
+                LearnPart::Match {
+                    destination: hop.into(),
+                    source: LearnSource::Packet(address.into()),
+                },
+                LearnPart::Load {
+                    destination: Field::EthDst.into(),
+                    source: LearnSource::Packet(mac.into()),
+                },
+                LearnPart::Load {
+                    destination: Field::Reg(register::NEIGHBOURS).into(),
+                    source: LearnSource::Value(0),
+                },
+            ],
+            ..Learn::default()
+        };
+        let learn = OfAction::Learn(Box::new(learn));
+        let matches = within(matches, address, *network);
+        add(priority::LEARN, matches, Some(learn));
+    };
+    for network in networks {
+        match network {
+            IpNet::V4(_) => {
+                let arp = Match::new().exact(Field::EthType, ARP);
+                learn(arp, network, Field::ArpSpa, Field::ArpSha);
+            }
+            IpNet::V6(_) => {
+                learn(nd(SOLICITATION), network, Field::Ipv6Src, Field::EthSrc);
+                // A host that probes for duplicates has no source address yet, and is about to take
+                // the target (RFC 4862 §5.4).
+                let taken = nd(SOLICITATION).exact(Field::Ipv6Src, 0u8);
+                learn(taken, network, Field::NdTarget, Field::EthSrc);
+                learn(nd(ADVERTISEMENT), network, Field::NdTarget, Field::NdTll);
+            }
+        }
+    }
+    // Learn no multicast MAC, and nothing from an advertisement that omits the MAC.
+    let arp = Match::new().exact(Field::EthType, ARP);
+    for nonsense in [
+        arp.masked(Field::ArpSha, GROUP, GROUP),
+        nd(ADVERTISEMENT).masked(Field::NdTll, GROUP, GROUP),
+        nd(ADVERTISEMENT).exact(Field::NdTll, 0u8),
+    ] {
+        add(priority::LEARN_NOTHING, nonsense, None);
+    }
+}
+
+fn nd(kind: u8) -> Match {
+    Match::new()
+        .exact(Field::EthType, IP6)
+        .exact(Field::IpProto, ICMP6)
+        // A hop limit of 255 proves that the sender is on the link (RFC 4861 §7.1).
+        .exact(Field::IpTtl, 255u8)
+        .exact(Field::Icmpv6Type, kind)
+        .exact(Field::Icmpv6Code, 0u8)
+}
+
+/// Maximum number of neighbours that a node remembers for one network. Further neighbours are not
+/// reached until one expires.
+const NEIGHBOURS: u32 = 16_384;
+/// Idle timeout of a learned neighbour, in seconds. Four hours, so that a neighbour in use is never
+/// resolved again.
+const IDLE: u16 = 14_400;
+/// `eth_type`.
+const ARP: u16 = 0x0806;
+/// The multicast bit of a MAC.
+const GROUP: u64 = 1 << 40;
+/// IP protocol, and types of its messages (RFC 4861 §4.3, §4.4).
+const ICMP6: u8 = 58;
+const SOLICITATION: u8 = 135;
+const ADVERTISEMENT: u8 = 136;
