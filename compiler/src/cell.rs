@@ -239,6 +239,8 @@ macro_rules! table {
     computed PassesTags(switch: Uuid) -> bool = row::passes_tags;
     /// The node that a router's row names (`options:chassis`).
     computed RouterChassis(router: Uuid) -> Arc<str> = residence::read_chassis;
+    /// Seconds after which a router wants the MACs of its neighbours confirmed.
+    computed NeighbourAge(router: Uuid) -> u16 = neighbour::age;
     /// Warns that a type of switch ports is not supported.
     computed UnservedType(kind: Arc<str>) -> () = switch_port::unserved_type;
     /// A switch port, parsed from its row.

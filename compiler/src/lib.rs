@@ -118,6 +118,7 @@ pub mod internal {
     pub use crate::next_hop::model::bfd_row;
     pub use crate::packet::kind::{Kind, Limit, ofport_of_meter};
     pub use crate::packet::{Ethernet, Ip};
+    pub use crate::punt::neighbour::{Neighbour, Unresolved};
     pub use crate::record::model::{Pattern, Point, Transport};
     pub use crate::tap::direct_probe::{
         DIRECTLY, direct_probes, of_direct_probes, read_direct_probe,

@@ -19,6 +19,7 @@
 //!
 //! Must not: contain anything specific to a node, because the same flow goes to many nodes.
 
+pub(crate) mod neighbour;
 pub mod packet;
 
 use bytes::{BufMut, Bytes, BytesMut};

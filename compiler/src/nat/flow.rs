@@ -416,9 +416,9 @@ const FIRST_CONDITIONAL: u16 = 260;
 const LAST_CONDITIONAL: u16 = 65_000;
 
 /// The bit of `ct_state` for a reply. Untracked packets do not have it.
-const REPLY: u128 = 1 << 3;
+pub(crate) const REPLY: u128 = 1 << 3;
 /// The bit of `ct_state` for a translated destination.
-const DNAT: u128 = 1 << 7;
+pub(crate) const DNAT: u128 = 1 << 7;
 
 /// Message about a router that needs connection tracking, but is on every node.
 pub(crate) const EVERYWHERE: &str = "the router is on every node, but only a router on a single node can translate; name that node in its options:chassis, or in gateway_chassis of one of its ports";

@@ -72,6 +72,10 @@ kinds! {
     DnsQuery = 20, None, Own;
     /// Another machine announces a held address.
     Claim = 21, Some(NEIGHBOURS), Shared;
+    /// The packet is a copy, and the MAC of its next hop has to be confirmed.
+    StaleNeighbour = 22, Some(STALE_NEIGHBOURS), Own;
+    /// The packet is a neighbour's reply, from which the switch has learned a MAC.
+    NeighbourReply = 23, Some(NEIGHBOUR_REPLIES), Own;
 }
 
 /// A tenth of a Linux host's own limit (`icmp_msgs_per_sec`), because one controller answers for
@@ -106,6 +110,16 @@ pub(crate) const CONNECTIONS: Meter = Meter {
     id: 6,
     rate: 100,
     meaning: "first packets of connections that no entry of the record counts",
+};
+const STALE_NEIGHBOURS: Meter = Meter {
+    id: 7,
+    rate: 100,
+    meaning: "copies of packets to neighbours whose MAC has to be confirmed",
+};
+const NEIGHBOUR_REPLIES: Meter = Meter {
+    id: 8,
+    rate: 500,
+    meaning: "copies of the ARP and ND replies of neighbours, for the packets that wait",
 };
 
 /// A pod that asks for both families with three search domains gets eight answers for a name.

@@ -357,9 +357,11 @@ priorities! {
         OUTGOING            100 "chooses the holder of an egress address";
     }
     "resolved" {
-        RESOLVED            110 "continues with a learned MAC";
+        OF_OTHER_ROUTER     120 "continues with the MAC of an address that another router has or translates";
+        CONFIRMED           112 "continues with a learned MAC that was confirmed lately";
+        STALE_FLOATING      111 "like STALE, with a floating address as the sender";
+        STALE               110 "continues with any other learned MAC, and asks for it again";
         ASSUMED             105 "continues with a configured MAC";
-        OF_OTHER_ROUTER     104 "continues with the MAC of an address that another router has or translates";
         UNRESOLVED_FLOATING 101 "like UNRESOLVED, with a floating address as the sender";
         UNRESOLVED          100 "asks the controller for an ARP or ND request";
     }

@@ -23,6 +23,10 @@ pub const BALANCER_SET: u8 = 3;
 /// Register with the key of a switch while a router's neighbour is looked up there. 0 once the MAC
 /// is found.
 pub const NEIGHBOURS: u8 = 4;
+/// Value of [`NEIGHBOURS`] in place of 0, if the neighbour has confirmed its MAC lately.
+pub(crate) const CONFIRMED: u32 = 1 << 31;
+/// Register with the same key as [`NEIGHBOURS`], which no learned flow changes.
+pub(crate) const NEIGHBOURS_SWITCH: u8 = 5;
 /// Register with a packet's route table: the key of the first port with that table. 0 is the main
 /// one.
 pub const ROUTE_TABLE: weft_expr::Symbol = weft_expr::Symbol::Reg7;
@@ -429,7 +433,9 @@ uses! {
     "xxreg0"       "router"                                       "next hop, IPv6";
     "reg2"         "router, lr_in_dnat"                           "number of the client's endpoint, for session affinity";
     "reg3"         "router, lr_in_dnat"                           "number of the router's set of load balancers";
-    "reg4"         "router, lr_in_arp_resolve"                    "key of the switch on which a neighbour is looked up; 0 once the MAC is found";
+    "reg4"         "router, lr_in_arp_resolve"                    "key of the switch on which a neighbour is looked up; 0 once the MAC is found, or bit 31 if it is also confirmed";
+    "reg5"         "router, lr_in_arp_resolve"                    "the same key, also after the MAC is found";
+    "reg9[18]"     "router, lr_in_arp_resolve"                    "the packet has waited in the controller for its neighbour";
     "reg5"         "router, lr_in_chk_pkt_len"                    "number of the policy that has selected a next hop in `reg8[16..31]`";
     "reg6"         "router, lr_in_ip_routing_ecmp"                "number of the chain of policies that is evaluated; 0 if there is none";
     "reg7"         "router, lr_in_ip_routing to lr_in_ip_routing_ecmp" "route table; 0 is the main one";

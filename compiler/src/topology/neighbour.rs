@@ -17,6 +17,7 @@ use super::domain::nodes_of_domain;
 use super::residence::homes_of_port;
 use crate::cell::{self, Obstacle, Reader};
 use crate::compilation::unit::Unit;
+use crate::diagnostic::Diagnostic;
 use crate::model::{Link, ParsedSwitchPort, PortKind};
 use crate::node::NodeName;
 use crate::route::model::NextHop;
@@ -76,3 +77,30 @@ pub(crate) fn asking_nodes(
     }
     (!nodes.is_empty()).then(|| Arc::new(nodes))
 }
+
+/// Returns the shortest time in `options:mac_binding_age_threshold` of a router, such as `300` or
+/// `10.0.0.0/24:60;300`. `None` if it has no time above 0.
+pub(crate) fn age(reader: &mut Reader<'_>, router: Uuid) -> Option<u16> {
+    let row = reader.read(cell::RouterRow(router)).cloned()?;
+    let text = row.options.get(AGE)?;
+    let entries = text.split(';').filter(|it| !it.is_empty());
+    let times = entries.map(|it| it.rsplit(':').next()?.trim().parse().ok());
+    let times: Option<Vec<u32>> = times.collect();
+    if times.is_none() {
+        reader.diagnose(Diagnostic {
+            table: "Logical_Router",
+            uuid: router,
+            name: row.name.clone(),
+            column: "options",
+            message: format!("{AGE}={text:?} is ignored; write a number of seconds"),
+        });
+    }
+    times?
+        .into_iter()
+        .filter(|it| *it > 0)
+        .min()?
+        .try_into()
+        .ok()
+}
+
+const AGE: &str = "mac_binding_age_threshold";

@@ -73,7 +73,13 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
             networks.is_some(),
         );
         if let Some(networks) = networks {
-            neighbour::learn_from_network(reader, draft, keys, (node, &standbys), networks);
+            neighbour::learn_from_network(
+                reader,
+                draft,
+                (read.switch, keys),
+                (node, &standbys),
+                networks,
+            );
         }
     }
     tag(draft, keys, localnet, &everywhere);

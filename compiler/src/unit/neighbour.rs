@@ -9,14 +9,14 @@
 //!   ls_in_pre_lb     ARP, ND from the network ─▶ learn ─▶ on      switch, address → MAC, a flow of table neighbour
 //!   ls_in_l2_lkup    ARP, ND from a port ─▶ a copy to each node of the routers ─▶ output: learn
 //!   lr_in_arp_resolve   next hop without a port: reg4 := switch
-//!           ├─▶ neighbour   learned flows                         eth_dst := MAC, reg4 := 0
-//!           └─▶ resolved    reg4 = 0                              on
-//!                           else                                  the controller turns the packet into a request, to the network or to all ports
+//!           ├─▶ neighbour   learned flows      eth_dst := MAC; reg4 := confirmed, or 0
+//!           └─▶ resolved    reg4 = confirmed   on
+//!                           reg4 = 0           on, and the controller turns a copy into a request
+//!                           else               the controller sends a request, and holds the packet
 //! ```
 //!
-//! The switch learns from a neighbour's requests as well as from its replies. So a changed MAC is
-//! noticed at once, and the router seldom has to ask. The packet that triggers a request is lost,
-//! and its sender has to retransmit it.
+//! Each message of a neighbour creates two flows. The *confirmed* one expires soon. The other one
+//! lasts for as long as it is used, so a known neighbour needs no controller.
 //!
 //! Must not: override a port that has the address.
 
@@ -37,6 +37,7 @@ use crate::lowering::resubmit;
 use crate::model::address::link_local;
 use crate::model::{Link, RouterPort};
 use crate::node::NodeName;
+use crate::packet::kind::Kind;
 use crate::packet::{IP4, IP6};
 use crate::pipeline::{
     DatapathKey, DatapathKind, PortKey, Stage, TableId, priority, register, table,
@@ -140,8 +141,8 @@ pub(crate) fn tell_routers(
         return;
     };
     let (kind, hop) = next_hop(ip.into());
-    let unresolved = Match::new().exact(Field::Reg(register::NEIGHBOURS), key.get());
-    let matches = within(unresolved.exact(Field::EthType, kind), hop, ip.into());
+    let on_switch = Match::new().exact(Field::Reg(register::NEIGHBOURS_SWITCH), key.get());
+    let matches = within(on_switch.exact(Field::EthType, kind), hop, ip.into());
     let actions = vec![OfAction::set(Field::EthDst, mac.to_bits()), to_egress()];
     let flow = physical_flow(table::RESOLVED, priority::OF_OTHER_ROUTER, matches, actions);
     let domain = Scope::On {
@@ -197,6 +198,7 @@ pub(super) fn look_up(
         let asked = Field::Reg(register::NEIGHBOURS);
         let actions = vec![
             OfAction::set(asked, keys.switch.0.get()),
+            OfAction::set(Field::Reg(register::NEIGHBOURS_SWITCH), keys.switch.0.get()),
             resubmit(table::NEIGHBOUR),
             resubmit(table::RESOLVED),
         ];
@@ -205,12 +207,16 @@ pub(super) fn look_up(
         // Do not ask for the router's own address. Packets to it that get this far are dropped.
         let itself = towards(keys.router, own.addr().into());
         add(resolve, priority::HOP_ITSELF, itself, Vec::new());
-        let known = matches().exact(asked, 0u8);
-        let leave = vec![to_egress()];
-        add(table::RESOLVED, priority::RESOLVED, known, leave);
-        if let Some(ask) = ask(keys, receivers, (router_port.mac, own.addr())) {
-            add(table::RESOLVED, priority::UNRESOLVED, matches(), vec![ask]);
-        }
+        let known = matches().exact(asked, register::CONFIRMED);
+        add(
+            table::RESOLVED,
+            priority::CONFIRMED,
+            known,
+            vec![to_egress()],
+        );
+        let request = request(keys, receivers, (router_port.mac, own.addr()));
+        let priorities = [priority::STALE, priority::UNRESOLVED];
+        ask(draft, &here, priorities, matches(), &request);
     }
 }
 
@@ -233,19 +239,43 @@ pub(crate) fn ask_as(
     let networks = networks(reader, port, router_port).into_iter();
     for network in networks.filter(|it| it.addr().is_ipv4() == own.is_ipv4()) {
         let matches = towards(keys.router, network).exact(Field::EthSrc, mac.to_bits());
-        let actions = Vec::from_iter(ask(keys, receivers, (mac, own)));
-        let flow = physical_flow(
-            table::RESOLVED,
-            priority::UNRESOLVED_FLOATING,
+        let priorities = [priority::STALE_FLOATING, priority::UNRESOLVED_FLOATING];
+        let request = request(keys, receivers, (mac, own));
+        ask(
+            draft,
+            &Scope::At(node.clone()),
+            priorities,
             matches,
-            actions,
+            &request,
         );
-        draft.physical(&Scope::At(node.clone()), flow);
     }
 }
 
-/// Returns the action that makes the controller turn a packet into a request from `own`.
-fn ask(keys: Keys, receivers: PortKey, own: (Mac, IpAddr)) -> Option<OfAction> {
+/// Adds the flows that make the controller send a request for these packets, if their next hop is
+/// stale or unknown.
+fn ask(
+    draft: &mut Draft,
+    here: &Scope,
+    [stale, unknown]: [u16; 2],
+    packets: Match,
+    request: &Request,
+) {
+    // Encoding fails only for lists of actions that are much longer than this one.
+    let (Ok(encoded), Ok(resolve)) = (request.encode(), request.action()) else {
+        return;
+    };
+    let confirm = Kind::StaleNeighbour.action(Kind::StaleNeighbour.userdata(&encoded));
+    let learned = packets.clone().exact(Field::Reg(register::NEIGHBOURS), 0u8);
+    for flow in [
+        physical_flow(table::RESOLVED, stale, learned, vec![confirm, to_egress()]),
+        physical_flow(table::RESOLVED, unknown, packets, vec![resolve]),
+    ] {
+        draft.physical(here, flow);
+    }
+}
+
+/// Returns the order to turn a packet into a request from `own`.
+fn request(keys: Keys, receivers: PortKey, own: (Mac, IpAddr)) -> Request {
     let (mut actions, (switch, side)) = (complete_request(own), keys.switch);
     let registers = [Field::XxReg(0), Field::XxReg(1), Field::XReg(4)];
     actions.extend(registers.map(|register| OfAction::set(register, 0u8)));
@@ -256,7 +286,7 @@ fn ask(keys: Keys, receivers: PortKey, own: (Mac, IpAddr)) -> Option<OfAction> {
         OfAction::set(Field::Reg(register::OUTPORT), receivers.get()),
         resubmit(table::OUTPUT),
     ]);
-    let request = Request {
+    Request {
         opcode: match own.1 {
             IpAddr::V4(_) => Opcode::Arp,
             IpAddr::V6(_) => Opcode::NeighbourSolicitation,
@@ -264,9 +294,7 @@ fn ask(keys: Keys, receivers: PortKey, own: (Mac, IpAddr)) -> Option<OfAction> {
         message: (0, 0),
         frag_mtu: 0,
         actions,
-    };
-    // Encoding fails only for lists of actions that are much longer than this one.
-    request.action().ok()
+    }
 }
 
 /// Returns the actions that fill in the blank request which the controller sends back to the

@@ -44,7 +44,13 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, po
     draft.own("Logical_Switch_Port", uuid, &port.name);
     let (nodes, except) = (NodeSet::Domain(port.switch), None);
     let domain = Scope::On { nodes, except };
-    neighbour::learn_only_from(draft, &domain, (switch, address), &parents);
+    neighbour::learn_only_from(
+        reader,
+        draft,
+        &domain,
+        (port.switch, switch, address),
+        &parents,
+    );
 }
 
 const ADDRESS: &str = "virtual-ip";

@@ -24,6 +24,7 @@ mod dns;
 mod domain_names;
 mod health_checks;
 mod host_probes;
+mod neighbours;
 mod replies;
 
 use std::collections::BTreeMap;
@@ -70,6 +71,7 @@ pub(super) trait Sender {
 #[derive(Debug)]
 pub(super) struct Packets {
     replies: replies::Replies,
+    neighbours: neighbours::Neighbours,
     acl_logs: acl_logs::AclLogs,
     dhcp: dhcp::Dhcp,
     advertisements: advertisements::Advertisements,
@@ -95,6 +97,7 @@ impl Packets {
     pub(super) fn new(probe: Duration) -> Packets {
         Packets {
             replies: replies::Replies,
+            neighbours: neighbours::Neighbours::default(),
             acl_logs: acl_logs::AclLogs,
             dhcp: dhcp::Dhcp,
             advertisements: advertisements::Advertisements::default(),
@@ -114,7 +117,8 @@ impl Packets {
     fn responder(&mut self, kind: Kind) -> Option<&mut dyn Responder> {
         Some(match kind {
             Kind::Icmp4 | Kind::Icmp6 | Kind::TcpReset | Kind::Reject => &mut self.replies,
-            Kind::Arp | Kind::NeighbourSolicitation => &mut self.replies,
+            Kind::Arp | Kind::NeighbourSolicitation => &mut self.neighbours,
+            Kind::StaleNeighbour | Kind::NeighbourReply => &mut self.neighbours,
             Kind::DnsAnswer | Kind::Held => &mut self.domain_names,
             Kind::HealthCheck => &mut self.health_checks,
             Kind::HostProbe => &mut self.host_probes,

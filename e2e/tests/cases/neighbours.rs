@@ -19,7 +19,7 @@ async fn ip(pod: &Pod, arguments: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Pings until an answer arrives. The router drops packets while it asks for a MAC.
+/// Pings until an answer arrives.
 pub(super) async fn must_answer(from: &Pod, target: &str) -> anyhow::Result<()> {
     let wait = scaled(PATIENCE).as_secs();
     let text = output_of(from, "ping", &format!("-c 1 -i 0.05 -w {wait} {target}")).await?;

@@ -15,6 +15,7 @@ use crate::logical_flow::Scope;
 use crate::lowering::resubmit;
 use crate::node::NodeName;
 use crate::packet::IP6;
+use crate::packet::kind::Kind;
 use crate::pipeline::{Cookie, DatapathKey, PortKey, Stage, priority, register, table};
 use crate::topology::residence::homes_of_port;
 use crate::unit::draft::{Draft, physical_flow, tunnel_address, tunnel_to};
@@ -25,7 +26,7 @@ use crate::unit::draft::{Draft, physical_flow, tunnel_address, tunnel_to};
 pub(crate) fn learn_from_network(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
-    (switch, localnet): (DatapathKey, PortKey),
+    (uuid, (switch, localnet)): (Uuid, (DatapathKey, PortKey)),
     (node, candidates): (&NodeName, &BTreeSet<NodeName>),
     networks: &BTreeSet<IpNet>,
 ) {
@@ -41,27 +42,26 @@ pub(crate) fn learn_from_network(
         let flow = physical_flow(table, priority, matches, actions);
         draft.physical(&Scope::At(node.clone()), flow);
     };
-    learn(switch, networks, |priority, matches, learn| {
-        let from_network = matches.clone();
-        let from_network = from_network.exact(Field::Reg(register::INPORT), localnet.get());
-        let actions = learn.iter().chain([&past]).cloned().collect();
-        add(stage.table(), priority, from_network.clone(), actions);
-        if !candidates.contains(node) {
-            return;
-        }
-        let copied = matches.exact(outport, learners);
-        add(
-            table::OUTPUT,
-            priority,
-            copied,
-            Vec::from_iter(learn.clone()),
-        );
-        if let Some(learn) = learn {
-            let unicast = from_network.masked(Field::EthDst, 0u8, GROUP);
-            let actions = vec![learn, OfAction::Clone(copy.clone()), past.clone()];
-            add(stage.table(), priority::LEARN_AND_COPY, unicast, actions);
-        }
-    });
+    learn(
+        (switch, age(reader, uuid)),
+        networks,
+        |priority, matches, learn| {
+            let from_network = matches.clone();
+            let from_network = from_network.exact(Field::Reg(register::INPORT), localnet.get());
+            let actions = learn.iter().chain([&past]).cloned().collect();
+            add(stage.table(), priority, from_network.clone(), actions);
+            if !candidates.contains(node) {
+                return;
+            }
+            let copied = matches.exact(outport, learners);
+            add(table::OUTPUT, priority, copied, learn.clone());
+            if !learn.is_empty() {
+                let unicast = from_network.masked(Field::EthDst, 0u8, GROUP);
+                let actions = [learn, vec![OfAction::Clone(copy.clone()), past.clone()]].concat();
+                add(stage.table(), priority::LEARN_AND_COPY, unicast, actions);
+            }
+        },
+    );
 }
 
 /// Adds the flows by which `node` learns neighbours that are behind switch ports. A reply does not
@@ -110,33 +110,42 @@ pub(crate) fn learn_from_ports(
             learned.extend(networks(reader, port, &router_port));
         }
     }
-    learn(key, &learned, |priority, matches, learn| {
-        let matches = matches.exact(outport, PortKey::LEARNERS.get());
-        add(table::OUTPUT, priority, matches, Vec::from_iter(learn));
-    });
+    learn(
+        (key, age(reader, switch)),
+        &learned,
+        |priority, matches, learn| {
+            let matches = matches.exact(outport, PortKey::LEARNERS.get());
+            add(table::OUTPUT, priority, matches, learn);
+        },
+    );
 }
 
 /// Adds the flows that let routers learn an address from these ports of a switch, and from no
 /// others.
 pub(crate) fn learn_only_from(
+    reader: &mut Reader<'_>,
     draft: &mut Draft,
     scope: &Scope,
-    (switch, address): (DatapathKey, IpAddr),
+    (uuid, switch, address): (Uuid, DatapathKey, IpAddr),
     ports: &[PortKey],
 ) {
-    learn(switch, &[address.into()].into(), |_, matches, learn| {
-        let Some(OfAction::Learn(learn)) = learn else {
+    let (age, networks) = (age(reader, uuid), [address.into()].into());
+    learn((switch, age), &networks, |_, matches, learn| {
+        if learn.is_empty() {
             return;
-        };
+        }
         let copy = matches
             .exact(Field::Metadata, switch.get())
             .exact(Field::Reg(register::OUTPORT), PortKey::LEARNERS.get());
         for port in ports {
             // With a cookie of its own, a learned MAC is deleted when its port leaves the list.
-            let mut learn = learn.clone();
-            learn.cookie = Cookie::of(&[&learn.cookie, port]).get().into();
+            let mut actions = learn.clone();
+            for action in &mut actions {
+                if let OfAction::Learn(learn) = action {
+                    learn.cookie = Cookie::of(&[&learn.cookie, port]).get().into();
+                }
+            }
             let from = copy.clone().exact(Field::Reg(register::INPORT), port.get());
-            let actions = vec![OfAction::Learn(learn)];
             let flow = physical_flow(table::OUTPUT, priority::LEARN_PARENT, from, actions);
             draft.physical(scope, flow);
         }
@@ -145,58 +154,50 @@ pub(crate) fn learn_only_from(
     });
 }
 
-/// Calls `add` with a priority, a match and a `learn` action for each kind of ARP and ND message
-/// from these networks. For messages that must not be learned from, the action is `None`.
+/// Returns the seconds for which a MAC on a switch stays confirmed. Its routers share their
+/// neighbours, so the shortest time counts.
+fn age(reader: &mut Reader<'_>, switch: Uuid) -> u16 {
+    let ports = reader.members(cell::RouterPortsOn(switch)).into_iter();
+    let ages = ports.filter_map(|port| {
+        let router = reader.read(cell::RouterPort(port))?.router;
+        reader.read(cell::NeighbourAge(router)).copied()
+    });
+    ages.fold(REACHABLE, u16::min)
+}
+
+/// Calls `add` with a priority, a match and the actions for each kind of ARP and ND message from
+/// these networks. Messages that must not be learned from have no actions.
 fn learn(
-    switch: DatapathKey,
+    switch: (DatapathKey, u16),
     networks: &BTreeSet<IpNet>,
-    mut add: impl FnMut(u16, Match, Option<OfAction>),
+    mut add: impl FnMut(u16, Match, Vec<OfAction>),
 ) {
-    let mut learn = |matches: Match, network: &IpNet, address: Field, mac: Field| {
-        let (kind, hop) = next_hop(*network);
-        let learn = Learn {
-            table: table::NEIGHBOUR.get(),
-            idle_timeout: IDLE,
-            delete_learned: true,
-            cookie: Cookie::of(&[&"neighbour", &switch.get(), network, &address, &mac])
-                .get()
-                .into(),
-            limit: NEIGHBOURS,
-            parts: vec![
-                LearnPart::exact(Field::Reg(register::NEIGHBOURS), switch.get()),
-                LearnPart::exact(Field::EthType, kind),
-                LearnPart::Match {
-                    destination: hop.into(),
-                    source: LearnSource::Packet(address.into()),
-                },
-                LearnPart::Load {
-                    destination: Field::EthDst.into(),
-                    source: LearnSource::Packet(mac.into()),
-                },
-                LearnPart::Load {
-                    destination: Field::Reg(register::NEIGHBOURS).into(),
-                    source: LearnSource::Value(0),
-                },
-            ],
-            ..Learn::default()
-        };
-        let learn = OfAction::Learn(Box::new(learn));
-        let matches = within(matches, address, *network);
-        add(priority::LEARN, matches, Some(learn));
-    };
     for network in networks {
+        let mut learn = |matches, fields: (Field, Field), is_reply: bool| {
+            let mut actions = remember(switch, network, fields);
+            let report = || Kind::NeighbourReply.action(Kind::NeighbourReply.userdata(&[]));
+            actions.extend(is_reply.then(report));
+            add(
+                priority::LEARN,
+                within(matches, fields.0, *network),
+                actions,
+            );
+        };
         match network {
             IpNet::V4(_) => {
-                let arp = Match::new().exact(Field::EthType, ARP);
-                learn(arp, network, Field::ArpSpa, Field::ArpSha);
+                for (operation, is_reply) in [(1u8, false), (2, true)] {
+                    let arp = Match::new().exact(Field::EthType, ARP);
+                    let arp = arp.exact(Field::ArpOp, operation);
+                    learn(arp, (Field::ArpSpa, Field::ArpSha), is_reply);
+                }
             }
             IpNet::V6(_) => {
-                learn(nd(SOLICITATION), network, Field::Ipv6Src, Field::EthSrc);
+                learn(nd(SOLICITATION), (Field::Ipv6Src, Field::EthSrc), false);
                 // A host that probes for duplicates has no source address yet, and is about to take
                 // the target (RFC 4862 §5.4).
                 let taken = nd(SOLICITATION).exact(Field::Ipv6Src, 0u8);
-                learn(taken, network, Field::NdTarget, Field::EthSrc);
-                learn(nd(ADVERTISEMENT), network, Field::NdTarget, Field::NdTll);
+                learn(taken, (Field::NdTarget, Field::EthSrc), false);
+                learn(nd(ADVERTISEMENT), (Field::NdTarget, Field::NdTll), true);
             }
         }
     }
@@ -207,8 +208,53 @@ fn learn(
         nd(ADVERTISEMENT).masked(Field::NdTll, GROUP, GROUP),
         nd(ADVERTISEMENT).exact(Field::NdTll, 0u8),
     ] {
-        add(priority::LEARN_NOTHING, nonsense, None);
+        add(priority::LEARN_NOTHING, nonsense, Vec::new());
     }
+}
+
+/// Returns the actions that create both flows of a neighbour from these fields of its message.
+fn remember(
+    (switch, age): (DatapathKey, u16),
+    network: &IpNet,
+    (address, mac): (Field, Field),
+) -> Vec<OfAction> {
+    let (kind, hop) = next_hop(*network);
+    let flow = |cookie: Cookie, result: u32| Learn {
+        table: table::NEIGHBOUR.get(),
+        delete_learned: true,
+        cookie: cookie.get().into(),
+        limit: NEIGHBOURS,
+        parts: vec![
+            LearnPart::exact(Field::Reg(register::NEIGHBOURS), switch.get()),
+            LearnPart::exact(Field::EthType, kind),
+            LearnPart::Match {
+                destination: hop.into(),
+                source: LearnSource::Packet(address.into()),
+            },
+            LearnPart::Load {
+                destination: Field::EthDst.into(),
+                source: LearnSource::Packet(mac.into()),
+            },
+            LearnPart::Load {
+                destination: Field::Reg(register::NEIGHBOURS).into(),
+                source: LearnSource::Value(result.into()),
+            },
+        ],
+        ..Learn::default()
+    };
+    let cookie = |name: &str| Cookie::of(&[&name, &switch.get(), network, &address, &mac]);
+    let lasting = Learn {
+        idle_timeout: IDLE,
+        ..flow(cookie("neighbour"), 0)
+    };
+    let confirmed = Learn {
+        hard_timeout: age,
+        priority: lasting.priority.saturating_add(1),
+        ..flow(cookie("confirmed"), register::CONFIRMED)
+    };
+    [lasting, confirmed]
+        .map(|it| OfAction::Learn(Box::new(it)))
+        .into()
 }
 
 fn nd(kind: u8) -> Match {
@@ -224,8 +270,10 @@ fn nd(kind: u8) -> Match {
 /// Maximum number of neighbours that a node remembers for one network. Further neighbours are not
 /// reached until one expires.
 const NEIGHBOURS: u32 = 16_384;
-/// Idle timeout of a learned neighbour, in seconds. Four hours, so that a neighbour in use is never
-/// resolved again.
+/// Longest time for which a MAC counts as confirmed, in seconds (RFC 4861 §10).
+const REACHABLE: u16 = 30;
+/// Idle timeout of a learned neighbour, in seconds. It is long, because only a controller can ask
+/// for a forgotten one.
 const IDLE: u16 = 14_400;
 /// `eth_type`.
 const ARP: u16 = 0x0806;

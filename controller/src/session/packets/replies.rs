@@ -1,5 +1,4 @@
-//! Creates the packet that a flow's [`Request`] asks for: an ICMP error, a TCP reset, an ARP
-//! request or a neighbour solicitation.
+//! Creates the packet that a flow's [`Request`] asks for: an ICMP error or a TCP reset.
 //!
 //! ```text
 //!   packet-in { packet, registers, Request } ──▶ packet-out { new packet, same registers, the request's actions }
@@ -19,12 +18,14 @@ pub(super) struct Replies;
 
 impl Responder for Replies {
     fn respond(&mut self, packet: &PacketIn2, _: Instant, effects: &mut Vec<Effect>) {
-        effects.extend(reply(packet).map(Effect::Answer));
+        if let Ok(request) = Request::decode(&packet.userdata) {
+            effects.extend(created(request, packet).map(Effect::Answer));
+        }
     }
 }
 
-fn reply(packet: &PacketIn2) -> Option<Bytes> {
-    let request = Request::decode(&packet.userdata).ok()?;
+/// Returns the message with the packet that a request asks for.
+pub(super) fn created(request: Request, packet: &PacketIn2) -> Option<Bytes> {
     let reply = packet::make(&request, &packet.packet)?;
     let mut actions = restored(&packet.metadata);
     actions.extend(request.actions);
@@ -38,7 +39,7 @@ pub(super) fn to_asker(request: &PacketIn2, reply: Vec<u8>) -> Option<Effect> {
 }
 
 /// Returns the actions that restore the registers and the metadata of a packet-in.
-fn restored(metadata: &Match) -> Vec<Action> {
+pub(super) fn restored(metadata: &Match) -> Vec<Action> {
     let is_ours = |field| matches!(field, Field::Reg(_) | Field::Metadata | Field::PktMark);
     let fields = metadata.iter().filter(|entry| is_ours(entry.field));
     let set = |entry: &openflow_rs::MatchField| Action::SetField {

@@ -172,7 +172,7 @@ tables! {
         "options"["ct-zone-limit"]                Refused "conntrack zones have no limit";
         "options"["dynamic_neigh_routers" = "false"] Served  "[one flow for each neighbouring router](routers.md#neighbours)";
         "options"["always_learn_from_arp_request"] Idle   "a router that asks for neighbours also learns from their requests";
-        "options"["mac_binding_age_threshold"]    Idle    "a neighbour is forgotten after four hours without a packet to it";
+        "options"["mac_binding_age_threshold"]    Served  "[a neighbour is confirmed](routers.md#neighbours) after this time, and after 30 s at the latest";
         "options"["requested-tnl-key"]            Idle    "keys follow from the rows' UUIDs";
         "external_ids"                            Idle    "free for clients";
     }
