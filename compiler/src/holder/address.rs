@@ -12,9 +12,9 @@
 //!
 //! The flow in the table `announce` also tells the session what to announce ([`HeldAddress`]).
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv6Addr};
 
-use etherparse::{EtherType, IpNumber};
+use etherparse::EtherType;
 use openflow_rs::{Action, Field, Match, PortNo};
 use uuid::Uuid;
 use weft_expr::Mac;
@@ -23,12 +23,15 @@ use super::claim;
 use super::flow::{Purpose, compile_group, forget_ingress_port};
 use super::model::Outlet;
 use super::row::outlet;
+use crate::announcement::{
+    self, ADVERTISEMENT, ALL_NODES, OVERRIDE, SOLICITATION, SOLICITED, TARGET_OPTION, discovery,
+    from_owner,
+};
 use crate::cell::{self, Reader};
 use crate::compilation::CompiledFlow;
 use crate::logical_flow::Scope;
 use crate::lowering::{resubmit, set_by_stack};
 use crate::node::NodeName;
-use crate::packet::{Envelope, IP6, arp_request};
 use crate::pipeline::{GroupId, priority, register, table};
 use crate::unit::draft::{Draft, physical_flow};
 
@@ -51,10 +54,7 @@ impl HeldAddress {
         let Action::Note(note) = flow.actions.first()? else {
             return None;
         };
-        let address = match flow.matches.exact_value(Field::ArpSpa) {
-            Some(bits) => Ipv4Addr::from_bits(bits.try_into().ok()?).into(),
-            None => Ipv6Addr::from_bits(flow.matches.exact_value(Field::NdTarget)?).into(),
-        };
+        let address = announcement::address_in(&flow.matches)?;
         // A switch pads a note with zeros.
         let ports = note.as_chunks().0.iter().map(|it| u16::from_be_bytes(*it));
         let preferred = ports.filter(|port| *port != 0).collect();
@@ -89,16 +89,7 @@ impl HeldAddress {
     /// (RFC 4861 §7.2.6). The holder's flow fills in its MAC.
     #[must_use]
     pub fn frame(&self) -> Vec<u8> {
-        match self.address {
-            IpAddr::V4(address) => arp_request((PLACEHOLDER, address), address),
-            IpAddr::V6(address) => {
-                let body = [&address.octets()[..], &[TARGET_OPTION, 1], &PLACEHOLDER.0].concat();
-                let all = (ALL_NODES.0, ALL_NODES.1.into());
-                let envelope = Envelope::new((PLACEHOLDER, self.address), all);
-                let frame = envelope.icmp((ADVERTISEMENT, 0), OVERRIDE, &body);
-                frame.unwrap_or_default()
-            }
-        }
+        announcement::frame((PLACEHOLDER, self.address), false)
     }
 
     /// Returns the actions that send the frame, if this node is the holder.
@@ -223,21 +214,6 @@ fn send(address: IpAddr, outlet: Outlet, group: GroupId) -> (Match, Vec<Action>)
     (frames, actions)
 }
 
-/// Limits a match to the frames whose sender states that it has an address. Also returns their
-/// field with the sender's MAC.
-fn from_owner(any: Match, address: IpAddr) -> (Match, Field) {
-    match address {
-        IpAddr::V4(address) => {
-            let arp = any.exact(Field::EthType, EtherType::ARP.0);
-            (arp.exact(Field::ArpSpa, address.to_bits()), Field::ArpSha)
-        }
-        IpAddr::V6(address) => {
-            let all = discovery(any, ADVERTISEMENT);
-            (all.exact(Field::NdTarget, address.to_bits()), Field::NdTll)
-        }
-    }
-}
-
 /// Matches the solicitations that the host has passed on. One that it has routed has a lower hop
 /// limit (RFC 4861 §7.1.1).
 fn solicitations(outlet: Outlet) -> Match {
@@ -245,25 +221,5 @@ fn solicitations(outlet: Outlet) -> Match {
     discovery(from_host, SOLICITATION).exact(Field::IpTtl, u8::MAX)
 }
 
-fn discovery(matches: Match, kind: u8) -> Match {
-    matches
-        .exact(Field::EthType, IP6)
-        .exact(Field::IpProto, IpNumber::IPV6_ICMP.0)
-        .exact(Field::Icmpv6Type, kind)
-        .exact(Field::Icmpv6Code, 0u8)
-}
-
-/// Types of ICMPv6 messages, flags of an advertisement, and the type of its option with the MAC
-/// (RFC 4861 §4.3, §4.4 and §4.6).
-const SOLICITATION: u8 = 135;
-const ADVERTISEMENT: u8 = 136;
-const SOLICITED: u32 = 1 << 30;
-const OVERRIDE: u32 = 1 << 29;
-const TARGET_OPTION: u8 = 2;
-
-const ALL_NODES: (Mac, Ipv6Addr) = (
-    Mac([0x33, 0x33, 0, 0, 0, 1]),
-    Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1),
-);
 /// Stands for the holder's MAC in an announcement.
 const PLACEHOLDER: Mac = Mac([2, 0, 0, 0, 0, 0]);

@@ -1,8 +1,8 @@
-//! Chooses the IPv4 addresses that a node announces on a physical network by gratuitous ARP: those
-//! of its own ports, and those of routers that it may hold.
+//! Chooses the addresses that a node announces on a physical network: those of its own ports, and
+//! those of routers that it may hold.
 //!
 //! Each address gets a flow in the table `announce`. When the controller installs such a flow, it
-//! sends the ARP request, and the flow passes it to the localnet port.
+//! sends the announcement, and the flow passes it to the localnet port.
 //!
 //! Must not: announce an address from more than one node. A standby drops its announcements.
 
@@ -53,6 +53,7 @@ fn add(
     if row.is_some_and(|row| keys::is_true(&row.options, "disable_garp_rarp")) {
         return;
     }
+    let is_router = row.is_some_and(|row| row.kind == "router");
     let keys = (
         datapath_key(reader, switch),
         port_key(reader, switch, port),
@@ -62,13 +63,11 @@ fn add(
         return;
     };
     for (mac, address) in addresses {
-        let IpAddr::V4(address) = address else {
-            continue;
-        };
         let announcement = Announcement {
             switch,
             mac,
             address,
+            is_router: is_router && address.is_ipv6(),
         };
         let mut actions = Vec::from_iter(note.clone());
         actions.extend([

@@ -10,11 +10,11 @@ use openflow_rs::{Action as OfAction, Field, Learn, LearnPart, LearnSource, Matc
 use uuid::Uuid;
 
 use super::{networks, next_hop, within};
+use crate::announcement::{ADVERTISEMENT, SOLICITATION, discovery};
 use crate::cell::{self, Reader};
 use crate::logical_flow::Scope;
 use crate::lowering::resubmit;
 use crate::node::NodeName;
-use crate::packet::IP6;
 use crate::packet::kind::Kind;
 use crate::pipeline::{Cookie, DatapathKey, PortKey, Stage, priority, register, table};
 use crate::topology::residence::homes_of_port;
@@ -258,13 +258,8 @@ fn remember(
 }
 
 fn nd(kind: u8) -> Match {
-    Match::new()
-        .exact(Field::EthType, IP6)
-        .exact(Field::IpProto, ICMP6)
-        // A hop limit of 255 proves that the sender is on the link (RFC 4861 §7.1).
-        .exact(Field::IpTtl, 255u8)
-        .exact(Field::Icmpv6Type, kind)
-        .exact(Field::Icmpv6Code, 0u8)
+    // A hop limit of 255 proves that the sender is on the link (RFC 4861 §7.1).
+    discovery(Match::new(), kind).exact(Field::IpTtl, 255u8)
 }
 
 /// Maximum number of neighbours that a node remembers for one network. Further neighbours are not
@@ -279,7 +274,3 @@ const IDLE: u16 = 14_400;
 const ARP: u16 = 0x0806;
 /// The multicast bit of a MAC.
 const GROUP: u64 = 1 << 40;
-/// IP protocol, and types of its messages (RFC 4861 §4.3, §4.4).
-const ICMP6: u8 = 58;
-const SOLICITATION: u8 = 135;
-const ADVERTISEMENT: u8 = 136;
