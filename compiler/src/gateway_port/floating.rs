@@ -18,7 +18,7 @@ use weft_expr::{Action, Symbol, inport, outport};
 
 use super::flow::{datapath_of, is_held};
 use super::model::Floating;
-use crate::cell::{self, Obstacle, Reader};
+use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::Link;
 use crate::nat::model::{Nat, Others};
@@ -45,7 +45,7 @@ pub(crate) fn read(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Floating> {
     };
     let is_taken = !reader.is_empty(cell::MacClaims(switch, mac));
     let is_taken = is_taken.then_some("a port of the outside switch has this MAC");
-    if let Some(reason) = is_taken.or_else(|| obstacle(reader, (uuid, &nat), (port, switch))) {
+    if let Some(reason) = is_taken.or_else(|| obstacle(reader, (uuid, &nat), port)) {
         let message = format!("the router's holder translates, with its own MAC: {reason}");
         reader.diagnose(remark(&row, &nat, "external_mac", message));
         return None;
@@ -66,7 +66,7 @@ pub(crate) fn read(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Floating> {
 fn obstacle(
     reader: &mut Reader<'_>,
     (uuid, nat): (Uuid, &Nat),
-    (port, switch): (Uuid, Uuid),
+    port: Uuid,
 ) -> Option<&'static str> {
     let (router, inside) = (nat.router, nat.logical.addr());
     let inside_port = connected_to(reader, router, inside);
@@ -84,12 +84,7 @@ fn obstacle(
     } else if connected_to(reader, router, nat.external).is_none_or(|it| it.port != port) {
         "the address is in no network of the gateway port"
     } else if inside_port.is_none_or(|it| !homes_of_port(reader, &it).is_empty()) {
-        "the inside address is behind a physical network or another router"
-    } else if reader
-        .members(cell::Obstacles(switch))
-        .contains(&Obstacle::UnknownAddresses)
-    {
-        "ports of the outside switch have addresses that they do not list"
+        "the inside address is on a switch with a localnet port, or behind another router"
     } else {
         return None;
     })

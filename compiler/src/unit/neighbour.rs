@@ -220,8 +220,8 @@ pub(super) fn look_up(
     }
 }
 
-/// Adds the flows by which `node` asks the physical network with a floating address as the sender,
-/// for the packets that leave with its MAC.
+/// Adds the flows by which `node` asks with a floating address as the sender, for the packets that
+/// leave with its MAC.
 pub(crate) fn ask_as(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -233,9 +233,13 @@ pub(crate) fn ask_as(
         return;
     };
     let keys = Keys::of(reader, port, router_port);
-    let Some((keys, receivers)) = keys.zip(uplink_key(reader, switch, node)) else {
+    let Some((keys, mut receivers)) = keys.zip(uplink_key(reader, switch, node)) else {
         return;
     };
+    if reader.read(cell::AskingNodes(switch)).is_some() {
+        receivers = PortKey::FLOOD;
+        learning::learn_from_replies(draft, node, keys.switch, mac);
+    }
     let networks = networks(reader, port, router_port).into_iter();
     for network in networks.filter(|it| it.addr().is_ipv4() == own.is_ipv4()) {
         let matches = towards(keys.router, network).exact(Field::EthSrc, mac.to_bits());

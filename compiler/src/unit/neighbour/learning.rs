@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use openflow_rs::{Action as OfAction, Field, Learn, LearnPart, LearnSource, Match};
 use uuid::Uuid;
+use weft_expr::Mac;
 
 use super::{networks, next_hop, within};
 use crate::announcement::{ADVERTISEMENT, SOLICITATION, discovery};
@@ -17,7 +18,7 @@ use crate::lowering::resubmit;
 use crate::node::NodeName;
 use crate::packet::kind::Kind;
 use crate::pipeline::{Cookie, DatapathKey, PortKey, Stage, priority, register, table};
-use crate::topology::residence::homes_of_port;
+use crate::topology::residence::senders_of_port;
 use crate::unit::draft::{Draft, physical_flow, tunnel_address, tunnel_to};
 
 /// Adds the flows that learn the neighbours in `networks` from packets of a localnet port. `node`
@@ -105,8 +106,8 @@ pub(crate) fn learn_from_ports(
             let to_router = message.exact(Field::EthDst, router_port.mac.to_bits());
             add(lookup, priority::COPY_TO_LEARNERS, to_router, copy.clone());
         }
-        let homes = homes_of_port(reader, &router_port);
-        if homes.is_empty() || homes.contains(node) {
+        let senders = senders_of_port(reader, port, &router_port);
+        if senders.is_empty() || senders.contains(node) {
             learned.extend(networks(reader, port, &router_port));
         }
     }
@@ -118,6 +119,29 @@ pub(crate) fn learn_from_ports(
             add(table::OUTPUT, priority, matches, learn);
         },
     );
+}
+
+/// Adds the flows by which `node` learns from the replies of ports to a floating address with this
+/// MAC. `side` is the switch's port to the router.
+pub(super) fn learn_from_replies(
+    draft: &mut Draft,
+    node: &NodeName,
+    (switch, side): (DatapathKey, PortKey),
+    mac: Mac,
+) {
+    let outport = Field::Reg(register::OUTPORT);
+    for message in [Match::new().exact(Field::EthType, ARP), nd(ADVERTISEMENT)] {
+        let replies = message
+            .exact(Field::Metadata, switch.get())
+            .exact(outport, side.get())
+            .exact(Field::EthDst, mac.to_bits());
+        let learn = vec![
+            OfAction::set(outport, PortKey::LEARNERS.get()),
+            resubmit(table::OUTPUT),
+        ];
+        let flow = physical_flow(table::OUTPUT, priority::LEARN, replies, learn);
+        draft.physical(&Scope::At(node.clone()), flow);
+    }
 }
 
 /// Adds the flows that let routers learn an address from these ports of a switch, and from no
