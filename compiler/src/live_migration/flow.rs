@@ -22,7 +22,8 @@ use crate::node::NodeName;
 use crate::packet::{IP4, IP6};
 use crate::pipeline::{Stage, priority, register, table};
 use crate::unit::draft::{
-    Draft, continue_in_egress, datapath_key, physical_flow, port_key, set_tunnel, tunnel_address,
+    Draft, continue_in_egress, datapath_key, physical_flow, port_flow, port_key, set_tunnel,
+    tunnel_address,
 };
 use crate::unit::location::destined_to;
 
@@ -43,6 +44,7 @@ pub(crate) fn compile(
     for (mac, _) in &port.addresses {
         switch(reader, draft, (uuid, port), *mac, nodes);
     }
+    drop_own_frames(reader, draft, (uuid, port), nodes);
     let Some(router) = reader.read(cell::PlainRouter(port.switch)) else {
         return;
     };
@@ -52,6 +54,36 @@ pub(crate) fn compile(
         let is_routed = !matches!(reach(reader, port.switch, ip), Reach::None);
         if is_routed && prefixes.iter().any(|prefix| prefix.contains(&ip)) {
             route(reader, draft, router, ip, nodes);
+        }
+    }
+}
+
+/// Adds the flows that keep the floods of one interface of the port from the other one. VXLAN and
+/// physical networks do not carry the ingress port, so the source MAC counts too.
+fn drop_own_frames(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (uuid, port): (Uuid, &SwitchPort),
+    nodes: [&NodeName; 2],
+) {
+    let keys = datapath_key(reader, port.switch).zip(port_key(reader, port.switch, uuid));
+    let Some((datapath, key)) = keys else {
+        return;
+    };
+    let macs = port
+        .addresses
+        .iter()
+        .map(|it| (Field::EthSrc, it.0.to_bits()));
+    for (field, own) in macs.chain([(Field::Reg(register::INPORT), key.get().into())]) {
+        let (flags, outside) = (Field::Reg(register::FLAGS), register::FROM_OUTSIDE);
+        let mut flow = port_flow(table::OUTPUT, datapath, key, Vec::new());
+        flow.priority = priority::EGRESS_BY_SENDER;
+        flow.matches = flow
+            .matches
+            .masked(flags, outside, outside)
+            .exact(field, own);
+        for node in nodes {
+            draft.physical(&Scope::At(node.clone()), flow.clone());
         }
     }
 }
