@@ -463,6 +463,8 @@ macro_rules! table {
     relation NodesOfSet(set: Uuid) -> NodeName;
     /// Routers of the switches that have a set of load balancers.
     relation RoutersOfSet(set: Uuid) -> Uuid;
+    /// Those switches of a set whose ports may use addresses that they do not list.
+    relation OpenSwitchesOf(set: Uuid) -> Uuid;
     /// Networks of a router port that are reached by switching, not by location.
     relation SwitchedNetworks(port: Uuid) -> IpNet;
     /// Location prefixes of a node in the domain of a router.

@@ -30,14 +30,16 @@ mod router;
 mod slots;
 mod sources;
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use uuid::Uuid;
 use weft_expr::{Action, Expr, Predicate, Replacement, Symbol, inport};
+use weft_schema::keys;
 
 pub(crate) use self::answer::{ACK, RST};
 pub(crate) use self::router::{compile_balancer as compile_of_router, compile_router};
-use crate::balancer::model::{Protocol, Vip};
+use crate::balancer::model::{Balancer, Protocol, Vip};
 use crate::balancer::row;
 use crate::cell::{self, Reader};
 use crate::health_check;
@@ -136,6 +138,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     draft.own("Load_Balancer", uuid, &balancer.name);
     crate::unit::responder::virtual_addresses(reader, draft, uuid, &balancer);
     address::compile(reader, draft, uuid, &balancer);
+    hairpins_of_unlisted(reader, draft, uuid, &balancer);
     for port in health_check::add_flows(reader, draft, &balancer.checked) {
         let message = format!(
             "there is no switch port {port:?}, so endpoints on it count as offline; correct the name"
@@ -191,6 +194,34 @@ pub(crate) fn hairpin(draft: &mut Draft, datapath: Datapath, ip: IpAddr, here: &
     let mut actions = vec![source.copy_from(register)];
     actions.extend(out_again());
     draft.flows(datapath, here)(Stage::LsInHairpin, priority::HAIRPIN, matches, actions);
+}
+
+/// Adds the flows for hairpins to the endpoints that no bound port lists, such as a second address
+/// that only `port_security` has. The pods behind a Service list all of their addresses.
+fn hairpins_of_unlisted(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    uuid: Uuid,
+    balancer: &Balancer,
+) {
+    let row = reader.read(cell::BalancerRow(uuid));
+    if row.is_some_and(|row| row.external_ids.contains_key(keys::OWNER)) {
+        return;
+    }
+    let endpoints = balancer.addresses.iter().flat_map(|it| it.endpoints.iter());
+    let endpoints = BTreeSet::from_iter(endpoints.map(|it| it.address));
+    for set in &balancer.sets {
+        let switches = reader.members(cell::OpenSwitchesOf(*set));
+        for ip in endpoints.iter().filter(|_| !switches.is_empty()) {
+            let is_listed = switches.iter().any(|switch| {
+                let claim = reader.first(cell::AddressClaims(*switch, *ip));
+                claim.is_some_and(|it| reader.read(cell::Place(it.port())).is_some())
+            });
+            if !is_listed {
+                hairpin(draft, EVERY_SWITCH, *ip, &nodes_of(&[*set]));
+            }
+        }
+    }
 }
 
 /// Returns the actions that send a packet for `address` to its own source instead.

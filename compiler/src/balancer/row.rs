@@ -51,6 +51,11 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, switch: Uuid) {
     for node in reader.members(cell::NodesOfSwitch(switch)) {
         reader.put(cell::NodesOfSet(set), node);
     }
+    if !reader.is_empty(cell::UnlistedHosts(switch))
+        || !reader.is_empty(cell::NodesUnguarded(switch))
+    {
+        reader.put(cell::OpenSwitchesOf(set), switch);
+    }
     for port in reader.members(cell::RouterPortsOn(switch)) {
         if let Some(router) = reader.read(cell::RouterPort(port)).map(|port| port.router) {
             reader.put(cell::RoutersOfSet(set), router);

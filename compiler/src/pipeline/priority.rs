@@ -113,6 +113,7 @@ priorities! {
         HOST_TRACKED        125 "tracks those packets from the host that need a known reply";
         FROM_HOST           120 "lets all other packets from the host skip the ACLs";
         HAIRPIN_REPLY       115 "sends replies of a port to itself to the ACLs";
+        HAIRPIN_COMMIT      112 "commits such a connection for the ACLs before load balancing";
         EXEMPT              110 "lets a port's packets to itself or its host skip the ACLs";
         STATELESS_EARLY     105 "skips tracking, because an earlier stateless ACL allowed it";
         POLICED             100 "sends the packets of a port with ACLs to them";

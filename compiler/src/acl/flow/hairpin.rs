@@ -13,11 +13,11 @@
 //! A NetworkPolicy never denies the connection. If one selects the pod, its tier allows the
 //! connection, so baseline policies are not evaluated.
 //!
-//! Must not: add flows for a port that no administrator's policy applies to.
+//! Must not: add the detour for a port that no administrator's policy applies to.
 
 use std::sync::Arc;
 
-use weft_expr::{Action, Expr, Symbol, inport, outport};
+use weft_expr::{Action, Expr, Predicate, Symbol, inport, outport};
 
 use super::{AddFlow, begin, to};
 use crate::acl::model::{Acl, Term};
@@ -79,6 +79,26 @@ pub(super) fn compile_port(
             add(stage, priority::HAIRPIN_SELECTED, matches, allow);
         }
     }
+}
+
+/// Adds the flow that commits a hairpin connection with its new source. The port's replies go to
+/// that address, and its ACLs before load balancing would not recognize them otherwise.
+pub(super) fn commit_returned(add: &mut impl AddFlow, port: &SwitchPort) {
+    let returned = inport(Arc::clone(&port.name)) & outport(Arc::clone(&port.name));
+    // The search for replies has tracked all packets but a SYN.
+    let is_syn = Symbol::TcpFlags.bit(1).is(1) & Symbol::TcpFlags.bit(4).is(0);
+    let is_first = is_syn | Symbol::CtNew.is(1) & Predicate::Ip;
+    let commit = Action::CtCommit {
+        is_blocked: false,
+        label: None,
+    };
+    let actions = [vec![commit], to(Stage::LsOutCheckPortSec)].concat();
+    add(
+        Stage::LsOutPoliced,
+        priority::HAIRPIN_COMMIT,
+        returned & is_first,
+        actions,
+    );
 }
 
 /// Matches packets that are on the detour or have completed it (1), or all others (0).

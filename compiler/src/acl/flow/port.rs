@@ -81,6 +81,11 @@ fn compile_at(
     let here = Scope::At(place.node.clone());
     let hosts = hosts(reader, port, &place.node);
     enter(draft, port, &here, &hosts, &terms);
+    let switch = Datapath::One(DatapathRef::switch(port.switch));
+    let mut is_balanced = || reader.read(cell::BalancerSetOf(port.switch)).is_some();
+    if terms.iter().any(|(_, term)| term.stage == Stage::LsInAcl) && is_balanced() {
+        hairpin::commit_returned(&mut draft.flows(switch, &here), port);
+    }
     let keys = datapath_key(reader, port.switch).zip(port_key(reader, port.switch, uuid));
     let Some((datapath, key)) = keys else {
         return;
