@@ -39,6 +39,8 @@ pub(crate) struct Acl {
     pub(crate) tier: Tier,
     /// True if northd made it from a Kubernetes policy, and false if a user wrote the row.
     pub(crate) is_of_policy: bool,
+    /// True for `allow-related`, and for all ACLs of policies. Its ports drop invalid packets.
+    pub(crate) is_stateful: bool,
     /// True if its flows may recognize a sender by its [identity](crate::identity) instead of its
     /// address.
     pub(crate) trusts_identities: bool,

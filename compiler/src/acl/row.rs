@@ -115,6 +115,7 @@ fn read_as(reader: &mut Reader<'_>, acl: Uuid, has_logical_forms: bool) -> Optio
         owners,
         tier,
         is_of_policy: tier != Tier::FIRST && row.external_ids.contains_key(keys::POLICY),
+        is_stateful: row.action == "allow-related" || row.external_ids.contains_key(keys::POLICY),
         trusts_identities: false,
         priority: priority(row.priority, denies),
         sampling: sample::read(reader, &row),

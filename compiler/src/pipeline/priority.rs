@@ -127,7 +127,8 @@ priorities! {
     }
     "the stages with ACLs, in the step of the connection" {
         OUTDATED          65535 "compares generations, and reverses a reply with an old one";
-        CT_INVALID        65535 "drops packets that connection tracking finds invalid";
+        ONE_WAY           65535 "treats invalid packets as untracked, at a port without a stateful ACL";
+        CT_INVALID        65534 "drops other packets that connection tracking finds invalid";
         CT_BLOCKED        65534 "drops replies of a connection that an ACL has since denied";
         LOG_RELATED       65534 "logs and passes the replies of an ACL with `log-related`";
         CT_REPLY          65533 "passes replies and ICMP errors of an allowed connection";

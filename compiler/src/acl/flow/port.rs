@@ -34,7 +34,7 @@ use weft_schema::service::{FORWARDED, PROBES};
 
 use super::{AddFlow, add_parts, begin, domain, hairpin, neighbours, sample, to};
 use crate::acl::model::{Acl, Conditions, PortSet, Term};
-use crate::acl::step::{Step, Tier};
+use crate::acl::step::{Step, Tier, jump};
 use crate::cell::{self, Reader};
 use crate::domain_name::rule::SendingPort;
 use crate::live_migration;
@@ -85,6 +85,9 @@ fn compile_at(
     let mut is_balanced = || reader.read(cell::BalancerSetOf(port.switch)).is_some();
     if terms.iter().any(|(_, term)| term.stage == Stage::LsInAcl) && is_balanced() {
         hairpin::commit_returned(&mut draft.flows(switch, &here), port);
+    }
+    if !terms.iter().any(|(acl, _)| acl.is_stateful) && !is_balanced() {
+        evaluate_invalid(&mut draft.flows(switch, &here), port);
     }
     let keys = datapath_key(reader, port.switch).zip(port_key(reader, port.switch, uuid));
     let Some((datapath, key)) = keys else {
@@ -263,6 +266,26 @@ fn enter_early(add: &mut impl AddFlow, from: &Expr, is_stateless: bool) {
     let untracked = || vec![Step::Connection.set(), Action::next()];
     add(priority::EARLY_UNTRACKABLE, untrackable, untracked());
     add(priority::EARLY_OTHER, from.clone(), untracked());
+}
+
+/// Adds the flows that evaluate the ACLs of a port for packets that connection tracking finds
+/// invalid, as it does if only one direction passes the port. Invalid fragments are still dropped,
+/// because they could hide their ports from a denial.
+fn evaluate_invalid(add: &mut impl AddFlow, port: &SwitchPort) {
+    for (stage, own) in [
+        (Stage::LsInAcl, inport(Arc::clone(&port.name))),
+        (Stage::LsInAclAfterLb, inport(Arc::clone(&port.name))),
+        (Stage::LsOutAcl, outport(Arc::clone(&port.name))),
+    ] {
+        let is_invalid = Symbol::CtInv.is(1) & Symbol::IpFrag.bit(0).is(0);
+        let matches = Step::Connection.matches() & own & is_invalid;
+        add(
+            stage,
+            priority::ONE_WAY,
+            matches,
+            vec![Action::CtClear, jump(stage)],
+        );
+    }
 }
 
 /// Returns the terms that apply to this port on its node, each with its ACL.
