@@ -313,12 +313,6 @@ macro_rules! table {
     computed RouterPort(port: Uuid) -> Arc<model::RouterPort> = router_port::summarize;
     /// Further addresses of a router port in its networks. `None` if it has none.
     computed SecondaryAddresses(port: Uuid) -> Arc<Vec<IpNet>> = router_port::secondary;
-    /// The nodes that the gateway ports of a router list.
-    computed Candidates(router: Uuid) -> Arc<gateway_port::Candidates> = gateway_port::row::candidates;
-    /// Like [`ZoneNumber`], for a router with a gateway port.
-    number GatewayZoneNumber(router: Uuid) -> u32;
-    /// The node that a router is on, if it is on one node alone.
-    computed Residence(router: Uuid) -> NodeName = residence::read;
     /// A switch port with the addresses that it owns.
     computed SwitchPort(port: Uuid) -> Arc<model::SwitchPort> = switch_port::resolve_claims;
     /// Networks that are connected to a router by a port.
@@ -358,6 +352,14 @@ macro_rules! table {
     /// True if the datapaths of a router's domain allow a plain one. Addresses and routes may still
     /// prevent it.
     computed PlainShape(router: Uuid) -> bool = domain::plain_shape;
+    /// Ports of a router on switches with a physical network.
+    relation PhysicalPorts(router: Uuid) -> Uuid;
+    /// The nodes that may hold a router.
+    computed Candidates(router: Uuid) -> Arc<gateway_port::Candidates> = gateway_port::row::candidates;
+    /// Like [`ZoneNumber`], for a router with a gateway port.
+    number GatewayZoneNumber(router: Uuid) -> u32;
+    /// The node that a router is on, if it is on one node alone.
+    computed Residence(router: Uuid) -> NodeName = residence::read;
     /// A `BFD` row, and the nodes that run its session.
     computed NextHopSession(row: Uuid) -> Arc<next_hop::Session> = next_hop::row::parse;
     /// A static route.

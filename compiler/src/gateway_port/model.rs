@@ -10,8 +10,10 @@ use crate::node::NodeName;
 /// The nodes that may hold a router.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Candidates {
-    /// The gateway port that lists them.
+    /// The gateway port that lists them, or else the router's first port on a physical network.
     pub(crate) port: Uuid,
+    /// False if weft has chosen them. The router then translates nothing.
+    pub(crate) is_listed: bool,
     /// The known ones, the preferred one first. Never empty.
     pub(crate) nodes: Vec<NodeName>,
     /// Time between two packets of a watch.

@@ -7,6 +7,7 @@
 //! Must not: leave out a node because the controller cannot reach it. Switches decide who is alive.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -15,18 +16,23 @@ use weft_schema::{keys, nb};
 use super::model::Candidates;
 use crate::cell::{self, Contribution, Reader};
 use crate::compilation::unit::Unit;
-use crate::holder;
+use crate::model::Link;
 use crate::node::NodeName;
 use crate::topology::domain::nodes_of_domain;
+use crate::topology::localnet::plugged_nodes;
 use crate::topology::residence::split;
 use crate::topology::router_port::diagnostic;
+use crate::{holder, vxlan};
 
 /// Returns the candidates of a router. The first gateway port with a known node decides, and ports
-/// that disagree are reported. `None` without such a port, or if `options:chassis` names a node.
+/// that disagree are reported. `None` if there are none, or if `options:chassis` names a node.
 pub(crate) fn candidates(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<Candidates>> {
     let ports = reader.members(cell::GatewaysOf(router));
-    if ports.is_empty() || reader.read(cell::RouterChassis(router)).is_some() {
+    if reader.read(cell::RouterChassis(router)).is_some() {
         return None;
+    }
+    if ports.is_empty() {
+        return choose(reader, router).map(Arc::new);
     }
     let mut listed = Vec::new();
     for port in ports {
@@ -59,6 +65,37 @@ pub(crate) fn candidates(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<Ca
         reader.contribute(Contribution::GatewayZone(router));
     }
     Some(Arc::new(first.clone()))
+}
+
+/// Chooses candidates for a router without a gateway port, because machines on a physical network
+/// must find its MAC at one place. They are among the nodes with most of the router's networks. A
+/// hash orders them, so a new node moves few routers.
+fn choose(reader: &mut Reader<'_>, router: Uuid) -> Option<Candidates> {
+    let ports = reader.members(cell::PhysicalPorts(router));
+    let first = reader.read(cell::RouterPortRow(*ports.first()?)).cloned()?;
+    if vxlan::is_used(reader) {
+        return None;
+    }
+    let mut networks = BTreeMap::<NodeName, BTreeSet<Uuid>>::new();
+    for port in ports {
+        let link = reader.read(cell::RouterPort(port)).map(|it| &it.link);
+        let Some(&Link::Switch { switch, .. }) = link else {
+            continue;
+        };
+        for node in plugged_nodes(reader, switch) {
+            networks.entry(node).or_default().insert(switch);
+        }
+    }
+    let most = networks.values().map(BTreeSet::len).max()?;
+    networks.retain(|_, own| own.len() == most);
+    let mut nodes = Vec::from_iter(networks.into_keys());
+    nodes.sort_by_cached_key(|node| Uuid::new_v5(&router, node.as_str().as_bytes()));
+    nodes.truncate(CHOSEN);
+    Some(Candidates {
+        nodes,
+        is_listed: false,
+        ..of_port(reader, &first)
+    })
 }
 
 /// Adds the candidates of a split router to its domain, and demands its flows and watches.
@@ -122,6 +159,7 @@ fn of_port(reader: &mut Reader<'_>, port: &nb::LogicalRouterPort) -> Candidates 
     };
     Candidates {
         port: port.uuid,
+        is_listed: true,
         nodes: holder::row::ranked(reader, members, report),
         interval: holder::row::interval(reader, ids, report),
     }
@@ -137,3 +175,6 @@ const fn column_of(port: &nb::LogicalRouterPort) -> &'static str {
 fn names(nodes: &[NodeName]) -> String {
     Vec::from_iter(nodes.iter().map(NodeName::as_str)).join(" or ")
 }
+
+/// Number of candidates that weft chooses. Each node of the domain watches them.
+const CHOSEN: usize = 2;

@@ -123,6 +123,9 @@ pub(crate) fn port_shape(reader: &mut Reader<'_>, uuid: Uuid) {
         // Packets in a plain domain skip the stages that check the egress port's MTU and resolve
         // next hops.
         Link::Switch { switch, .. } => {
+            if !reader.is_empty(cell::LocalnetsOf(switch)) {
+                reader.put(cell::PhysicalPorts(port.router), uuid);
+            }
             port.is_gateway
                 || port.mtu.is_some()
                 || !reader.is_empty(cell::MacBindingsOf(Arc::clone(&port.name)))

@@ -68,6 +68,19 @@ pub(crate) fn plugs(
     Some(Arc::new(plugs))
 }
 
+/// Returns the known nodes with a plug for a localnet port of a switch, also those outside its
+/// domain. A node may be listed twice.
+pub(crate) fn plugged_nodes(reader: &mut Reader<'_>, switch: Uuid) -> Vec<NodeName> {
+    let mut nodes = Vec::new();
+    for port in reader.members(cell::LocalnetsOf(switch)) {
+        if let Some(port) = reader.read(cell::SwitchPort(port)).cloned() {
+            nodes.extend(reader.members(cell::PluggedNodes(Arc::clone(&port.name))));
+        }
+    }
+    nodes.retain(|node| reader.read(cell::Node(node.clone())).is_some());
+    nodes
+}
+
 /// Returns the first of these localnet ports that has a plug on `node`.
 fn first_plugged(reader: &mut Reader<'_>, node: &NodeName, ports: &[Arc<str>]) -> Option<Arc<str>> {
     let mut ports = ports.iter();

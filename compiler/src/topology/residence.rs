@@ -10,6 +10,8 @@
 //! | with `options:chassis` | that node, its *residence* | send all its packets there |
 //! | *split*: with a [gateway port](crate::gateway_port) | the port's candidates | route between the inside switches |
 //!
+//! Any other router on a physical network is split too, but has no homes.
+//!
 //! VXLAN cannot carry a redirected packet. With it, the first candidate is the residence.
 
 use std::sync::Arc;
@@ -45,7 +47,10 @@ pub(crate) fn split(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<Candida
 pub(crate) fn homes(reader: &mut Reader<'_>, router: Uuid) -> Vec<NodeName> {
     match residence(reader, router) {
         Some(node) => vec![node],
-        None => split(reader, router).map_or_else(Vec::new, |it| it.nodes.clone()),
+        None => {
+            let listed = split(reader, router).filter(|it| it.is_listed);
+            listed.map_or_else(Vec::new, |it| it.nodes.clone())
+        }
     }
 }
 
@@ -53,13 +58,15 @@ pub(crate) fn homes(reader: &mut Reader<'_>, router: Uuid) -> Vec<NodeName> {
 /// port only on its holder, unless the port is an ordinary one on a switch without a physical
 /// network.
 pub(crate) fn homes_of_port(reader: &mut Reader<'_>, port: &RouterPort) -> Vec<NodeName> {
+    let Some(candidates) = split(reader, port.router) else {
+        return Vec::from_iter(residence(reader, port.router));
+    };
     if let (Link::Switch { switch, .. }, false) = (&port.link, port.is_gateway)
-        && split(reader, port.router).is_some()
         && reader.is_empty(cell::LocalnetsOf(*switch))
     {
         return Vec::new();
     }
-    homes(reader, port.router)
+    candidates.nodes.clone()
 }
 
 /// Like [`homes_of_port`], with the nodes that translate a floating address of the port.

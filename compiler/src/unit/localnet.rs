@@ -12,9 +12,8 @@
 //! Two rules prevent loops: packets from the network reach only ports of their node, and packets
 //! from the tunnel do not enter the network.
 //!
-//! A distributed router is not reachable from the physical network, because its MAC would appear
-//! there on every node. Its packets always use the tunnel. A router port that only one node uses
-//! is reachable.
+//! Only one node uses a router's port on such a switch, because its MAC must appear on the physical
+//! network at one place.
 //!
 //! The switch does not reply to ARP and ND requests from the physical network for its ports,
 //! because every connected node would reply. The request is flooded, and the port replies itself.

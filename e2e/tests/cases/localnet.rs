@@ -42,6 +42,10 @@ fn rows() -> String {
     let mut text = String::from("ls-add flat\nls-add vlan\nlr-add r1\n");
     text += &joined("r1", "flat", ROUTER_TEXT, "10.81.0.1/24");
     text += &joined("r1", "vlan", "0a:00:00:00:01:02", "10.82.0.1/24");
+    for port in ["r1-flat", "r1-vlan"] {
+        // A busy machine would raise false alarms at the default.
+        text += &format!("set Logical_Router_Port {port} external_ids:weft-watch-interval=4000\n");
+    }
     for (switch, tag) in [("flat", ""), ("vlan", " tag_request=7")] {
         text += &format!(
             "lsp-add {switch} ln-{switch}\nlsp-set-type ln-{switch} localnet\nlsp-set-addresses ln-{switch} unknown\n\
@@ -374,7 +378,7 @@ pub(super) async fn a_physical_network_connects_its_nodes_with_and_without_a_vla
             host0.count_pending(x, &token2).await? == 0,
             "the host received a frame of z"
         );
-        routers_stay_inside(&segment, [x, y, v, w], &host0).await?;
+        one_node_routes(&segment, [x, y, v, w], &host0).await?;
         // A pod may still probe a neighbour while its patch port is removed.
         lab.expect("on bridge br-eth1 while processing arp,");
         without(lab, &["flat", "vlan"], &["r1"]).await?;
@@ -383,37 +387,27 @@ pub(super) async fn a_physical_network_connects_its_nodes_with_and_without_a_vla
     .await
 }
 
-/// Checks that the nodes route between the switches, and that the router neither sends to the
-/// segment nor accepts packets from it.
-async fn routers_stay_inside(
+/// Checks that the router connects the switches, and that only one node runs it for the host.
+async fn one_node_routes(
     segment: &Segment,
     [x, y, v, w]: [&Pod; 4],
     host: &Host,
 ) -> anyhow::Result<()> {
-    let wires = Watch::of(vec![segment.wire(0)?, segment.wire(1)?]);
+    for node in &segment.nodes {
+        weft_fabric::internal::await_alive(node, 1).await?;
+    }
     for (from, to) in [(x, v), (x, w), (w, x), (v, y)] {
         must_reach(from, to, Family::Ipv4).await?;
     }
-    let of_router = |frame: &[u8]| frame.get(6..11) == Some(&ROUTER.0[..5]);
-    let seen = wires.after(&[], Direction::Out, of_router).await?;
-    ensure!(
-        seen.iter().all(Vec::is_empty),
-        "frames of the router on the segment: {seen:02x?}"
-    );
-    // The router neither answers the host's requests nor forwards its packets.
-    host.ask(Ipv4Addr::new(10, 81, 0, 1), None).await?;
+    host.ask(Ipv4Addr::new(10, 81, 0, 1), Some(ROUTER)).await?;
     let (token, watch) = (token(), Watch::pods(&[v])?);
     let packet = udp(host.address.into(), ipv4(v)?.into(), 64, 9, &token);
     let frame = ethernet(host.mac, ROUTER, kind_of(ipv4(v)?.into()), &packet);
     host.tap.send(&frame).await?;
     host.reaches(x).await?;
-    let received = watch.count_received(&[(x, v), (x, y)], &token).await?;
-    ensure!(
-        received == [0],
-        "the router forwarded a packet from outside"
-    );
-    let answered = host.count_pending(x, &ROUTER.0).await?;
-    ensure!(answered == 0, "the router answered the host");
+    host.reaches(y).await?;
+    let received = watch.count_received(&[(x, v), (y, v)], &token).await?;
+    ensure!(received == [1], "the router forwarded {received:?} copies");
     Ok(())
 }
 
