@@ -407,8 +407,10 @@ macro_rules! table {
     computed Place(port: Uuid) -> model::Place = place::place;
     /// The same for a localport, which is on many nodes.
     computed Localport(port: Uuid) -> Arc<[model::Place]> = localport::interfaces;
-    /// The nodes that reply to the DHCP requests of an external port.
+    /// The nodes that serve an external port, the preferred one first.
     computed ExternalNodes(port: Uuid) -> Arc<[NodeName]> = external::nodes;
+    /// External ports of a switch.
+    relation ExternalPortsOn(switch: Uuid) -> Uuid;
     /// Records the prefix of a static route, so that no location prefix overrides the route.
     computed StaticPrefix(route: Uuid) -> () = route::row::static_prefix;
     /// Adds the node of a router that is on one node alone to those of its domain.

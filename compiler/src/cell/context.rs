@@ -89,7 +89,7 @@ pub struct Assignments {
     pub datapaths: BTreeMap<Uuid, Option<u32>>,
     /// Keys of ports, by the port and the datapath that lists it.
     pub ports: BTreeMap<(Uuid, Uuid), Option<u32>>,
-    /// Nodes of routers that are on one node alone.
+    /// Nodes of routers that are on one node alone, and the preferred nodes of external ports.
     pub residences: BTreeMap<Uuid, Option<NodeName>>,
 }
 
@@ -223,6 +223,12 @@ impl Context {
         if let (Key::Residence(router), Some(assignments)) = (key, &mut self.assignments) {
             let node = new.and_then(cell::Residence::held).cloned();
             assignments.residences.insert(*router, node);
+        }
+        if let (Key::ExternalNodes(port), Some(assignments)) = (key, &mut self.assignments) {
+            let nodes = new.and_then(cell::ExternalNodes::held);
+            assignments
+                .residences
+                .insert(*port, nodes.and_then(|it| it.first().cloned()));
         }
         if let Key::CompiledUnit(unit) = key {
             let [old, new] = [old, new].map(|it| {

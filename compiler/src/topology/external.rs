@@ -34,6 +34,7 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[NodeName
         let message = "the port gets no DHCP reply: add a localnet port to its switch";
         reader.diagnose(diagnostic(row, "type", message.to_owned()));
     }
+    reader.put(cell::ExternalPortsOn(switch), uuid);
     let domain = nodes_of_domain(reader, switch);
     for node in &nodes {
         reader.put(domain.clone(), node.clone());

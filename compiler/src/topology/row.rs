@@ -328,10 +328,12 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
                 }
             }
             let may_ask = ["", "external"].contains(&row.kind.as_str());
-            if may_ask && row.dhcpv4_options.or(row.dhcpv6_options).is_some() {
+            let has_dhcp = row.dhcpv4_options.or(row.dhcpv6_options).is_some();
+            if may_ask && has_dhcp {
                 all.push(Emission::demand(cell::PlacedUnit(Unit::Dhcp(row.uuid))));
-                let nodes = || Emission::demand(cell::ExternalNodes(row.uuid));
-                all.extend((row.kind == "external").then(nodes));
+            }
+            if row.kind == "external" && (has_dhcp || row.ha_chassis_group.is_some()) {
+                all.push(Emission::demand(cell::ExternalNodes(row.uuid)));
             }
             if !row.mirror_rules.is_empty() {
                 all.push(Emission::demand(cell::MirrorsOf(row.uuid)));

@@ -3,6 +3,7 @@
 //!
 //! Its packets enter the switch as if they came from the tunnel. So they reach no other node and no
 //! physical network, whichever flow or group they meet. Packets from these do not reach it either.
+//! The exception is the machine of an external port, on the first node of its group that can.
 //!
 //! Must not: let a router reach it. The reply to another node would be lost.
 
@@ -19,6 +20,7 @@ use crate::model::{Link, PortKind, SwitchPort};
 use crate::node::{NodeName, Ofport};
 use crate::pipeline::register::{FLAGS, FROM_OUTSIDE, INPORT, LOOPBACK, OFPORT};
 use crate::pipeline::{DatapathKey, PortKey, Stage, TUNNEL_OFPORT, priority, table};
+use crate::topology::external;
 use crate::topology::localport::interface;
 
 /// Adds the flows for all nodes of the switch. A node without an interface also looks the port's
@@ -66,11 +68,61 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, no
     draft.own("Logical_Switch_Port", uuid, &port.name);
     let here = Scope::At(place.node);
     connect(draft, keys, place.ofport, &here);
+    for machine in reader.members(cell::ExternalPortsOn(port.switch)) {
+        serve(reader, draft, (&port, keys, place.ofport), node, machine);
+    }
     let datapath = Datapath::One(DatapathRef::switch(port.switch));
     port_security::compile(draft, datapath, &port, &here);
     for address in port.ips() {
         responder::answer(draft, &port, address, &here, Some(&here));
     }
+}
+
+/// Adds the flows between a localport and the machine of an external port, if `node` serves it.
+fn serve(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (port, (datapath, key), ofport): (&SwitchPort, (DatapathKey, PortKey), Ofport),
+    node: &NodeName,
+    uuid: Uuid,
+) -> Option<()> {
+    let machine = reader.read(cell::SwitchPort(uuid)).cloned()?;
+    let mut servers = external::servers(reader, uuid, &machine).into_iter();
+    let first = servers.find(|(_, it)| interface(reader, &port.name, &it.node).is_some());
+    let (_, plug) = first.filter(|(_, it)| it.node == *node)?;
+    let localnet = reader.first(cell::Uplink(port.switch, node.clone()))?;
+    let (localnet, here) = (
+        port_key(reader, port.switch, localnet)?,
+        Scope::At(plug.node),
+    );
+    for (mac, _) in &machine.addresses {
+        for (from, to, ofport, field) in [
+            (localnet, key, ofport, Field::EthSrc),
+            (key, localnet, plug.ofport, Field::EthDst),
+        ] {
+            let mut flow = port_flow(table::OUTPUT, datapath, to, leave_by(ofport));
+            flow.priority = priority::EGRESS_BY_SENDER;
+            flow.matches = flow.matches.exact(Field::Reg(INPORT), from.get());
+            flow.matches = flow.matches.exact(field, mac.to_bits());
+            draft.physical(&here, flow);
+        }
+    }
+    let mut add = draft.flows(Datapath::One(DatapathRef::switch(port.switch)), &here);
+    for address in machine.ips() {
+        let (request, answer) = responder::exchange(address);
+        add(
+            Stage::LsInArpRsp,
+            priority::ANSWER,
+            inport(port.name.clone()) & request,
+            answer,
+        );
+    }
+    Some(())
+}
+
+fn leave_by(ofport: Ofport) -> Vec<OfAction> {
+    let set_ofport = OfAction::set(Field::Reg(OFPORT), ofport.get());
+    vec![set_ofport, resubmit(Stage::LsOutUnsnat.table())]
 }
 
 /// Adds the flows between an interface and its switch.
@@ -84,7 +136,7 @@ fn connect(
     let enter = vec![
         OfAction::set(Field::Metadata, datapath.get()),
         OfAction::set(Field::Reg(INPORT), port.get()),
-        set_ofport.clone(),
+        set_ofport,
         OfAction::SetField {
             field: Field::Reg(FLAGS),
             value: FROM_OUTSIDE.into(),
@@ -98,8 +150,7 @@ fn connect(
     let classify = physical_flow(table::CLASSIFY, priority::INGRESS_PORT, from, enter);
     draft.physical(here, classify);
 
-    let leave = vec![set_ofport, resubmit(Stage::LsOutUnsnat.table())];
-    let mut leave = port_flow(table::OUTPUT, datapath, port, leave);
+    let mut leave = port_flow(table::OUTPUT, datapath, port, leave_by(ofport));
     // The switch's own replies, such as those to ARP, keep the flags of the request.
     let (mut back, turned) = (leave.clone(), FROM_OUTSIDE | LOOPBACK);
     back.matches = back.matches.exact(Field::Reg(INPORT), port.get());

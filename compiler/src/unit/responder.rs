@@ -9,7 +9,7 @@ use std::net::IpAddr;
 
 use openflow_rs::{Action as OfAction, Field, Subfield};
 use uuid::Uuid;
-use weft_expr::{Action, Mac, Symbol, inport, reply};
+use weft_expr::{Action, Expr, Mac, Symbol, inport, reply};
 use weft_schema::keys;
 
 use super::draft::Draft;
@@ -35,13 +35,7 @@ pub(crate) fn answer(
         return;
     }
     let stage = Stage::LsInArpRsp;
-    let (request, answer) = match ip {
-        IpAddr::V4(ip) => (reply::arp_request(ip), reply::arp_answer(mac, ip)),
-        IpAddr::V6(ip) => (
-            reply::nd_solicitation(ip),
-            reply::nd_turn(mac, reply::ND_HOST, stage.pipeline(), stage.number()),
-        ),
-    };
+    let (request, answer) = exchange((mac, ip));
     let datapath = Datapath::One(DatapathRef::switch(port.switch));
     if let Some(here) = here {
         // The port's own probes for duplicates must reach other ports with its address.
@@ -49,6 +43,18 @@ pub(crate) fn answer(
         draft.flows(datapath, here)(stage, priority::UNANSWERED, own, vec![Action::next()]);
     }
     draft.flows(datapath, askers)(stage, priority::ANSWER, request, answer);
+}
+
+/// Returns the match for requests about a host's address, and the actions that reply.
+pub(super) fn exchange((mac, ip): (Mac, IpAddr)) -> (Expr, Vec<Action>) {
+    let stage = Stage::LsInArpRsp;
+    match ip {
+        IpAddr::V4(ip) => (reply::arp_request(ip), reply::arp_answer(mac, ip)),
+        IpAddr::V6(ip) => (
+            reply::nd_solicitation(ip),
+            reply::nd_turn(mac, reply::ND_HOST, stage.pipeline(), stage.number()),
+        ),
+    }
 }
 
 /// Adds the replies for a port that is not bound to a node. Pods are left out: they are about to

@@ -75,7 +75,7 @@ enum Read {
     /// The node of the port that it is nested in.
     Parent(Arc<str>),
     /// The node of its router.
-    Router(Uuid),
+    Residence(Uuid),
 }
 
 #[derive(Debug, Default)]
@@ -125,11 +125,11 @@ impl View {
         }
         for (router, node) in news.assignments.residences {
             set(&mut self.residences, router, node);
-            self.mark_readers(&Read::Router(router));
+            self.mark_readers(&Read::Residence(router));
         }
         for (router, node) in news.holders {
             set(&mut self.holders, router, node);
-            self.mark_readers(&Read::Router(router));
+            self.mark_readers(&Read::Residence(router));
         }
         for (name, node) in news.nodes {
             self.set_node(name, node);
@@ -202,7 +202,7 @@ impl View {
                 let chassis = row.as_ref().and_then(|row| row.options.get("chassis"));
                 let is_pinned = chassis.is_some_and(|name| !name.is_empty());
                 if set_member(&mut self.pinned, uuid, is_pinned) {
-                    self.mark_readers(&Read::Router(uuid));
+                    self.mark_readers(&Read::Residence(uuid));
                 }
             }
             Change::LogicalSwitchPort(uuid, row) => self.set_port(uuid, row.map(Port::Switch)),
@@ -348,13 +348,15 @@ impl View {
                 let (requested, further) = requested.map(|it| requested_nodes(it)).unzip();
                 let [requested, further] =
                     [requested, further.flatten()].map(|name| name.map(NodeName::from));
-                row.chassis = chassis(self.bindings.get(parent.unwrap_or(name)));
+                let bound = self.bindings.get(parent.unwrap_or(name));
+                row.chassis = chassis(bound.or(self.residences.get(port)));
                 row.requested_chassis = chassis(requested.as_ref());
                 let target = chassis(self.targets.get(parent.unwrap_or(name)));
                 row.additional_chassis = Vec::from_iter(target);
                 row.requested_additional_chassis = Vec::from_iter(chassis(further.as_ref()));
                 row.up = Some(self.up.contains(port));
                 reads.extend(parent.map(|parent| Read::Parent(parent.into())));
+                reads.extend((own.kind == "external").then_some(Read::Residence(*port)));
             }
             Port::Router(own) => {
                 row = port::of_router(own, *role, self.pinned.contains(datapath));
@@ -362,7 +364,7 @@ impl View {
                 let node = self.residences.get(datapath).or(self.holders.get(datapath));
                 row.chassis = chassis(node.filter(|_| !is_everywhere));
                 row.up = Some(is_everywhere || row.chassis.is_some());
-                reads.push(Read::Router(*datapath));
+                reads.push(Read::Residence(*datapath));
             }
         }
         Some(PortBinding {
