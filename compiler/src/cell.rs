@@ -476,6 +476,8 @@ macro_rules! table {
     /// Addresses that two ports of the domain of a router have, or that have a host route within a
     /// connected network.
     relation DuplicateAddresses(router: Uuid) -> IpAddr;
+    /// Localnet ports of all switches in a domain.
+    relation LocalnetsIn(component: Uuid) -> Uuid;
     /// Nodes on which a localnet port is in use.
     relation NodesOfLocalnet(port: Uuid) -> NodeName;
     /// The localnet port of a switch that is in use on a node: one at most.

@@ -19,6 +19,7 @@ mod derived;
 pub(crate) mod draft;
 mod echo_reply;
 pub(crate) mod fragments;
+pub(crate) mod full_frames;
 pub(crate) mod gateway;
 mod groups;
 pub(crate) mod host;

@@ -330,6 +330,7 @@ priorities! {
         TUNNEL_LOOK_UP      100 "looks up an egress port that the sending node did not know";
     }
     "sender" {
+        FRAME_LENGTH        120 "measures a frame of a physical network";
         KEEP_MAC            110 "keeps a source MAC that the receiver could not restore";
         IDENTITY_SWITCHED   100 "puts the identity into the source MAC of a switched packet";
         IDENTITY_ROUTED      90 "does the same for a routed packet";
@@ -400,7 +401,12 @@ priorities! {
         REST_OF_SOURCE       20 "counts all others of a source, at one port";
         REST_OF_PORT         10 "counts all others of a port";
     }
-    "announce, copy, dns_query, generation, learn, request, sample, too_long and translated" {
+    "too_long" {
+        LONG_REDIRECTED     120 "reports the MTU for a frame of a physical network on its way to a holder";
+        LONG_SWITCHED       110 "does the same on its way to a port";
+        LONG_SENT           100 "reports the MTU to a port with a larger one";
+    }
+    "announce, copy, dns_query, generation, learn, request, sample and translated" {
         ENTRY               100 "is the only kind of flow above the default";
     }
 }

@@ -62,6 +62,8 @@ pub const STEP: u8 = 8;
 pub const ORIGIN: u8 = 11;
 /// Bit of [`ORIGIN`]: the packet went to a virtual address on this node.
 pub(crate) const BALANCED: u32 = 1 << 30;
+/// Bit of [`ORIGIN`]: the packet has entered this node by a switch with a physical network.
+pub(crate) const PHYSICAL: u32 = 1 << 29;
 /// Register with the lower 32 bits of the sender's identity.
 pub const SENDER: u8 = 12;
 /// Bit of `flags`: the packet comes from a port of this node with an identity, and has passed no
@@ -314,6 +316,13 @@ pub const ALL: &[RegisterField] = &[
         low: 0,
         width: 16,
         meaning: "higher bits of the identity of the port that has sent the packet; 0 if it has none",
+    },
+    RegisterField {
+        name: "origin.physical",
+        field: "reg11",
+        low: 29,
+        width: 1,
+        meaning: "the packet has entered this node by a switch with a physical network, so it may be too long for a tunnel",
     },
     RegisterField {
         name: "origin.balanced",

@@ -140,7 +140,7 @@ pub const ALL: &[PhysicalTable] = &[
     PhysicalTable {
         id: SENDER,
         name: "sender",
-        job: "called before a packet enters the tunnel: replaces its source MAC with the identity of its sender, if it has one; tunnel_in reverses this",
+        job: "called before a packet enters the tunnel: replaces its source MAC with the identity of its sender, if it has one; tunnel_in reverses this. Measures frames of physical networks",
     },
     PhysicalTable {
         id: COPY,
@@ -205,7 +205,7 @@ pub const ALL: &[PhysicalTable] = &[
     PhysicalTable {
         id: TOO_LONG,
         name: "too_long",
-        job: "called from ls_in_check_port_sec with a copy of the packet: answers if it is longer than tunnels carry",
+        job: "called from ls_in_check_port_sec and table sender with a copy of the packet: answers if it is longer than tunnels carry",
     },
     PhysicalTable {
         id: REQUEST,

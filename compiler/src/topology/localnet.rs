@@ -34,6 +34,7 @@ pub(crate) fn plugs(
         }
     }
     let domain = nodes_of_domain(reader, switch);
+    reader.put(cell::LocalnetsIn(domain.0), port);
     let mut plugs = BTreeMap::new();
     let mut overruled = None;
     for node in reader.members(cell::PluggedNodes(Arc::clone(&read.name))) {

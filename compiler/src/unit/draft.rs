@@ -20,6 +20,7 @@ use openflow_rs::{Action as OfAction, CtFlush, Field, Flow, Group, PortNo, Subfi
 use rustc_hash::FxHashMap;
 use weft_expr::{Action, Expr, NatSide, Pipeline};
 
+use super::full_frames::measured;
 use crate::cell::{self, Contribution, Reader};
 use crate::compilation::unit::CompiledUnit;
 use crate::compilation::{CompiledFlow, CompiledGroup};
@@ -322,7 +323,10 @@ impl Finish<'_> {
                             mark_far(&mut far.actions, address);
                         } else {
                             far.actions.pop();
-                            far.actions.extend(tunnel_to(address));
+                            far.actions.extend(match flow.datapath {
+                                Datapath::One(it) => measured(reader, it.uuid, tunnel_to(address)),
+                                Datapath::Every(_) => tunnel_to(address),
+                            });
                         }
                         self.flow(reader, scope, far);
                     }

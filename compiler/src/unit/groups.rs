@@ -19,7 +19,7 @@ use uuid::Uuid;
 use super::draft::{
     Draft, datapath_key, datapath_name, port_flow, port_key, set_tunnel, tunnel_address,
 };
-use super::neighbour;
+use super::{full_frames, neighbour};
 use crate::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::logical_flow::{NodeSet, Scope};
@@ -134,6 +134,15 @@ fn unknown(
     let is_bridged = !reader.is_empty(cell::LocalnetsOf(switch));
     let mut unknown = Multicast::new(draft, Scope::At(node.clone()), datapath);
     unknown.others = unknown.add(GroupId::remote_unknown(datapath), nodes);
+    // Otherwise the frame is probably for a machine on the physical network, and needs no tunnel.
+    if uplink.is_none()
+        && let Some(group) = &mut unknown.others
+    {
+        let actions = full_frames::measured(reader, switch, vec![group.clone()]);
+        if actions.len() > 1 {
+            *group = OfAction::Clone(actions);
+        }
+    }
     unknown.here = unknown.add(GroupId::local_unknown(datapath), ports);
     unknown.finish(PortKey::UNKNOWN, is_bridged);
 }

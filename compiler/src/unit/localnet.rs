@@ -30,7 +30,7 @@ use super::draft::{
     Draft, VLAN_MASK, VLAN_PRESENT, datapath_key, physical_flow, port_flow, port_key,
     tunnel_address, tunnel_to,
 };
-use super::{neighbour, port_security};
+use super::{full_frames, neighbour, port_security};
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::{Link, Localnet, RouterPort};
@@ -55,6 +55,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     };
     let passes_tags = reader.is(cell::PassesTags(read.switch));
     draft.own("Logical_Switch_Port", port, &read.name);
+    full_frames::compile(reader, draft, read.switch);
     let everywhere = Scope::On {
         nodes: NodeSet::Localnet(port),
         except: None,
@@ -124,6 +125,7 @@ fn connect(
     let mut enter = vec![
         OfAction::set(Field::Metadata, datapath.get()),
         OfAction::set(Field::Reg(register::INPORT), port.get()),
+        full_frames::mark(),
         set_ofport.clone(),
         OfAction::SetField {
             field: Field::Reg(register::FLAGS),
@@ -210,8 +212,8 @@ pub(super) fn reach(
     let Some(address) = tunnel_address(reader, node) else {
         return;
     };
-    let through_tunnel =
-        || from_inside(port_flow(table::OUTPUT, datapath, port, tunnel_to(address)));
+    let tunnel = full_frames::measured(reader, switch, tunnel_to(address));
+    let through_tunnel = || from_inside(port_flow(table::OUTPUT, datapath, port, tunnel.clone()));
     draft.physical(&on(NodeSet::Domain(switch)), through_tunnel());
     let Some(localnet) = reader.first(cell::Uplink(switch, node.clone())) else {
         return;

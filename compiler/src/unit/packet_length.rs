@@ -138,7 +138,7 @@ pub(super) fn of_sender(
         let copies = ip.masked(bit.field, bit.mask(), bit.mask());
         let copies = copies.iter().chain(from_port.iter()).copied().collect();
         let answer = draft.actions(reader, stage, std::slice::from_ref(&error));
-        let flow = physical_flow(table::TOO_LONG, priority::ENTRY, copies, answer);
+        let flow = physical_flow(table::TOO_LONG, priority::LONG_SENT, copies, answer);
         draft.physical(here, flow);
         draft.describe(LogicalFlow {
             datapath,

@@ -34,10 +34,10 @@ use super::draft::{
     Draft, NewFlow, Target, VLAN_MASK, VLAN_PRESENT, datapath_key, datapath_name, from_port,
     port_flow, port_key,
 };
-use super::virtual_port;
 use super::{
     announce, derived, gateway, host, localnet, localport, packet_length, port_security, responder,
 };
+use super::{full_frames, virtual_port};
 use crate::cell::{self, ConnectedNetwork, Reader};
 use crate::host_probe;
 use crate::host_route::row::{Reach, reach};
@@ -102,7 +102,7 @@ fn compile_at(
             switch_port.ips(),
         );
     }
-    // With a physical network, packets may bypass the tunnel, so its MTU is not enforced.
+    // With a physical network, only the packets that take a tunnel are measured.
     if let Some(mtu) = place.enforced_mtu.filter(|_| !unit.is_bridged)
         && let Some(from) = from_port(unit.reader, switch_port.switch, port)
     {
@@ -199,6 +199,7 @@ impl PortUnit<'_, '_, '_> {
         ]);
         actions.extend_from_slice(&load_ofport);
         actions.extend(sender.into_iter().flat_map(identity::flow::enter));
+        actions.extend(self.is_bridged.then(full_frames::mark));
         actions.extend(start(Pipeline::Ingress));
         let table = table::CLASSIFY.get();
         let classify = Flow {

@@ -171,7 +171,9 @@ fn into(
         // the router only there.
         draft.physical(&Scope::At(node.clone()), here);
         if let Some(address) = tunnel_address(reader, &node) {
-            let there = port_flow(table::OUTPUT, switch, side, tunnel_to(address));
+            let tunnel =
+                super::full_frames::measured(reader, router_port.router, tunnel_to(address));
+            let there = port_flow(table::OUTPUT, switch, side, tunnel);
             let others = Scope::On {
                 nodes: NodeSet::Domain(router_port.router),
                 except: Some(node),
