@@ -16,7 +16,7 @@
 //! Invariants:
 //! - At most one transaction is in flight, and its operations are safe even if the rows have
 //!   changed since it was planned.
-//! - `ovn-installed` is never removed.
+//! - `ovn-installed` is removed only from an interface whose claim is refused.
 //! - An event visits only the interfaces that it changes (`rows.rs`, `claims.rs`).
 //! - Facts stay valid after a disconnect, because the switch continues to forward.
 //! - Problems that change all the time are reported at a limited rate, and the latest ones are

@@ -398,6 +398,18 @@ impl Ports {
         self.refused.get(port).into_iter().flatten()
     }
 
+    /// Returns the interfaces whose claims of a port are refused.
+    pub(crate) fn losers(&self, port: &Arc<str>) -> impl Iterator<Item = &Rival> {
+        self.refusals(port).filter_map(|refusal| {
+            let ids = [&refusal.port]
+                .into_iter()
+                .chain(self.aliases.of(&refusal.port));
+            let mut claims = ids.filter_map(|it| self.claims.get(it)).flatten();
+            claims
+                .find(|((node, _), it)| *node == refusal.node && it.interface == refusal.interface)
+        })
+    }
+
     /// Returns the refused claims of all ports.
     pub(crate) fn all_refusals(&self) -> impl Iterator<Item = &Refusal> {
         self.refused.values().flatten()

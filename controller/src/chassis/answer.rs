@@ -3,7 +3,7 @@
 //!
 //! Invariants:
 //! - An answer is written only if the interface still claims the same logical port.
-//! - `ovn-installed` is never set before the other keys, and never removed.
+//! - `ovn-installed` is never set before the other keys. Only a [refusal](Answer::refusal) removes it.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
@@ -37,6 +37,25 @@ pub struct Answer {
 }
 
 impl Answer {
+    /// Returns the answer to a refused claim. It has no MTU, and only removes `ovn-installed`, by
+    /// which a restarted controller would take the interface for the port's holder.
+    pub(crate) fn refusal(port: Arc<str>) -> Answer {
+        Answer {
+            port,
+            mac: None,
+            addresses: String::new(),
+            gateways: String::new(),
+            further: String::new(),
+            peers: String::new(),
+            mtu: 0,
+            installed_ms: None,
+        }
+    }
+
+    pub(super) fn is_refusal(&self) -> bool {
+        self.mtu == 0
+    }
+
     /// Returns a hash of all fields.
     pub(crate) fn digest(&self) -> u64 {
         let Answer {
@@ -90,6 +109,12 @@ fn digest(value: impl Hash) -> u64 {
 /// Returns the operation that writes what an interface lacks of its answer. `None` if it lacks
 /// nothing.
 pub(super) fn operation(row: Uuid, written: &Written, answer: &Answer) -> Option<Operation> {
+    if answer.is_refusal() {
+        let marks = vec![keys::OVN_INSTALLED, keys::OVN_INSTALLED_TS];
+        return written
+            .is_installed()
+            .then(|| mutation(row, &answer.port, &[], marks));
+    }
     let mut wanted: Vec<(&str, String)> = Vec::new();
     let mac = answer.mac.clone().unwrap_or_default();
     wanted.push((keys::ADDRESSES, answer.addresses.clone()));
@@ -118,6 +143,11 @@ pub(super) fn operation(row: Uuid, written: &Written, answer: &Answer) -> Option
     if wanted.is_empty() && emptied.is_empty() {
         return None;
     }
+    Some(mutation(row, &answer.port, &wanted, emptied))
+}
+
+/// Returns the operation that sets and removes keys of an interface, if it still claims `port`.
+fn mutation(row: Uuid, port: &str, wanted: &[(&str, String)], emptied: Vec<&str>) -> Operation {
     // Delete first: inserting into a map does not overwrite a key (RFC 7047 §5.1).
     let changed = wanted.iter().map(|(key, _)| *key);
     let stale: Vec<Atom> = changed.chain(emptied).map(Atom::from).collect();
@@ -130,11 +160,11 @@ pub(super) fn operation(row: Uuid, written: &Written, answer: &Answer) -> Option
         value,
     };
     let still_claims = Datum::Map(
-        [(Atom::from(keys::IFACE_ID), Atom::from(&*answer.port))]
+        [(Atom::from(keys::IFACE_ID), Atom::from(port))]
             .into_iter()
             .collect(),
     );
-    Some(Operation::Mutate {
+    Operation::Mutate {
         table: Interface::NAME.into(),
         conditions: vec![
             Condition::uuid(row),
@@ -148,7 +178,7 @@ pub(super) fn operation(row: Uuid, written: &Written, answer: &Answer) -> Option
             external_ids(Mutator::Delete, Datum::Set(stale.into_iter().collect())),
             external_ids(Mutator::Insert, Datum::Map(fresh.collect())),
         ],
-    })
+    }
 }
 
 /// The keys of `external_ids` that answers have.

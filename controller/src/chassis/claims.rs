@@ -106,7 +106,7 @@ impl Claims {
     /// Returns the claims that have changed since the last call.
     ///
     /// While this controller `writes` to the node, it sets `ovn-installed` itself. A claim then
-    /// keeps the value that the interface had when it was first read.
+    /// is installed only if the interface has had that key since it was first read.
     pub(super) fn take_changes(
         &mut self,
         is_attached: impl Fn(&Uuid) -> bool,
@@ -116,12 +116,13 @@ impl Claims {
         for (row, before) in std::mem::take(&mut self.dirty) {
             let claimant = self.claimants.get_mut(&row);
             let claim = claimant.filter(|_| is_attached(&row)).and_then(|it| {
-                let assigned = self.answers.get(&row).map(|answer| answer.mtu);
-                let assigned = assigned.or(it.answered_mtu);
+                let answer = self.answers.get(&row).filter(|it| !it.is_refusal());
+                let assigned = answer.map(|it| it.mtu).or(it.answered_mtu);
                 let first = before.as_ref().filter(|_| writes);
                 it.reported = Some(Reported {
                     enforced_mtu: assigned.filter(|mtu| it.mtu > Some(i64::from(*mtu))),
-                    is_installed: first.map_or(it.written.is_installed(), |it| it.is_installed),
+                    is_installed: it.written.is_installed()
+                        && first.is_none_or(|it| it.is_installed),
                 });
                 it.claim()
             });
@@ -144,13 +145,19 @@ impl Claims {
     pub(super) fn plan(&mut self) -> Vec<Operation> {
         let mut operations = Vec::new();
         self.unverified.retain(|row| {
-            let (Some(claimant), Some(answer)) = (self.claimants.get(row), self.answers.get(row))
-            else {
+            let Some(answer) = self.answers.get(row) else {
                 return false;
             };
-            let operation = (claimant.iface_id == answer.port)
-                .then(|| answer::operation(*row, &claimant.written, answer));
-            operation.flatten().map(|it| operations.push(it)).is_some()
+            let claimant = self
+                .claimants
+                .get(row)
+                .filter(|it| it.iface_id == answer.port);
+            let operation = claimant.and_then(|it| answer::operation(*row, &it.written, answer));
+            // The cluster does not take a refusal back.
+            if operation.is_none() && answer.is_refusal() {
+                self.answers.remove(row);
+            }
+            operation.map(|it| operations.push(it)).is_some()
         });
         operations
     }

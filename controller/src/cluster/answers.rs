@@ -110,6 +110,16 @@ impl Cluster {
             batches.entry(node).or_default().push((row, None));
         }
         let stale = std::mem::take(&mut self.stale_answers);
+        for ((node, row), claim) in stale.iter().flat_map(|port| self.ports.losers(port)) {
+            let member = self.members.get(node);
+            if member.is_some_and(|it| it.facts.is_some() && it.spec.charge.is_ours()) {
+                let refusal = Answer::refusal(claim.iface_id.clone());
+                batches
+                    .entry(node.clone())
+                    .or_default()
+                    .push((*row, Some(refusal)));
+            }
+        }
         let interfaces = stale.iter().flat_map(|port| {
             let both = [self.bound.get(port), self.targets.get(port)];
             both.into_iter().flatten().map(move |it| (port, it))

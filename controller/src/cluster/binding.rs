@@ -39,6 +39,7 @@ impl Cluster {
         let decisions = self.ports.settle();
         let installed = self.settle_targets(now);
         for refusal in decisions.refusals {
+            self.stale_answers.insert(refusal.port.clone());
             let member = self.members.get_mut(&refusal.node);
             if member.is_none_or(|member| member.lines.take(1, now)) {
                 tracing::warn!(node = %refusal.node, lsp = %refusal.port, "{refusal}");
