@@ -571,7 +571,7 @@ const FAULTS_MAX: usize = 3;
 const RETRY_WAIT: Duration = Duration::from_secs(5);
 const DEFAULT_MTU: u16 = 1500;
 /// The minimum of IPv6.
-const SMALLEST_MTU: u16 = 1280;
+pub(crate) const SMALLEST_MTU: u16 = 1280;
 
 #[cfg(test)]
 mod tests;

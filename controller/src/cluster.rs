@@ -53,6 +53,7 @@ use generation::Goal;
 use identity::Identities;
 use localports::Localports;
 use member::Member;
+use memory::Memory;
 use nested::Nested;
 use next_hops::NextHops;
 use tally::Tally;
@@ -73,6 +74,7 @@ mod live_migration;
 mod localnets;
 mod localports;
 mod member;
+mod memory;
 mod nested;
 mod next_hops;
 mod pending;
@@ -184,6 +186,7 @@ pub struct Cluster {
     /// Nodes that have not got that list since their sessions started.
     without_localnets: BTreeSet<NodeName>,
     identities: Identities,
+    memory: Memory,
     bound: BoundPorts,
     /// The interfaces of migrating ports on their target nodes.
     targets: BoundPorts,

@@ -511,6 +511,8 @@ impl Main {
         self.incarnations += 1;
         let mut configuration = Configuration::new(spec.encap_ip, spec.controller_target());
         configuration.term = spec.charge.term();
+        let reports_offers =
+            self.southbound.is_some() || spec.charge == crate::nodes::Keeper::Alone;
         let tasks = NodeTasks::start(
             &node,
             self.incarnations,
@@ -522,7 +524,7 @@ impl Main {
                 probe: self.probe,
                 tls: self.tls.as_ref(),
                 shared: &self.shared,
-                reports_offers: self.southbound.is_some(),
+                reports_offers,
             },
         );
         self.nodes.insert(node.clone(), tasks);

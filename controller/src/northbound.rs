@@ -220,6 +220,11 @@ impl Northbound {
         self.global.as_ref().map(|row| row.nb_cfg)
     }
 
+    /// Returns `NB_Global.external_ids`. `None` without that row.
+    pub(crate) fn global_ids(&self) -> Option<&BTreeMap<String, String>> {
+        self.global.as_ref().map(|row| &row.external_ids)
+    }
+
     /// Returns whether the tunnels should be encrypted. `None` without an `NB_Global` row.
     pub(crate) fn ipsec(&self) -> Option<bool> {
         self.global.as_ref().map(|row| row.ipsec)
@@ -679,6 +684,9 @@ fn without_up(port: &Row) -> impl Iterator<Item = (&Arc<str>, &Datum)> {
 }
 
 fn without_progress(global: &NbGlobal) -> NbGlobal {
+    let mut row = global.clone();
+    row.external_ids
+        .retain(|key, _| !key.starts_with(NODE_RECORD));
     NbGlobal {
         nb_cfg: 0,
         nb_cfg_timestamp: 0,
@@ -686,10 +694,12 @@ fn without_progress(global: &NbGlobal) -> NbGlobal {
         sb_cfg_timestamp: 0,
         hv_cfg: 0,
         hv_cfg_timestamp: 0,
-        ..global.clone()
+        ..row
     }
 }
 
+/// Start of the keys of `NB_Global.external_ids` under which the controller stores its nodes.
+pub(crate) const NODE_RECORD: &str = "weft-node:";
 const ROUTER: &str = "router";
 const LOCALNET: &str = "localnet";
 

@@ -333,6 +333,11 @@ impl Ports {
         std::mem::take(&mut self.changed_targets)
     }
 
+    /// Returns the terms of a port. `None` if no interface may claim it.
+    pub(crate) fn terms(&self, port: &str) -> Option<&Terms> {
+        self.terms.get(port)
+    }
+
     /// Returns the only node that may have a port, if the database names exactly one.
     #[must_use]
     pub fn requested(&self, port: &str) -> Option<&Arc<str>> {

@@ -6,10 +6,12 @@
 
 use std::collections::BTreeSet;
 
+use serde::{Deserialize, Serialize};
+
 use super::{Rows, host, patch};
 
 /// See the [module](self).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Offer {
     /// The usable entries of `ovn-bridge-mappings`.
     pub(crate) mappings: Box<str>,
@@ -18,7 +20,15 @@ pub(crate) struct Offer {
     /// True if the integration bridge has the datapath in userspace.
     pub(crate) is_userspace: bool,
     /// `geneve` or `vxlan`.
-    pub(crate) tunnel: &'static str,
+    pub(crate) tunnel: Box<str>,
+}
+
+impl Offer {
+    /// Returns whether the node maps a physical network to a bridge.
+    pub(crate) fn has_network(&self, network: &str) -> bool {
+        let mut entries = self.mappings.split(',').filter_map(|it| it.split_once(':'));
+        entries.any(|(name, _)| name == network)
+    }
 }
 
 pub(super) fn read(rows: &Rows) -> Offer {
@@ -37,7 +47,7 @@ pub(super) fn read(rows: &Rows) -> Offer {
         mappings: bounded(&mappings.join(",")),
         options: bounded(id(CMS_OPTIONS).unwrap_or_default()),
         is_userspace: bridge.is_some_and(|bridge| bridge.datapath_type == "netdev"),
-        tunnel: host::tunnel_kind(rows),
+        tunnel: host::tunnel_kind(rows).into(),
     }
 }
 

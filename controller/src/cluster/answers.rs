@@ -20,8 +20,8 @@ use super::{Cluster, Effect};
 /// The network between the nodes, as one node reports it. Sorts by MTU.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Underlay {
-    mtu: u16,
-    is_ipv6: bool,
+    pub(super) mtu: u16,
+    pub(super) is_ipv6: bool,
 }
 
 impl Underlay {

@@ -48,6 +48,11 @@ impl Cluster {
         for (port, bound) in decisions.bindings {
             self.nested.moved(&port);
             let before = self.bound.remove(&port);
+            if self.ports.requested(&port).is_none() {
+                for holder in before.iter().map(|it| &it.bound).chain(&bound) {
+                    self.memory.mark_dirty(&holder.node);
+                }
+            }
             if let Some(before) = &before
                 && bound
                     .as_ref()

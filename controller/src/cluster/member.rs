@@ -9,7 +9,7 @@ use weft_compiler::internal::Uplinks;
 use weft_compiler::{Input, Node, NodeName, Ofport};
 use weft_untrusted::Allowance;
 
-use crate::chassis::{Facts, Readiness};
+use crate::chassis::{Facts, Offer, Readiness};
 use crate::nodes::{NodeSpec, Nodes};
 use crate::ports::{Claim, ClaimChanges};
 
@@ -30,13 +30,15 @@ pub(super) struct Member {
     /// True if its latest report is used.
     pub(super) is_trusted: bool,
     /// From its latest report, unless its identity is in doubt.
-    underlay: Option<Underlay>,
+    pub(super) underlay: Option<Underlay>,
+    /// From its latest report, or else from its [record](super::memory).
+    pub(super) offer: Option<Offer>,
     /// Name of its integration bridge, while it exists.
     pub(super) bridge: Option<String>,
     /// The node as last passed to the compiler.
     pub(super) compiled: Option<Node>,
     /// Its `system-id`, as last passed to the compiler.
-    system_id: Option<Arc<str>>,
+    pub(super) system_id: Option<Arc<str>>,
     /// Its patch ports to physical networks, as last passed to the compiler.
     pub(super) plugs: BTreeMap<Arc<str>, Ofport>,
     /// Its uplinks, as last passed to the compiler.
@@ -96,6 +98,7 @@ impl Cluster {
             self.unreported.remove(&name);
             self.without_localnets.remove(&name);
             self.unclaimed.mark_dirty(&name);
+            self.memory.mark_dirty(&name);
             self.identities.leave(&name);
             self.zones.forget(&name);
             self.ports.set_claims(&name, &BTreeMap::new());
@@ -247,6 +250,9 @@ impl Cluster {
             system_id: facts.system_id.clone(),
             encap_ip: facts.encap_ip,
         };
+        if member.facts.as_ref() != Some(&facts) {
+            self.memory.mark_dirty(name);
+        }
         if member.facts.replace(facts).is_none() {
             self.unreported.remove(name);
             self.unclaimed.mark_dirty(name);
@@ -304,7 +310,7 @@ impl Cluster {
         self.set_system_id(name, None);
     }
 
-    fn set_system_id(&mut self, name: &NodeName, id: Option<Arc<str>>) {
+    pub(super) fn set_system_id(&mut self, name: &NodeName, id: Option<Arc<str>>) {
         if let Some(member) = self.members.get_mut(name)
             && member.system_id != id
         {
@@ -361,6 +367,7 @@ impl Cluster {
         // release the node.
         self.recompile |= is_ours && !member.released && member.compiled.is_some();
         self.set_plugs(name, &facts.plugs);
+        self.withdraw_assumed_id(name, facts.system_id.as_ref());
         self.set_system_id(name, facts.system_id.clone());
         if returns {
             self.restart_sessions(name, now, effects);
@@ -382,6 +389,7 @@ impl Member {
             has_reported: false,
             is_trusted: false,
             underlay: None,
+            offer: None,
             bridge: None,
             compiled: None,
             system_id: None,

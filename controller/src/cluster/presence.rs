@@ -7,8 +7,9 @@ use std::time::Instant;
 use weft_compiler::NodeName;
 
 use super::{Cluster, Link};
+use crate::chassis::Offer;
 
-/// A node that has reported, is trusted and has a tunnel.
+/// A node that has reported to this controller or an earlier one, is trusted and has a tunnel.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Presence {
     pub(crate) system_id: Option<Arc<str>>,
@@ -18,14 +19,15 @@ pub(crate) struct Presence {
 }
 
 impl Cluster {
-    /// Returns `None` for a node that is only assumed, or takes no part in the network.
-    pub(crate) fn presence(&self, node: &NodeName) -> Option<Presence> {
-        let member = self.members.get(node)?;
-        Some(Presence {
-            system_id: member.facts.as_ref()?.system_id.clone(),
+    /// Returns `None` for a silent node without a record, or one that takes no part in the network.
+    pub(crate) fn presence(&self, node: &NodeName) -> Option<(Presence, &Offer)> {
+        let member = self.members.get(node).filter(|it| it.underlay.is_some())?;
+        let presence = Presence {
+            system_id: member.system_id.clone(),
             encap_ip: member.compiled.as_ref()?.encap_ip,
             is_connected: member.link == Link::Up,
-        })
+        };
+        Some((presence, member.offer.as_ref()?))
     }
 
     /// Returns whether a node is in the list of nodes.

@@ -2,12 +2,13 @@
 //! so other nodes must keep their flows to them.
 //!
 //! The state of such a node is assumed: it has the ports that `options:requested-chassis` reserves
-//! for it, and its address in the nodes file. The assumption ends with the node's first report.
-//! Nothing is sent to the node before that.
+//! for it, its address in the nodes file, and all that its [record](super::memory) has. The
+//! assumption ends with the node's first report. Nothing is sent to the node before that.
 //!
 //! Must not: assume anything about a node that has reported.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Instant;
 
 use uuid::Uuid;
@@ -15,6 +16,9 @@ use weft_compiler::internal::Uplinks;
 use weft_compiler::{Input, Node, NodeName, Ofport, pipeline};
 
 use super::Cluster;
+use super::answers::Underlay;
+use super::memory::Record;
+use crate::chassis::SMALLEST_MTU;
 use crate::ports::{Claim, Requested};
 
 impl Cluster {
@@ -43,7 +47,9 @@ impl Cluster {
     }
 
     fn assume_ports(&mut self, name: &NodeName, wanted: Requested) {
-        let own = self.identities.address_of(name);
+        let record = self.recall(name);
+        let own = record.as_ref().map(|it| it.encap_ip);
+        let own = own.or(self.identities.address_of(name));
         let Some(member) = self.members.get_mut(name) else {
             return;
         };
@@ -58,17 +64,25 @@ impl Cluster {
             );
             return;
         };
+        let recorded = record.iter().flat_map(|it| &it.ports).filter(|(port, _)| {
+            let terms = self.ports.terms(port);
+            terms.is_some_and(|it| it.requested_chassis.is_none())
+        });
+        let recorded =
+            recorded.map(|(port, it)| (Arc::from(&**port), it.as_deref().map(Arc::from)));
+        // A recorded port counts as installed, so that no old interface on another node takes it.
+        let wanted = wanted.into_iter().map(|it| (it, false));
         let claims: BTreeMap<Uuid, Claim> = (1..)
             .map(Uuid::from_u128)
-            .zip(wanted)
-            .map(|(row, (port, version))| {
+            .zip(wanted.chain(recorded.map(|it| (it, true))))
+            .map(|(row, ((port, version), is_installed))| {
                 let claim = Claim {
                     iface_id: port,
                     version,
                     interface: "(not reported yet)".into(),
                     ofport,
                     enforced_mtu: None,
-                    is_installed: false,
+                    is_installed,
                 };
                 (row, claim)
             })
@@ -85,5 +99,44 @@ impl Cluster {
         member.compiled = Some(node.clone());
         self.inputs.push(Input::Node(name.clone(), Some(node)));
         self.set_uplinks(name, Some(Uplinks::Unknown));
+        if let Some(record) = record {
+            self.assume_record(name, record, ofport);
+        }
+    }
+
+    fn assume_record(&mut self, name: &NodeName, record: Record, ofport: Ofport) {
+        let id = record.system_id.map(Arc::from);
+        if !self.members.iter().any(|(_, it)| it.system_id == id) {
+            self.set_system_id(name, id);
+        }
+        let localnets = self.northbound.localnets().iter();
+        let plugged = localnets.filter(|(_, network)| record.offer.has_network(network));
+        let plugs = plugged
+            .map(|(port, _)| (Arc::clone(port), ofport))
+            .collect();
+        self.set_plugs(name, &plugs);
+        if let Some(member) = self.members.get_mut(name) {
+            let underlay = Underlay {
+                mtu: record.underlay_mtu.max(SMALLEST_MTU),
+                is_ipv6: record.encap_ip.is_ipv6(),
+            };
+            self.underlays.set(&mut member.underlay, Some(underlay));
+            member.offer.get_or_insert(record.offer);
+        }
+    }
+
+    /// Takes a `system-id` from the silent node that had it, because `reporter` has it now.
+    pub(super) fn withdraw_assumed_id(&mut self, reporter: &NodeName, id: Option<&Arc<str>>) {
+        let has_it = |node: &NodeName| {
+            self.members
+                .get(node)
+                .is_some_and(|it| it.system_id.as_ref() == id)
+        };
+        if self.has_stopped_waiting
+            && !has_it(reporter)
+            && let Some(silent) = self.unreported.iter().find(|it| has_it(it)).cloned()
+        {
+            self.set_system_id(&silent, None);
+        }
     }
 }

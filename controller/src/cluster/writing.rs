@@ -26,6 +26,11 @@ impl Cluster {
             if terms.is_some() {
                 self.unsettled.insert(port.clone());
             }
+            if let Some(holder) = self.ports.holder(&port)
+                && self.ports.terms(&port) != terms.as_ref()
+            {
+                self.memory.mark_dirty(&holder.node);
+            }
             self.ports.set_terms(&port, terms);
             self.follow_localport(&port);
             let aliases = self.northbound.aliases(&port);
@@ -76,6 +81,7 @@ impl Cluster {
         let mut operations = self.northbound.write_back(&self.progress);
         operations.extend(self.restore_ipsec());
         operations.extend(self.write_next_hops());
+        operations.extend(self.write_records());
         if operations.is_empty() {
             self.write_error = None;
         } else {

@@ -96,9 +96,8 @@ impl Main {
                 self.handle(Event::Tick);
             }
             Report::Offer(offer) => {
-                if let Some(southbound) = &mut self.southbound {
-                    southbound.set_offer(&node, offer);
-                }
+                self.cluster.set_offer(&node, offer);
+                self.handle(Event::Tick);
             }
             Report::Hearing(hearing) => {
                 self.cluster.set_hearing(&node, hearing);

@@ -14,7 +14,6 @@ use weft_schema::nb::{Change, LogicalSwitchPort};
 
 use super::Southbound;
 use super::news::{Global, News, Node};
-use crate::chassis::Offer;
 use crate::cluster::{Cluster, Now};
 use crate::northbound::Stamp;
 
@@ -24,7 +23,6 @@ pub(crate) struct Feed {
     link: Southbound,
     /// Rows and bindings of the running compilation.
     compiling: News,
-    offers: BTreeMap<NodeName, Offer>,
     /// The nodes as they were last sent.
     nodes: BTreeMap<NodeName, Node>,
     /// The holders of routers as they were last sent.
@@ -45,7 +43,6 @@ impl Feed {
         Feed {
             link,
             compiling: News::default(),
-            offers: BTreeMap::new(),
             nodes: BTreeMap::new(),
             holders: BTreeMap::new(),
             dirty: BTreeSet::new(),
@@ -67,10 +64,6 @@ impl Feed {
             (change.uuid, up.and_then(Datum::as_bool) == Some(true))
         });
         self.link.news.leave(|news| news.up.extend(up));
-    }
-
-    pub(crate) fn set_offer(&mut self, node: &NodeName, offer: Offer) {
-        self.offers.insert(node.clone(), offer);
     }
 
     /// Sends the changes among the holders of all routers with a gateway port.
@@ -110,7 +103,7 @@ impl Feed {
                     let node = binding.as_ref().map(|binding| binding.node.clone());
                     self.compiling.bindings.insert(Arc::clone(port), node);
                 }
-                Input::Node(node, _) => {
+                Input::Node(node, _) | Input::SystemId(node, _) => {
                     self.dirty.insert(node.clone());
                 }
                 _ => {}
@@ -149,9 +142,6 @@ impl Feed {
             // a node that returns.
             let reached = reached.filter(|_| is_new || !cluster.is_behind(&name));
             let node = self.node(cluster, &name, reached, now);
-            if !cluster.has_member(&name) {
-                self.offers.remove(&name);
-            }
             let before = match node.clone() {
                 Some(node) => self.nodes.insert(name.clone(), node),
                 None => self.nodes.remove(&name),
@@ -181,14 +171,14 @@ impl Feed {
         reached: Option<i64>,
         now: Now,
     ) -> Option<Node> {
-        let presence = cluster.presence(name)?;
+        let (presence, offer) = cluster.presence(name)?;
         let before = self.nodes.get(name).and_then(|node| node.progress);
         let is_further = |cfg: &i64| before.is_none_or(|before| before.cfg != *cfg);
         let reached = reached.filter(|cfg| presence.is_connected && is_further(cfg));
         let at_ms = i64::try_from(now.epoch_ms).unwrap_or(i64::MAX);
         Some(Node {
             progress: reached.map(|cfg| Stamp { cfg, at_ms }).or(before),
-            offer: self.offers.get(name)?.clone(),
+            offer: offer.clone(),
             presence,
         })
     }

@@ -290,7 +290,7 @@ impl View {
         };
         let tunnel = Encap {
             uuid: id::<Encap>(name),
-            kind: node.offer.tunnel.to_owned(),
+            kind: node.offer.tunnel.to_string(),
             ip: node.presence.encap_ip.to_string(),
             chassis_name: name.to_owned(),
             ..Encap::default()
