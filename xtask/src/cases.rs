@@ -29,12 +29,15 @@ pub(crate) fn on_kernel(root: &Path, settings: &vm::Settings, words: &[OsString]
     }
     let processors = thread::available_parallelism().map_or(1, usize::from);
     let machines = processors.min(MACHINES_MAX).min(names.len());
+    // A case sometimes waits, so two share a processor. An emulated one is never idle.
+    let threads = if settings.may_emulate() { "1" } else { "2" };
     let command = |machine| {
         let share = Vec::from_iter(names.iter().skip(machine).step_by(machines).cloned());
         let mut command = start.clone();
         command.push(format!("{SELECTION}={}", share.join(",")).into());
         command.push(program.clone().into());
-        command.extend(OPTIONS.map(OsString::from));
+        // A case that misses the kernel datapath there has to fail.
+        command.extend(["--include-ignored", "--test-threads", threads].map(OsString::from));
         command
     };
     let commands = Vec::from_iter((0..machines).map(command));
@@ -74,8 +77,5 @@ pub(crate) fn build(root: &Path, test: &str) -> Result<PathBuf> {
     bail!("cargo built the test {test}, but did not report the path of the program")
 }
 
-/// One thread more than the machine has processors, because a case sometimes waits. A case that
-/// misses the kernel datapath there has to fail.
-const OPTIONS: [&str; 2] = ["--test-threads=2", "--include-ignored"];
 /// Limit for the number of machines, because each needs memory.
 const MACHINES_MAX: usize = 8;

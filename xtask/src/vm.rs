@@ -64,6 +64,11 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
+    /// Returns whether the processor may be emulated.
+    pub(crate) fn may_emulate(&self) -> bool {
+        self.qemu || self.emulate || self.count_instructions
+    }
+
     fn engine(&self, root: &Path) -> Result<Engine> {
         Ok(if self.count_instructions {
             Engine::Qemu(Accelerator::Counting)
