@@ -442,8 +442,18 @@ pub async fn recompute(fabric: &Fabric, nb: &Connection) -> anyhow::Result<Compi
         let name = NodeName::from(node.name());
         compiler.apply(Input::Node(name.clone(), Some(as_compiled(node)?)));
         let key = format!("external_ids:{UPLINKS}");
-        let uplinks = ["--if-exists", "get", "open_vswitch", ".", &key];
-        let uplinks = Uplinks::parse(node.vsctl(&uplinks).await?.trim().trim_matches('"'));
+        let get = [
+            "--if-exists",
+            "get",
+            "open_vswitch",
+            ".",
+            &key,
+            "external_ids:system-id",
+        ];
+        let text = node.vsctl(&get).await?.replace('"', "");
+        let (uplinks, id) = text.split_once('\n').context("two values")?;
+        compiler.apply(Input::SystemId(name.clone(), Some(id.trim().into())));
+        let uplinks = Uplinks::parse(uplinks);
         apply_extra(&mut compiler, ExtraInput::Uplinks(name.clone(), uplinks));
         for input in interfaces(node, &name).await? {
             match input {

@@ -332,10 +332,10 @@ fn a_node_announces_its_ports_and_what_nat_addresses_names_for_its_routers() {
         .values_mut()
         .for_each(|row| row.load_balancer.push(balancer));
     for (option, value, expected) in [
-        ("nat-addresses", "bogus", &[1][..]),
-        ("nat-addresses", "0a:00:00:00:00:02 192.0.2.9", &[1, 9]),
-        ("nat-addresses", "router", &[1, 11, 80]),
-        ("exclude-lb-vips-from-garp", "true", &[1, 11]),
+        ("nat-addresses", "bogus", &[1, 2][..]),
+        ("nat-addresses", "0a:00:00:00:00:02 192.0.2.9", &[1, 2, 9]),
+        ("nat-addresses", "router", &[1, 2, 11, 80]),
+        ("exclude-lb-vips-from-garp", "true", &[1, 2, 11]),
         ("disable_garp_rarp", "true", &[]),
     ] {
         port(&mut network, "rtr-outer")
@@ -346,7 +346,8 @@ fn a_node_announces_its_ports_and_what_nat_addresses_names_for_its_routers() {
             compiler.diagnostics().count(),
             usize::from(value == "bogus")
         );
-        // A frame ends with the last byte of its address.
+        // ARP ends with the last byte of its address. The advertisement for the router's IPv6
+        // address ends with that of its MAC, 2.
         let hosts = [1, 2].map(|node| {
             let flows = compiler.desired(&node_name(node)).expect("a node").flows();
             let mut hosts: Vec<u8> = flows

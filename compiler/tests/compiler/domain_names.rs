@@ -69,8 +69,9 @@ fn only_the_node_of_a_port_with_a_name_has_flows_for_it_and_they_leave_with_the_
     assert_eq!(compiler.diagnostics().count(), 0);
     let after = dumps(&compiler);
     assert_eq!(after[1], before[1]);
-    // Ten for the port, and five for the name in both families and its label.
-    assert_eq!(after[0].lines().count() - before[0].lines().count(), 16);
+    // Ten for the port, and five for the name in both families and its label. The port is
+    // stateful now, and has lost the six for invalid packets.
+    assert_eq!(after[0].lines().count() - before[0].lines().count(), 16 - 6);
     for (text, count) in [("note:", 1), ("pause", 2), ("tp_src=53", 4)] {
         assert_eq!(after[0].matches(text).count(), count, "{text}");
     }

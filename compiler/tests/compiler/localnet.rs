@@ -124,12 +124,11 @@ fn packets_from_the_physical_network_reach_only_ports_of_the_receiving_node() {
 }
 
 #[test]
-fn a_distributed_router_is_hidden_from_the_physical_network() {
+fn only_its_holder_shows_a_router_without_a_gateway_port_to_the_physical_network() {
     let network = bridged();
     let (x, x4) = of(1);
     let (_, y4) = of(2);
     let inner = Ipv4Addr::new(10, 8, 0, 11);
-    // The router serves the node's own ports, and sends nothing to the physical network.
     check(
         &network,
         "x",
@@ -141,14 +140,20 @@ fn a_distributed_router_is_hidden_from_the_physical_network() {
     let through = |to| packet(q, ("0a:00:00:00:00:02", to));
     check(&network, "q", 1, &through(y4), &["y on n2"]);
     check(&network, "q", 1, &through(host().1), &[]);
-    // Packets from the physical network are not routed, and pings and ARP requests for the router
-    // get no answer there.
-    check(&network, "ln", 1, &packet(host(), (ROUTER, inner)), &[]);
+    // The holder is n1.
+    check(
+        &network,
+        "ln",
+        1,
+        &packet(host(), (ROUTER, inner)),
+        &["q on n1"],
+    );
+    check(&network, "ln", 2, &packet(host(), (ROUTER, inner)), &[]);
     let mut ping = packet(host(), (ROUTER, Ipv4Addr::new(10, 9, 0, 1)));
     ping.set(Symbol::IpProto, 1u8);
     ping.set(Symbol::Icmp4Type, 8u8);
-    check(&network, "ln", 1, &ping, &[]);
-    for (target, receiver) in [(1, "x on n1"), (11, "x on n1"), (12, "x on n1")] {
+    check(&network, "ln", 2, &ping, &[]);
+    for (target, receiver) in [(1, "ln on n1"), (11, "x on n1"), (12, "x on n1")] {
         let mut request = Packet::new();
         request.set(Symbol::EthSrc, HOST.parse::<Mac>().expect("a MAC"));
         request.set(Symbol::EthDst, BROADCAST.parse::<Mac>().expect("a MAC"));
@@ -188,6 +193,10 @@ fn a_localnet_port_without_unknown_gets_only_broadcasts_and_its_own_macs() {
 #[test]
 fn a_node_without_ports_of_the_domain_has_no_flows_for_its_localnet_ports() {
     let mut network = bridged();
+    // Otherwise the node could become a candidate for the router.
+    for router in network.routers.values_mut() {
+        router.options.insert("chassis".into(), "n1".into());
+    }
     network.node(4);
     let text = |network: &Network| dump(&network.compile(), &node_name(4));
     let before = text(&network);

@@ -35,8 +35,9 @@ fn each_existing_parent_of_a_virtual_port_has_its_own_learning_flows() {
         let ignoring = about().filter(|line| line.ends_with("actions=drop"));
         (learning.count(), ignoring.count())
     };
-    assert_eq!(flows("10.9.0.99", "y, z,gone", "arp_spa=10.9.0.99"), (2, 1));
-    assert_eq!(flows("10.9.0.99", "", "arp_spa=10.9.0.99"), (0, 1));
+    // Requests and replies have a flow each.
+    assert_eq!(flows("10.9.0.99", "y, z,gone", "arp_spa=10.9.0.99"), (4, 2));
+    assert_eq!(flows("10.9.0.99", "", "arp_spa=10.9.0.99"), (0, 2));
     assert_eq!(flows("fd09::99", "y", "=fd09::99"), (3, 3));
 }
 

@@ -74,7 +74,7 @@ enum Read {
     Chassis(NodeName),
     /// The node of the port that it is nested in.
     Parent(Arc<str>),
-    /// The node of its router.
+    /// The node of its router, or its own if it is an external port.
     Residence(Uuid),
 }
 

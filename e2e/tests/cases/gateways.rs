@@ -63,7 +63,7 @@ fn rows() -> String {
     )
 }
 
-fn ips<const N: usize>(texts: [&str; N]) -> [IpAddr; N] {
+pub(super) fn ips<const N: usize>(texts: [&str; N]) -> [IpAddr; N] {
     texts.map(|it| it.parse().expect("an address"))
 }
 

@@ -32,8 +32,14 @@ pub(super) async fn a_machine_migrates_with_its_connections_and_without_the_cont
 
         // The first migration fails after the machine has announced itself.
         let target = begin(lab, &guest).await?;
+        let source = guest.tap("n1")?;
         guest.announce("n2").await?;
         count_copies(&guest, &senders, [1, 1]).await?;
+        let own = guest.pod().attached().mac.0;
+        let mut heard = source.pending()?;
+        heard.retain(|it| it.direction == Direction::In && it.bytes[6..12] == own);
+        ensure!(heard.is_empty(), "the source has heard its own port");
+        drop(source);
         target.stop().await?;
         lab.nbctl("lsp-set-options vm requested-chassis=n1").await?;
         lab.flows_are_as_computed().await?;

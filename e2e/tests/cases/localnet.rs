@@ -428,7 +428,7 @@ async fn patches(node: &Node) -> anyhow::Result<String> {
         .lines()
         .map(str::to_owned)
         .collect();
-    names.retain(|name| !name.is_empty());
+    names.retain(|name| !name.is_empty() && !name.starts_with("patch-watch-"));
     names.sort();
     Ok(names.join(" "))
 }

@@ -18,6 +18,7 @@ mod cni;
 mod connection_lines;
 mod connections;
 mod demo;
+mod detours;
 mod dhcp;
 mod dhcp_as_ovn;
 mod domain_names;
@@ -46,6 +47,7 @@ mod lan;
 mod large_policies;
 mod live_migration;
 mod localnet;
+mod machine;
 mod many;
 mod model;
 mod nat;
@@ -65,6 +67,7 @@ mod preview;
 mod probing;
 mod problems;
 mod programs;
+mod providers;
 mod random_policies;
 mod reach;
 mod record;
@@ -305,6 +308,13 @@ cases! {
     rules::qos_policies_forwarding_groups_and_mirrors_apply_to_real_packets,
     model::frames_to_unknown_macs_reach_the_ports_that_accept_them,
     localnet::a_physical_network_connects_its_nodes_with_and_without_a_vlan.datapath(),
+    providers::the_first_packet_to_a_neighbour_waits_and_a_changed_mac_is_found,
+    providers::floating_addresses_stay_on_their_nodes_and_follow_their_rows,
+    providers::a_full_frame_gets_an_error_only_on_its_way_into_a_tunnel.datapath(),
+    providers::only_the_machine_of_an_external_port_reaches_a_localport,
+    providers::a_restart_while_a_node_is_silent_changes_no_flow_of_the_others,
+    detours::a_port_with_stateful_acls_reaches_each_of_its_addresses_through_a_balancer.datapath(),
+    detours::a_reply_without_its_request_passes_unless_a_rule_is_stateful_or_matches,
     gateways::a_gateway_port_fails_over_with_and_without_a_controller,
     gateways::a_route_applies_only_while_bird_answers_its_bfd,
     gateways::a_machine_on_the_physical_network_gets_its_lease_from_either_node,

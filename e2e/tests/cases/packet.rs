@@ -125,13 +125,18 @@ pub(super) fn udp_between(
 }
 
 /// Builds an IP packet with a TCP SYN that carries data.
-pub(super) fn syn(
-    source: IpAddr,
-    destination: IpAddr,
+pub(super) fn syn(source: IpAddr, destination: IpAddr, ports: (u16, u16), data: &[u8]) -> Vec<u8> {
+    tcp([source, destination], ports, SYN, data)
+}
+
+/// Builds an IP packet with a TCP segment that has these flags.
+pub(super) fn tcp(
+    [source, destination]: [IpAddr; 2],
     (from, to): (u16, u16),
+    flags: u8,
     data: &[u8],
 ) -> Vec<u8> {
-    let rest = [0, 0, 0, 1, 0, 0, 0, 0, 0x50, SYN, 0xff, 0xff, 0, 0, 0, 0];
+    let rest = [0, 0, 0, 1, 0, 0, 0, 0, 0x50, flags, 0xff, 0xff, 0, 0, 0, 0];
     let mut segment = [&from.to_be_bytes()[..], &to.to_be_bytes(), &rest, data].concat();
     let sum = transport_checksum(source, destination, TCP, &segment).to_be_bytes();
     segment[16..18].copy_from_slice(&sum);

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use tokio::{net::UdpSocket, time::timeout};
-use weft_cni::{netns::Netns, offload::disable_transmit_checksums};
 use weft_e2e::internal::dns_query;
 use weft_fabric::{
     node::Node,
@@ -20,6 +19,7 @@ use super::dhcp::SENDS_ONLY;
 use super::errors::output_of;
 use super::inspect::{answers_to, eventually};
 use super::lab::{self, Watch, token};
+use super::machine::Machine;
 use super::model::{joined, pod, quoted, without};
 use super::packet::{ARP, BROADCAST, IPV4, arp, contains, ethernet, udp};
 use super::programs::{Database, Reach, Setting};
@@ -295,43 +295,27 @@ async fn reaches(from: &Pod, address: &str, name: &str) -> Result<()> {
 
 /// A server in a network namespace of its own, with an interface for the port `local`.
 struct Server<'a> {
-    node: &'a Node,
-    netns: Netns,
+    machine: Machine<'a>,
     _responder: Responder,
 }
 
 impl<'a> Server<'a> {
     async fn start(node: &'a Node) -> Result<Server<'a>> {
-        let name = format!("server-{}", node.name());
-        let netns = Netns::create(format!("/run/netns/{name}"))?;
-        for words in [
-            format!("link add local0 type veth peer name eth0 address {LOCAL_MAC} netns {name}"),
-            "link set local0 up".to_owned(),
-            format!("-n {name} address add {LOCAL}/24 dev eth0"),
-            format!("-n {name} link set eth0 up"),
-        ] {
-            node.run("ip", &Vec::from_iter(words.split(' '))).await?;
-        }
-        netns.run(|| disable_transmit_checksums("eth0"))??;
-        let plug = "add-port br-int local0 -- set Interface local0 external_ids:iface-id=local";
-        node.vsctl(&Vec::from_iter(plug.split(' '))).await?;
+        let machine = Machine::plug(node, "local", LOCAL_MAC, &[&format!("{LOCAL}/24")]).await?;
         let (transport, port) = (Transport::Tcp, 80);
         let ports = [ContainerPort { transport, port }];
         let name = format!("server on {}", node.name());
         Ok(Server {
-            _responder: Responder::start(&netns, &name, &ports)?,
-            node,
-            netns,
+            _responder: Responder::start(&machine.netns, &name, &ports)?,
+            machine,
         })
     }
 
     fn tap(&self) -> Result<Tap> {
-        Tap::open(&self.netns, "eth0").context("the server's interface")
+        Tap::open(&self.machine.netns, "eth0").context("the server's interface")
     }
 
     async fn stop(self) -> Result<()> {
-        self.node.vsctl(&["del-port", "local0"]).await?;
-        self.node.run("ip", &["link", "delete", "local0"]).await?;
-        Ok(Netns::remove(self.netns.path())?)
+        self.machine.unplug().await
     }
 }
