@@ -14,7 +14,7 @@ use weft_schema::{Table as _, keys, nb};
 use super::model::Advertisement;
 use crate::cell::{self, Reader};
 use crate::compilation::unit::Unit;
-use crate::dhcp::value::{addresses6, domains, ignored, number, words};
+use crate::dhcp::value::{addresses6, domains, flag, ignored, number, words};
 use crate::diagnostic::Diagnostic;
 use crate::model::{Link, ParsedRouterPort};
 use crate::topology::owns_mac;
@@ -132,10 +132,7 @@ fn convert(key: &str, text: &str) -> Result<Vec<u8>, String> {
     };
     match key {
         "address_mode" => Ok(Vec::new()),
-        "send_periodic" => match text.to_ascii_lowercase().parse::<bool>() {
-            Ok(_) => Ok(Vec::new()),
-            Err(_) => Err("write true or false".to_owned()),
-        },
+        "send_periodic" => flag(text),
         "min_interval" | "max_interval" => number::<0, 0xffff>(text),
         "router_preference" => Ok(vec![preference(text).ok_or("write HIGH, MEDIUM or LOW")?]),
         // ovn-nb(5): less than the smallest MTU of IPv6 means none.

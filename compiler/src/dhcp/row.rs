@@ -63,6 +63,8 @@ const OPTIONS4: &[(&str, u16, Convert)] = &[
 /// The same for DHCPv6.
 const OPTIONS6: &[(&str, u16, Convert)] = &[
     ("dns_server", 23, addresses6),
+    // It has no bytes, so it needs no code.
+    ("dhcpv6_stateless", 0, value::flag),
     ("domain_search", 24, domains),
     ("fqdn", v6::FQDN, domains),
     ("bootfile_name", v6::BOOT_FILE, string),
@@ -135,8 +137,8 @@ fn subnet6(
     cidr: IpNet,
     report: &mut dyn FnMut(String),
 ) -> Result<Subnet, &'static str> {
-    let (mut options, others) = (Options::default(), ["server_id", "dhcpv6_stateless"]);
-    convert(row, (OPTIONS6, &others), &mut options, report);
+    let mut options = Options::default();
+    convert(row, (OPTIONS6, &["server_id"]), &mut options, report);
     let mac = row.options.get("server_id");
     let mac = mac.and_then(|text| parse_mac(text).ok());
     let mac = mac.ok_or("server_id to the unicast MAC that replies come from")?;

@@ -59,6 +59,14 @@ pub(crate) fn number<const MIN: u32, const MAX: u32>(text: &str) -> Result<Vec<u
     ))
 }
 
+/// Checks a flag, which the caller reads itself.
+pub(crate) fn flag(text: &str) -> Result<Vec<u8>, String> {
+    match text.to_ascii_lowercase().parse::<bool>() {
+        Ok(_) => Ok(Vec::new()),
+        Err(_) => Err("write true or false".to_owned()),
+    }
+}
+
 pub(super) fn string(text: &str) -> Result<Vec<u8>, String> {
     let bytes = unquoted(text)?.into_bytes();
     // Boot firmware does not join the parts of a longer option.

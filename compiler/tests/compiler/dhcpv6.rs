@@ -153,6 +153,10 @@ fn a_row_of_the_other_family_and_options_of_dhcpv4_are_reported() {
     let mut compiler = compile(&[("router", "10.0.0.1")]);
     let has =
         |compiler: &Compiler, part| matches!(&messages(compiler)[..], [it] if it.contains(part));
+    assert!(has(
+        &compile(&[("dhcpv6_stateless", "yes")]),
+        "write true or false"
+    ));
     assert!(has(&compiler, "router=\"10.0.0.1\" is ignored"));
     write(
         &mut compiler,
