@@ -470,7 +470,12 @@ impl Observer {
         let unknown = is_asked.then(|| {
             let nodes = self.nodes.iter();
             let nodes = nodes.map(|(name, node)| (name.as_str(), node.is_kept));
-            self.directory.unknown_names(&nodes.collect())
+            let mut all = self.directory.unknown_names(&nodes.collect());
+            all.extend(
+                self.directory
+                    .routers_off_their_networks(&self.holders.groups),
+            );
+            all
         });
         for diagnostic in self.diagnostics.iter().chain(unknown.iter().flatten()) {
             let Diagnostic { uuid, name, .. } = diagnostic;

@@ -217,6 +217,17 @@ pub(super) async fn routers_on_one_physical_network_reach_each_others_addresses(
             .await?;
         lab.flows_are_as_computed().await?;
         is_seen(a.netns(), Over::Tcp, to, source).await?;
+        lab.nbctl("lrp-set-gateway-chassis r2-outer n3 1").await?;
+        eventually(async || {
+            let status = Command::from(lab::weft(&["status"])).output().await?.stdout;
+            let status = String::from_utf8(status)?;
+            ensure!(
+                status.contains("r2-outer") && status.contains("ovn-bridge-mappings"),
+                "{status}"
+            );
+            Ok(())
+        })
+        .await?;
         without(lab, &["s1", "s2", "outer"], &["r1", "r2"]).await?;
         nothing_is_connected(&segment).await
     })

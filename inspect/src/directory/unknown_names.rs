@@ -1,4 +1,5 @@
-//! Finds options of switch ports that name a node, a port or a network that does not exist.
+//! Finds options of switch ports that name a node, a port or a network that does not exist, and
+//! routers whose nodes lack a physical network.
 //!
 //! Clients write such a name before its object, and nodes connect after the controller starts. So
 //! the compiler does not log these, and only a query reports those that are left.
@@ -6,10 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use uuid::Uuid;
+use weft_compiler::internal::HolderGroup;
 use weft_compiler::{Diagnostic, Input, NodeName};
 use weft_schema::internal::VIRTUAL_PARENTS;
 use weft_schema::internal::live_migration::requested_node;
-use weft_schema::nb::LogicalSwitchPort;
+use weft_schema::nb::{LogicalRouterPort, LogicalSwitchPort};
 use weft_schema::{Table as _, keys};
 
 use super::Directory;
@@ -74,6 +77,69 @@ impl Directory {
             })
         });
         found.collect()
+    }
+
+    /// Returns a message for each router port on a physical network that a node of its router lacks.
+    /// `groups` has the candidates of routers.
+    pub(crate) fn routers_off_their_networks(
+        &self,
+        groups: &BTreeMap<Uuid, Arc<HolderGroup>>,
+    ) -> Vec<Diagnostic> {
+        let (plugged, mut found) = (self.plugged_by_router_port(), Vec::new());
+        for router in self.routers.values().filter(|_| !plugged.is_empty()) {
+            let pinned = router
+                .options
+                .get("chassis")
+                .and_then(|it| self.node_named(it));
+            let candidates = groups
+                .get(&router.uuid)
+                .into_iter()
+                .flat_map(|it| &it.candidates);
+            let nodes = BTreeSet::from_iter(candidates.chain(&pinned));
+            let ports = router
+                .ports
+                .iter()
+                .filter_map(|it| self.router_ports.get(it));
+            found.extend(ports.filter(|it| it.enabled != Some(false)).filter_map(|port| {
+                let node = nodes.difference(plugged.get(port.name.as_str())?).next()?;
+                Some(Diagnostic {
+                    table: LogicalRouterPort::NAME,
+                    uuid: port.uuid,
+                    name: port.name.clone(),
+                    column: "networks",
+                    message: format!(
+                        "its physical network does not reach the port while {node} has the router; add the network to {} of that node",
+                        keys::OVN_BRIDGE_MAPPINGS
+                    ),
+                })
+            }));
+        }
+        found
+    }
+
+    /// Returns the nodes with a physical network of each router port's switch, if there are any.
+    fn plugged_by_router_port(&self) -> BTreeMap<&str, Arc<BTreeSet<&NodeName>>> {
+        let (plugs, mut all) = (&self.of_nodes.plugs, BTreeMap::new());
+        for switch in self.switches.values().filter(|_| !plugs.is_empty()) {
+            let ports = || switch.ports.iter().filter_map(|it| self.ports.get(it));
+            let localnets = ports().filter(|it| it.kind == "localnet");
+            let nodes = localnets.filter_map(|it| plugs.get(it.name.as_str()));
+            let nodes = Arc::new(BTreeSet::from_iter(nodes.flatten()));
+            if !nodes.is_empty() {
+                let names = ports().filter_map(|it| it.options.get(keys::ROUTER_PORT));
+                all.extend(names.map(|it| (it.as_str(), Arc::clone(&nodes))));
+            }
+        }
+        all
+    }
+
+    /// Returns the node with this name or `system-id`.
+    fn node_named(&self, name: &str) -> Option<NodeName> {
+        if self.node_addresses.contains_key(name) {
+            return Some(name.into());
+        }
+        let mut ids = self.of_nodes.system_ids.iter();
+        ids.find(|(_, id)| ***id == *name).map(|it| it.0.clone())
     }
 
     fn unknown_node(
