@@ -26,9 +26,14 @@ pub(crate) enum Address {
 }
 
 /// One element of `port_security`: a MAC, and the addresses that may be used with it.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct Security {
     pub(crate) mac: Mac,
+    /// Number of low bits of the MAC that may have any value, 0 to 8.
+    pub(crate) free_bits: u8,
+    /// A further source of the frames with ARP and ND messages about `mac`. A VRRP router sends
+    /// these from its physical MAC (RFC 9568 §8.1.2).
+    pub(crate) physical: Option<Mac>,
     /// The IP addresses that the port may use. Empty means any.
     pub(crate) networks: Vec<IpNet>,
     /// Additional destinations that the port may receive. An entry such as `10.0.0.5/24` allows one
@@ -73,14 +78,20 @@ pub(crate) fn parse(text: &str, report: &mut dyn FnMut(String)) -> Result<Addres
     }
 }
 
-/// Parses an element of `port_security`.
-pub(crate) fn parse_security(text: &str) -> Result<Security, String> {
-    let mut words = text.split_whitespace();
+/// Parses an element of `port_security`. Only `VRRPv3 PHYSICAL [MAC[/LENGTH]]… [IP]…` can have
+/// several entries.
+pub(crate) fn parse_security(text: &str) -> Result<Vec<Security>, String> {
+    let mut words = text.split_whitespace().peekable();
+    let is_vrrp = words.next_if_eq(&"VRRPv3").is_some();
     let mac = words.next().ok_or(r#"an empty entry; write "MAC [IP]…""#)?;
+    let mut ranges = Vec::new();
+    while let Some(word) = words.next_if(|it| is_vrrp && parse_network(it).is_none()) {
+        ranges.push(word);
+    }
     let mut security = Security {
         mac: parse_mac(mac)?,
         networks: Vec::with_capacity(words.clone().count()),
-        broadcasts: Vec::new(),
+        ..Security::default()
     };
     for word in words {
         let (network, broadcast) = parse_network(word)
@@ -90,7 +101,24 @@ pub(crate) fn parse_security(text: &str) -> Result<Security, String> {
     }
     security.networks.sort();
     security.networks.dedup();
-    Ok(security)
+    if !is_vrrp {
+        return Ok(vec![security]);
+    }
+    if ranges.is_empty() {
+        ranges = vec!["00:00:5e:00:01:00/40", "00:00:5e:00:02:00/40"];
+    }
+    let entry = |range: &str| {
+        let (mac, length) = range.split_once('/').unwrap_or((range, "48"));
+        let free_bits = length.parse().ok().and_then(|it| 48u8.checked_sub(it));
+        let remedy = || format!("{range:?} in {text:?} needs a length from 40 to 48");
+        Ok(Security {
+            mac: parse_mac(mac)?,
+            free_bits: free_bits.filter(|it| *it <= 8).ok_or_else(remedy)?,
+            physical: Some(security.mac),
+            ..security.clone()
+        })
+    };
+    ranges.into_iter().map(entry).collect()
 }
 
 /// Parses one word of `port_security` into the allowed network and an optional broadcast address.

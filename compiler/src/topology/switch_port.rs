@@ -328,7 +328,7 @@ fn read_security(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort, parsed: &
     parsed.security.reserve_exact(row.port_security.len());
     for text in &row.port_security {
         match address::parse_security(text) {
-            Ok(security) => parsed.security.push(security),
+            Ok(entries) => parsed.security.extend(entries),
             Err(message) => reader.diagnose(diagnostic(row, "port_security", message)),
         }
     }
@@ -336,11 +336,7 @@ fn read_security(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort, parsed: &
     if parsed.security.is_empty() && !row.port_security.is_empty() {
         // No entry could be parsed, and an empty list would switch port security off. Fail closed
         // by allowing only the zero MAC, which no port has.
-        parsed.security.push(Security {
-            mac: Mac::default(),
-            networks: Vec::new(),
-            broadcasts: Vec::new(),
-        });
+        parsed.security.push(Security::default());
     }
 }
 

@@ -28,8 +28,11 @@ pub(super) fn compile(draft: &mut Draft, datapath: Datapath, port: &SwitchPort, 
     flows.admit(priority::SOURCE_MAC, &Expr::True);
     for entry in &port.security {
         match entry.networks.is_empty() {
-            true => flows.any_address_of(entry.mac),
+            true => flows.any_address_of(entry),
             false => flows.networks_of(entry),
+        }
+        if let Some(physical) = entry.physical {
+            flows.messages_from(physical, entry);
         }
     }
     flows.towards_port();
@@ -72,7 +75,7 @@ impl Flows<'_> {
             let all = inport(port.name.clone()) & self.to_peers() & frames.clone();
             self.add(stage, priority, all, vec![past]);
         }
-        let mut macs: Vec<Mac> = port.security.iter().map(|entry| entry.mac).collect();
+        let mut macs = Vec::from_iter(port.security.iter().map(macs_of));
         macs.dedup();
         for mac in macs {
             let matches = self.sent_by(mac) & self.to_peers() & frames.clone();
@@ -80,7 +83,7 @@ impl Flows<'_> {
         }
     }
 
-    fn sent_by(&self, mac: Mac) -> Expr {
+    fn sent_by(&self, mac: Constant) -> Expr {
         inport(self.port.name.clone()) & Symbol::EthSrc.is(mac)
     }
 
@@ -113,7 +116,8 @@ impl Flows<'_> {
 
     /// Adds the ingress flows for an entry with only a MAC. It allows any IP address, but ARP and
     /// ND messages must contain that MAC.
-    fn any_address_of(&mut self, mac: Mac) {
+    fn any_address_of(&mut self, entry: &Security) {
+        let mac = macs_of(entry);
         let from = self.sent_by(mac);
         let stage = Stage::LsInIpPortSec;
         let own = from.clone() & Predicate::Arp & Symbol::ArpSha.is(mac);
@@ -124,13 +128,14 @@ impl Flows<'_> {
         let stage = Stage::LsInNdPortSec;
         let own = from.clone() & Predicate::NdNs & Symbol::NdSll.is(mac);
         self.pass(stage, priority::ND_SENDER, own);
-        let own = from & Predicate::NdNa & Symbol::NdTll.one_of([Mac::default(), mac]);
+        let own = from & Predicate::NdNa & Symbol::NdTll.one_of([Mac::default().into(), mac]);
         self.pass(stage, priority::ND_SENDER, own);
     }
 
     /// Adds the ingress flows for an entry with a MAC and IP addresses.
     fn networks_of(&mut self, entry: &Security) {
-        let (mac, from, stage) = (entry.mac, self.sent_by(entry.mac), Stage::LsInIpPortSec);
+        let mac = macs_of(entry);
+        let (from, stage) = (self.sent_by(mac), Stage::LsInIpPortSec);
         let ipv4 = constants(&entry.networks, true);
         if !ipv4.is_empty() {
             let own = from.clone() & Symbol::Ip4Src.one_of(ipv4.clone());
@@ -147,9 +152,30 @@ impl Flows<'_> {
             let stage = Stage::LsInNdPortSec;
             let own = from.clone() & Predicate::NdNs & Symbol::NdSll.is(mac);
             self.pass(stage, priority::ND_SENDER, own);
-            let own = Symbol::NdTarget.one_of(ipv6) & Symbol::NdTll.one_of([Mac::default(), mac]);
+            let own =
+                Symbol::NdTarget.one_of(ipv6) & Symbol::NdTll.one_of([Mac::default().into(), mac]);
             self.pass(stage, priority::ND_SENDER, from & Predicate::NdNa & own);
         }
+    }
+
+    /// Adds the flows that accept ARP and ND messages about an entry from its `physical` MAC.
+    fn messages_from(&mut self, physical: Mac, entry: &Security) {
+        let (mac, from) = (macs_of(entry), self.sent_by(physical.into()));
+        let own = |symbol: Symbol, is_ipv4| match entry.networks.is_empty() {
+            true => Expr::True,
+            false => Expr::any(
+                constants(&entry.networks, is_ipv4)
+                    .into_iter()
+                    .map(|it| symbol.is(it)),
+            ),
+        };
+        let arp = Symbol::ArpSha.is(mac) & own(Symbol::ArpSpa, true);
+        let nd = Symbol::NdSll.is(mac) & own(Symbol::Ip6Src, false)
+            | Symbol::NdTll.is(mac) & own(Symbol::NdTarget, false);
+        let all = from.clone() & (arp | nd.clone());
+        self.pass(Stage::LsInCheckPortSec, priority::SOURCE_MAC, all.clone());
+        self.pass(Stage::LsInIpPortSec, priority::SOURCE_IP, all);
+        self.pass(Stage::LsInNdPortSec, priority::ND_SENDER, from & nd);
     }
 
     /// Adds the egress flows, which check the destination of packets to the port.
@@ -173,9 +199,9 @@ impl Flows<'_> {
         }
         for entry in &self.port.security {
             let to = match is_mac_open {
-                true => to.clone() & Symbol::EthDst.is(entry.mac),
+                true => to.clone() & Symbol::EthDst.is(macs_of(entry)),
                 false if macs.iter().any(|mac| *mac != entry.mac) => {
-                    to.clone() & (Symbol::EthDst.is(entry.mac) | Symbol::EthMcast.is(1))
+                    to.clone() & (Symbol::EthDst.is(macs_of(entry)) | Symbol::EthMcast.is(1))
                 }
                 false => to.clone(),
             };
@@ -245,6 +271,14 @@ fn is_answer() -> Expr {
     let datagram = Symbol::UdpDst.is(Constant::masked(ASKING.into(), ASKING.into()));
     let icmp = [Predicate::Icmp4, Predicate::Icmp6].map(Expr::from);
     Expr::any([flag(ACK), flag(RST), datagram].into_iter().chain(icmp))
+}
+
+fn macs_of(entry: &Security) -> Constant {
+    let mask = u128::from(Mac::BROADCAST.to_bits()) >> entry.free_bits << entry.free_bits;
+    match entry.free_bits {
+        0 => entry.mac.into(),
+        _ => Constant::masked(u128::from(entry.mac.to_bits()) & mask, mask),
+    }
 }
 
 fn constants(networks: &[IpNet], is_ipv4: bool) -> Vec<Constant> {

@@ -140,6 +140,39 @@ pub(super) async fn a_virtual_address_follows_its_parents_also_without_a_control
     .await
 }
 
+pub(super) async fn a_vrrp_router_may_name_its_virtual_mac_in_frames_from_its_own() -> Result<()> {
+    super::lan::run(async |lab, [a, b, _]| {
+        let (own, other) = (a.attached().mac, b.attached().mac);
+        let entries = [
+            format!("{own} 10.91.0.2 fd91::2"),
+            format!("VRRPv3 {own} 00:00:5e:00:01:04/46 10.91.0.99"),
+        ];
+        let entries = entries.map(|it| quoted(&it)).join(" ");
+        lab.nbctl(&format!("lsp-set-port-security hand_a {entries}"))
+            .await?;
+        super::policies::settle(lab).await?;
+        for (number, host, expected) in [(5, 99, 1), (8, 99, 0), (5, 98, 0)] {
+            let (mac, address) = (
+                weft_cni::link::Mac([0, 0, 0x5e, 0, 1, number]),
+                [10, 91, 0, host],
+            );
+            for source in [own, mac] {
+                let (watch, token) = (Watch::pods(&[b])?, token());
+                let reply = arp(2, mac, address.into(), other, [10, 91, 0, 3].into());
+                let frame = ethernet(source, other, ARP, &[&reply[..], &token].concat());
+                a.tap()?.send(&frame).await?;
+                let arrived = watch.count_received(&[(a, b)], &token).await?;
+                ensure!(
+                    arrived == [expected],
+                    "{mac} {address:?} from {source}: {arrived:?}"
+                );
+            }
+        }
+        Ok(())
+    })
+    .await
+}
+
 pub(super) async fn dns_records_are_answered_and_other_names_need_no_controller() -> Result<()> {
     let apart = Setting::Apart(Database::Weft, Reach::Sockets);
     lab::run_as(apart, 2, "", async |lab| {

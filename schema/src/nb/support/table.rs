@@ -48,7 +48,7 @@ tables! {
         "priority"                         Served  "if several ACLs of one priority match, those that deny take precedence";
         "direction"                        Served  "";
         "match"                            Served  "`outport` only in `to-lport` ACLs. ACLs apply to packets from routers and physical networks only where a port receives them";
-        "action"                           Served  "`allow` means `allow-related`";
+        "action"                           Served  "replies pass after `allow` too. Packets that are invalid for connection tracking are dropped only at a port with `allow-related`, a policy or load balancers";
         "log"                              Served  "in the log of weft's controller, with the words of OVN's";
         "severity"                         Served  "";
         "meter"                            Served  "without one, each node reports at most 100 packets a second";
