@@ -133,6 +133,14 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: &Nat, flo
     let (outside, stage) = (DatapathRef::switch(*switch), Stage::LsInL2Lkup);
     let matches = Symbol::EthDst.is(*mac);
     draft.flows(Datapath::One(outside), &on(None))(stage, priority::KNOWN_MAC, matches, found);
+    // A packet that the router cannot translate, such as an invalid one, would circle.
+    let back = inport(name.clone()) & Symbol::EthDst.is(*mac);
+    draft.flows(Datapath::One(outside), &on(None))(
+        stage,
+        priority::ROUTER_TO_ITSELF,
+        back,
+        vec![Action::Drop],
+    );
     let (Some(switch), Some(side), Some(router), Some(port), Some(address)) = (
         datapath_key(reader, *switch),
         port_key(reader, *switch, *side),

@@ -334,8 +334,8 @@ fn a_node_announces_its_ports_and_what_nat_addresses_names_for_its_routers() {
     for (option, value, expected) in [
         ("nat-addresses", "bogus", &[1, 2][..]),
         ("nat-addresses", "0a:00:00:00:00:02 192.0.2.9", &[1, 2, 9]),
-        ("nat-addresses", "router", &[1, 2, 11, 80]),
-        ("exclude-lb-vips-from-garp", "true", &[1, 2, 11]),
+        ("nat-addresses", "router", &[1, 2, 2, 11, 80]),
+        ("exclude-lb-vips-from-garp", "true", &[1, 2, 2, 11]),
         ("disable_garp_rarp", "true", &[]),
     ] {
         port(&mut network, "rtr-outer")
@@ -346,8 +346,8 @@ fn a_node_announces_its_ports_and_what_nat_addresses_names_for_its_routers() {
             compiler.diagnostics().count(),
             usize::from(value == "bogus")
         );
-        // ARP ends with the last byte of its address. The advertisement for the router's IPv6
-        // address ends with that of its MAC, 2.
+        // ARP ends with the last byte of its address. Each advertisement of the router ends
+        // with that of its MAC, 2.
         let hosts = [1, 2].map(|node| {
             let flows = compiler.desired(&node_name(node)).expect("a node").flows();
             let mut hosts: Vec<u8> = flows

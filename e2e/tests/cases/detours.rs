@@ -55,6 +55,8 @@ pub(super) async fn a_port_with_stateful_acls_reaches_each_of_its_addresses_thro
 pub(super) async fn a_reply_without_its_request_passes_unless_a_rule_is_stateful_or_matches()
 -> Result<()> {
     lan::run(async |lab, [a, b, _]| {
+        // The reset for an earlier packet may count as a connection, to which a later one replies.
+        let mut port = 50_000;
         for stage in STAGES {
             for (action, matches, expected) in [
                 ("drop", "tcp.src==81", 1),
@@ -62,15 +64,11 @@ pub(super) async fn a_reply_without_its_request_passes_unless_a_rule_is_stateful
                 ("allow-related", "tcp", 0),
             ] {
                 set_acls(lab, &[(stage, action, matches)]).await?;
-                // The datapaths may still have the verdict on the previous, equal packet.
+                // The datapaths may still have the verdict on the previous packet.
                 tokio::try_join!(flush_datapath(a.node()), flush_datapath(b.node()))?;
+                port += 1;
                 let (watch, token) = (Watch::pods(&[b])?, token());
-                let packet = tcp(
-                    ips(["10.91.0.2", "10.91.0.3"]),
-                    (80, 50_000),
-                    SYN_ACK,
-                    &token,
-                );
+                let packet = tcp(ips(["10.91.0.2", "10.91.0.3"]), (80, port), SYN_ACK, &token);
                 let frame = ethernet(a.attached().mac, b.attached().mac, IPV4, &packet);
                 a.tap()?.send(&frame).await?;
                 let arrived = watch
