@@ -168,7 +168,8 @@ async fn try_attach(
     created.is_port = is_new;
     stopwatch.done("port");
     let (answer, secondary) = ovsdb
-        .wait(
+        .wait_for_row::<Interface, _>(
+            interface,
             Awaited::Answer,
             |state| look_for_answer(state, interface, host),
             |state| describe(state, interface),

@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 use weft_schema::{
     Table,
-    vswitch::{Interface, Port},
+    vswitch::{Interface, OpenVSwitch, Port},
 };
 
 use crate::{
@@ -143,7 +143,8 @@ pub(crate) async fn remove_ports(
         return Ok(ports);
     };
     ovsdb
-        .wait(
+        .wait_for_row::<OpenVSwitch, _>(
+            root.uuid(),
             Awaited::Switch,
             |state| {
                 Ok(state

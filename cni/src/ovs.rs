@@ -12,8 +12,8 @@ use std::{
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 use weft_ovsdb::{
-    Atom, Condition, ConnectOptions, Connection, Datum, Event, Monitor, Mutation, Mutator,
-    Operation, OperationResult, Remote, Row, RowChange,
+    Atom, Condition, ConnectOptions, Connection, Datum, Event, Monitor, MonitorTable, Mutation,
+    Mutator, Operation, OperationResult, Remote, Row, RowChange,
 };
 use weft_schema::{
     Table, keys,
@@ -35,6 +35,7 @@ pub(crate) struct State {
 pub(crate) struct LocalOvsdb {
     path: PathBuf,
     connection: Connection,
+    tables: Vec<MonitorTable>,
     monitor: Option<Monitor>,
     state: State,
     started: Instant,
@@ -53,6 +54,7 @@ impl LocalOvsdb {
                 weft_schema::vswitch::DATABASE,
                 ConnectOptions::default(),
             ),
+            tables: monitored(),
             monitor: None,
             state: State::default(),
             started,
@@ -90,6 +92,26 @@ impl LocalOvsdb {
         }
     }
 
+    /// Like [`Self::wait`], but only receives this row of `T`. While many pods start or stop, each
+    /// of their calls would otherwise receive the changes of all the others.
+    pub(crate) async fn wait_for_row<T: Table, R>(
+        &mut self,
+        row: Uuid,
+        awaited: Awaited,
+        look: impl FnMut(&State) -> Result<Option<R>, Error>,
+        describe: impl Fn(&State) -> String,
+    ) -> Result<R, Error> {
+        let table = MonitorTable::new(T::NAME).columns(T::COLUMNS.iter().copied());
+        self.tables = vec![table.condition([Condition::uuid(row)])];
+        self.monitor = None;
+        let outcome = self.wait(awaited, look, describe).await;
+        // The next wait reads all tables again.
+        self.tables = monitored();
+        self.monitor = None;
+        self.state = State::default();
+        outcome
+    }
+
     /// Executes operations as one transaction.
     pub(crate) async fn transact(
         &self,
@@ -113,7 +135,7 @@ impl LocalOvsdb {
     async fn advance(&mut self) -> Result<(), Error> {
         let event = match &mut self.monitor {
             Some(monitor) => monitor.next().await,
-            None => match self.connection.monitor(monitored()).await {
+            None => match self.connection.monitor(self.tables.clone()).await {
                 Ok(monitor) => {
                     self.monitor = Some(monitor);
                     return Ok(());
