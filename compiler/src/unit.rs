@@ -19,7 +19,7 @@ mod derived;
 pub(crate) mod draft;
 mod echo_reply;
 pub(crate) mod fragments;
-pub(crate) mod full_frames;
+mod full_frames;
 pub(crate) mod gateway;
 mod groups;
 pub(crate) mod host;
@@ -37,6 +37,7 @@ mod proxy;
 pub(crate) mod responder;
 mod router_port;
 mod tagged;
+pub(crate) mod tunnel_entry;
 mod virtual_port;
 
 use std::sync::Arc;

@@ -31,7 +31,7 @@ use crate::unit::draft::{
     Draft, cross, datapath_key, port_flow, port_key, tunnel_address, tunnel_to,
 };
 use crate::unit::location::{destined_to, sent_from};
-use crate::unit::{announce, full_frames, neighbour};
+use crate::unit::{announce, neighbour, tunnel_entry};
 
 /// Returns the node that translates a row. `None` if the holder does.
 pub(crate) fn read(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Floating> {
@@ -159,7 +159,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: &Nat, flo
     draft.physical(&here, to_mac(cross(router, port, DatapathKind::Router)));
     // Other nodes drop the frames that a physical switch floods to them.
     let (flags, outside) = (Field::Reg(register::FLAGS), register::FROM_OUTSIDE);
-    let tunnel = full_frames::measured(reader, nat.router, tunnel_to(address));
+    let tunnel = tunnel_entry::measured(reader, nat.router, tunnel_to(address));
     for (origin, actions) in [(0, tunnel), (outside, Vec::new())] {
         let mut flow = to_mac(actions);
         flow.matches = flow.matches.masked(flags, origin, outside);

@@ -30,7 +30,7 @@ use crate::unit::draft::{
     Draft, clear_registers, datapath_key, datapath_name, physical_flow, port_flow, port_key,
     set_tunnel, tunnel, tunnel_address,
 };
-use crate::unit::full_frames;
+use crate::unit::tunnel_entry;
 
 /// Why a node may not route a packet by itself. The first reason that matches decides.
 #[derive(Clone, Copy)]
@@ -93,7 +93,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid) 
             .exact(egress_port, PortKey::HOLDER.get())
             .masked(Field::Reg(register::FLAGS), origin, outside);
         let actions = [vec![OfAction::set(egress_port, next.get())], tunnel()].concat();
-        let actions = full_frames::measured(reader, router, actions);
+        let actions = tunnel_entry::measured(reader, router, actions);
         let flow = physical_flow(table::HOLDER, priority::HELD_ELSEWHERE, matches, actions);
         draft.physical(&domain, flow);
     }

@@ -20,7 +20,7 @@ use openflow_rs::{Action as OfAction, CtFlush, Field, Flow, Group, PortNo, Subfi
 use rustc_hash::FxHashMap;
 use weft_expr::{Action, Expr, NatSide, Pipeline};
 
-use super::full_frames::measured;
+use super::tunnel_entry::measured;
 use crate::cell::{self, Contribution, Reader};
 use crate::compilation::unit::CompiledUnit;
 use crate::compilation::{CompiledFlow, CompiledGroup};

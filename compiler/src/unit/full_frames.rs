@@ -27,24 +27,10 @@ use crate::packet::{IP4, IP6};
 use crate::pipeline::register::{INPORT, ORIGIN, OUTPORT, PHYSICAL};
 use crate::pipeline::{PortKey, Stage, priority, table};
 use crate::punt::{Opcode, Request};
-use crate::topology::domain::nodes_of_domain;
 
 /// Returns the action that marks a frame as it enters a switch with a physical network.
 pub(super) fn mark() -> OfAction {
     OfAction::set(Field::Reg(ORIGIN), PHYSICAL)
-}
-
-/// Returns actions that measure a marked frame of this datapath, and then send it into a `tunnel`.
-pub(crate) fn measured(
-    reader: &mut Reader<'_>,
-    datapath: Uuid,
-    mut tunnel: Vec<OfAction>,
-) -> Vec<OfAction> {
-    let component = nodes_of_domain(reader, datapath).0;
-    if !reader.is_empty(cell::LocalnetsIn(component)) {
-        tunnel.insert(0, resubmit(table::SENDER));
-    }
-    tunnel
 }
 
 /// Adds the flows that measure marked frames and report long ones, in the domain of a switch.

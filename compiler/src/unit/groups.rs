@@ -19,7 +19,7 @@ use uuid::Uuid;
 use super::draft::{
     Draft, datapath_key, datapath_name, port_flow, port_key, set_tunnel, tunnel_address,
 };
-use super::{full_frames, neighbour};
+use super::{neighbour, tunnel_entry};
 use crate::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::logical_flow::{NodeSet, Scope};
@@ -138,7 +138,7 @@ fn unknown(
     if uplink.is_none()
         && let Some(group) = &mut unknown.others
     {
-        let actions = full_frames::measured(reader, switch, vec![group.clone()]);
+        let actions = tunnel_entry::measured(reader, switch, vec![group.clone()]);
         if actions.len() > 1 {
             *group = OfAction::Clone(actions);
         }

@@ -30,7 +30,7 @@ use super::draft::{
     Draft, VLAN_MASK, VLAN_PRESENT, datapath_key, physical_flow, port_flow, port_key,
     tunnel_address, tunnel_to,
 };
-use super::{full_frames, neighbour, port_security};
+use super::{full_frames, neighbour, port_security, tunnel_entry};
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::{Link, Localnet, RouterPort};
@@ -212,7 +212,7 @@ pub(super) fn reach(
     let Some(address) = tunnel_address(reader, node) else {
         return;
     };
-    let tunnel = full_frames::measured(reader, switch, tunnel_to(address));
+    let tunnel = tunnel_entry::measured(reader, switch, tunnel_to(address));
     let through_tunnel = || from_inside(port_flow(table::OUTPUT, datapath, port, tunnel.clone()));
     draft.physical(&on(NodeSet::Domain(switch)), through_tunnel());
     let Some(localnet) = reader.first(cell::Uplink(switch, node.clone())) else {

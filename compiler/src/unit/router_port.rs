@@ -172,7 +172,7 @@ fn into(
         draft.physical(&Scope::At(node.clone()), here);
         if let Some(address) = tunnel_address(reader, &node) {
             let tunnel =
-                super::full_frames::measured(reader, router_port.router, tunnel_to(address));
+                super::tunnel_entry::measured(reader, router_port.router, tunnel_to(address));
             let there = port_flow(table::OUTPUT, switch, side, tunnel);
             let others = Scope::On {
                 nodes: NodeSet::Domain(router_port.router),
