@@ -3,7 +3,8 @@
 //!
 //! Invariants:
 //! - An answer is written only if the interface still claims the same logical port.
-//! - `ovn-installed` is never set before the other keys. Only a [refusal](Answer::refusal) removes it.
+//! - `ovn-installed` is never set before the other keys. Only a [refusal](Answer::refusal)
+//!   removes it.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;

@@ -16,7 +16,7 @@ pub(super) struct Machine<'a> {
 }
 
 impl<'a> Machine<'a> {
-    /// Adds an interface with the name of the port that it claims. `addresses` have a prefix length.
+    /// Adds an interface named after the port that it claims. `addresses` have a prefix length.
     pub(super) async fn plug(
         node: &'a Node,
         port: &'a str,

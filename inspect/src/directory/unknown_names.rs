@@ -79,8 +79,8 @@ impl Directory {
         found.collect()
     }
 
-    /// Returns a message for each router port on a physical network that a node of its router lacks.
-    /// `groups` has the candidates of routers.
+    /// Returns a message for each router port on a physical network that a node of its router
+    /// lacks. `groups` has the candidates of routers.
     pub(crate) fn routers_off_their_networks(
         &self,
         groups: &BTreeMap<Uuid, Arc<HolderGroup>>,

@@ -52,7 +52,7 @@ impl Responder for Neighbours {
 }
 
 impl Neighbours {
-    /// If the space is used up, drops the oldest packets. Their neighbours are least likely to reply.
+    /// Without space, drops the oldest packets. Their neighbours are least likely to reply.
     fn hold(&mut self, neighbour: Neighbour, message: Bytes, now: Instant) {
         if self.waiting.iter().filter(|it| it.1 == neighbour).count() < PACKETS_MAX {
             self.waiting.push_back((now, neighbour, message));
@@ -94,7 +94,12 @@ mod tests {
             userdata: userdata.into(),
             metadata,
             packet: frame.into(),
-            ..PacketIn2::default()
+            full_length: None,
+            buffer_id: openflow_rs::NO_BUFFER,
+            table: 0,
+            cookie: 0,
+            reason: 1,
+            continuation: None,
         }
     }
 
