@@ -7,7 +7,7 @@
 //!  n3: a; tunnel only
 //! ```
 
-use std::net::IpAddr;
+use std::net::{IpAddr, UdpSocket};
 
 use anyhow::{Context as _, Result, ensure};
 use weft_cni::netns::Netns;
@@ -133,32 +133,21 @@ pub(super) async fn a_full_frame_gets_an_error_only_on_its_way_into_a_tunnel() -
         let far = ["10.81.0.22/24", "fd81::22/64"];
         let far = Machine::plug(&nodes[2], "far", "0a:00:00:00:81:22", &far).await?;
         let translated = ["10.81.0.12", "fd81::12"];
-        for (way, from, to, expected) in [
-            (
-                "the physical network",
-                &near.netns,
-                ["10.81.0.50", "fd81::50"],
-                None,
-            ),
-            (
-                "behind a translation",
-                nodes[2].netns(),
-                translated,
-                Some(1438),
-            ),
-            ("to the router's node", &near.netns, translated, Some(1438)),
-            (
-                "to a node without the network",
-                &near.netns,
-                ["10.81.0.22", "fd81::22"],
-                Some(1438),
-            ),
-            ("to a floating address", &far.netns, FLOATING, Some(1438)),
+        for to in ips(["10.81.0.50", "fd81::50"]) {
+            let ping = format!("ping -c1 -W1 -M do -s {} {to}", full_payload(to));
+            eventually(async || sh(&near.netns, &ping)).await?;
+            let route = sh(&near.netns, &format!("ip route get {to}"))?;
+            ensure!(!route.contains("mtu"), "the physical network: {route}");
+        }
+        let without = ["10.81.0.22", "fd81::22"];
+        for (way, from, to) in [
+            ("behind a translation", nodes[2].netns(), translated),
+            ("to the router's node", &near.netns, translated),
+            ("to a node without the network", &near.netns, without),
+            ("to a floating address", &far.netns, FLOATING),
         ] {
             for to in ips(to) {
-                eventually(async || finds_mtu(from, to, expected))
-                    .await
-                    .context(way)?;
+                learns_the_mtu_of_tunnels(from, to).await.context(way)?;
             }
         }
         near.unplug().await?;
@@ -167,19 +156,25 @@ pub(super) async fn a_full_frame_gets_an_error_only_on_its_way_into_a_tunnel() -
     .await
 }
 
-/// Sends a ping of 1,500 bytes. Without an expected MTU, it must get a reply.
-fn finds_mtu(from: &Netns, to: IpAddr, expected: Option<u16>) -> Result<()> {
-    let size = if to.is_ipv4() { 1_472 } else { 1_452 };
-    let text = sh(
-        from,
-        &format!("ping -c1 -W1 -M do -s {size} {to} || true; ip route get {to}"),
-    )?;
-    let is_right = match expected {
-        Some(mtu) => text.contains(&format!("mtu {mtu}")),
-        None => text.contains("bytes from") && !text.contains("mtu"),
-    };
-    ensure!(is_right, "{text}");
-    Ok(())
+/// Sends datagrams of 1,500 bytes until the sender has learned weft's limit.
+///
+/// A new kernel reports a slightly higher limit before weft does. Linux ignores an IPv4 error for a
+/// closed socket, so the socket has to outlive that first error.
+async fn learns_the_mtu_of_tunnels(from: &Netns, to: IpAddr) -> Result<()> {
+    let any = if to.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
+    let socket = from.run(|| UdpSocket::bind(any))??;
+    eventually(async || {
+        socket.send_to(&vec![0; full_payload(to)], (to, PORT))?;
+        let route = sh(from, &format!("ip route get {to}"))?;
+        ensure!(route.contains("mtu 1438"), "{route}");
+        Ok(())
+    })
+    .await
+}
+
+/// Returns the payload of a ping or a datagram of 1,500 bytes.
+fn full_payload(to: IpAddr) -> usize {
+    if to.is_ipv4() { 1_472 } else { 1_452 }
 }
 
 pub(super) async fn only_the_machine_of_an_external_port_reaches_a_localport() -> Result<()> {
