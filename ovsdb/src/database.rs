@@ -19,6 +19,7 @@ mod commit;
 mod condition;
 mod delta;
 mod effort;
+pub(crate) mod fingerprint;
 mod journal;
 mod length;
 mod mutation;
@@ -55,6 +56,8 @@ pub struct Database {
     /// Identity of the last transaction: random in its upper half, a counter in its lower half.
     last_id: Uuid,
     history: History,
+    /// If set, it replaces the counted identities.
+    fingerprint: Option<fingerprint::Fingerprint>,
 }
 
 /// A table's place in [`Database::tables`] and the UUID of a row of it.
@@ -101,6 +104,7 @@ impl Database {
             weak: HashMap::new(),
             last_id: first_id(),
             history: History::default(),
+            fingerprint: None,
         }
     }
 
@@ -167,8 +171,10 @@ impl Database {
         self.last_id
     }
 
-    pub(crate) fn history(&self) -> &History {
-        &self.history
+    /// Returns all changes after a transaction, merged. `None` if it is not known any more.
+    pub(crate) fn missed(&self, id: Uuid) -> Option<Arc<Delta>> {
+        let missed = self.history.since(|known| known == id, self.last_id);
+        missed.or_else(|| self.fingerprint?.missed(self, id))
     }
 
     pub(crate) fn table_id(&self, name: &str) -> Option<usize> {

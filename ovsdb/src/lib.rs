@@ -92,5 +92,6 @@ pub use weft_stream::{OVSDB_PORT as DEFAULT_PORT, Passive, Remote, RemoteError, 
 #[doc(hidden)]
 pub mod internal {
     pub use crate::connection::connect_to_leader;
+    pub use crate::database::fingerprint::derived;
     pub use crate::server::restrict;
 }

@@ -384,13 +384,16 @@ impl Transaction<'_> {
             }
             rows.push(RowDelta::new(key, table.layout.clone(), old, new));
         }
+        let derived = database
+            .fingerprint
+            .map(|it| it.after(database.last_id, &rows));
         let delta = Arc::new(Delta {
-            id: self.id,
+            id: derived.unwrap_or(self.id),
             rows,
             comments: std::mem::take(&mut self.comments),
         });
         database.history.push(database.last_id, &delta);
-        database.last_id = self.id;
+        database.last_id = delta.id;
         Some(delta)
     }
 }

@@ -176,19 +176,27 @@ impl History {
         }
     }
 
-    /// All changes after a transaction, merged. `None` if the history does not have it. `current`
-    /// is the identity of the last transaction.
-    pub(crate) fn since(&self, id: Uuid, current: Uuid) -> Option<Arc<Delta>> {
-        if id == current {
+    /// All changes after the wanted transaction, merged. `None` if the history does not have it.
+    /// `current` is the identity of the last transaction.
+    pub(crate) fn since(
+        &self,
+        is_wanted: impl Fn(Uuid) -> bool,
+        current: Uuid,
+    ) -> Option<Arc<Delta>> {
+        if is_wanted(current) {
             return Some(Arc::new(Delta {
-                id,
+                id: current,
                 rows: Vec::new(),
                 comments: Vec::new(),
             }));
         }
-        let skip = match self.deltas.iter().position(|(delta, _)| delta.id == id) {
+        let skip = match self
+            .deltas
+            .iter()
+            .rposition(|(delta, _)| is_wanted(delta.id))
+        {
             Some(at) => at.saturating_add(1),
-            None if self.base == Some(id) => 0,
+            None if self.base.is_some_and(is_wanted) => 0,
             None => return None,
         };
         Delta::merge(self.deltas.iter().skip(skip).map(|(delta, _)| delta))

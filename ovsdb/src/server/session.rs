@@ -360,7 +360,7 @@ impl Session {
         let watch =
             Watch::from_json(database, requests, notation != Notation::Update).map_err(refused)?;
         jsonrpc::write_result_start(self.out.text(), request);
-        let missed = since.map(|since| database.history().since(since, database.last_id()));
+        let missed = since.map(|since| database.missed(since));
         if let Some(missed) = &missed {
             let out = self.out.text();
             jsonrpc::write(out, b"[", &missed.is_some());
