@@ -45,6 +45,7 @@ pub mod chassis;
 pub mod cluster;
 mod counters;
 mod examination;
+mod external_ids;
 mod health;
 mod health_check;
 mod inspector;

@@ -10,7 +10,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_ovsdb::{Atom, Condition, Datum, Function, Mutation, Mutator, Operation};
+use weft_ovsdb::{Atom, Condition, Datum, Function, Operation};
 use weft_schema::vswitch::Interface;
 use weft_schema::{Table, keys};
 
@@ -149,37 +149,19 @@ pub(super) fn operation(row: Uuid, written: &Written, answer: &Answer) -> Option
 
 /// Returns the operation that sets and removes keys of an interface, if it still claims `port`.
 fn mutation(row: Uuid, port: &str, wanted: &[(&str, String)], emptied: Vec<&str>) -> Operation {
-    // Delete first: inserting into a map does not overwrite a key (RFC 7047 §5.1).
-    let changed = wanted.iter().map(|(key, _)| *key);
-    let stale: Vec<Atom> = changed.chain(emptied).map(Atom::from).collect();
-    let fresh = wanted
-        .iter()
-        .map(|(key, value)| (Atom::from(*key), Atom::from(value.as_str())));
-    let external_ids = |mutator, value| Mutation {
+    let claim = [(Atom::from(keys::IFACE_ID), Atom::from(port))];
+    let still_claims = Condition {
         column: "external_ids".into(),
-        mutator,
-        value,
+        function: Function::Includes,
+        value: Datum::Map(claim.into_iter().collect()),
     };
-    let still_claims = Datum::Map(
-        [(Atom::from(keys::IFACE_ID), Atom::from(port))]
-            .into_iter()
-            .collect(),
-    );
-    Operation::Mutate {
-        table: Interface::NAME.into(),
-        conditions: vec![
-            Condition::uuid(row),
-            Condition {
-                column: "external_ids".into(),
-                function: Function::Includes,
-                value: still_claims,
-            },
-        ],
-        mutations: vec![
-            external_ids(Mutator::Delete, Datum::Set(stale.into_iter().collect())),
-            external_ids(Mutator::Insert, Datum::Map(fresh.collect())),
-        ],
-    }
+    let wanted = wanted.iter().map(|(key, value)| (*key, Some(value)));
+    let all = wanted.chain(emptied.into_iter().map(|key| (key, None)));
+    crate::external_ids::set_keys(
+        Interface::NAME,
+        vec![Condition::uuid(row), still_claims],
+        all,
+    )
 }
 
 /// The keys of `external_ids` that answers have.

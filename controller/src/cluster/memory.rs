@@ -12,12 +12,13 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use weft_compiler::NodeName;
-use weft_ovsdb::{Atom, Datum, Mutation, Mutator, Operation};
+use weft_ovsdb::Operation;
 use weft_schema::Table as _;
 use weft_schema::nb::NbGlobal;
 
 use super::Cluster;
 use crate::chassis::Offer;
+use crate::external_ids::set_keys;
 use crate::nodes::Keeper;
 use crate::northbound::NODE_RECORD;
 
@@ -70,30 +71,17 @@ impl Cluster {
             let names = stored.keys().filter_map(|it| it.strip_prefix(NODE_RECORD));
             self.memory.dirty.extend(names.map(NodeName::from));
         }
-        let (mut stale, mut fresh) = (Vec::new(), Vec::new());
+        let mut changed = Vec::new();
         for node in std::mem::take(&mut self.memory.dirty) {
             let (key, record) = (key(&node), self.record(&node));
             let text = record.and_then(|it| serde_json::to_string(&it).ok());
             let is_silent = text.is_none() && self.has_member(&node);
             if !is_silent && stored.get(&key) != text.as_ref() {
-                stale.push(Atom::from(&*key));
-                fresh.extend(text.map(|it| (Atom::from(&*key), Atom::from(&*it))));
+                changed.push((key, text));
                 self.memory.dirty.insert(node);
             }
         }
-        let mutation = |mutator, value| Mutation {
-            column: "external_ids".into(),
-            mutator,
-            value,
-        };
-        (!stale.is_empty()).then(|| Operation::Mutate {
-            table: NbGlobal::NAME.into(),
-            conditions: Vec::new(),
-            mutations: vec![
-                mutation(Mutator::Delete, Datum::Set(stale.into_iter().collect())),
-                mutation(Mutator::Insert, Datum::Map(fresh.into_iter().collect())),
-            ],
-        })
+        (!changed.is_empty()).then(|| set_keys(NbGlobal::NAME, Vec::new(), changed))
     }
 
     /// Returns `None` unless the node has reported, and is trusted.
