@@ -225,6 +225,14 @@ impl Northbound {
         self.global.as_ref().map(|row| &row.external_ids)
     }
 
+    /// Returns the stored `hv_cfg`.
+    pub(crate) fn hv_cfg(&self) -> Option<Stamp> {
+        self.global.as_ref().map(|row| Stamp {
+            cfg: row.hv_cfg,
+            at_ms: row.hv_cfg_timestamp,
+        })
+    }
+
     /// Returns whether the tunnels should be encrypted. `None` without an `NB_Global` row.
     pub(crate) fn ipsec(&self) -> Option<bool> {
         self.global.as_ref().map(|row| row.ipsec)
@@ -686,7 +694,7 @@ fn without_up(port: &Row) -> impl Iterator<Item = (&Arc<str>, &Datum)> {
 fn without_progress(global: &NbGlobal) -> NbGlobal {
     let mut row = global.clone();
     row.external_ids
-        .retain(|key, _| !key.starts_with(NODE_RECORD));
+        .retain(|key, _| !key.starts_with(NODE_RECORD) && !key.starts_with(VIEW_NOTES));
     NbGlobal {
         nb_cfg: 0,
         nb_cfg_timestamp: 0,
@@ -700,6 +708,8 @@ fn without_progress(global: &NbGlobal) -> NbGlobal {
 
 /// Start of the keys of `NB_Global.external_ids` under which the controller stores its nodes.
 pub(crate) const NODE_RECORD: &str = "weft-node:";
+/// The same for what clients have written into the southbound view.
+pub(crate) const VIEW_NOTES: &str = "weft-notes:";
 const ROUTER: &str = "router";
 const LOCALNET: &str = "localnet";
 

@@ -9,17 +9,19 @@
 //! copy of the rows: the task reads those that may have changed, and writes the differences.
 //!
 //! Invariant: the work is proportional to the change. A new `nb_cfg` changes a row of every node.
-//! Must not: influence a flow, or the northbound database.
+//! Must not: influence a flow.
 
 mod feed;
 mod handover;
 mod news;
+mod notes;
 mod port;
 mod view;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::future::OptionFuture;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 use weft_ovsdb::{
@@ -30,6 +32,7 @@ use weft_schema::internal::southbound::{Chassis, ChassisPrivate, PortBinding, Sb
 
 use crate::mailbox::Mailbox;
 use news::News;
+use notes::Notes;
 use view::{Rows, View};
 
 pub(crate) use feed::Feed;
@@ -38,16 +41,17 @@ pub(crate) use feed::Feed;
 #[derive(Clone, Debug)]
 pub struct Southbound {
     news: Arc<Mailbox<News>>,
-    follows_nb_cfg: bool,
+    /// The database that keeps the notes of clients. Without it, `nb_cfg` stays 0.
+    northbound: Option<Connection>,
 }
 
 impl Southbound {
     /// Creates a link for [`Config`](crate::Config).
     #[must_use]
-    pub fn with_progress() -> Southbound {
+    pub fn with_progress(northbound: Connection) -> Southbound {
         Southbound {
             news: Mailbox::new(),
-            follows_nb_cfg: true,
+            northbound: Some(northbound),
         }
     }
 
@@ -56,8 +60,8 @@ impl Southbound {
     #[must_use]
     pub fn without_progress() -> Southbound {
         Southbound {
-            follows_nb_cfg: false,
-            ..Southbound::with_progress()
+            news: Mailbox::new(),
+            northbound: None,
         }
     }
 
@@ -67,6 +71,29 @@ impl Southbound {
     /// # Errors
     /// The database has another schema.
     pub async fn run(self, database: Connection, filled: oneshot::Sender<()>) -> Result<(), Error> {
+        let (derived, is_derived) = oneshot::channel();
+        let notes = async {
+            is_derived.await.map_err(|_| Error::Closed)?;
+            let restore = |northbound| Notes::restore(&database, northbound);
+            let notes = OptionFuture::from(self.northbound.clone().map(restore)).await;
+            let _caller_is_gone = filled.send(());
+            match notes {
+                Some(notes) => notes.keep(&database).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            outcome = self.derive(&database, derived) => outcome,
+            outcome = notes => outcome,
+        }
+    }
+
+    /// Like [`Southbound::run`], for the columns that follow from the news.
+    async fn derive(
+        &self,
+        database: &Connection,
+        filled: oneshot::Sender<()>,
+    ) -> Result<(), Error> {
         let names = |table| MonitorTable::new(table).columns(["name"]);
         let tables = vec![names(Chassis::NAME), names(ChassisPrivate::NAME)];
         let mut monitor = database.monitor(tables).await?;
@@ -89,7 +116,7 @@ impl Southbound {
                 continue;
             }
             loop {
-                if let Err(error) = write(&database, view.take_rows()).await {
+                if let Err(error) = write(database, view.take_rows()).await {
                     tracing::error!(%error, "the southbound view misses a change; please report this");
                 }
                 if !view.has_next_step() {

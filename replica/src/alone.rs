@@ -26,11 +26,15 @@ pub async fn run_alone(
     cancel: CancellationToken,
 ) -> Result<(), Error> {
     let has_rows_by_hand = matches!(config.source, Source::Files { .. });
-    let (access, link) = match has_rows_by_hand {
-        true => (Access::ReadWrite, Southbound::with_progress()),
-        false => (Access::ReadOnly, Southbound::without_progress()),
+    let access = match has_rows_by_hand {
+        true => Access::ReadWrite,
+        false => Access::ReadOnly,
     };
     let database = Northbound::start(config.northbound, access).await?;
+    let link = match has_rows_by_hand {
+        true => Southbound::with_progress(database.connect()),
+        false => Southbound::without_progress(),
+    };
     let mut tasks = Tasks::new(cancel);
     let (inspection, mut inspected) =
         (Inspection::start(&config.sessions).await?, Parts::default());

@@ -8,7 +8,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use weft_controller::internal::Southbound;
-use weft_ovsdb::{Connection, Database, ListenOptions, Listening, Passive, Server};
+use weft_ovsdb::internal::{derived, restrict};
+use weft_ovsdb::{Connection, ListenOptions, Listening, Passive, Server};
 use weft_schema::internal::southbound;
 use weft_stream::Tls;
 
@@ -32,8 +33,12 @@ impl SouthboundConfig {
         if self.listen.is_empty() && self.loopback_port.is_none() {
             return None;
         }
-        let server = Server::new(vec![Database::new(southbound::database_schema())]);
-        weft_ovsdb::internal::restrict(&server, southbound::permit);
+        let rows = derived(southbound::database_schema(), southbound::COUNTERS);
+        let server = Server::new(vec![rows]);
+        for table in southbound::WITH_NOTES {
+            server.constrain(table, southbound::limit_notes);
+        }
+        restrict(&server, southbound::permit);
         let (filled, is_filled) = oneshot::channel();
         let database = Connection::local(&server, southbound::DATABASE);
         let (view, cancel) = (link.clone().run(database, filled), tasks.cancel());

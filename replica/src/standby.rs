@@ -103,7 +103,8 @@ impl Controller {
         parts::start_allocation(&mut tasks, self.northbound.clone());
         let (nodes, tls) = (self.nodes.clone(), self.nodes_tls.clone());
         let mut config = self.sessions.clone().controller(nodes, tls);
-        config.southbound = view.start(&mut tasks, Southbound::with_progress());
+        let link = Southbound::with_progress(self.northbound.clone());
+        config.southbound = view.start(&mut tasks, link);
         parts::start_controller(&mut tasks, config, self.northbound.clone(), &mut inspected);
         self.inspection.attach(inspected);
         tasks.join().await

@@ -30,6 +30,17 @@ impl Cluster {
         Some((presence, member.offer.as_ref()?))
     }
 
+    /// Returns when the nodes reached this `nb_cfg`, in Unix milliseconds, also if that was under
+    /// an earlier controller.
+    pub(crate) fn reached_at(&self, cfg: i64) -> Option<i64> {
+        let mut stamps = self
+            .northbound
+            .hv_cfg()
+            .into_iter()
+            .chain(self.progress.hv_cfg);
+        stamps.find(|it| it.cfg == cfg).map(|it| it.at_ms)
+    }
+
     /// Returns whether a node is in the list of nodes.
     pub(crate) fn has_member(&self, node: &NodeName) -> bool {
         self.members.get(node).is_some()

@@ -129,7 +129,8 @@ impl Feed {
     /// come or gone.
     pub(crate) fn publish(&mut self, cluster: &Cluster, touched: &BTreeSet<NodeName>, now: Now) {
         let progress = cluster.progress();
-        let [compiled, reached, _] = progress.map(|cfg| cfg.filter(|_| self.link.follows_nb_cfg));
+        let [compiled, reached, _] =
+            progress.map(|cfg| cfg.filter(|_| self.link.northbound.is_some()));
         let is_new = std::mem::replace(&mut self.reached, reached) != reached;
         let mut dirty = std::mem::take(&mut self.dirty);
         dirty.extend(touched.iter().cloned());
@@ -175,7 +176,8 @@ impl Feed {
         let before = self.nodes.get(name).and_then(|node| node.progress);
         let is_further = |cfg: &i64| before.is_none_or(|before| before.cfg != *cfg);
         let reached = reached.filter(|cfg| presence.is_connected && is_further(cfg));
-        let at_ms = i64::try_from(now.epoch_ms).unwrap_or(i64::MAX);
+        let at_ms = reached.and_then(|cfg| cluster.reached_at(cfg));
+        let at_ms = at_ms.unwrap_or(i64::try_from(now.epoch_ms).unwrap_or(i64::MAX));
         Some(Node {
             progress: reached.map(|cfg| Stamp { cfg, at_ms }).or(before),
             offer: offer.clone(),

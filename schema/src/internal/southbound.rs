@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_ovsdb::{DatabaseSchema, Operation, TableSchema};
+use weft_ovsdb::{DatabaseSchema, Operation, Row, TableSchema};
 
 use crate::table::table;
 use crate::{Table, column};
@@ -181,7 +181,7 @@ pub fn permit(operation: &Operation) -> Result<(), String> {
     let Some(table) = operation.table().filter(|_| !operation.is_read_only()) else {
         return Ok(());
     };
-    let has_free_ids = [SbGlobal::NAME, Chassis::NAME, ChassisPrivate::NAME].contains(&&**table);
+    let has_free_ids = WITH_NOTES.contains(&&**table);
     let is_free = |column: &str| has_free_ids && column == "external_ids";
     let is_permitted = match operation {
         Operation::Update { row, .. } => row.iter().all(|(column, _)| is_free(column)),
@@ -202,6 +202,29 @@ pub fn permit(operation: &Operation) -> Result<(), String> {
     })
 }
 
+/// Limits `external_ids` of a row, because the northbound database stores a copy.
+///
+/// # Errors
+/// The message for a client that writes more.
+pub fn limit_notes(row: &Row) -> Result<(), String> {
+    match row.get("external_ids").map_or(0, |it| it.to_string().len()) {
+        ..=NOTES_MAX => Ok(()),
+        bytes => Err(format!(
+            "external_ids has {bytes} bytes; write at most {NOTES_MAX}"
+        )),
+    }
+}
+
+/// The tables whose `external_ids` belong to clients.
+pub const WITH_NOTES: [&str; 3] = [SbGlobal::NAME, Chassis::NAME, ChassisPrivate::NAME];
+/// The columns that move on while no controller runs.
+pub const COUNTERS: &[(&str, &str)] = &[
+    (SbGlobal::NAME, "nb_cfg"),
+    (ChassisPrivate::NAME, "nb_cfg"),
+    (ChassisPrivate::NAME, "nb_cfg_timestamp"),
+];
+/// Neutron's agents write about 200 bytes.
+const NOTES_MAX: usize = 64 << 10;
 /// The version of OVN 23.03.
 const VERSION: &str = "20.27.0";
 const MAC_BINDING: &str = "MAC_Binding";
