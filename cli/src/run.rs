@@ -93,7 +93,7 @@ fn serve_status(sessions: &mut Sessions, database: Option<&Path>) {
 }
 
 /// Returns the configuration of the southbound view. Its clients have the same CA as those of the
-/// northbound database.
+/// northbound database, or that of the nodes.
 fn southbound(sessions: &Sessions, certificates: &Certificates) -> Result<SouthboundConfig> {
     let listen = sessions.sb_listen.clone();
     let tls =
@@ -104,9 +104,11 @@ fn southbound(sessions: &Sessions, certificates: &Certificates) -> Result<Southb
             )?),
             false => None,
         };
+    let nodes = || certificates::nodes(certificates, &sessions.nodes_certificates);
+    let tls = tls.map(|own| nodes().map(|it| weft_stream::internal::with_guests(own, it)));
     Ok(SouthboundConfig {
         listen,
-        tls,
+        tls: tls.transpose()?,
         loopback_port: None,
     })
 }

@@ -234,10 +234,10 @@ async fn accept(server: Server, listener: Listener, access: Access, cancel: Canc
             async move {
                 let finished = tokio::select! {
                     () = cancel.cancelled() => return,
-                    finished = incoming.finish() => finished,
+                    finished = weft_stream::internal::admit(incoming) => finished,
                 };
-                let stream = match finished {
-                    Ok(stream) => stream,
+                let (stream, guest) = match finished {
+                    Ok(admitted) => admitted,
                     Err(error) => return log_refusal(&FAILED_HANDSHAKES, &error),
                 };
                 // Only now, because a peer without a certificate must not take a client's place.
@@ -246,9 +246,9 @@ async fn accept(server: Server, listener: Listener, access: Access, cancel: Canc
                         format_args!("the server has {} clients already", Server::MAX_CLIENTS);
                     return log_refusal(&TOO_MANY_CLIENTS, &reason);
                 };
-                Client::new(server, stream, access, probe)
-                    .serve(cancel)
-                    .await;
+                let mut client = Client::new(server, stream, access, probe);
+                client.session.guest = guest;
+                client.serve(cancel).await;
             }
             .instrument(span),
         );

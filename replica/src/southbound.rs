@@ -9,9 +9,10 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use weft_controller::internal::Southbound;
 use weft_ovsdb::internal::{derived, restrict};
-use weft_ovsdb::{Connection, ListenOptions, Listening, Passive, Server};
+use weft_ovsdb::{Connection, Database, ListenOptions, Listening, Operation, Passive, Server};
 use weft_schema::internal::southbound;
 use weft_stream::Tls;
+use weft_stream::internal::PeerCertificate;
 
 use crate::tasks::Tasks;
 use crate::{Error, northbound};
@@ -21,7 +22,7 @@ use crate::{Error, northbound};
 pub struct SouthboundConfig {
     /// Addresses to listen on. Without any, there is no view.
     pub listen: Vec<Passive>,
-    /// Certificates for `pssl:` addresses.
+    /// Certificates for `pssl:` addresses. Their guests are nodes.
     pub tls: Option<Tls>,
     /// A further port on the loopback address, which another replica on the node may have.
     pub loopback_port: Option<u16>,
@@ -38,7 +39,7 @@ impl SouthboundConfig {
         for table in southbound::WITH_NOTES {
             server.constrain(table, southbound::limit_notes);
         }
-        restrict(&server, southbound::permit);
+        restrict(&server, permit);
         let (filled, is_filled) = oneshot::channel();
         let database = Connection::local(&server, southbound::DATABASE);
         let (view, cancel) = (link.clone().run(database, filled), tasks.cancel());
@@ -72,6 +73,25 @@ impl SouthboundConfig {
             listening.join().await;
         }
         Ok(())
+    }
+}
+
+/// Lets a client write what Neutron writes. With a `node`'s certificate, only in that node's rows.
+fn permit(
+    operation: &Operation,
+    view: &Database,
+    node: Option<&PeerCertificate>,
+) -> Result<(), String> {
+    southbound::permit(operation)?;
+    let writer = node.filter(|_| operation.table().is_some() && !operation.is_read_only());
+    let is_owner = |node: &PeerCertificate| {
+        southbound::node_of(operation, view).is_some_and(|it| node.is_of(it))
+    };
+    match writer.is_none_or(is_owner) {
+        true => Ok(()),
+        false => {
+            Err("a node's certificate may change only its own Chassis and Chassis_Private".into())
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use crate::dial::{DialError, Stream};
 use crate::places::{Place, Places};
 use crate::remote::Passive;
-use crate::tls::{Secured, Tls};
+use crate::tls::{PeerCertificate, Secured, Tls};
 
 /// A bound listener. It closes when it is dropped, and the file of a Unix socket is then deleted.
 #[derive(Debug)]
@@ -158,6 +158,21 @@ impl Incoming {
         };
         Ok(secured.map_err(late)??)
     }
+}
+
+/// Like [`Incoming::finish`]. Also returns the peer's certificate if it is a guest.
+///
+/// # Errors
+/// The same.
+pub async fn admit(
+    incoming: Incoming,
+) -> Result<(Box<dyn Stream>, Option<PeerCertificate>), DialError> {
+    if !matches!(incoming.0, Arrived::Tls(..)) {
+        return Ok((incoming.finish().await?, None));
+    }
+    let secured = incoming.secure().await?;
+    let guest = secured.is_guest.then(|| secured.certificate());
+    Ok((Box::new(secured), guest))
 }
 
 impl Drop for Listener {

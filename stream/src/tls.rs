@@ -16,6 +16,7 @@
 
 mod failure;
 mod files;
+pub(crate) mod guests;
 mod name;
 mod secured;
 mod trust;
@@ -32,13 +33,13 @@ use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::ServerName;
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::{NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+use tokio_rustls::{TlsConnector, TlsStream};
 use tracing::{info, warn};
 
 use self::failure::OwnCertificate;
@@ -47,6 +48,7 @@ pub(crate) use self::failure::date;
 use self::files::{Material, Stamp};
 pub use self::files::{TlsError, TlsFiles};
 pub use self::name::{PeerName, PeerNameError};
+pub use self::secured::PeerCertificate;
 pub(crate) use self::secured::Secured;
 use self::trust::Trust;
 use self::verify::{ExpectedName, ServerVerifier};
@@ -61,6 +63,8 @@ pub struct Tls {
     inner: Arc<Inner>,
     /// Listeners for peers that dial this process. Each stays open while a [`TlsClient`] uses it.
     listeners: Arc<tokio::sync::Mutex<BTreeMap<Passive, Weak<Callers>>>>,
+    /// See [`guests`].
+    guests: Option<Arc<Tls>>,
 }
 
 /// How to connect to one peer: with which key and certificate, and which name the peer's
@@ -97,6 +101,7 @@ struct Loaded {
     client_for_any: Arc<ClientConfig>,
     client_for_named: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
+    roots: Arc<RootCertStore>,
     /// Verifiers for the peers of open streams.
     servers: ServerVerifier,
     clients: Arc<dyn ClientCertVerifier>,
@@ -125,6 +130,7 @@ impl Tls {
                 dials: Semaphore::new(DIALS_MAX),
             }),
             listeners: Arc::default(),
+            guests: None,
         })
     }
 
@@ -154,19 +160,6 @@ impl Tls {
     #[must_use]
     pub fn files(&self) -> &TlsFiles {
         &self.inner.files
-    }
-
-    /// Performs the handshake with a peer that has dialled this process.
-    pub(crate) async fn accept(&self, stream: TcpStream) -> Result<Secured, TlsFailure> {
-        let loaded = self.refresh().await;
-        let acceptor = TlsAcceptor::from(Arc::clone(&loaded.server));
-        match acceptor.accept(stream).await {
-            Ok(stream) => {
-                let stream = TlsStream::Server(stream);
-                Ok(Secured::new(stream, Trust::new(self, loaded)))
-            }
-            Err(error) => Err(TlsFailure::from_handshake(error, &loaded.own_certificate)),
-        }
     }
 
     /// Reads the files again if they have changed, and returns the configurations to use now.
@@ -325,13 +318,12 @@ impl Loaded {
             WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider))
                 .build()
                 .map_err(|error| unusable(&error))?;
-        let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
-            .with_protocol_versions(&[&TLS13, &TLS12])
-            .map_err(|error| unusable(&error))?
-            .with_client_cert_verifier(Arc::clone(&verifier))
-            .with_cert_resolver(Arc::clone(&resolver) as Arc<_>);
-        server.session_storage = Arc::new(NoServerSessionStorage {});
-        server.send_tls13_tickets = 0;
+        let server = server_config(
+            &provider,
+            Arc::clone(&verifier),
+            Arc::clone(&resolver) as Arc<_>,
+        )
+        .map_err(|error| unusable(&error))?;
         Ok(Loaded {
             own_certificate: Arc::new(OwnCertificate {
                 files: files.clone(),
@@ -340,10 +332,25 @@ impl Loaded {
             client_for_any: client(ExpectedName::Any)?,
             client_for_named: client(ExpectedName::Dialled)?,
             server: Arc::new(server),
+            roots: Arc::clone(&roots),
             servers: ServerVerifier::new(roots, &provider, ExpectedName::Any),
             clients: verifier,
         })
     }
+}
+
+fn server_config(
+    provider: &Arc<CryptoProvider>,
+    verifier: Arc<dyn ClientCertVerifier>,
+    resolver: Arc<dyn ResolvesServerCert>,
+) -> Result<ServerConfig, rustls::Error> {
+    let mut config = ServerConfig::builder_with_provider(Arc::clone(provider))
+        .with_protocol_versions(&[&TLS13, &TLS12])?
+        .with_client_cert_verifier(verifier)
+        .with_cert_resolver(resolver);
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
+    Ok(config)
 }
 
 fn client_config(

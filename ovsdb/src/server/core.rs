@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tokio::sync::{Notify, oneshot, watch};
 use uuid::Uuid;
+use weft_stream::internal::PeerCertificate;
 
 use crate::database::{Attempt, COMPARED_MAX, Context, Database, Delta, Output, Refusal, Rule};
 use crate::framing::Limits;
@@ -50,8 +51,10 @@ pub(crate) struct Core {
     pub(super) permission: Option<Permission>,
 }
 
-/// Returns the reason for which a client over the wire may not use an operation.
-pub(super) type Permission = fn(&Operation) -> Result<(), String>;
+/// Returns the reason for which a client over the wire may not use an operation. It gets the
+/// client's certificate if that is a guest of the listener.
+pub(super) type Permission =
+    fn(&Operation, &Database, Option<&PeerCertificate>) -> Result<(), String>;
 
 /// Pending messages of a session.
 #[derive(Debug, Default)]

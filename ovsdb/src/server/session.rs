@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use uuid::Uuid;
+use weft_stream::internal::PeerCertificate;
 
 use crate::database::Refusal;
 use crate::jsonrpc::{self, Message};
@@ -29,6 +30,8 @@ use crate::watch::{Notation, Watch};
 pub(crate) struct Session {
     id: SessionId,
     access: Access,
+    /// The certificate of a guest of the listener.
+    pub(super) guest: Option<PeerCertificate>,
     monitors: Vec<Monitor>,
     /// Messages for the client.
     out: Outbox,
@@ -68,6 +71,7 @@ impl Session {
         Session {
             id,
             access,
+            guest: None,
             monitors: Vec::new(),
             out: Outbox::default(),
             probe,
@@ -203,6 +207,10 @@ impl Session {
             }
             "monitor_cond_change" => self.change_conditions(core, params),
             "monitor_cancel" => self.cancel_monitor(core, params),
+            "lock" | "steal" if self.guest.is_some() => {
+                let details = "this certificate may take no lock".to_owned();
+                Err(refused(Refusal::new("not allowed", details)))
+            }
             "lock" => self.lock(core, params, LockMode::Wait),
             "steal" => self.lock(core, params, LockMode::Steal),
             "unlock" => lock_name(params).and_then(|name| {
@@ -236,7 +244,8 @@ impl Session {
         let (mut decoded, mut bad) =
             transaction_from_json(operations, core.database(database).schema());
         if let Some(permission) = core.permission {
-            let mut verdicts = decoded.iter().map(permission).enumerate();
+            let verdict = |it| permission(it, core.database(database), self.guest.as_ref());
+            let mut verdicts = decoded.iter().map(verdict).enumerate();
             if let Some((index, reason)) = verdicts.find_map(|(at, it)| Some((at, it.err()?))) {
                 decoded.truncate(index);
                 bad = Some(Refusal::new("not allowed", reason));

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_ovsdb::{DatabaseSchema, Operation, Row, TableSchema};
+use weft_ovsdb::{Database, DatabaseSchema, Function, Operation, Row, TableSchema};
 
 use crate::table::table;
-use crate::{Table, column};
+use crate::{RowId, Table, column};
 
 /// Name of the database.
 pub const DATABASE: &str = "OVN_Southbound";
@@ -200,6 +200,35 @@ pub fn permit(operation: &Operation) -> Result<(), String> {
             "weft derives {table} from the northbound database and the nodes, so change those; clients may delete a chassis, and write external_ids of SB_Global, Chassis and Chassis_Private"
         )
     })
+}
+
+/// Returns the node whose rows alone an operation changes, by their UUID or name. `None` if it may
+/// change others.
+#[must_use]
+pub fn node_of<'a>(operation: &Operation, view: &'a Database) -> Option<&'a str> {
+    let (Operation::Update {
+        table, conditions, ..
+    }
+    | Operation::Mutate {
+        table, conditions, ..
+    }
+    | Operation::Delete { table, conditions }) = operation
+    else {
+        return None;
+    };
+    if ![Chassis::NAME, ChassisPrivate::NAME].contains(&&**table) {
+        return None;
+    }
+    let mut equal = conditions
+        .iter()
+        .filter(|it| it.function == Function::Equal);
+    let name = equal.find_map(|it| match &*it.column {
+        "name" => it.value.as_str(),
+        "_uuid" => view.row(table, it.value.as_uuid()?)?.get("name")?.as_str(),
+        _ => None,
+    })?;
+    let chassis = view.row(Chassis::NAME, RowId::<Chassis>::derived(name).uuid())?;
+    chassis.get("hostname")?.as_str()
 }
 
 /// Limits `external_ids` of a row, because the northbound database stores a copy.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use rustls::client::verify_server_name;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error, ProtocolVersion};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -30,6 +30,25 @@ pub(crate) struct Secured {
     /// The peer may still refuse this process's certificate. In TLS 1.3 a client learns of that
     /// only after the handshake.
     may_be_refused: bool,
+    /// True if only the CA of the listener's guests has accepted the peer.
+    pub(crate) is_guest: bool,
+}
+
+/// The certificate that a peer has shown.
+#[derive(Clone, Debug)]
+pub struct PeerCertificate(Option<CertificateDer<'static>>);
+
+impl PeerCertificate {
+    /// Returns whether it is a certificate of the node with this name.
+    #[must_use]
+    pub fn is_of(&self, node: &str) -> bool {
+        PeerName::new(node).is_ok_and(|it| self.verify(it.server_name()).is_ok())
+    }
+
+    fn verify(&self, name: &ServerName<'_>) -> Result<(), Error> {
+        let certificate = self.0.as_ref().ok_or(Error::NoCertificatesPresented)?;
+        verify_server_name(&ParsedCertificate::try_from(certificate)?, name)
+    }
 }
 
 impl Secured {
@@ -42,6 +61,7 @@ impl Secured {
             own_certificate: Arc::clone(&trust.loaded.own_certificate),
             trust,
             may_be_refused,
+            is_guest: false,
         }
     }
 
@@ -57,9 +77,15 @@ impl Secured {
         Some(certificate.validity().not_after.timestamp())
     }
 
+    /// Returns the peer's certificate.
+    pub(crate) fn certificate(&self) -> PeerCertificate {
+        let shown = self.stream.get_ref().1.peer_certificates();
+        PeerCertificate(shown.and_then(<[_]>::first).cloned())
+    }
+
     /// Returns whether the peer's certificate contains this name.
     pub(crate) fn has_name(&self, name: &PeerName) -> bool {
-        self.verify(name.server_name()).is_ok()
+        self.certificate().verify(name.server_name()).is_ok()
     }
 
     /// Lists the names in the peer's certificate, for messages.
@@ -67,20 +93,13 @@ impl Secured {
         // rustls lists the names only when verification fails, so a name is verified that no
         // certificate has.
         let unused = unused_name();
-        match self.verify(&unused) {
+        match self.certificate().verify(&unused) {
             Err(Error::InvalidCertificate(CertificateError::NotValidForNameContext {
                 presented,
                 ..
             })) => names(&presented),
             _ => unused.to_str().into_owned(),
         }
-    }
-
-    fn verify(&self, name: &ServerName<'_>) -> Result<(), Error> {
-        let shown = self.stream.get_ref().1.peer_certificates();
-        let certificate = shown.and_then(<[_]>::first);
-        let certificate = certificate.ok_or(Error::NoCertificatesPresented)?;
-        verify_server_name(&ParsedCertificate::try_from(certificate)?, name)
     }
 
     /// Returns the error with its cause, or `None` if the peer has merely ended the stream.

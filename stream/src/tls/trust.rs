@@ -49,7 +49,7 @@ impl Trust {
         Ok(())
     }
 
-    fn is_accepted(&self, stream: &TlsStream<TcpStream>, by: &Loaded) -> bool {
+    pub(super) fn is_accepted(&self, stream: &TlsStream<TcpStream>, by: &Loaded) -> bool {
         let Some([own, chain @ ..]) = stream.get_ref().1.peer_certificates() else {
             return false;
         };
