@@ -79,6 +79,7 @@ mod samples;
 mod selections;
 mod services;
 mod southbound;
+mod southbound_clients;
 mod spoofing;
 mod standalone;
 mod standby;
@@ -351,6 +352,8 @@ cases! {
     robustness::shrinking_keeps_only_the_steps_that_a_failure_needs,
     southbound::ovn_sbctl_shows_the_nodes_and_their_ports,
     southbound::the_southbound_view_accepts_neutrons_writes_and_no_others,
+    southbound_clients::a_client_of_the_view_receives_no_row_again_after_a_restart,
+    southbound_clients::a_certificate_of_a_node_reads_the_view_and_writes_only_its_own_rows,
     tls::a_nodes_certificate_gives_no_access_to_other_nodes,
     tls::replacing_certificates_and_their_ca_loses_no_packet,
     tls::nodes_that_connect_to_the_controller_work_like_all_others,

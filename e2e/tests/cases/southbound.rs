@@ -190,7 +190,7 @@ pub(super) async fn sbctl(command: &str) -> Result<String> {
 }
 
 /// Returns what a program prints. Fails on a warning too, such as that of a missing table.
-async fn run(command: &mut Command) -> Result<String> {
+pub(super) async fn run(command: &mut Command) -> Result<String> {
     let output = command.output().await?;
     let complaint = String::from_utf8_lossy(&output.stderr);
     let is_clean = output.status.success() && complaint.is_empty();

@@ -365,7 +365,7 @@ fn history_returns_missed_changes_or_that_it_no_longer_has_them() {
     };
     database.transact(&[delete]).expect("fits");
     let missed = |id| {
-        let delta = database.history().since(id, database.last_id())?;
+        let delta = database.missed(id)?;
         Some(
             delta
                 .rows
@@ -392,10 +392,7 @@ fn history_returns_missed_changes_or_that_it_no_longer_has_them() {
         };
         database.transact(&[update]).expect("fits");
     }
-    assert!(
-        database.history().since(id, database.last_id()).is_none(),
-        "history is bounded"
-    );
+    assert!(database.missed(id).is_none(), "history is bounded");
 }
 
 #[test]

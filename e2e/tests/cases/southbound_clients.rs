@@ -1,0 +1,136 @@
+//! Clients of the southbound view: across a restart of the controller, and on nodes.
+
+use anyhow::{Context, Result, bail, ensure};
+use tokio::process::Command;
+use tokio::time::timeout;
+use weft_fabric::patience::{patient, scaled};
+use weft_ovsdb::{Connection, Event, MonitorTable, Remote};
+use weft_schema::internal::southbound::{DATABASE, database_schema};
+use weft_stream::pki::{Directory, Existing, Period};
+use weft_stream::{PeerName, TlsFiles};
+
+use super::inspect::eventually;
+use super::lab::{self, Lab, PATIENCE};
+use super::model::{joined, pod, without};
+use super::programs::{Database, Reach, Setting};
+use super::southbound::{SB, prints, run, sbctl, serve, shows};
+
+pub(super) async fn a_client_of_the_view_receives_no_row_again_after_a_restart() -> Result<()> {
+    let apart = Setting::Apart(Database::Weft, Reach::Sockets);
+    lab::run_as(apart, 2, "", async |lab| {
+        serve(lab)?;
+        lab.flows_are_as_computed().await?;
+        let mut rows = String::from("ls-add blue\nlr-add gw\n");
+        rows += &joined("gw", "blue", "0a:00:00:00:01:01", "10.81.0.1/24");
+        rows += &pod("blue", "a", "n1", "0a:00:00:00:81:02 10.81.0.2");
+        lab.nbctl(&(rows + "lrp-set-gateway-chassis gw-blue n2"))
+            .await?;
+        lab.pods(["hand/a"]).await?;
+        shows("n1 hand_a, n2 cr-gw-blue").await?;
+        prints("get Port_Binding hand_a up", "true").await?;
+        sbctl("set Chassis_Private n1 external_ids:agent=metadata").await?;
+        eventually(async || {
+            let stored = lab.nbctl("get NB_Global . external_ids").await?;
+            ensure!(stored.contains("metadata"), "{stored}");
+            Ok(())
+        })
+        .await?;
+        let client = Connection::connect(Remote::Unix(SB.into()), DATABASE, patient());
+        let tables = database_schema().tables.into_keys().map(MonitorTable::new);
+        let mut monitor = client.monitor(tables.collect()).await?;
+        monitor.next().await.context("no rows")?;
+
+        // Neutron checks its agents in this way, also while no controller runs.
+        lab.kill_weft()?;
+        lab.nbctl("set NB_Global . nb_cfg=7000").await?;
+        lab.restart_weft()?;
+        let mut current = 0;
+        while current < 3 {
+            let changes = match timeout(scaled(PATIENCE), monitor.next()).await? {
+                Some(Event::Disconnected { .. }) => continue,
+                Some(Event::Changes(changes)) => changes,
+                other => bail!("the client has received {other:?}"),
+            };
+            for change in changes {
+                let has_counters = ["SB_Global", "Chassis_Private"].contains(&&*change.table);
+                ensure!(has_counters, "{change:?}");
+                let row = change.row.context("a row is gone")?;
+                current += usize::from(row.get("nb_cfg") == Some(&7000_i64.into()));
+            }
+        }
+        prints("get Chassis_Private n1 external_ids:agent", "metadata").await?;
+        without(lab, &["blue"], &["gw"]).await
+    })
+    .await
+}
+
+pub(super) async fn a_certificate_of_a_node_reads_the_view_and_writes_only_its_own_rows()
+-> Result<()> {
+    lab::run(2, "", async |lab| {
+        let [controller, n1] = serve_with_tls(lab)?;
+        shows("n1, n2").await?;
+        let found = eventually(async || sbctl_as(&n1, "get Chassis n2 hostname").await).await?;
+        ensure!(found == "n2", "{found}");
+        sbctl_as(&n1, "set Chassis_Private n1 external_ids:agent=own").await?;
+        let long = format!("set Chassis n1 external_ids:long={}", "x".repeat(70_000));
+        for (command, reason) in [
+            (
+                "set Chassis_Private n2 external_ids:agent=foreign",
+                "its own",
+            ),
+            ("set SB_Global . external_ids:agent=foreign", "its own"),
+            ("destroy Chassis n2", "its own"),
+            ("set Chassis n1 hostname=n2", "weft derives"),
+            (&long, "write at most"),
+        ] {
+            let refusal = sbctl_as(&n1, command).await.err();
+            ensure!(
+                refusal.is_some_and(|it| it.to_string().contains(reason)),
+                "{command:.60}"
+            );
+        }
+        sbctl_as(&controller, "set Chassis_Private n2 external_ids:agent=any")
+            .await
+            .map(drop)
+    })
+    .await
+}
+
+/// Restarts the controller with a view that also listens at [`SECURE`]. Returns the files of a
+/// client with a controller's certificate, and of one on n1.
+pub(super) fn serve_with_tls(lab: &mut Lab) -> Result<[TlsFiles; 2]> {
+    let period = PERIOD;
+    let pki = Directory::init("/run/weft/view-pki".as_ref(), period)?;
+    let n1 = pki
+        .node(&PeerName::new("n1")?, period, Existing::Refuse)?
+        .files;
+    let mut own = pki
+        .controller(&PeerName::new("view")?, period, Existing::Refuse)?
+        .files;
+    own.ca_certificate = pki.controllers_ca();
+    let nodes = format!("--nodes-ca-cert={}", pki.nodes_ca().display());
+    let listen = "--sb-listen=pssl:6642:127.0.0.1".to_owned();
+    for option in options(&own).into_iter().chain([nodes, listen]) {
+        lab.programs.add_controller_option(&option);
+    }
+    serve(lab)?;
+    Ok([own, n1])
+}
+
+async fn sbctl_as(files: &TlsFiles, command: &str) -> Result<String> {
+    let mut sbctl = Command::new("ovn-sbctl");
+    sbctl.arg(format!("--timeout={}", scaled(PATIENCE).as_secs()));
+    sbctl.args(["--db", SECURE]).args(options(files));
+    run(sbctl.args(command.split(' '))).await
+}
+
+fn options(files: &TlsFiles) -> [String; 3] {
+    [
+        format!("--private-key={}", files.private_key.display()),
+        format!("--certificate={}", files.certificate.display()),
+        format!("--ca-cert={}", files.ca_certificate.display()),
+    ]
+}
+
+/// The loopback address is that of the case's own namespace.
+const SECURE: &str = "ssl:127.0.0.1:6642";
