@@ -212,3 +212,10 @@ impl Lock {
         let _ = self.held.wait_for(|held| !*held).await;
     }
 }
+
+/// Waits until a lock is held. Returns false if the connection breaks before that.
+pub async fn await_grant(lock: &mut Lock) -> bool {
+    // The end of a connection sends `false` again.
+    let is_held = *lock.held.borrow_and_update();
+    is_held || lock.held.changed().await.is_ok() && lock.is_held()
+}

@@ -5,16 +5,19 @@
 //! ```
 //!
 //! A controller that loses its only server keeps running, since that server is probably down and
-//! gives the lock to no other. A cluster may have a new leader that only the others reach.
+//! gives the lock to no other. A cluster may have a new leader that only the others reach, so there
+//! it keeps running for [`ELECTION`]. The others leave the lock to it for that time.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use weft_controller::internal::Southbound;
 use weft_controller::nodes::{self, Nodes};
+use weft_ovsdb::internal::await_grant;
 use weft_ovsdb::{Connection, Lock};
 use weft_stream::Tls;
 
@@ -51,11 +54,12 @@ pub async fn run_or_stand_by(
             info!("standing by");
             controller.stand_by();
         }
-        match cancel.run_until_cancelled(lock.held()).await {
+        let waiting = controller.await_lock(&mut lock, is_cluster);
+        match cancel.run_until_cancelled(waiting).await {
             None => return Ok(()),
-            Some(false) => return Err(weft_ovsdb::Error::Closed.into()),
-            Some(true) => info!("this controller has the lock"),
+            Some(outcome) => outcome?,
         }
+        info!("this controller has the lock");
         let turn = cancel.child_token();
         let running = controller.run(view.clone(), turn.clone());
         tokio::pin!(running);
@@ -123,6 +127,24 @@ impl Controller {
         }
     }
 
+    /// Waits for the lock. After a cluster has lost its leader, the running controller comes first.
+    async fn await_lock(&self, lock: &mut Lock, is_cluster: bool) -> Result<(), weft_ovsdb::Error> {
+        loop {
+            let is_interrupted = is_cluster && !await_grant(lock).await;
+            if !is_interrupted {
+                return lock
+                    .held()
+                    .await
+                    .then_some(())
+                    .ok_or(weft_ovsdb::Error::Closed);
+            }
+            let end = Instant::now() + ELECTION;
+            while let Err(weft_ovsdb::Error::Timeout { .. }) = self.northbound.unlock(LOCK).await {}
+            sleep_until(end).await;
+            *lock = self.request_lock().await?;
+        }
+    }
+
     /// Makes queries report that no controller runs here.
     fn stand_by(&self) {
         self.inspection.attach(Parts {
@@ -134,11 +156,11 @@ impl Controller {
 
 /// Waits until another controller has the lock, or may have it.
 async fn deposed(northbound: &Connection, lock: &mut Lock, is_cluster: bool) {
+    if is_cluster {
+        return deposed_in_cluster(northbound, lock).await;
+    }
     loop {
         lock.lost().await;
-        if is_cluster {
-            return;
-        }
         // After a reconnect, this answer follows the one about the lock.
         match northbound.transact(Vec::new()).await {
             Ok(_) if !lock.is_held() && northbound.trouble().borrow().is_empty() => return,
@@ -148,6 +170,45 @@ async fn deposed(northbound: &Connection, lock: &mut Lock, is_cluster: bool) {
     }
 }
 
+/// Waits until the lock is lost, and no new leader has returned it in time.
+///
+/// The time counts from the leader's last reply. If only this controller is cut off, it therefore
+/// stops about when the leader's probe gives the lock to another.
+async fn deposed_in_cluster(northbound: &Connection, lock: &mut Lock) {
+    loop {
+        let mut heard = Instant::now();
+        let confirming = async {
+            loop {
+                tokio::time::sleep(MOMENT).await;
+                if northbound.transact(Vec::new()).await.is_ok() {
+                    heard = Instant::now();
+                }
+            }
+        };
+        tokio::select! {
+            () = lock.lost() => {}
+            () = confirming => {}
+        }
+        let refused = async {
+            let reconnected = async {
+                while northbound.transact(Vec::new()).await.is_err() {
+                    tokio::time::sleep(PAUSE).await;
+                }
+            };
+            let _no_leader = timeout_at(heard + ELECTION - MOMENT, reconnected).await;
+            tokio::time::sleep(MOMENT).await;
+        };
+        tokio::select! {
+            true = lock.held() => info!("the database's leader has returned the lock"),
+            () = refused => return,
+        }
+    }
+}
+
+/// Time that a cluster gets to elect a leader. A server gives a silent client up after as long.
+const ELECTION: Duration = Duration::from_secs(10);
+/// Time in which a standby passes the lock on, and between two questions to the leader.
+const MOMENT: Duration = Duration::from_secs(1);
 /// The name of the lock.
 const LOCK: &str = "weft_controller";
 /// Time between two questions to a server that does not answer.

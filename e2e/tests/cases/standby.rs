@@ -50,12 +50,23 @@ pub(super) async fn weft_follows_the_leader_of_a_database_cluster_and_waits_for_
         let [a, b] = lab.pods(["shop/a", "shop/b"]).await?;
         let (before, streams) = (dump(lab).await?, lab::streams(&a, &b)?);
 
+        lab.programs.start_one(Role::Standby)?;
+        let second = format!("status --check --socket {STANDBY_SOCKET}");
+        answers(&second, 3, &[STANDS_BY]).await?;
+        lab.await_log(&["standing by"]).await?;
+
         // The founder is the first leader. The pod's rows are written during the election.
         lab.programs.kill(Role::Member(0))?;
         add_pod(lab, "shop/c").await?;
         let [_, _, c] = lab.pods(["shop/a", "shop/b", "shop/c"]).await?;
         lab::must_reach(&a, &c, Family::Ipv4).await?;
         answers(&format!("lsp-list shop --db {}", members()), 0, &["shop_c"]).await?;
+        let starts = lab
+            .weft_log()
+            .matches("this controller has the lock")
+            .count();
+        ensure!(starts == 1, "controllers have started {starts} times");
+        lab.programs.kill(Role::Standby)?;
 
         lab.programs.kill(Role::Member(1))?;
         answers(
