@@ -126,5 +126,6 @@ pub mod internal {
     pub use crate::tap::tunnel_probe::encrypted_probe;
     pub use crate::trace::excerpt::{assume_resolved, trace_domain_names, trace_with_holders};
     pub use crate::unit::responder::back_to_asker;
+    pub use crate::unit::virtual_port::read_virtual_parent;
     pub use crate::vxlan::tunnel_fault;
 }

@@ -38,7 +38,7 @@ pub(crate) mod responder;
 mod router_port;
 mod tagged;
 pub(crate) mod tunnel_entry;
-mod virtual_port;
+pub(crate) mod virtual_port;
 
 use std::sync::Arc;
 

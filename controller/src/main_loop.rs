@@ -669,7 +669,9 @@ impl Main {
             others.send_if_modified(|last| std::mem::replace(last, own) != own);
         }
         let touched = std::mem::take(&mut self.touched);
+        let parents = self.cluster.take_virtual_parents();
         if let Some(southbound) = &mut self.southbound {
+            southbound.set_virtual_parents(parents);
             if let Some(holders) = weft_inspect::internal::take_router_holders(&mut self.observer) {
                 southbound.set_holders(holders);
             }

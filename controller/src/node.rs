@@ -85,6 +85,8 @@ pub(crate) enum Report {
     Refused(Vec<Refusal>),
     /// Endpoints that are now online (`true`) or offline.
     Endpoints(Vec<(Endpoint, bool)>),
+    /// Virtual ports, each with the parent that has announced its address.
+    VirtualParents(Vec<(Uuid, Uuid)>),
     /// What a probe of the node's host has shown.
     Host(HostStatus),
     /// The counters of the switch, every few probe intervals.

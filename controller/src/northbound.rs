@@ -39,6 +39,9 @@ use addressing::{Addressing, derive};
 
 mod addressing;
 mod needs;
+mod virtual_ports;
+
+pub(crate) use virtual_ports::ParentChanges;
 
 pub use needs::{SchemaMismatch, monitored};
 
@@ -107,6 +110,7 @@ pub struct Northbound {
     /// a client writes a new network.
     remembered: BTreeSet<RowKey>,
     health_checks: health_check::Results,
+    virtual_ports: virtual_ports::VirtualPorts,
     extra_changes: Vec<ExtraChange>,
 }
 
@@ -300,6 +304,7 @@ impl Northbound {
             known.up = Some(up);
             self.up_pending.insert(*uuid);
             self.health_checks.touch(port);
+            self.virtual_ports.touch(port);
         }
     }
 
@@ -356,6 +361,7 @@ impl Northbound {
             port.is_none_or(|port| port.up == Some(false))
         };
         operations.extend(self.health_checks.write_back(is_down));
+        operations.extend(self.write_virtual_parents());
         operations
     }
 
@@ -471,6 +477,7 @@ impl Northbound {
                 let name: Arc<str> = old.name.as_str().into();
                 self.port_names.remove(&name);
                 self.health_checks.touch(&name);
+                self.virtual_ports.touch(&name);
                 update.terms.push((name.clone(), None));
                 update.nested.push((name.clone(), None));
                 update.answers.insert(name);
@@ -481,6 +488,7 @@ impl Northbound {
             let name: Arc<str> = row.name.as_str().into();
             self.port_names.insert(name.clone(), uuid);
             self.health_checks.touch(&name);
+            self.virtual_ports.touch(&name);
             update.terms.push((name.clone(), terms(row)));
             update.nested.push((name.clone(), parent(row)));
             update.answers.insert(name);
@@ -692,9 +700,12 @@ fn without_up(port: &Row) -> impl Iterator<Item = (&Arc<str>, &Datum)> {
 }
 
 fn without_progress(global: &NbGlobal) -> NbGlobal {
-    let mut row = global.clone();
+    let (mut row, own) = (
+        global.clone(),
+        [NODE_RECORD, VIEW_NOTES, virtual_ports::PARENT],
+    );
     row.external_ids
-        .retain(|key, _| !key.starts_with(NODE_RECORD) && !key.starts_with(VIEW_NOTES));
+        .retain(|key, _| !own.iter().any(|it| key.starts_with(it)));
     NbGlobal {
         nb_cfg: 0,
         nb_cfg_timestamp: 0,

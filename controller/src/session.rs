@@ -345,6 +345,11 @@ impl Session {
         self.packets.domain_names.take_resolved()
     }
 
+    /// Returns the virtual ports that were announced since the last call, each with its parent.
+    pub(crate) fn take_virtual_parents(&mut self) -> Vec<(uuid::Uuid, uuid::Uuid)> {
+        std::mem::take(&mut self.packets.virtual_parents.heard)
+    }
+
     /// Returns the time for the next [`Event::Tick`], if one is needed.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {

@@ -59,6 +59,16 @@ pub const PASSTHRU: &str = "vlan-passthru";
 /// Option of a virtual port: the ports that may have its address.
 pub const VIRTUAL_PARENTS: &str = "virtual-parents";
 
+/// Returns the names in that option. A port of another type has none.
+pub fn virtual_parents(port: &crate::nb::LogicalSwitchPort) -> impl Iterator<Item = &str> {
+    let list = port
+        .options
+        .get(VIRTUAL_PARENTS)
+        .filter(|_| port.kind == "virtual");
+    let names = list.into_iter().flat_map(|it| it.split(','));
+    names.map(str::trim).filter(|it| !it.is_empty())
+}
+
 /// The TTL with which a host offers its switch a packet that it would otherwise forward itself. The
 /// router returns the packet if no Service takes it.
 pub const OFFERED_TTL: u8 = 30;

@@ -76,6 +76,8 @@ kinds! {
     StaleNeighbour = 22, Some(STALE_NEIGHBOURS), Own;
     /// The packet is a neighbour's reply, from which the switch has learned a MAC.
     NeighbourReply = 23, Some(NEIGHBOUR_REPLIES), Own;
+    /// The packet is a copy in which a parent announces the address of its virtual port.
+    VirtualParent = 24, Some(VIRTUAL_PARENTS), Own;
 }
 
 /// A tenth of a Linux host's own limit (`icmp_msgs_per_sec`), because one controller answers for
@@ -120,6 +122,11 @@ const NEIGHBOUR_REPLIES: Meter = Meter {
     id: 8,
     rate: 500,
     meaning: "copies of the ARP and ND replies of neighbours, for the packets that wait",
+};
+const VIRTUAL_PARENTS: Meter = Meter {
+    id: 9,
+    rate: 100,
+    meaning: "copies of the ARP and ND messages in which parents announce virtual addresses",
 };
 
 /// A pod that asks for both families with three search domains gets eight answers for a name.

@@ -3,20 +3,27 @@
 //! The port has no interface, and the switch does not answer for its address. So the parent that
 //! has the address answers itself, and routers learn its MAC like that of any
 //! [neighbour](super::neighbour). The flows here keep them from learning it from other ports.
+//! They also report that parent to the controller, which shows it to clients.
 //!
 //! Must not: depend on the parent that has the address. It moves without the controller.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use etherparse::EtherType;
+use openflow_rs::{Field, Match};
 use uuid::Uuid;
-use weft_schema::internal::VIRTUAL_PARENTS;
+use weft_expr::Action;
+use weft_schema::internal::virtual_parents;
 
-use super::draft::{Draft, datapath_key, port_key};
+use super::draft::{Draft, datapath_key, physical_flow, port_key};
 use super::neighbour;
+use crate::announcement::{ADVERTISEMENT, discovery};
 use crate::cell::{self, Reader};
 use crate::logical_flow::{NodeSet, Scope};
 use crate::model::SwitchPort;
+use crate::packet::kind::Kind;
+use crate::pipeline::{Stage, priority, register::INPORT};
 use crate::topology::switch_port::diagnostic;
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, port: &SwitchPort) {
@@ -31,26 +38,65 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, po
         );
         return reader.diagnose(diagnostic(&row, "options", message));
     };
-    let has_routers = !reader.is_empty(cell::RouterPortsOn(port.switch));
-    let Some(switch) = datapath_key(reader, port.switch).filter(|_| has_routers) else {
+    let Some(switch) = datapath_key(reader, port.switch) else {
         return;
     };
     // Clients may name a parent before they create it, so only `weft status` reports that.
-    let parents = option(VIRTUAL_PARENTS).split(',').filter_map(|name| {
-        let parent = reader.first(cell::SwitchPortsNamed(Arc::from(name.trim())))?;
-        port_key(reader, port.switch, parent)
+    let parents = virtual_parents(&row).filter_map(|name| {
+        let parent = reader.first(cell::SwitchPortsNamed(Arc::from(name)))?;
+        Some((parent, port_key(reader, port.switch, parent)?))
     });
-    let parents = Vec::from_iter(parents);
+    let (parents, keys): (Vec<_>, Vec<_>) = parents.unzip();
     draft.own("Logical_Switch_Port", uuid, &port.name);
     let (nodes, except) = (NodeSet::Domain(port.switch), None);
     let domain = Scope::On { nodes, except };
-    neighbour::learn_only_from(
-        reader,
-        draft,
-        &domain,
-        (port.switch, switch, address),
-        &parents,
-    );
+    if !reader.is_empty(cell::RouterPortsOn(port.switch)) {
+        let learned = (port.switch, switch, address);
+        neighbour::learn_only_from(reader, draft, &domain, learned, &keys);
+    }
+    let (stage, kind) = (Stage::LsInArpRsp, Kind::VirtualParent);
+    let next = draft.actions(reader, stage, &[Action::next()]);
+    for (parent, key) in parents.into_iter().zip(keys) {
+        let userdata = kind.userdata([uuid, parent].map(Uuid::into_bytes).as_flattened());
+        let actions = [&[kind.action(userdata)], &next[..]].concat();
+        for message in announcements(address) {
+            let from = message
+                .exact(Field::Metadata, switch.get())
+                .exact(Field::Reg(INPORT), key.get());
+            let flow = physical_flow(
+                stage.table(),
+                priority::VIRTUAL_PARENT,
+                from,
+                actions.clone(),
+            );
+            draft.physical(&domain, flow);
+        }
+    }
+}
+
+/// Returns the virtual port and the parent that the userdata of a report names.
+#[must_use]
+pub fn read_virtual_parent(userdata: &[u8]) -> Option<(Uuid, Uuid)> {
+    let (port, parent) = Kind::VirtualParent.body(userdata)?.split_first_chunk()?;
+    Some((Uuid::from_bytes(*port), Uuid::from_slice(parent).ok()?))
+}
+
+/// Returns the matches of the messages in which a port states that it has an address.
+fn announcements(address: IpAddr) -> Vec<Match> {
+    match address {
+        IpAddr::V4(address) => {
+            let arp = Match::new().exact(Field::EthType, EtherType::ARP.0);
+            let from = arp.exact(Field::ArpSpa, address.to_bits());
+            let gratuitous = from.clone().exact(Field::ArpTpa, address.to_bits());
+            vec![
+                gratuitous.exact(Field::ArpOp, 1u8),
+                from.exact(Field::ArpOp, 2u8),
+            ]
+        }
+        IpAddr::V6(address) => {
+            vec![discovery(Match::new(), ADVERTISEMENT).exact(Field::NdTarget, address.to_bits())]
+        }
+    }
 }
 
 const ADDRESS: &str = "virtual-ip";

@@ -9,10 +9,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use uuid::Uuid;
 use weft_compiler::NodeName;
 
 use super::Cluster;
 use super::bound_ports::Stage;
+use crate::northbound::ParentChanges;
 
 /// Ports that are `up` according to their rows, but not claimed yet.
 #[derive(Debug, Default)]
@@ -84,5 +86,23 @@ impl Cluster {
                 }
             }
         }
+        self.northbound.settle_virtual_ports();
+    }
+
+    /// Takes virtual ports with the parents that announce them. A node reports only its own ports.
+    pub(crate) fn set_virtual_parents(&mut self, node: &NodeName, all: Vec<(Uuid, Uuid)>) {
+        let is_local = |name: &str| {
+            self.bound
+                .get(name)
+                .is_some_and(|it| it.bound.node == *node)
+        };
+        for pair in all {
+            self.northbound.set_virtual_parent(pair, is_local);
+        }
+    }
+
+    /// Returns the virtual ports whose parent has changed since the last call.
+    pub(crate) fn take_virtual_parents(&mut self) -> ParentChanges {
+        self.northbound.take_virtual_parents()
     }
 }

@@ -131,6 +131,10 @@ impl Main {
                 self.handle(Event::Refused(node, ports));
             }
             Report::Endpoints(endpoints) => self.handle(Event::Judged(node, endpoints)),
+            Report::VirtualParents(parents) => {
+                self.cluster.set_virtual_parents(&node, parents);
+                self.handle(Event::Tick);
+            }
             Report::Host(found) => self.set_host(&node, Some(found)),
             Report::Acknowledged(generation) => {
                 status.acknowledged = generation;

@@ -26,6 +26,7 @@ mod health_checks;
 mod host_probes;
 mod neighbours;
 mod replies;
+mod virtual_parents;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -76,6 +77,7 @@ pub(super) struct Packets {
     dhcp: dhcp::Dhcp,
     advertisements: advertisements::Advertisements,
     pub(super) dns: dns::Dns,
+    pub(super) virtual_parents: virtual_parents::VirtualParents,
     health_checks: health_checks::HealthChecks,
     host_probes: host_probes::HostProbes,
     announcements: announcements::Announcements,
@@ -102,6 +104,7 @@ impl Packets {
             dhcp: dhcp::Dhcp,
             advertisements: advertisements::Advertisements::default(),
             dns: dns::Dns::new(),
+            virtual_parents: virtual_parents::VirtualParents::new(),
             health_checks: health_checks::HealthChecks::new(),
             host_probes: host_probes::HostProbes::new(probe),
             announcements: announcements::Announcements::default(),
@@ -124,6 +127,7 @@ impl Packets {
             Kind::HostProbe => &mut self.host_probes,
             Kind::AclLog => &mut self.acl_logs,
             Kind::Claim => &mut self.announcements,
+            Kind::VirtualParent => &mut self.virtual_parents,
             Kind::Dhcp => &mut self.dhcp,
             Kind::DnsQuery => &mut self.dns,
             Kind::RouterSolicitation => &mut self.advertisements,

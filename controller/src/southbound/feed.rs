@@ -15,7 +15,7 @@ use weft_schema::nb::{Change, LogicalSwitchPort};
 use super::Southbound;
 use super::news::{Global, News, Node};
 use crate::cluster::{Cluster, Now};
-use crate::northbound::Stamp;
+use crate::northbound::{ParentChanges, Stamp};
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -75,6 +75,15 @@ impl Feed {
         let changed = Vec::from_iter(changed.map(|it| (*it, new(it).cloned())));
         if !changed.is_empty() {
             self.link.news.leave(|news| news.holders.extend(changed));
+        }
+    }
+
+    /// Sends the changed parents of virtual ports.
+    pub(crate) fn set_virtual_parents(&self, changed: ParentChanges) {
+        if !changed.is_empty() {
+            self.link
+                .news
+                .leave(|news| news.virtual_parents.extend(changed));
         }
     }
 

@@ -12,7 +12,7 @@ use weft_schema::nb::Change;
 
 use crate::chassis::Offer;
 use crate::cluster::Presence;
-use crate::northbound::Stamp;
+use crate::northbound::{ParentChanges, Stamp};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -23,6 +23,7 @@ pub(super) struct News {
     pub(super) bindings: BTreeMap<Arc<str>, Option<NodeName>>,
     /// The same for the targets of migrations.
     pub(super) targets: BTreeMap<Arc<str>, Option<NodeName>>,
+    pub(super) virtual_parents: ParentChanges,
     pub(super) assignments: Assignments,
     /// Nodes that hold routers with a gateway port.
     pub(super) holders: BTreeMap<Uuid, Option<NodeName>>,

@@ -46,6 +46,7 @@ pub(super) struct View {
     bindings: HashMap<Arc<str>, NodeName>,
     /// The nodes that ports migrate to.
     targets: HashMap<Arc<str>, NodeName>,
+    virtual_parents: HashMap<Arc<str>, Arc<str>>,
     handovers: Handovers,
     up: HashSet<Uuid>,
     /// The dependencies of each `Port_Binding`, by its name.
@@ -72,7 +73,7 @@ pub(super) struct Rows {
 enum Read {
     /// The chassis of a node.
     Chassis(NodeName),
-    /// The node of the port that it is nested in.
+    /// The node of the port that it is nested in, or of its virtual parent.
     Parent(Arc<str>),
     /// The node of its router, or its own if it is an external port.
     Residence(Uuid),
@@ -112,6 +113,10 @@ impl View {
         for (port, node) in news.targets {
             set(&mut self.targets, Arc::clone(&port), node);
             self.mark_readers(&Read::Parent(Arc::clone(&port)));
+            self.dirty.ports.insert(port);
+        }
+        for (port, parent) in news.virtual_parents {
+            set(&mut self.virtual_parents, Arc::clone(&port), parent);
             self.dirty.ports.insert(port);
         }
         for (datapath, key) in news.assignments.datapaths {
@@ -343,7 +348,8 @@ impl View {
         match self.ports.get(port)? {
             Port::Switch(own) => {
                 row = port::of_switch(own);
-                let parent = row.parent_port.as_deref();
+                row.virtual_parent = self.virtual_parents.get(name).map(ToString::to_string);
+                let parent = row.virtual_parent.as_deref().or(row.parent_port.as_deref());
                 let requested = own.options.get(keys::REQUESTED_CHASSIS);
                 let (requested, further) = requested.map(|it| requested_nodes(it)).unzip();
                 let [requested, further] =

@@ -23,6 +23,7 @@ use super::machine::Machine;
 use super::model::{joined, pod, quoted, without};
 use super::packet::{ARP, BROADCAST, IPV4, arp, contains, ethernet, udp};
 use super::programs::{Database, Reach, Setting};
+use super::southbound;
 
 const A: &str = "0a:58:0a:55:00:0b 10.85.0.11";
 const B: &str = "fa:16:3e:00:00:0c 10.85.0.12";
@@ -82,6 +83,9 @@ pub(super) async fn a_virtual_address_follows_its_parents_also_without_a_control
 {
     let apart = Setting::Apart(Database::Weft, Reach::Sockets);
     lab::run_as(apart, 2, "", async |lab| {
+        southbound::serve(lab)?;
+        let is_at =
+            async |it| southbound::prints("get Port_Binding vip up virtual_parent", it).await;
         let mut text = String::from("ls-add lan\nls-add far\nlr-add r\n");
         text += &joined("r", "lan", "0a:00:00:00:85:01", "10.85.0.1/24");
         text += &joined("r", "far", "0a:00:00:00:86:01", "10.86.0.1/24");
@@ -106,6 +110,7 @@ pub(super) async fn a_virtual_address_follows_its_parents_also_without_a_control
         // The router asks, because the first parent does not announce the address.
         address(a, "add").await?;
         reaches(client, VIRTUAL, "hand/a").await?;
+        is_at("true\nhand_a").await?;
 
         address(other, "add").await?;
         announce(other, VIRTUAL).await?;
@@ -125,6 +130,11 @@ pub(super) async fn a_virtual_address_follows_its_parents_also_without_a_control
         address(b, "add").await?;
         announced(b, client, VIRTUAL).await?;
         lab.restart_weft()?;
+        is_at("true\nhand_a").await?;
+        super::policies::settle(lab).await?;
+        announce(b, VIRTUAL).await?;
+        is_at("true\nhand_b").await?;
+        southbound::shows("n1 hand_client, n1 hand_a, n1 hand_other, n2 hand_b, n2 vip").await?;
 
         // The router forgets a parent that is removed, and translates a floating address.
         address(a, "add").await?;
@@ -134,6 +144,7 @@ pub(super) async fn a_virtual_address_follows_its_parents_also_without_a_control
              lr-nat-add r dnat 10.86.0.99 {VIRTUAL}"
         ))
         .await?;
+        is_at("false\n[]").await?;
         reaches(client, "10.86.0.99", "hand/a").await?;
         without(lab, &["lan", "far"], &["r"]).await
     })

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_compiler::internal::HolderGroup;
 use weft_compiler::{Diagnostic, Input, NodeName};
-use weft_schema::internal::VIRTUAL_PARENTS;
 use weft_schema::internal::live_migration::requested_node;
+use weft_schema::internal::{VIRTUAL_PARENTS, virtual_parents};
 use weft_schema::nb::{LogicalRouterPort, LogicalSwitchPort};
 use weft_schema::{Table as _, keys};
 
@@ -167,8 +167,7 @@ impl Directory {
     }
 
     fn unknown_parent(&self, port: &LogicalSwitchPort) -> Option<String> {
-        let mut parents = port.options.get(VIRTUAL_PARENTS)?.split(',').map(str::trim);
-        let name = parents.find(|it| !it.is_empty() && self.port(it).is_none())?;
+        let name = virtual_parents(port).find(|it| self.port(it).is_none())?;
         Some(format!(
             "no port is named {name:?}; correct {VIRTUAL_PARENTS}"
         ))

@@ -42,6 +42,15 @@ pub(super) async fn virtual_port(lab: &mut Lab, neutron: &Neutron) -> Result<()>
     for parent in [&first, &second] {
         parent.ip(&format!("address add {VIRTUAL}/32"))?;
         announced(&parent.pod, &client.pod, VIRTUAL).await?;
+        eventually(async || {
+            let port = neutron.read("ports", &port).await?;
+            ensure!(
+                port["binding:host_id"] == parent.port["binding:host_id"],
+                "{port}"
+            );
+            Ok(())
+        })
+        .await?;
         parent.ip(&format!("address delete {VIRTUAL}/32"))?;
     }
     for machine in [first, second, client] {

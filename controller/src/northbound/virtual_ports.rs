@@ -1,0 +1,127 @@
+//! The parent that has announced the address of each virtual port last.
+//!
+//! A virtual port is `up` while it has such a parent, lists it, and that parent is up. For the next
+//! controller, `NB_Global.external_ids` has its name under the key `weft-parent:PORT`.
+//!
+//! Must not: influence a flow. The address moves without the controller.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
+use std::sync::Arc;
+
+use uuid::Uuid;
+use weft_ovsdb::Operation;
+use weft_schema::Table as _;
+use weft_schema::internal::virtual_parents;
+use weft_schema::nb::NbGlobal;
+
+use super::Northbound;
+use crate::external_ids::set_keys;
+
+/// Virtual ports, each with its new parent.
+pub(crate) type ParentChanges = BTreeMap<Arc<str>, Option<Arc<str>>>;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct VirtualPorts {
+    parents: BTreeMap<Arc<str>, Arc<str>>,
+    /// The reverse of `parents`.
+    children: BTreeSet<(Arc<str>, Arc<str>)>,
+    dirty: BTreeSet<Arc<str>>,
+    /// Ports whose key may be outdated.
+    unsaved: BTreeSet<Arc<str>>,
+    changes: ParentChanges,
+    has_read_keys: bool,
+}
+
+impl VirtualPorts {
+    /// Notes that the row or `up` of any port has changed.
+    pub(super) fn touch(&mut self, port: &str) {
+        if self.parents.is_empty() {
+            return;
+        }
+        let from = self.children.range((Arc::from(port), Arc::default())..);
+        let children = from.take_while(|it| *it.0 == *port).map(|it| &it.1);
+        let own = self.parents.get_key_value(port).map(|it| it.0);
+        self.dirty.extend(children.chain(own).cloned());
+    }
+
+    fn set(&mut self, port: Arc<str>, parent: Option<Arc<str>>) {
+        if self.parents.get(&port) == parent.as_ref() {
+            return;
+        }
+        if let Some(old) = self.parents.remove(&port) {
+            self.children.remove(&(old, port.clone()));
+        }
+        if let Some(parent) = &parent {
+            self.parents.insert(port.clone(), parent.clone());
+            self.children.insert((parent.clone(), port.clone()));
+        }
+        self.dirty.insert(port.clone());
+        self.unsaved.insert(port.clone());
+        self.changes.insert(port, parent);
+    }
+}
+
+impl Northbound {
+    /// Gives a virtual port a parent, if its row lists that and `is_local` accepts its name.
+    pub(crate) fn set_virtual_parent(
+        &mut self,
+        (port, parent): (Uuid, Uuid),
+        is_local: impl Fn(&str) -> bool,
+    ) {
+        if let Some((port, parent)) = self.port(&port).zip(self.port(&parent))
+            && is_local(&parent.name)
+            && virtual_parents(port).any(|it| it == parent.name)
+        {
+            let [port, parent] = [port, parent].map(|it| Arc::from(&*it.name));
+            self.virtual_ports.set(port, Some(parent));
+        }
+    }
+
+    /// Removes the parents that do not count any more, and sets `up`.
+    pub(crate) fn settle_virtual_ports(&mut self) {
+        if let Some(global) = &self.global
+            && !std::mem::replace(&mut self.virtual_ports.has_read_keys, true)
+        {
+            for (key, parent) in &global.external_ids {
+                if let Some(port) = key.strip_prefix(PARENT) {
+                    self.virtual_ports
+                        .set(port.into(), Some(parent.as_str().into()));
+                }
+            }
+        }
+        for name in take(&mut self.virtual_ports.dirty) {
+            let port = self.port_names.get(&name).and_then(|it| self.port(it));
+            let parent = self.virtual_ports.parents.get(&name);
+            let is_up = port.zip(parent).is_some_and(|(port, parent)| {
+                self.is_up(parent) == Some(true) && virtual_parents(port).any(|it| *it == **parent)
+            });
+            if port.is_some_and(|it| it.kind == "virtual") && self.is_up(&name) != Some(is_up) {
+                self.set_up(&name, is_up);
+            }
+            if !is_up {
+                self.virtual_ports.set(name, None);
+            }
+        }
+        self.virtual_ports.dirty.clear();
+    }
+
+    pub(crate) fn take_virtual_parents(&mut self) -> ParentChanges {
+        take(&mut self.virtual_ports.changes)
+    }
+
+    /// Returns the operation that stores changed parents, until the row has them.
+    pub(super) fn write_virtual_parents(&mut self) -> Option<Operation> {
+        let (stored, all) = (&self.global.as_ref()?.external_ids, &mut self.virtual_ports);
+        let key = |port: &str| format!("{PARENT}{port}");
+        let parent = |port: &str| all.parents.get(port).map(|it| &**it);
+        all.unsaved
+            .retain(|it| stored.get(&key(it)).map(String::as_str) != parent(it));
+        let keys = all.unsaved.iter().map(|it| (key(it), parent(it)));
+        (!all.unsaved.is_empty()).then(|| set_keys(NbGlobal::NAME, Vec::new(), keys))
+    }
+}
+
+/// Start of the keys.
+pub(super) const PARENT: &str = "weft-parent:";

@@ -1,0 +1,37 @@
+//! Collects the parents that announce the addresses of virtual ports, for the main loop.
+
+use std::time::{Duration, Instant};
+
+use openflow_rs::PacketIn2;
+use uuid::Uuid;
+use weft_compiler::internal::read_virtual_parent;
+use weft_untrusted::Allowance;
+
+use super::{Effect, Responder};
+
+#[derive(Debug)]
+pub(in crate::session) struct VirtualParents {
+    /// Virtual ports with their parents, oldest first.
+    pub(in crate::session) heard: Vec<(Uuid, Uuid)>,
+    allowance: Allowance,
+}
+
+impl VirtualParents {
+    pub(super) fn new() -> VirtualParents {
+        VirtualParents {
+            heard: Vec::new(),
+            allowance: Allowance::new(RATE, Duration::from_secs(1)),
+        }
+    }
+}
+
+impl Responder for VirtualParents {
+    fn respond(&mut self, packet: &PacketIn2, now: Instant, _: &mut Vec<Effect>) {
+        if self.heard.len() < RATE && self.allowance.take(1, now) {
+            self.heard.extend(read_virtual_parent(&packet.userdata));
+        }
+    }
+}
+
+/// Reports per second: the rate and the burst of the switch's meter.
+const RATE: usize = 200;
