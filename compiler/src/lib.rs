@@ -116,6 +116,7 @@ pub mod internal {
     pub use crate::input::extra::ExtraInput;
     pub use crate::mirror::model::Tunnels as MirrorTunnels;
     pub use crate::next_hop::model::bfd_row;
+    pub use crate::next_hop::relay::relayed_bfd;
     pub use crate::packet::kind::{Kind, Limit, ofport_of_meter};
     pub use crate::packet::{Ethernet, Ip};
     pub use crate::punt::neighbour::{Neighbour, Unresolved};

@@ -8,9 +8,11 @@
 //! | `model.rs` | a session as a value, and the name of its watch |
 //! | `row.rs` | validates the rows, and gives the port's nodes a watch |
 //! | `flow.rs` | connects the watch to the router |
+//! | `relay.rs` | converts the packets for an IPv6 next hop |
 //!
 //! Must not: import `flow.rs` from `row.rs`.
 
 pub(crate) mod flow;
 pub(crate) mod model;
+pub(crate) mod relay;
 pub(crate) mod row;

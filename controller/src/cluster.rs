@@ -271,6 +271,7 @@ impl Cluster {
                     member.attempts.switch = false;
                     if link == Link::Up {
                         self.expected.set(&mut member.expected_by, None);
+                        self.next_hops.connected(&node, now.instant);
                     }
                 }
                 self.encryption.touch(&node);
@@ -345,7 +346,9 @@ impl Cluster {
         // Past deadlines were handled by an earlier event.
         let writing = self.writing.free_at().into_iter();
         let times = writing.chain(expected).chain(self.encryption.deadline());
-        let unhandled = times.filter(|at| *at > now);
+        let unhandled = times
+            .chain(self.next_hops.deadlines())
+            .filter(|at| *at > now);
         unhandled.chain(self.northbound.log_due_at()).min()
     }
 

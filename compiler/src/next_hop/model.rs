@@ -1,6 +1,6 @@
 //! The parsed form of a `BFD` row, and the name under which nodes watch its next hop.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use uuid::Uuid;
 
@@ -20,8 +20,8 @@ pub(crate) struct Session {
 pub(crate) struct Ends {
     /// The router port.
     pub(crate) port: Uuid,
-    pub(crate) own: Ipv4Addr,
-    pub(crate) peer: Ipv4Addr,
+    pub(crate) own: IpAddr,
+    pub(crate) peer: IpAddr,
 }
 
 /// Returns the name of a row's watch. It stands in the place of a gateway's name.

@@ -65,7 +65,7 @@ pub(crate) fn is_down(reader: &mut Reader<'_>, uuid: Uuid) -> bool {
 pub(crate) fn down_hops(reader: &mut Reader<'_>, rows: &BTreeSet<Uuid>) -> Vec<IpAddr> {
     let down = rows.iter().filter_map(|row| {
         let peer = reader.read(cell::NextHopSession(*row))?.ends?.peer;
-        is_down(reader, *row).then_some(peer.into())
+        is_down(reader, *row).then_some(peer)
     });
     down.collect()
 }
@@ -79,23 +79,19 @@ fn read(
     let (port, router_port) = port
         .zip(router_port)
         .ok_or(("logical_port", "no router has this port; correct the name"))?;
-    let peer = row.dst_ip.parse().map_err(|_| {
-        let remedy = match row.dst_ip.parse::<IpAddr>() {
-            Ok(_) => {
-                "Open vSwitch speaks BFD only over IPv4; write the IPv4 address of that router"
-            }
-            Err(_) => "this is no address; write the IPv4 address of that router",
-        };
-        ("dst_ip", remedy)
+    let peer = row.dst_ip.parse::<IpAddr>();
+    let peer = peer.map_err(|_| {
+        (
+            "dst_ip",
+            "this is no address; write the address of that router",
+        )
     })?;
-    let networks = reader.read(cell::Connected(port)).cloned();
-    let own = networks
-        .unwrap_or_default()
-        .iter()
-        .find_map(|it| match it.addr() {
-            IpAddr::V4(own) if own != peer && it.contains(&IpAddr::V4(peer)) => Some(own),
-            _ => None,
-        });
+    let networks = reader
+        .read(cell::Connected(port))
+        .cloned()
+        .unwrap_or_default();
+    let near = networks.iter().filter(|it| it.contains(&peer));
+    let own = near.map(|it| it.addr()).find(|own| *own != peer);
     let own = own.ok_or(("dst_ip", "write another host in a network of the port"))?;
     let nodes = homes_of_port(reader, &router_port);
     if nodes.is_empty() {

@@ -78,6 +78,8 @@ kinds! {
     NeighbourReply = 23, Some(NEIGHBOUR_REPLIES), Own;
     /// The packet is a copy in which a parent announces the address of its virtual port.
     VirtualParent = 24, Some(VIRTUAL_PARENTS), Own;
+    /// The packet is BFD between the switch and an IPv6 next hop, and needs the other family.
+    Bfd = 25, Some(RELAYED_BFD), Own;
 }
 
 /// A tenth of a Linux host's own limit (`icmp_msgs_per_sec`), because one controller answers for
@@ -127,6 +129,11 @@ const VIRTUAL_PARENTS: Meter = Meter {
     id: 9,
     rate: 100,
     meaning: "copies of the ARP and ND messages in which parents announce virtual addresses",
+};
+const RELAYED_BFD: Meter = Meter {
+    id: 10,
+    rate: 1000,
+    meaning: "BFD packets to and from IPv6 next hops",
 };
 
 /// A pod that asks for both families with three search domains gets eight answers for a name.

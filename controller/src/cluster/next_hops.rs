@@ -4,9 +4,11 @@
 //! unreachable, or do not exist.
 //!
 //! Invariant: a restart of the controller changes no row. A row keeps its state while one of its
-//! nodes is connected or being dialled, and has not reported.
+//! nodes is connected or being dialled, and has not reported. A session over IPv6 passes the
+//! controller and falls without it, so it gets [`RECOVERY`] after its switch has connected.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 use weft_compiler::NodeName;
@@ -27,6 +29,8 @@ pub(super) struct NextHops {
     up: BTreeMap<NodeName, Option<BTreeSet<Uuid>>>,
     /// Rows that may need a write.
     stale: BTreeSet<Uuid>,
+    /// The end of [`RECOVERY`] for the switches that have just connected.
+    recovering: BTreeMap<NodeName, Instant>,
 }
 
 impl NextHops {
@@ -38,6 +42,18 @@ impl NextHops {
             }
             None => drop(self.rows.remove(&change.uuid)),
         }
+    }
+
+    /// Notes that the session with a node's switch has begun.
+    pub(super) fn connected(&mut self, node: &NodeName, now: Instant) {
+        if self.rows.values().any(needs_recovery) {
+            self.recovering.insert(node.clone(), now + RECOVERY);
+        }
+    }
+
+    /// Returns the times at which a row may have to be written.
+    pub(super) fn deadlines(&self) -> impl Iterator<Item = Instant> {
+        self.recovering.values().copied()
     }
 
     fn touch(&mut self, node: &NodeName) {
@@ -52,7 +68,9 @@ impl NextHops {
             let Some((row, nodes)) = self.rows.get(uuid).zip(self.nodes.get(uuid)) else {
                 return false;
             };
+            let is_recovering = |node| is_pending(node) || self.recovering.contains_key(node);
             let says = |node| match self.up.get(node) {
+                _ if needs_recovery(row) && is_recovering(node) => None,
                 Some(up) => Some(up.as_ref()?.contains(uuid)),
                 None => (!is_pending(node)).then_some(false),
             };
@@ -110,11 +128,20 @@ impl Cluster {
         !all.stale.is_empty()
     }
 
-    pub(super) fn write_next_hops(&mut self) -> Vec<Operation> {
+    pub(super) fn write_next_hops(&mut self, now: Instant) -> Vec<Operation> {
+        self.next_hops.recovering.retain(|_, end| *end > now);
         let is_pending = |node: &NodeName| self.members.get(node).is_some_and(|it| it.is_pending());
         self.next_hops.write_back(is_pending)
     }
 }
+
+/// Returns whether a row has routes that the mere absence of a controller would remove.
+fn needs_recovery(row: &nb::Bfd) -> bool {
+    row.dst_ip.contains(':') && row.status.as_deref() == Some("up")
+}
+
+/// A session that is down sends a packet each second, and needs three to return.
+const RECOVERY: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests {
@@ -141,6 +168,7 @@ mod tests {
                 nodes: [(uuid, vec![a.clone(), b.clone()])].into(),
                 up: [(b.clone(), down.clone())].into(),
                 stale: [uuid].into(),
+                recovering: BTreeMap::new(),
             };
             all.up.extend(of_a.map(|it| (a.clone(), it)));
             assert_eq!(!all.write_back(|_| is_pending).is_empty(), writes, "{case}");

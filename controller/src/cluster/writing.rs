@@ -80,7 +80,7 @@ impl Cluster {
         self.writing = Turn::Free;
         let mut operations = self.northbound.write_back(&self.progress);
         operations.extend(self.restore_ipsec());
-        operations.extend(self.write_next_hops());
+        operations.extend(self.write_next_hops(now));
         operations.extend(self.write_records());
         if operations.is_empty() {
             self.write_error = None;

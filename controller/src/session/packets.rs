@@ -19,6 +19,7 @@
 mod acl_logs;
 mod advertisements;
 mod announcements;
+mod bfd;
 mod dhcp;
 mod dns;
 mod domain_names;
@@ -76,6 +77,7 @@ pub(super) struct Packets {
     acl_logs: acl_logs::AclLogs,
     dhcp: dhcp::Dhcp,
     advertisements: advertisements::Advertisements,
+    bfd: bfd::Bfd,
     pub(super) dns: dns::Dns,
     pub(super) virtual_parents: virtual_parents::VirtualParents,
     health_checks: health_checks::HealthChecks,
@@ -103,6 +105,7 @@ impl Packets {
             acl_logs: acl_logs::AclLogs,
             dhcp: dhcp::Dhcp,
             advertisements: advertisements::Advertisements::default(),
+            bfd: bfd::Bfd::new(),
             dns: dns::Dns::new(),
             virtual_parents: virtual_parents::VirtualParents::new(),
             health_checks: health_checks::HealthChecks::new(),
@@ -128,6 +131,7 @@ impl Packets {
             Kind::AclLog => &mut self.acl_logs,
             Kind::Claim => &mut self.announcements,
             Kind::VirtualParent => &mut self.virtual_parents,
+            Kind::Bfd => &mut self.bfd,
             Kind::Dhcp => &mut self.dhcp,
             Kind::DnsQuery => &mut self.dns,
             Kind::RouterSolicitation => &mut self.advertisements,

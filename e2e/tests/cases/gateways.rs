@@ -235,6 +235,15 @@ pub(super) async fn routers_on_one_physical_network_reach_each_others_addresses(
 }
 
 pub(super) async fn a_route_applies_only_while_bird_answers_its_bfd() -> Result<()> {
+    watched_route(["10.81.0.1", "10.81.0.50"]).await
+}
+
+pub(super) async fn bfd_over_ipv6_keeps_its_route_across_a_restart() -> Result<()> {
+    watched_route(["fd81::1", "fd81::50"]).await
+}
+
+/// Makes a default route depend on a session between these addresses of the router and the host.
+async fn watched_route([own, peer]: [&str; 2]) -> Result<()> {
     lab::run(3, "", async |lab| {
         lab.programs
             .add_controller_option("--nb-db=/run/weft/nb.db");
@@ -245,9 +254,10 @@ pub(super) async fn a_route_applies_only_while_bird_answers_its_bfd() -> Result<
             .await?;
         let far = ips(["203.0.113.9"]);
         let _witness = Witness::start_at(host.netns(), "far", PORT, &far)?;
-        let watched = "--id=@bfd create BFD logical_port=gw-outer dst_ip=10.81.0.50\n\
+        let escaped = format!("\"{peer}\"");
+let watched = &format!("--id=@bfd create BFD logical_port=gw-outer dst_ip={escaped}\n\
              --id=@route create Logical_Router_Static_Route ip_prefix=0.0.0.0/0 \
-             nexthop=10.81.0.50 bfd=@bfd\nadd Logical_Router gw static_routes @route";
+             nexthop=10.81.0.50 bfd=@bfd\nadd Logical_Router gw static_routes @route");
         lab.nbctl(&(rows() + watched)).await?;
         let [a, ..] = &lab.pods(["hand/a", "hand/b", "hand/c"]).await?;
         all_watches_are_up(lab).await?;
@@ -255,14 +265,14 @@ pub(super) async fn a_route_applies_only_while_bird_answers_its_bfd() -> Result<
         answers(
             "status",
             0,
-            &["BFD is down with 10.81.0.50 (port gw-outer)"],
+            &[&format!("BFD is down with {peer} (port gw-outer)")],
         )
         .await?;
-        let withdrawn = ["has no route", "BFD is down with 10.81.0.50"];
+        let withdrawn = ["has no route", &format!("BFD is down with {peer}")];
         answers("trace 10.83.0.2 203.0.113.9", 1, &withdrawn).await?;
 
-        let configuration = "router id 10.81.0.50; protocol device {} \
-             protocol bfd { interface \"host0\" { interval 1 s; }; neighbor 10.81.0.1; }";
+        let configuration = format!("router id 10.81.0.50; protocol device {{}} \
+             protocol bfd {{ interface \"host0\" {{ interval 1 s; }}; neighbor {own} local {peer}; }}");
         std::fs::write("/run/weft/bird.conf", configuration)?;
         let mut bird = Command::new("/usr/sbin/bird");
         bird.args([
@@ -281,8 +291,16 @@ pub(super) async fn a_route_applies_only_while_bird_answers_its_bfd() -> Result<
         let hop = ["The next hop of router gw is 10.81.0.50"];
         answers("trace 10.83.0.2 203.0.113.9", 0, &hop).await?;
         is_seen(a.netns(), Over::Tcp, (far, PORT), ips(["10.81.0.1"])).await?;
+        lab.kill_weft()?;
+        if peer.contains(':') {
+            await_alive(&lab.fabric.nodes()[0], 1).await?;
+        }
         lab.restart_weft()?;
+        await_alive(&lab.fabric.nodes()[0], 2).await?;
         lab.audit().await?;
+        let history = std::fs::read_to_string("/run/weft/nb.db")?;
+        let (_, later) = history.split_once(r#""status":"up""#).context("never up")?;
+        ensure!(!later.contains(r#""status":"down""#), "{later}");
 
         bird.kill().await?;
         has_status(lab, "down").await?;

@@ -70,7 +70,7 @@ tables! {
     }
     "BFD" {
         "logical_port"  Served  "[a port that one node uses](routers.md#watched-next-hops)";
-        "dst_ip"        Served  "IPv4";
+        "dst_ip"        Served  "";
         "min_tx"        Served  "the larger one of `min_tx` and `min_rx` applies in both directions";
         "min_rx"        Served  "";
         "detect_mult"   Refused "the peer gives the session up after three missing packets";

@@ -1,0 +1,32 @@
+//! Converts the BFD packets between the switch and IPv6 next hops.
+
+use std::time::{Duration, Instant};
+
+use openflow_rs::PacketIn2;
+use weft_compiler::internal::relayed_bfd;
+use weft_untrusted::Allowance;
+
+use super::{Effect, Responder, packet_out};
+
+/// It has an allowance of its own, so that a flood of other packets ends no session.
+#[derive(Debug)]
+pub(super) struct Bfd(Allowance);
+
+impl Bfd {
+    pub(super) fn new() -> Bfd {
+        Bfd(Allowance::new(RATE, Duration::from_secs(1)))
+    }
+}
+
+impl Responder for Bfd {
+    fn respond(&mut self, packet: &PacketIn2, now: Instant, effects: &mut Vec<Effect>) {
+        if self.0.take(1, now)
+            && let Some((actions, frame)) = relayed_bfd(&packet.userdata, &packet.packet)
+        {
+            effects.extend(packet_out(actions, frame).map(Effect::Answer));
+        }
+    }
+}
+
+/// Packets per second: the rate and the burst of the switch's meter.
+const RATE: usize = 2_000;
