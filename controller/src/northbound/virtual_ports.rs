@@ -95,9 +95,9 @@ impl Northbound {
             let port = self.port_names.get(&name).and_then(|it| self.port(it));
             let parent = self.virtual_ports.parents.get(&name);
             let is_up = port.zip(parent).is_some_and(|(port, parent)| {
-                self.is_up(parent) == Some(true) && virtual_parents(port).any(|it| *it == **parent)
+                self.will_be_up(parent) && virtual_parents(port).any(|it| *it == **parent)
             });
-            if port.is_some_and(|it| it.kind == "virtual") && self.is_up(&name) != Some(is_up) {
+            if port.is_some_and(|it| it.kind == "virtual") && self.will_be_up(&name) != is_up {
                 self.set_up(&name, is_up);
             }
             if !is_up {
@@ -105,6 +105,12 @@ impl Northbound {
             }
         }
         self.virtual_ports.dirty.clear();
+    }
+
+    /// Returns `up` of a port, after the pending write.
+    fn will_be_up(&self, port: &str) -> bool {
+        let port = self.port_names.get(port).and_then(|it| self.ports.get(it));
+        port.and_then(|it| it.up.or(it.stored_up)) == Some(true)
     }
 
     pub(crate) fn take_virtual_parents(&mut self) -> ParentChanges {

@@ -67,6 +67,7 @@ pub(super) async fn a_client_of_the_view_receives_no_row_again_after_a_restart()
 pub(super) async fn a_certificate_of_a_node_reads_the_view_and_writes_only_its_own_rows()
 -> Result<()> {
     lab::run(2, "", async |lab| {
+        run(Command::new("ip").args(["link", "set", "lo", "up"])).await?;
         let [controller, n1] = serve_with_tls(lab)?;
         shows("n1, n2").await?;
         let found = eventually(async || sbctl_as(&n1, "get Chassis n2 hostname").await).await?;
@@ -99,7 +100,7 @@ pub(super) async fn a_certificate_of_a_node_reads_the_view_and_writes_only_its_o
 /// Restarts the controller with a view that also listens at [`SECURE`]. Returns the files of a
 /// client with a controller's certificate, and of one on n1.
 pub(super) fn serve_with_tls(lab: &mut Lab) -> Result<[TlsFiles; 2]> {
-    let period = PERIOD;
+    let period = Period::days(1);
     let pki = Directory::init("/run/weft/view-pki".as_ref(), period)?;
     let n1 = pki
         .node(&PeerName::new("n1")?, period, Existing::Refuse)?
@@ -132,5 +133,5 @@ fn options(files: &TlsFiles) -> [String; 3] {
     ]
 }
 
-/// The loopback address is that of the case's own namespace.
-const SECURE: &str = "ssl:127.0.0.1:6642";
+/// The loopback address is that of the controller's namespace.
+pub(super) const SECURE: &str = "ssl:127.0.0.1:6642";
