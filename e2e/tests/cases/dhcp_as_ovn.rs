@@ -11,6 +11,7 @@ use weft_fabric::{node::Node, patience::scaled, tap::Tap};
 use super::dhcp::request;
 use super::lab::{self, PATIENCE};
 use super::model::{attached, joined, quoted, without};
+use super::ovn::{nbctl, start_central, start_controller};
 use super::packet::{IPV6, ethernet, icmpv6, multicast_mac, udp_between};
 
 const CLIENT: Mac = Mac([0xfa, 0x16, 0x3e, 0, 0, 2]);
@@ -202,57 +203,17 @@ fn parts(frame: &[u8]) -> Vec<(String, Vec<u8>)> {
     }
 }
 
-/// Starts OVN on a switch of its own, with the interface `vm` on the port `hand_a`. Its daemons end
-/// with the sandbox of the case.
+/// Starts OVN on a switch of its own, with the interface `vm` on the port `hand_a`.
 async fn start_ovn() -> Result<Node> {
     let node = Node::start_scratch("ovn").await?;
-    let here = node.directory().display();
-    let daemon = "--detach --no-chdir -vconsole:off -vsyslog:off";
-    let mut commands = Vec::new();
-    for it in ["nb", "sb"] {
-        commands.push(format!(
-            "ovsdb-tool create {it}.db /usr/share/ovn/ovn-{it}.ovsschema"
-        ));
-        commands.push(format!(
-            "ovsdb-server {daemon} --remote=punix:{it}.sock {it}.db"
-        ));
-    }
-    let (nb, sb) = (
-        format!("unix:{here}/nb.sock"),
-        format!("unix:{here}/sb.sock"),
-    );
-    let switch = format!("unix:{}", node.ovsdb().display());
-    commands.extend([
-        format!("ovn-sbctl --db={sb} init"),
-        "ip link add vm type veth peer name port".to_owned(),
-        "ip link set vm addrgenmode none".to_owned(),
-        "ip link set vm up".to_owned(),
-        "ip link set port up".to_owned(),
-        format!(
-            "ovs-vsctl --db={switch} add-br br-int -- set Bridge br-int datapath_type=netdev fail_mode=secure \
-             -- add-port br-int port -- set Interface port external_ids:iface-id=hand_a \
-             -- set Open_vSwitch . external_ids:system-id=ovn external_ids:ovn-remote={sb} \
-             external_ids:ovn-encap-type=geneve external_ids:ovn-encap-ip=192.0.2.1"
-        ),
-        format!("ovn-northd {daemon} --ovnnb-db={nb} --ovnsb-db={sb}"),
-        format!("ovn-controller {daemon} {switch}"),
-    ]);
-    for command in commands {
-        let command = format!("OVN_RUNDIR={here} {command}");
-        node.run("env", &Vec::from_iter(command.split(' '))).await?;
-    }
+    let link = "ip link add vm type veth peer name port; ip link set vm addrgenmode none
+        ip link set vm up; ip link set port up";
+    lab::sh(node.netns(), link)?;
+    let rows = "add-br br-int -- set Bridge br-int datapath_type=netdev fail_mode=secure \
+        -- add-port br-int port -- set Interface port external_ids:iface-id=hand_a \
+        -- set Open_vSwitch . external_ids:system-id=ovn external_ids:ovn-encap-ip=192.0.2.1";
+    node.vsctl(&Vec::from_iter(rows.split(' '))).await?;
+    start_central(&node).await?;
+    start_controller(&node, &node).await?;
     Ok(node)
-}
-
-/// Like [`Lab::nbctl`](lab::Lab::nbctl), for OVN. Waits until its switch has the flows.
-async fn nbctl(ovn: &Node, commands: &str) -> Result<()> {
-    let database = format!("--db=unix:{}/nb.sock", ovn.directory().display());
-    let timeout = format!("--timeout={}", scaled(PATIENCE).as_secs());
-    for commands in [commands, "sync"] {
-        let mut words = vec![database.clone(), timeout.clone(), "--wait=hv".to_owned()];
-        words.extend(lab::nbctl_words(commands));
-        let words = Vec::from_iter(words.iter().map(String::as_str));
-        ovn.run("ovn-nbctl", &words).await?;
-    }
-    Ok(())
 }

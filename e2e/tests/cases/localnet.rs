@@ -152,7 +152,7 @@ impl Segment {
     }
 }
 
-async fn add_bridge(node: &Node, bridge: &str) -> anyhow::Result<()> {
+pub(super) async fn add_bridge(node: &Node, bridge: &str) -> anyhow::Result<()> {
     let kind = match node.datapath() {
         Datapath::Kernel => "datapath_type=system",
         Datapath::Userspace => "datapath_type=netdev",

@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 mod acl_stages;
 mod affinity;
+mod as_ovn;
 mod attach;
 mod autoconfiguration;
 mod bad_input;
@@ -55,6 +56,7 @@ mod neighbours;
 mod neutron;
 mod node_health;
 mod overlay;
+mod ovn;
 mod packet;
 mod page;
 mod policies;
@@ -344,6 +346,7 @@ cases! {
     localnet::localnet_ports_follow_mappings_and_rows_and_bad_mappings_are_reported_once,
     model::static_routes_select_by_prefix_source_and_hash_across_connected_routers,
     neutron::neutron_drives_weft_with_its_ovn_driver.heavy("neutron").more_seconds(450),
+    as_ovn::rows_of_neutron_deliver_the_same_packets_as_on_ovn.kernel_only("its bridges have the default datapath").heavy("ovn").more_seconds(30 * as_ovn::seeds()),
     robustness::an_encrypted_cluster_keeps_every_promise_under_faults.kernel_only(IPSEC).heavy("robustness").more_seconds(780),
     robustness::a_cluster_with_vxlan_keeps_every_promise_under_faults.more_seconds(780),
     robustness::a_cluster_without_tunnels_keeps_every_promise_under_faults.more_seconds(780),

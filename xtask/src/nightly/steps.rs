@@ -24,6 +24,7 @@ pub(crate) const STEPS: &[Step] = &[
     ("browser", "make e2e-kernel WEFT_CASES=browser"),
     ("guest", "make e2e-kernel WEFT_CASES=guest"),
     ("neutron", "make e2e-neutron"),
+    ("ovn", "make e2e-kernel WEFT_CASES=ovn WEFT_SEED=$EPOCHSECONDS"),
     ("faults", "make e2e-faults"),
     ("migration", "make e2e-migration"),
     ("upgrade", "make e2e-upgrade FROM=c228228"),

@@ -1,0 +1,132 @@
+//! Gives weft and the real OVN the same rows, changes and packets, and compares what arrives.
+//!
+//! ```text
+//!  seed ─▶ cloud.rs ─▶ rows.rs ─┬─▶ site of weft ─┐
+//!             ▲                 └─▶ site of OVN  ─┴─▶ the same probes, the same replies?
+//!             └── changes
+//! ```
+//!
+//! A reply names its server, and the source address that the server has seen. `WEFT_SEED` is the
+//! first seed, and `WEFT_SEEDS` their number.
+
+mod cloud;
+mod intended;
+mod rows;
+mod site;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use futures::future::{join, join_all, try_join_all};
+use rand::{SeedableRng as _, rngs::StdRng};
+use weft_fabric::fabric::{Fabric, FabricConfig};
+
+use super::lab::tell;
+use cloud::{Cloud, Probe};
+use site::Site;
+
+pub(super) async fn rows_of_neutron_deliver_the_same_packets_as_on_ovn() -> Result<()> {
+    let config = FabricConfig {
+        nodes: 6,
+        ..FabricConfig::default()
+    };
+    let fabric = Fabric::start(&config, |_| {}).await?;
+    let sites = [Site::of_weft(&fabric).await?, Site::of_ovn(&fabric).await?];
+    let (first, mut failed, mut counts) = (number("WEFT_SEED", 0), Vec::new(), Counts::new());
+    for seed in first..first + seeds() {
+        let played = play(&sites, seed, &mut counts).await;
+        if let Some(report) = played.with_context(|| format!("WEFT_SEED={seed}"))? {
+            tell(&format!("WEFT_SEED={seed} WEFT_SEEDS=1: {report}"));
+            failed.push(seed);
+        }
+    }
+    tell(&format!("{} seeds from {first}: {counts:?}", seeds()));
+    ensure!(failed.is_empty(), "these seeds differ: {failed:?}");
+    // Two sites that deliver nothing would agree too.
+    let is_telling = counts
+        .get(REPLIED)
+        .is_some_and(|it| it * 8 > counts.values().sum());
+    ensure!(is_telling, "{counts:?}");
+    Ok(())
+}
+
+/// Returns the number of seeds.
+pub(super) fn seeds() -> u64 {
+    number("WEFT_SEEDS", 200)
+}
+
+/// The number of probes with each outcome.
+type Counts = BTreeMap<&'static str, usize>;
+
+/// Creates a cloud, changes it, and removes it. Returns the first difference.
+async fn play(sites: &[Site<'_>; 2], seed: u64, counts: &mut Counts) -> Result<Option<String>> {
+    let mut dice = StdRng::seed_from_u64(seed);
+    let (mut cloud, mut written, mut report) = (Cloud::draw(&mut dice), Vec::new(), None);
+    for round in 0..ROUNDS {
+        let wanted = rows::of(&cloud);
+        let commands = rows::change(&written, &wanted);
+        try_join_all(sites.iter().map(|it| it.write(&commands))).await?;
+        sites.iter().try_for_each(|it| it.route(&cloud))?;
+        written = wanted;
+        let differences = compare(sites, &cloud, cloud.probes(&mut dice), counts).await;
+        if !differences.is_empty() {
+            report = Some(format!("round {round}\n{cloud}{}", differences.join("\n")));
+            break;
+        }
+        cloud.change(&mut dice);
+    }
+    let commands = rows::change(&written, &[]);
+    try_join_all(sites.iter().map(|it| it.write(&commands))).await?;
+    Ok(report)
+}
+
+/// Returns the probes that differ in every attempt. A first packet may be lost while a neighbour is
+/// resolved or a gateway is chosen, so the first silence of both sites does not count.
+async fn compare(
+    [weft, ovn]: &[Site<'_>; 2],
+    cloud: &Cloud,
+    mut open: Vec<Probe>,
+    counts: &mut Counts,
+) -> Vec<String> {
+    let mut differences = Vec::new();
+    for (attempt, limit) in ATTEMPTS_MS
+        .map(Duration::from_millis)
+        .into_iter()
+        .enumerate()
+    {
+        let replies = open
+            .iter()
+            .map(|it| join(weft.ask(*it, limit), ovn.ask(*it, limit)));
+        let replies = join_all(replies).await;
+        differences.clear();
+        for (probe, replies) in std::mem::take(&mut open).into_iter().zip(replies) {
+            let outcome = match &replies {
+                (Some(own), Some(other)) if own == other => Some(REPLIED),
+                _ if attempt == 0 => None,
+                (None, None) => Some("no reply"),
+                (own, other) => intended::reason(cloud, probe, own.as_ref(), other.as_ref()),
+            };
+            if let Some(outcome) = outcome {
+                *counts.entry(outcome).or_default() += 1;
+            } else {
+                differences.push(format!(
+                    "  {probe:?}: weft {:?}, OVN {:?}",
+                    replies.0, replies.1
+                ));
+                open.push(probe);
+            }
+        }
+    }
+    differences
+}
+
+fn number(variable: &str, default: u64) -> u64 {
+    std::env::var(variable).map_or(default, |it| it.parse().expect("a number"))
+}
+
+/// The first state of a cloud, and those after changes.
+const ROUNDS: usize = 3;
+/// The time limit of each attempt.
+const ATTEMPTS_MS: [u64; 6] = [400, 500, 500, 1_500, 1_500, 2_500];
+const REPLIED: &str = "the same reply";
