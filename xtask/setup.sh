@@ -220,6 +220,7 @@ case $jobs in *" browser "*)
 esac
 case $jobs in *" neutron "*)
     /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || packages="$packages python3-venv"
+    want haproxy haproxy
     want curl curl
     ;;
 esac

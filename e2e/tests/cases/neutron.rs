@@ -12,6 +12,7 @@ mod bare_metal;
 mod ipv6;
 mod live_migration;
 mod machine;
+mod metadata;
 mod qos;
 mod routing;
 mod security;
@@ -21,12 +22,13 @@ mod trunk;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
+use weft_stream::TlsFiles;
 
 use super::{
     inspect::eventually,
     lab::{self, Lab},
     programs::{Database, Reach, Role, Setting},
-    southbound,
+    southbound_clients::serve_with_tls,
 };
 use machine::Machine;
 use server::Neutron;
@@ -37,9 +39,12 @@ pub(super) async fn neutron_drives_weft_with_its_ovn_driver() -> Result<()> {
         lab.programs.kill(Role::Northd)?;
         lab.nbctl("init").await?;
         routing::prepare_gateways(lab).await?;
-        southbound::serve(lab)?;
+        // The agent of n1 reaches the view at its loopback address.
+        lab.programs
+            .set_controller_host(lab.fabric.nodes()[0].netns().clone());
+        let [_, of_n1] = serve_with_tls(lab)?;
         let neutron = Neutron::start().await?;
-        let outcome = steps(lab, &neutron).await;
+        let outcome = steps(lab, &neutron, &of_n1).await;
         let log = neutron.log();
         let errors = Vec::from_iter(log.lines().filter(|line| is_error(line))).join("\n");
         outcome.map_err(|error| anyhow::anyhow!("{log}\n{error:#}"))?;
@@ -56,8 +61,10 @@ pub(super) async fn neutron_drives_weft_with_its_ovn_driver() -> Result<()> {
     .await
 }
 
-async fn steps(lab: &mut Lab, neutron: &Neutron) -> Result<()> {
-    agents_are_alive(neutron).await.context("agents")?;
+async fn steps(lab: &mut Lab, neutron: &Neutron, of_n1: &TlsFiles) -> Result<()> {
+    agents_are_alive(neutron, &["n1", "n2", "n3"])
+        .await
+        .context("agents")?;
     neutron.await_synchronization().await?;
     let blue = neutron.create_network("10.83.0").await?;
     let port = |name| json!({"name": name, "network_id": blue["id"]});
@@ -68,7 +75,9 @@ async fn steps(lab: &mut Lab, neutron: &Neutron) -> Result<()> {
 
     // A machine starts again on another node, after a restart of the controller.
     lab.restart_weft()?;
-    agents_are_alive(neutron).await.context("after a restart")?;
+    agents_are_alive(neutron, &["n1", "n2", "n3"])
+        .await
+        .context("after a restart")?;
     let port = b.stop(neutron).await?;
     let b = Machine::start(lab, neutron, "n3", &port).await?;
     a.reaches(b.address, 80, "b").await?;
@@ -82,19 +91,22 @@ async fn steps(lab: &mut Lab, neutron: &Neutron) -> Result<()> {
     ipv6::subnets(lab, neutron).await.context("IPv6")?;
     let migration = live_migration::migrate(lab, neutron, &a).await;
     migration.context("live migration")?;
+    metadata::agent(lab, neutron, &a, of_n1)
+        .await
+        .context("metadata")?;
     routing::router(lab, neutron, &a).await.context("router")?;
     bare_metal::boot(lab, neutron).await.context("bare metal")?;
     a.remove(neutron).await?;
     b.remove(neutron).await
 }
 
-async fn agents_are_alive(neutron: &Neutron) -> Result<()> {
+async fn agents_are_alive(neutron: &Neutron, expected: &[&str]) -> Result<()> {
     eventually(async || {
         let agents = neutron.list("agents").await?;
         let alive = agents.iter().filter(|agent| agent["alive"] == true);
         let mut hosts = Vec::from_iter(alive.filter_map(|agent| agent["host"].as_str()));
         hosts.sort_unstable();
-        ensure!(hosts == ["n1", "n2", "n3"], "{agents:?}");
+        ensure!(hosts == expected, "{agents:?}");
         Ok(())
     })
     .await

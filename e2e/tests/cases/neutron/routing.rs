@@ -18,6 +18,7 @@ use super::{
 };
 use crate::cases::{
     gateways::set_dead, inspect::eventually, lab::Lab, localnet::Segment, nat::connect_from_host,
+    policies::settle, southbound::sbctl,
 };
 
 /// Connects n1 and n2 to the physical network, and offers them as gateways.
@@ -61,6 +62,9 @@ pub(super) async fn router(lab: &mut Lab, neutron: &Neutron, a: &Machine) -> Res
     host_of_gateway_port(neutron, &[if holder == "n1" { "n2" } else { "n1" }]).await?;
     set_dead(lab, holder, false).await?;
     host_of_gateway_port(neutron, &[holder]).await?;
+    restart_moves_no_router(lab, neutron, &public)
+        .await
+        .context("restart")?;
 
     let rule = json!({
         "security_group_id": c.port["security_groups"][0], "direction": "ingress",
@@ -102,6 +106,49 @@ pub(super) async fn router(lab: &mut Lab, neutron: &Neutron, a: &Machine) -> Res
     neutron.create(&forwardings, forwarding).await?;
     is_reached(lab, (address(&floating["floating_ip_address"])?, 8081), "a").await?;
     c.remove(neutron).await
+}
+
+/// Restarts the controller while two routers have gateways.
+async fn restart_moves_no_router(lab: &mut Lab, neutron: &Neutron, public: &Value) -> Result<()> {
+    let second = json!({"external_gateway_info": {"network_id": public["id"]}});
+    let second = neutron.create("routers", second).await?;
+    eventually(async || {
+        let mut ports = neutron.list("ports").await?;
+        ports.retain(|it| it["device_id"] == second["id"] && it["status"] == "ACTIVE");
+        let port = ports.first().context("the second gateway is down")?;
+        let revision = format!(
+            "--bare --columns=external_ids find Port_Binding logical_port={}",
+            port["id"].as_str().context("no ID")?
+        );
+        let shown = sbctl(&revision).await?;
+        ensure!(
+            shown.contains(&format!("revision_number={}", port["revision_number"])),
+            "Neutron still updates {port}"
+        );
+        Ok(())
+    })
+    .await?;
+    settle(lab).await?;
+    let priorities = "--columns=_uuid,chassis_name,priority list HA_Chassis";
+    let before = lab.nbctl(priorities).await?;
+    ensure!(before.matches("priority").count() >= 4, "{before}");
+    lab.restart_weft()?;
+    eventually(async || sbctl("show").await).await?;
+    // Neutron handles the rows of its new connection before it notices this mark.
+    let mark = "external_ids:ovn-cms-options=availability-zones=restarted";
+    lab.fabric.nodes()[2]
+        .vsctl(&["set", "Open_vSwitch", ".", mark])
+        .await?;
+    eventually(async || {
+        let agents = json!(neutron.list("agents").await?).to_string();
+        ensure!(agents.contains("restarted"), "{agents}");
+        Ok(())
+    })
+    .await?;
+    super::agents_are_alive(neutron, &["n1", "n1", "n2", "n3"]).await?;
+    let after = lab.nbctl(priorities).await?;
+    ensure!(before == after, "{before}\nhas become\n{after}");
+    Ok(())
 }
 
 async fn public_network(neutron: &Neutron) -> Result<Value> {

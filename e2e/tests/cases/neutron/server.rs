@@ -10,6 +10,7 @@ use std::{env, fs, os::unix::fs::symlink, path::PathBuf, process::Stdio};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tokio::process::Command;
+use weft_cni::netns::Netns;
 use weft_fabric::patience::scaled;
 
 use crate::cases::{inspect::eventually, lab::PATIENCE};
@@ -45,6 +46,20 @@ impl Neutron {
         neutron.command("gunicorn")?.spawn()?;
         eventually(async || Ok(fs::metadata(format!("{FOLDER}/api.sock"))?)).await?;
         Ok(neutron)
+    }
+
+    /// Starts the metadata agent of a node, with further settings.
+    pub(super) fn start_agent(&self, node: &Netns, settings: &str) -> Result<()> {
+        fs::write(format!("{FOLDER}/node.conf"), settings)?;
+        let mut agent = self.command("neutron-ovn-metadata-agent")?.into_std();
+        agent.args(["agent", "node"].map(|it| format!("--config-file={FOLDER}/{it}.conf")));
+        // It starts its privileged helper by name.
+        agent.env(
+            "PATH",
+            format!("{}/bin:{}", self.installation.display(), env::var("PATH")?),
+        );
+        node.run(|| agent.spawn())??;
+        Ok(())
     }
 
     /// Waits until it has read the southbound view once, some seconds after its start. That fails
