@@ -86,7 +86,7 @@ pub(crate) enum Report {
     /// Endpoints that are now online (`true`) or offline.
     Endpoints(Vec<(Endpoint, bool)>),
     /// Virtual ports, each with the parent that has announced its address.
-    VirtualParents(Vec<(Uuid, Uuid)>),
+    VirtualParents(Vec<(uuid::Uuid, uuid::Uuid)>),
     /// What a probe of the node's host has shown.
     Host(HostStatus),
     /// The counters of the switch, every few probe intervals.
