@@ -7,6 +7,7 @@ mod fabric;
 mod gateways;
 pub(crate) mod names;
 mod pod;
+mod routers;
 mod titles;
 mod unknown_names;
 

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::bgp::BgpSession;
 use crate::connections::Connections;
 use crate::encryption::EncryptionFacts;
-use crate::gateways::{Floating, NextHop};
+use crate::gateways::{Floating, NextHop, Routers};
 use crate::holders::Held;
 use crate::live_migration::Migration;
 use crate::policy::denial::Denial;
@@ -49,6 +49,8 @@ pub struct Fabric {
     /// All floating addresses, or those of the port of a query.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) floating: Vec<Floating>,
+    #[serde(skip_serializing_if = "Routers::is_empty")]
+    pub(crate) routers: Routers,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) next_hops: Vec<NextHop>,
     /// The ports that exceed their limit of requests, each with its node.

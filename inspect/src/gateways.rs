@@ -1,4 +1,4 @@
-//! Floating addresses and watched next hops of routers, in `weft status` and `weft trace`.
+//! Translations and watched next hops of routers, in `weft status` and `weft trace`.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -17,6 +17,38 @@ pub(crate) struct Floating {
     pub(crate) router: String,
 }
 
+/// What routers do beyond routing, and why some do not.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Routers {
+    /// The `snat` rows.
+    pub(crate) shared: BTreeSet<Front>,
+    /// The virtual addresses of load balancers, such as Neutron's port forwardings.
+    pub(crate) balanced: BTreeSet<Front>,
+    /// Floating addresses that are disabled, cut off, or have a message of their own.
+    pub(crate) unconfirmed: BTreeSet<IpAddr>,
+    /// `router NAME` or `port NAME`.
+    pub(crate) disabled: BTreeSet<String>,
+    /// Routers with translations that no node can serve.
+    pub(crate) cut_off: BTreeSet<String>,
+    /// Routers whose only node is not reachable.
+    pub(crate) unreachable: BTreeSet<String>,
+}
+
+/// An outside address of a router, and the network or the endpoints behind it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Front {
+    pub(crate) address: String,
+    pub(crate) inside: String,
+    pub(crate) router: String,
+}
+
+impl Routers {
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Routers::default()
+    }
+}
+
 /// A next hop with a `BFD` row.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct NextHop {
@@ -27,7 +59,12 @@ pub(crate) struct NextHop {
 }
 
 /// Returns the lines of `weft status`.
-pub(crate) fn findings(floating: &[Floating], hops: &[NextHop], held: &[Held]) -> Vec<Finding> {
+pub(crate) fn findings(
+    routers: &Routers,
+    floating: &[Floating],
+    hops: &[NextHop],
+    held: &[Held],
+) -> Vec<Finding> {
     let hops_that = |is_up| {
         let some = hops.iter().filter(|it| it.is_up == is_up);
         list(some.map(|it| format!("{} (port {})", it.address, it.port)))
@@ -37,16 +74,39 @@ pub(crate) fn findings(floating: &[Floating], hops: &[NextHop], held: &[Held]) -
     };
     let unheld = held.iter().filter(|it| it.holders.is_empty());
     let unheld = BTreeSet::from_iter(unheld.filter_map(|it| it.owner.strip_prefix("router ")));
-    let translated = |is_held| {
-        let some = floating
+    let is_held = |router: &str| !unheld.contains(router) && !routers.unreachable.contains(router);
+    let translated = |wanted| {
+        let all = floating
             .iter()
-            .filter(|it| unheld.contains(&*it.router) != is_held);
+            .filter(|it| !routers.unconfirmed.contains(&it.address));
+        let some = all.filter(|it| is_held(&it.router) == wanted);
         list(some.map(|it| format!("{} to {}", it.address, it.inside)))
+    };
+    let fronts = |all: &BTreeSet<Front>, word| {
+        let some = all.iter().filter(|it| is_held(&it.router));
+        list(some.map(|it| format!("{} {word} {}", it.address, it.inside)))
     };
     let lines = [
         line(Level::Warning, "BFD is down with", hops_that(false)).map(|it| it.with([REMEDY])),
         line(Level::Fine, "BFD is up with", hops_that(true)),
         line(Level::Fine, "Routers translate", translated(true)),
+        line(
+            Level::Fine,
+            "Routers share",
+            fronts(&routers.shared, "among"),
+        ),
+        line(
+            Level::Fine,
+            "Routers forward",
+            fronts(&routers.balanced, "to"),
+        ),
+        line(Level::Fine, "Users have disabled", list(&routers.disabled)),
+        line(
+            Level::Problem,
+            "No node translates for router",
+            list(&routers.cut_off),
+        )
+        .map(|it| it.with([NO_NODE])),
         line(
             Level::Unknown,
             "No node is known to translate",
@@ -58,3 +118,4 @@ pub(crate) fn findings(floating: &[Floating], hops: &[NextHop], held: &[Held]) -
 
 const REMEDY: &str = "Routes that name such a session do not apply. \
     Check that the next hop runs BFD with the port's address.";
+const NO_NODE: &str = "Give its gateway port a node that has the port's physical network.";

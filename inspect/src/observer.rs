@@ -347,6 +347,11 @@ impl Observer {
                 self.count_pods(&mut snapshot);
                 self.add_services(&mut snapshot, LISTED);
                 snapshot.fabric.floating = self.directory.floating();
+                let is_reachable = |node: &NodeName| self.is_reachable(node);
+                let holders = self.holders.of_routers(is_reachable);
+                snapshot.fabric.routers =
+                    self.directory
+                        .router_facts(&holders, &self.diagnostics, is_reachable);
                 let hops = self.directory.watched_hops().into_iter();
                 snapshot.fabric.next_hops = hops.cloned().collect();
                 snapshot.fabric.flooding = self.flooding_ports();

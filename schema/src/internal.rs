@@ -81,3 +81,9 @@ pub const MESH_PROBES: [IpAddr; 2] = [
         0xfd16_9254_7127_1337_ffff_ffff_ffff_ffff,
     )),
 ];
+
+/// Returns true for a gateway port: one that lists the nodes which may run it.
+#[must_use]
+pub fn is_gateway(port: &crate::nb::LogicalRouterPort) -> bool {
+    !port.gateway_chassis.is_empty() || port.ha_chassis_group.is_some()
+}

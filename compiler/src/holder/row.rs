@@ -144,12 +144,18 @@ fn of_router(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<HolderGroup>> 
             reader.demand(cell::Gateway(node.clone()));
         }
     }
-    let networks = reader.read(cell::Connected(candidates.port)).cloned();
+    let mut others = reader.members(cell::GatewaysOf(router));
+    others.retain(|it| *it != candidates.port);
+    let mut addresses = Vec::new();
+    for port in [candidates.port].into_iter().chain(others) {
+        let networks = reader.read(cell::Connected(port)).cloned();
+        addresses.extend(networks.unwrap_or_default().iter().map(|it| it.addr()));
+    }
     Some(Arc::new(HolderGroup {
         owner: format!("router {}", reader.read(cell::DatapathName(router))?),
         duty: Duty::Gateway,
         needs_route: false,
-        addresses: Vec::from_iter(networks.unwrap_or_default().iter().map(|it| it.addr())),
+        addresses,
         candidates: candidates.nodes.clone(),
     }))
 }

@@ -42,6 +42,7 @@ use crate::pipeline::register::balancing::{is_answer, is_stateless, turns_back};
 use crate::pipeline::{Stage, priority};
 use crate::route::model::Side;
 use crate::router_policy::translation;
+use crate::topology::disabled;
 use crate::topology::residence::{homes, homes_of_port};
 use crate::topology::{self, NamedSets};
 use crate::unit::announce::{self, Translated};
@@ -62,11 +63,14 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
         if read.is_plain_snat() && !reader.is_empty(reroutes) {
             return translation::compile(reader, draft, read.router, read.external);
         }
-        reader.diagnose(row::diagnostic(&row, "external_ip", EVERYWHERE.to_owned()));
+        if !disabled::has_gateway(reader, read.router) {
+            reader.diagnose(row::diagnostic(&row, "external_ip", EVERYWHERE.to_owned()));
+        }
         return;
     }
     let gateway = match row::gateway_port(reader, &row, &read) {
         Ok(gateway) => gateway,
+        Err(_) if disabled::leads_to(reader, read.router, read.external) => return,
         Err((column, message)) => {
             reader.diagnose(row::diagnostic(&row, column, message));
             return;

@@ -23,6 +23,7 @@ use crate::model::address;
 use crate::next_hop::row::is_down;
 use crate::node::NodeName;
 use crate::route::model::{NextHop, Route, RouteTable, Side};
+use crate::topology::disabled;
 use crate::topology::listed::listed_twice;
 use crate::topology::router_port::connected_to;
 
@@ -71,6 +72,14 @@ pub(crate) fn parse(reader: &mut Reader<'_>, route: Uuid) -> Option<Arc<Route>> 
                 }
             }
             Some(Arc::new(read))
+        }
+        Err(("nexthop", _))
+            if row
+                .nexthop
+                .parse()
+                .is_ok_and(|it| disabled::leads_to(reader, router, it)) =>
+        {
+            None
         }
         Err((column, message)) => {
             let message = format!("the route is ignored: {message}");

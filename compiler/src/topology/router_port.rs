@@ -13,6 +13,7 @@ use ipnet::IpNet;
 use uuid::Uuid;
 use weft_expr::Mac;
 use weft_schema::internal::HOST_ROUTES;
+use weft_schema::internal::is_gateway;
 use weft_schema::{keys, nb};
 
 use super::listed::listed_twice;
@@ -68,16 +69,12 @@ pub(crate) fn addresses(row: &nb::LogicalRouterPort) -> Addresses {
     all
 }
 
-/// Returns true for a gateway port: one that lists the nodes which may run it.
-fn is_gateway(row: &nb::LogicalRouterPort) -> bool {
-    !row.gateway_chassis.is_empty() || row.ha_chassis_group.is_some()
-}
-
 /// Parses a row, and claims its MAC, addresses and networks.
 pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedRouterPort>> {
     let row = reader.read(cell::RouterPortRow(port)).cloned()?;
     let router = reader.first(cell::RoutersOf(port))?;
     if row.enabled == Some(false) || !reader.is(cell::RouterIsOn(router)) {
+        reader.put(cell::DisabledPorts(router), port);
         return None;
     }
     let name: Arc<str> = Arc::from(row.name.as_str());

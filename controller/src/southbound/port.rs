@@ -30,7 +30,7 @@ impl Port {
             Port::Switch(port) => vec![(port.name.as_str().into(), Role::SwitchPort)],
             Port::Router(port) => {
                 let mut names = vec![(port.name.as_str().into(), Role::RouterPort)];
-                if !port.gateway_chassis.is_empty() || port.ha_chassis_group.is_some() {
+                if weft_schema::internal::is_gateway(port) {
                     names.push((format!("cr-{}", port.name).into(), Role::Redirect));
                 }
                 names

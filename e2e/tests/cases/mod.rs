@@ -314,6 +314,7 @@ cases! {
     providers::the_first_packet_to_a_neighbour_waits_and_a_changed_mac_is_found,
     providers::floating_addresses_stay_on_their_nodes_and_follow_their_rows,
     providers::a_full_frame_gets_an_error_only_on_its_way_into_a_tunnel.datapath(),
+    providers::the_status_lists_what_a_router_serves_and_accepts_a_disabled_one,
     providers::only_the_machine_of_an_external_port_reaches_a_localport,
     providers::a_restart_while_a_node_is_silent_changes_no_flow_of_the_others,
     detours::a_port_with_stateful_acls_reaches_each_of_its_addresses_through_a_balancer.datapath(),

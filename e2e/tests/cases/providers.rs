@@ -15,7 +15,7 @@ use weft_fabric::patience::scaled;
 use weft_fabric::pod::Pod;
 
 use super::gateways::ips;
-use super::inspect::eventually;
+use super::inspect::{answers, eventually};
 use super::lab::{self, Lab, PATIENCE, sh};
 use super::localnet::{Segment, nothing_is_connected};
 use super::machine::Machine;
@@ -275,6 +275,36 @@ pub(super) async fn a_restart_while_a_node_is_silent_changes_no_flow_of_the_othe
         write_nodes(&all)?;
         old.unplug().await?;
         new.unplug().await
+    })
+    .await
+}
+
+pub(super) async fn the_status_lists_what_a_router_serves_and_accepts_a_disabled_one() -> Result<()>
+{
+    let rows = "lb-add web 10.81.0.8:81 10.83.0.2:80\nlr-lb-add gw web
+        lr-route-add gw 0.0.0.0/0 10.81.0.50";
+    with_router(rows, async |lab, _, _| {
+        let served = [
+            "share 10.81.0.1 among 10.83.0.0/24",
+            "forward 10.81.0.8:81 to 10.83.0.2:80",
+        ];
+        answers("status --check", 0, &served).await?;
+        for (row, title) in [
+            ("Logical_Router gw", "disabled router gw"),
+            ("Logical_Router_Port gw-outer", "disabled port gw-outer"),
+            ("Logical_Switch_Port inner-gw", "disabled port gw-inner"),
+        ] {
+            lab.nbctl_with(&["--wait=hv"], &format!("set {row} enabled=false"))
+                .await?;
+            let text = answers("status --check", 0, &["No problems", title]).await?;
+            ensure!(!text.contains("Routers"), "{text}");
+            lab.nbctl(&format!("set {row} enabled=true")).await?;
+        }
+        lab.nbctl("lrp-del-gateway-chassis gw-outer id-1\nlrp-set-gateway-chassis gw-outer n3")
+            .await?;
+        let text = answers("status --check", 1, &["No node translates for router gw"]).await?;
+        ensure!(!text.contains("Routers"), "{text}");
+        lab.nbctl("lb-del web").await.map(drop)
     })
     .await
 }

@@ -30,6 +30,7 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
     of_addresses.extend(bgp::findings(&snapshot.fabric.sessions));
     let fabric = &snapshot.fabric;
     of_addresses.extend(gateways::findings(
+        &fabric.routers,
         &fabric.floating,
         &fabric.next_hops,
         &fabric.addresses,
@@ -122,6 +123,9 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
     let lists = [
         ("addresses", json!(fabric.addresses)),
         ("floating_addresses", json!(fabric.floating)),
+        ("shared_addresses", json!(fabric.routers.shared)),
+        ("forwardings", json!(fabric.routers.balanced)),
+        ("disabled", json!(fabric.routers.disabled)),
         ("next_hops", json!(fabric.next_hops)),
         ("bgp_sessions", json!(fabric.sessions)),
         ("migrations", json!(fabric.migrations)),

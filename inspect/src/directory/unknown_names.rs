@@ -59,7 +59,7 @@ impl Directory {
         let is_node = |name: &str| nodes.contains_key(name) || ids.contains(name);
         // Another replica's nodes may have a physical network.
         let knows_networks = nodes.values().all(|is_kept| *is_kept);
-        let ports = self.ports.values();
+        let ports = self.ports.values().filter(|it| it.enabled != Some(false));
         let ports = ports.filter(|port| !port.external_ids.contains_key(keys::OWNER));
         let found = ports.filter_map(|port| {
             let message = match port.kind.as_str() {
@@ -118,7 +118,7 @@ impl Directory {
     }
 
     /// Returns the nodes with a physical network of each router port's switch, if there are any.
-    fn plugged_by_router_port(&self) -> BTreeMap<&str, Arc<BTreeSet<&NodeName>>> {
+    pub(super) fn plugged_by_router_port(&self) -> BTreeMap<&str, Arc<BTreeSet<&NodeName>>> {
         let (plugs, mut all) = (&self.of_nodes.plugs, BTreeMap::new());
         for switch in self.switches.values().filter(|_| !plugs.is_empty()) {
             let ports = || switch.ports.iter().filter_map(|it| self.ports.get(it));
@@ -134,7 +134,7 @@ impl Directory {
     }
 
     /// Returns the node with this name or `system-id`.
-    fn node_named(&self, name: &str) -> Option<NodeName> {
+    pub(super) fn node_named(&self, name: &str) -> Option<NodeName> {
         if self.node_addresses.contains_key(name) {
             return Some(name.into());
         }

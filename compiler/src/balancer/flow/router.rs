@@ -32,6 +32,7 @@ use crate::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::nat;
 use crate::pipeline::register::balancing::{SET, is_routed_balanced, keeps_source};
 use crate::pipeline::{Stage, priority, register};
+use crate::topology::disabled;
 use crate::topology::residence::{homes, zone_of};
 use crate::unit::announce::{self, Translated};
 use crate::unit::draft::{Draft, NewFlow, Target, datapath_key, physical_flow};
@@ -45,6 +46,9 @@ pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router:
     let Some(row) = row else { return };
     let homes = homes(reader, router);
     if homes.is_empty() {
+        if disabled::has_gateway(reader, router) {
+            return;
+        }
         reader.diagnose(Diagnostic {
             table: "Logical_Router",
             uuid: router,
