@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use weft_controller::internal::Southbound;
@@ -138,9 +138,9 @@ impl Controller {
                     .then_some(())
                     .ok_or(weft_ovsdb::Error::Closed);
             }
-            let end = Instant::now() + ELECTION;
+            let election = sleep(ELECTION);
             while let Err(weft_ovsdb::Error::Timeout { .. }) = self.northbound.unlock(LOCK).await {}
-            sleep_until(end).await;
+            election.await;
             *lock = self.request_lock().await?;
         }
     }
@@ -165,7 +165,7 @@ async fn deposed(northbound: &Connection, lock: &mut Lock, is_cluster: bool) {
         match northbound.transact(Vec::new()).await {
             Ok(_) if !lock.is_held() && northbound.trouble().borrow().is_empty() => return,
             Ok(_) => {}
-            Err(_) => tokio::time::sleep(PAUSE).await,
+            Err(_) => sleep(PAUSE).await,
         }
     }
 }
@@ -179,7 +179,7 @@ async fn deposed_in_cluster(northbound: &Connection, lock: &mut Lock) {
         let mut heard = Instant::now();
         let confirming = async {
             loop {
-                tokio::time::sleep(MOMENT).await;
+                sleep(MOMENT).await;
                 if northbound.transact(Vec::new()).await.is_ok() {
                     heard = Instant::now();
                 }
@@ -192,11 +192,12 @@ async fn deposed_in_cluster(northbound: &Connection, lock: &mut Lock) {
         let refused = async {
             let reconnected = async {
                 while northbound.transact(Vec::new()).await.is_err() {
-                    tokio::time::sleep(PAUSE).await;
+                    sleep(PAUSE).await;
                 }
             };
-            let _no_leader = timeout_at(heard + ELECTION - MOMENT, reconnected).await;
-            tokio::time::sleep(MOMENT).await;
+            let left = ELECTION.saturating_sub(heard.elapsed());
+            let _no_leader = timeout(left.saturating_sub(MOMENT), reconnected).await;
+            sleep(MOMENT).await;
         };
         tokio::select! {
             true = lock.held() => info!("the database's leader has returned the lock"),

@@ -299,6 +299,11 @@ pub(super) async fn answers(command: &str, status: i32, parts: &[&str]) -> Resul
 
 /// Like [`answers`], for a command with spaces in an argument.
 pub(super) async fn answers_to(words: &[&str], status: i32, parts: &[&str]) -> Result<()> {
+    answer_with(words, status, parts).await.map(drop)
+}
+
+/// Like [`answers_to`], and returns the text.
+pub(super) async fn answer_with(words: &[&str], status: i32, parts: &[&str]) -> Result<String> {
     let command = words.join(" ");
     eventually(async || {
         let output = Command::from(weft(words))
@@ -314,7 +319,7 @@ pub(super) async fn answers_to(words: &[&str], status: i32, parts: &[&str]) -> R
             "weft {command}: expected {status} and {parts:?}, found {}:\n{text}",
             output.status
         );
-        Ok(())
+        Ok(text)
     })
     .await
 }

@@ -15,7 +15,7 @@ use weft_fabric::patience::scaled;
 use weft_fabric::pod::Pod;
 
 use super::gateways::ips;
-use super::inspect::{answers, eventually};
+use super::inspect::{answer_with, answers, eventually};
 use super::lab::{self, Lab, PATIENCE, sh};
 use super::localnet::{Segment, nothing_is_connected};
 use super::machine::Machine;
@@ -296,13 +296,18 @@ pub(super) async fn the_status_lists_what_a_router_serves_and_accepts_a_disabled
         ] {
             lab.nbctl_with(&["--wait=hv"], &format!("set {row} enabled=false"))
                 .await?;
-            let text = answers("status --check", 0, &["No problems", title]).await?;
+            let text = answer_with(&["status", "--check"], 0, &["No problems", title]).await?;
             ensure!(!text.contains("Routers"), "{text}");
             lab.nbctl(&format!("set {row} enabled=true")).await?;
         }
         lab.nbctl("lrp-del-gateway-chassis gw-outer id-1\nlrp-set-gateway-chassis gw-outer n3")
             .await?;
-        let text = answers("status --check", 1, &["No node translates for router gw"]).await?;
+        let text = answer_with(
+            &["status", "--check"],
+            1,
+            &["No node translates for router gw"],
+        )
+        .await?;
         ensure!(!text.contains("Routers"), "{text}");
         lab.nbctl("lb-del web").await.map(drop)
     })

@@ -9,7 +9,7 @@ use weft_schema::internal::southbound::{DATABASE, database_schema};
 use weft_stream::pki::{Directory, Existing, Period};
 use weft_stream::{PeerName, TlsFiles};
 
-use super::inspect::eventually;
+use super::inspect::{enable_loopback, eventually};
 use super::lab::{self, Lab, PATIENCE};
 use super::model::{joined, pod, without};
 use super::programs::{Database, Reach, Setting};
@@ -67,7 +67,7 @@ pub(super) async fn a_client_of_the_view_receives_no_row_again_after_a_restart()
 pub(super) async fn a_certificate_of_a_node_reads_the_view_and_writes_only_its_own_rows()
 -> Result<()> {
     lab::run(2, "", async |lab| {
-        run(Command::new("ip").args(["link", "set", "lo", "up"])).await?;
+        enable_loopback().await?;
         let [controller, n1] = serve_with_tls(lab)?;
         shows("n1, n2").await?;
         let found = eventually(async || sbctl_as(&n1, "get Chassis n2 hostname").await).await?;
