@@ -150,10 +150,11 @@ const USUAL: &[Case] = cases![
 
 const FAULTS: &[Case] = cases![
     install::every_node_becomes_ready,
+    // Before the policies of the next case, which deny the router.
+    bgp::another_replica_speaks_while_the_one_with_the_session_is_suspended,
     strangers::without_policies_the_denied_packets_arrive,
     outages::replacing_all_replicas_opens_and_closes_nothing,
     features::a_rollout_loses_no_dns_answer_of_a_pod_with_domain_names,
-    bgp::another_replica_speaks_while_the_one_with_the_session_is_suspended,
     upgrade::releasing_all_nodes_loses_no_packet,
     outages::without_a_controller_packets_flow_and_new_pods_wait,
     outages::a_suspended_replica_is_replaced_and_changes_nothing_when_resumed,
