@@ -673,7 +673,7 @@ fn updates_are_written_without_the_core_and_once_for_all_equal_monitors() {
 #[test]
 fn an_operation_without_permission_fails_its_whole_transaction() {
     let mut served = Served::new();
-    served.core.permission = Some(|operation| match operation.name() {
+    served.core.permission = Some(|operation, _, _| match operation.name() {
         "delete" => Err("rows stay".to_owned()),
         _ => Ok(()),
     });
