@@ -176,7 +176,8 @@ fn port(cloud: &Cloud, m: u8, port: &Port, all: &mut Vec<Object>) {
                 --id=@rack create HA_Chassis_Group name=rack ha_chassis=@node
                 set Logical_Switch_Port m{m} type=external ha_chassis_group=@rack"
             );
-            (add, remove + "\nha-chassis-group-del rack")
+            let leave = format!("clear Logical_Switch_Port m{m} ha_chassis_group");
+            (add, format!("{leave}\n{remove}\nha-chassis-group-del rack"))
         }
     });
     let list = |kind| addresses_of(m, kind).map(|it| format!(" {it}")).concat();

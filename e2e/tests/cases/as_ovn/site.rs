@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use weft_cni::netns::Netns;
-use weft_fabric::{fabric::Fabric, node::Node, patience::scaled};
+use weft_fabric::{fabric::Fabric, node::Node};
 
 use super::cloud::{
     Cloud, MACHINES, OWN, PORTS, PUBLIC, Probe, SECOND, addresses, addresses_of, mac, prefixes, tag,
@@ -100,7 +100,7 @@ impl<'a> Site<'a> {
             probe.over,
             probe.at,
         );
-        tokio::time::timeout(scaled(limit), reply).await.ok()?
+        tokio::time::timeout(limit, reply).await.ok()?
     }
 
     async fn build(fabric: &Fabric, name: &str, nodes: &'a [Arc<Node>]) -> Result<Site<'a>> {
