@@ -175,8 +175,8 @@ priorities! {
         ADVERTISE            70 "copies its router solicitations to the controller";
         ND_COMPLETE          60 "completes an advertisement";
         ANSWER               50 "answers for a port or a router";
+        VIRTUAL_PARENT       45 "reports the parent that announces a virtual address";
         ANSWER_DERIVED       40 "looks the target up among the derived ports";
-        VIRTUAL_PARENT       30 "reports the parent that announces a virtual address";
         SELECT_CHILD          5 "selects a port of a forwarding group";
     }
     "ls_in_l2_lkup" {
