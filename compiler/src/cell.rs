@@ -300,7 +300,7 @@ macro_rules! table {
     relation TagClaims(parent: Arc<str>, tag: u16) -> Claim;
     /// Ports of a router that claim to be connected to a network.
     relation NetworkClaims(router: Uuid, network: IpNet) -> Uuid;
-    /// Ports of a router that are disabled, or all if the router is.
+    /// Ports of a router that are disabled on either side, or all if the router is.
     relation DisabledPorts(router: Uuid) -> Uuid;
     /// Ports of a router.
     relation PortsOfRouter(router: Uuid) -> Uuid;

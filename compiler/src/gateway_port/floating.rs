@@ -26,6 +26,7 @@ use crate::nat::row::{gateway_port, remark};
 use crate::pipeline::{DatapathKind, Stage, priority, register, table};
 use crate::rule_match::again;
 use crate::topology::connected_to;
+use crate::topology::disabled;
 use crate::topology::residence::{homes_of_port, split};
 use crate::unit::draft::{
     Draft, cross, datapath_key, port_flow, port_key, tunnel_address, tunnel_to,
@@ -43,6 +44,9 @@ pub(crate) fn read(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Floating> {
     let Link::Switch { switch, .. } = reader.read(cell::RouterPort(port))?.link else {
         return None;
     };
+    if disabled::leads_to(reader, nat.router, nat.logical.addr()) {
+        return None;
+    }
     let is_taken = !reader.is_empty(cell::MacClaims(switch, mac));
     let is_taken = is_taken.then_some("a port of the outside switch has this MAC");
     if let Some(reason) = is_taken.or_else(|| obstacle(reader, (uuid, &nat), port)) {

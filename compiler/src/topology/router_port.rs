@@ -103,6 +103,9 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedRou
         reader.diagnose(diagnostic(&row, "networks", message));
     }
     let link = link(reader, &row);
+    if link == Link::None && !reader.is_empty(cell::SwitchSides(Arc::clone(&name))) {
+        reader.put(cell::DisabledPorts(router), port);
+    }
     let is_gateway = is_gateway(&row);
     if is_gateway {
         reader.put(cell::GatewaysOf(router), port);
