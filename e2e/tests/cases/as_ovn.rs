@@ -76,7 +76,9 @@ async fn play(sites: &[Site<'_>; 2], seed: u64, counts: &mut Counts) -> Result<O
         }
         cloud.change(&mut dice);
     }
-    let commands = rows::change(&written, &[]);
+    // One transaction cannot remove a group together with its port.
+    let [removal, _] = rows::change(&written, &[]);
+    let commands = [removal, "--all destroy HA_Chassis_Group".to_owned()];
     try_join_all(sites.iter().map(|it| it.write(&commands))).await?;
     Ok(report)
 }

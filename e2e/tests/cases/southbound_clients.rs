@@ -19,7 +19,7 @@ pub(super) async fn a_client_of_the_view_receives_no_row_again_after_a_restart()
     let apart = Setting::Apart(Database::Weft, Reach::Sockets);
     lab::run_as(apart, 2, "", async |lab| {
         serve(lab)?;
-        lab.flows_are_as_computed().await?;
+        shows("n1, n2").await?;
         let mut rows = String::from("ls-add blue\nlr-add gw\n");
         rows += &joined("gw", "blue", "0a:00:00:00:01:01", "10.81.0.1/24");
         rows += &pod("blue", "a", "n1", "0a:00:00:00:81:02 10.81.0.2");
@@ -100,7 +100,7 @@ pub(super) async fn a_certificate_of_a_node_reads_the_view_and_writes_only_its_o
 /// Restarts the controller with a view that also listens at [`SECURE`]. Returns the files of a
 /// client with a controller's certificate, and of one on n1.
 pub(super) fn serve_with_tls(lab: &mut Lab) -> Result<[TlsFiles; 2]> {
-    let period = Period::days(1);
+    let period = Period::days(30);
     let pki = Directory::init("/run/weft/view-pki".as_ref(), period)?;
     let n1 = pki
         .node(&PeerName::new("n1")?, period, Existing::Refuse)?

@@ -176,8 +176,7 @@ fn port(cloud: &Cloud, m: u8, port: &Port, all: &mut Vec<Object>) {
                 --id=@rack create HA_Chassis_Group name=rack ha_chassis=@node
                 set Logical_Switch_Port m{m} type=external ha_chassis_group=@rack"
             );
-            let leave = format!("clear Logical_Switch_Port m{m} ha_chassis_group");
-            (add, format!("{leave}\n{remove}\nha-chassis-group-del rack"))
+            (add, remove)
         }
     });
     let list = |kind| addresses_of(m, kind).map(|it| format!(" {it}")).concat();
