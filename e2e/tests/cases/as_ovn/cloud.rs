@@ -39,6 +39,8 @@ pub(super) const PORTS: [u16; 2] = [80, 81];
 pub(super) struct Cloud {
     /// `enable_distributed_floating_ip`.
     pub(super) is_distributed: bool,
+    /// Balancers change how OVN tracks all packets of a switch, so some clouds have none.
+    has_balancers: bool,
     pub(super) networks: [Network; PUBLIC as usize],
     pub(super) routers: [Router; 2],
     /// The rules of each security group.
@@ -99,6 +101,7 @@ impl Cloud {
     pub(super) fn draw(dice: &mut StdRng) -> Cloud {
         Cloud {
             is_distributed: dice.random(),
+            has_balancers: dice.random(),
             networks: [0.0, 0.6, 0.2].map(|chance| Network {
                 is_vlan: dice.random_bool(chance),
                 router: pick(dice, &ROUTERS),
@@ -129,6 +132,15 @@ impl Cloud {
         Some((number, &self.routers[usize::from(number)]))
     }
 
+    /// Returns whether a project's network has the balancers of a machine.
+    pub(super) fn is_near(&self, machine: u8, network: u8) -> bool {
+        let router = self.networks[usize::from(network)].router;
+        network == network_of(machine)
+            || self
+                .router_of(machine)
+                .is_some_and(|it| router == Some(it.0))
+    }
+
     pub(super) fn is_physical(&self, network: u8) -> bool {
         self.networks
             .get(usize::from(network))
@@ -141,6 +153,7 @@ impl Cloud {
         let gateways = self.router_of(machine).map_or(0, |it| it.1.gateways);
         let is_possible = match kind {
             OWN => return true,
+            FORWARDED | BALANCED if !self.has_balancers => false,
             FLOATING => gateways > 0,
             FORWARDED => gateways == 1,
             BALANCED => gateways < 2 && network_of(machine) < PUBLIC,
@@ -187,6 +200,7 @@ impl fmt::Display for Cloud {
             "distributed: {}, {:?}",
             self.is_distributed, self.networks
         )?;
+        write!(f, "balancers: {}, ", self.has_balancers)?;
         writeln!(f, "{:?}\n{:?}\n{:?}", self.routers, self.groups, self.ports)
     }
 }

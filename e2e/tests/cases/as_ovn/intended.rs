@@ -1,14 +1,110 @@
 //! The intended differences from OVN, which docs/reference/neutron.md lists.
+//!
+//! Must not: excuse a reply from the wrong server, or to a request that a security group denies.
 
-use super::cloud::{Cloud, Probe};
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+
+use super::cloud::{
+    BALANCED, Cloud, FLOATING, FORWARDED, MACHINES, OWN, PORTS, PUBLIC, Probe, Remote, SECOND,
+    addresses_of, network_of, prefixes,
+};
 use super::site::Reply;
+use crate::cases::witness::Over;
 
 /// Returns the name of the difference that explains these replies.
 pub(super) fn reason(
-    _cloud: &Cloud,
-    _probe: Probe,
-    _weft: Option<&Reply>,
-    _ovn: Option<&Reply>,
+    cloud: &Cloud,
+    probe: Probe,
+    weft: Option<&Reply>,
+    ovn: Option<&Reply>,
 ) -> Option<&'static str> {
-    None
+    let Probe { from, to, kind, .. } = probe;
+    if !cloud.has(to, kind) && kind != SECOND
+        || weft.is_some_and(|it| !is_allowed(cloud, probe, it))
+    {
+        return None;
+    }
+    let [near, far] = [from, to].map(|it| cloud.router_of(it));
+    let is_inside = near.is_some() && near.map(|it| it.0) == far.map(|it| it.0);
+    let has_snat = far.is_some_and(|it| it.1.has_snat);
+    let is_balanced = kind >= FORWARDED;
+    let is_on_balanced_vlan = |machine| {
+        let network = network_of(machine);
+        let has_balancer = |it| cloud.has(it, FORWARDED) || cloud.has(it, BALANCED);
+        network < PUBLIC
+            && cloud.is_physical(network)
+            && (0..9).any(|it| has_balancer(it) && cloud.is_near(it, network))
+    };
+    let is_bare_metal = network_of(from) < PUBLIC && MACHINES[usize::from(from)].1.is_none();
+    let only_weft = ovn.is_none();
+    [
+        (
+            "TCP on a balanced VLAN",
+            only_weft && probe.over == Over::Tcp && [from, to].into_iter().any(is_on_balanced_vlan),
+        ),
+        (
+            "a floating address without SNAT",
+            only_weft && kind == FLOATING && is_inside && !has_snat,
+        ),
+        (
+            "the address behind a floating one",
+            only_weft && kind == OWN && !is_inside && probe.at.is_ipv4() && cloud.has(to, FLOATING),
+        ),
+        (
+            "a member's own request",
+            is_balanced && from == to && only_weft,
+        ),
+        ("a balancer for bare metal", is_balanced && is_bare_metal),
+    ]
+    .into_iter()
+    .find_map(|(name, applies)| applies.then_some(name))
+}
+
+/// Returns whether the reply is from the right server, and both groups allow its request.
+fn is_allowed(cloud: &Cloud, probe: Probe, (server, source): &Reply) -> bool {
+    let port = if probe.kind >= FORWARDED {
+        PORTS[0]
+    } else {
+        probe.at.port()
+    };
+    let own = addresses_of(probe.from, OWN)[usize::from(source.is_ipv6())];
+    let protocol = if probe.over == Over::Tcp {
+        "tcp"
+    } else {
+        "udp"
+    };
+    let allows = |machine: u8, is_ingress: bool, peer: IpAddr, port: u16| {
+        let group = cloud
+            .ports
+            .get(usize::from(machine))
+            .and_then(|it| it.group);
+        // No switch sees the packets of a physical machine at its port.
+        let group = group.filter(|_| MACHINES[usize::from(machine)].1.is_some());
+        group.is_none_or(|group| {
+            cloud.groups[usize::from(group)].iter().any(|it| {
+                let is_served = it.service == "ip"
+                    || it.service.starts_with(protocol)
+                        && (port == 80 || !it.service.ends_with("== 80"));
+                it.is_ingress == is_ingress && is_served && includes(cloud, it.remote, peer)
+            })
+        })
+    };
+    *server == format!("m{}:{port}", probe.to)
+        && allows(probe.from, false, probe.at.ip(), probe.at.port())
+        && (allows(probe.to, true, *source, port)
+            || probe.from == probe.to && allows(probe.to, true, own, port))
+}
+
+fn includes(cloud: &Cloud, remote: Remote, peer: IpAddr) -> bool {
+    match remote {
+        Remote::Any => true,
+        Remote::Network(n) => prefixes(n, 0)
+            .iter()
+            .any(|it| it.parse().is_ok_and(|it: IpNet| it.contains(&peer))),
+        Remote::Group(group) => (0..)
+            .zip(&cloud.ports)
+            .any(|(m, port)| port.group == Some(group) && addresses_of(m, OWN).contains(&peer)),
+    }
 }

@@ -202,9 +202,7 @@ fn translations(cloud: &Cloud, m: u8, all: &mut Vec<Object>) {
         }
         all.push((add, format!("lr-nat-del {words}")));
     }
-    let is_near = |n: &u8| {
-        *n == network_of(m) || router.is_some() && cloud.networks[usize::from(*n)].router == router
-    };
+    let is_near = |n: &u8| cloud.is_near(m, *n);
     for (kind, families) in [(FORWARDED, 1), (BALANCED, 2)] {
         for protocol in ["tcp", "udp"].iter().filter(|_| cloud.has(m, kind)) {
             let (name, mut add) = (format!("{protocol}{}", kind + m), String::new());
