@@ -45,7 +45,7 @@ pub(super) async fn virtual_port(lab: &mut Lab, neutron: &Neutron) -> Result<()>
         eventually(async || {
             let port = neutron.read("ports", &port).await?;
             ensure!(
-                port["binding:host_id"] == parent.port["binding:host_id"],
+                port["binding:vif_details"]["parent_hostname"] == parent.port["binding:host_id"],
                 "{port}"
             );
             Ok(())
