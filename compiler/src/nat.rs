@@ -9,5 +9,6 @@
 //! Must not: import `flow.rs` from `row.rs`, or either from `model.rs`.
 
 pub(crate) mod flow;
+mod gateway;
 pub(crate) mod model;
 pub(crate) mod row;

@@ -36,9 +36,10 @@ use crate::gateway_port::model::Floating;
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::model::Link;
 use crate::model::address::parse_prefix;
+use crate::nat::gateway::{Gateway, port_of};
 use crate::nat::model::{Nat, Others};
 use crate::nat::row::{self, remark};
-use crate::pipeline::register::balancing::{is_answer, is_stateless, turns_back};
+use crate::pipeline::register::balancing::{is_answer, is_stateless};
 use crate::pipeline::{Stage, priority};
 use crate::route::model::Side;
 use crate::router_policy::translation;
@@ -111,12 +112,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
         },
     };
     let others = others(reader, &read);
-    let first = reader.first(cell::NatClaims(read.router, Side::Source, read.logical));
-    let gateway = gateway.and_then(|port| reader.read(cell::RouterPort(port)));
-    let gateway = gateway.map(|port| Gateway {
-        name: Arc::clone(&port.name),
-        has_hairpins: condition.is_some() || first == Some(nat),
-    });
+    let gateway = gateway.and_then(|port| Gateway::of(reader, (nat, &read), port));
     let floating = read.floats.as_ref();
     let floating = floating.and_then(|_| reader.read(cell::Floating(nat)).cloned());
     if let Some(floating) = &floating {
@@ -147,13 +143,6 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
     }
 }
 
-/// The gateway port by which the translated packets of a rule leave.
-struct Gateway {
-    name: Arc<str>,
-    /// False if a rule for another port translates the hairpin packets of the same inside prefix.
-    has_hairpins: bool,
-}
-
 /// Returns the row that takes precedence for an address that `nat` claims. Rows for one inside
 /// prefix do not compete if they have different gateway ports.
 fn rival(
@@ -164,12 +153,7 @@ fn rival(
 ) -> Option<Uuid> {
     let all = reader.by_precedence(cell::NatClaims(nat.router, side, claimed));
     let mut earlier = all.into_iter().take_while(|other| *other != uuid);
-    earlier.find(|other| {
-        let row = reader.read(cell::NatRow(*other)).cloned();
-        let other = row.zip(reader.read(cell::Nat(*other)).cloned());
-        let port = other.map(|(row, other)| row::gateway_port(reader, &row, &other));
-        side == Side::Destination || port == Some(Ok(gateway))
-    })
+    earlier.find(|other| side == Side::Destination || port_of(reader, *other) == Some(gateway))
 }
 
 /// On a split router, sends the packets that the rule may translate to the holder. Packets that
@@ -205,8 +189,6 @@ fn translate(
     others: &[IpNet],
     condition: Option<(Expr, u16)>,
 ) {
-    let has_hairpins = gateway.is_some_and(|it| it.has_hairpins);
-    let gateway = gateway.map(|it| &it.name);
     let track = |side, address, ports| Action::CtNat {
         side,
         address,
@@ -220,14 +202,14 @@ fn translate(
             add(stage, priority, matches, action);
             return;
         };
-        let from_outside = inport(gateway.clone()) & matches.clone();
+        let from_outside = inport(gateway.name.clone()) & matches.clone();
         add(
             stage,
             priority.saturating_add(1),
             from_outside,
             action.clone(),
         );
-        let mut marked = vec![turns_back().set(1u8)];
+        let mut marked = gateway.mark_hairpin();
         marked.extend(action);
         add(stage, priority, matches, marked);
     };
@@ -274,17 +256,14 @@ fn translate(
         }
     }
     if nat.of_sources && !nat.is_stateless {
-        keep_incoming(&mut add, nat.logical, gateway);
+        keep_incoming(&mut add, nat.logical, gateway.map(|it| &it.name));
     }
     if nat.of_sources {
         // The longest prefix wins.
         let priority = u16::from(nat.logical.prefix_len()).saturating_mul(2) + 2;
         let leaves = match gateway {
             None => sent_from(nat.logical),
-            Some(gateway) if has_hairpins => {
-                sent_from(nat.logical) & (outport(gateway.clone()) | turns_back().is(1))
-            }
-            Some(gateway) => sent_from(nat.logical) & outport(gateway.clone()),
+            Some(it) => sent_from(nat.logical) & (outport(it.name.clone()) | it.hairpins.clone()),
         };
         let actions = match (nat.is_stateless, nat.external) {
             (false, _) => vec![track(NatSide::Source, Some(nat.external), nat.ports)],

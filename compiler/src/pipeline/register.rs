@@ -460,6 +460,7 @@ uses! {
     "reg9[7]"      "router, lr_in_ip_routing_ecmp"                "the main chain of the router's policies has been evaluated";
     "reg9[17]"     "router, lr_in_admission"                      "a QoS rule of the previous switch has been applied";
     "reg9[8]"      "router, lr_in_ip_routing"                     "the destination's node has a direct path; `xxreg0` holds its tunnel address";
+    "reg9[9..15]"  "router with a gateway port"                   "with `reg9[4]`: the position of the gateway port that has this outside address";
     "reg9[16]"     "router with a gateway port"                   "the packet is on the node that may translate it: the holder, or that of its floating address";
     "reg9[24..31]" "router with a gateway port"                   "the TTL with which the packet has entered the router";
 }

@@ -214,9 +214,13 @@ fn each_gateway_port_has_its_own_source_for_one_prefix() {
     }
     let router = *network.routers.keys().next().expect("one");
     network.nat(router, "snat", "10.9.0.5", "10.8.0.0/24");
+    network.nat(router, "dnat", "192.0.2.77", "10.8.0.10");
+    network.nat(router, "dnat", "10.9.0.77", "10.8.0.10");
     for (to, arrived) in [
         (HOST4, "ln on n1: 192.0.2.1 -> 192.0.2.50"),
         ("10.9.0.13", "d on n3: 10.9.0.5 -> 10.9.0.13"),
+        ("192.0.2.77", "a on n1: 192.0.2.1 -> 10.8.0.10"),
+        ("10.9.0.77", "a on n1: 10.9.0.5 -> 10.8.0.10"),
     ] {
         let request = from(ENDS[2], to);
         check(
