@@ -26,7 +26,16 @@ use super::lab::tell;
 use cloud::{Cloud, Probe};
 use site::Site;
 
-pub(super) async fn rows_of_neutron_deliver_the_same_packets_as_on_ovn() -> Result<()> {
+pub(super) async fn clouds_of_even_seeds_deliver_the_same_packets_as_on_ovn() -> Result<()> {
+    run(0).await
+}
+
+pub(super) async fn clouds_of_odd_seeds_deliver_the_same_packets_as_on_ovn() -> Result<()> {
+    run(1).await
+}
+
+/// Plays every second seed, so that two machines can share the work.
+async fn run(parity: u64) -> Result<()> {
     let config = FabricConfig {
         nodes: 6,
         ..FabricConfig::default()
@@ -34,14 +43,17 @@ pub(super) async fn rows_of_neutron_deliver_the_same_packets_as_on_ovn() -> Resu
     let fabric = Fabric::start(&config, |_| {}).await?;
     let sites = [Site::of_weft(&fabric).await?, Site::of_ovn(&fabric).await?];
     let (first, mut failed, mut counts) = (number("WEFT_SEED", 0), Vec::new(), Counts::new());
-    for seed in first..first + seeds() {
+    for seed in (first..first + seeds()).filter(|it| it % 2 == parity) {
         let played = play(&sites, seed, &mut counts).await;
         if let Some(report) = played.with_context(|| format!("WEFT_SEED={seed}"))? {
-            tell(&format!("WEFT_SEED={seed} WEFT_SEEDS=1: {report}"));
+            tell(&format!("WEFT_SEED={seed} WEFT_SEEDS=2: {report}"));
             failed.push(seed);
         }
     }
-    tell(&format!("{} seeds from {first}: {counts:?}", seeds()));
+    tell(&format!(
+        "half of {} seeds from {first}: {counts:?}",
+        seeds()
+    ));
     ensure!(failed.is_empty(), "these seeds differ: {failed:?}");
     // Two sites that deliver nothing would agree too.
     let is_telling = counts

@@ -26,6 +26,9 @@ pub(super) const MACHINES: [(u8, Option<u8>); 11] = [
     (0, Some(0)), (0, Some(1)), (0, Some(2)), (1, Some(0)), (1, Some(1)), (2, Some(1)), (2, Some(2)),
     (3, Some(0)), (1, None), (3, None), (4, None),
 ];
+/// The machine with an external port, and the node that serves the port.
+pub(super) const METAL: u8 = 8;
+pub(super) const NODE_OF_METAL: u8 = 1;
 pub(super) const OWN: u8 = 10;
 pub(super) const SECOND: u8 = 30;
 pub(super) const FLOATING: u8 = 50;

@@ -7,8 +7,8 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use super::cloud::{
-    BALANCED, Cloud, FLOATING, FORWARDED, MACHINES, OWN, PORTS, PUBLIC, Probe, Remote, SECOND,
-    addresses_of, network_of, prefixes,
+    BALANCED, Cloud, FLOATING, FORWARDED, METAL, NODE_OF_METAL, OWN, PORTS, PUBLIC, Probe, Remote,
+    SECOND, addresses_of, network_of, prefixes,
 };
 use super::site::Reply;
 use crate::cases::witness::Over;
@@ -37,7 +37,11 @@ pub(super) fn reason(
             && cloud.is_physical(network)
             && (0..9).any(|it| has_balancer(it) && cloud.is_near(it, network))
     };
-    let is_bare_metal = network_of(from) < PUBLIC && MACHINES[usize::from(from)].1.is_none();
+    let holder = cloud
+        .router_of(METAL)
+        .filter(|it| it.1.gateways > 0)
+        .map(|it| it.1.nodes[0]);
+    let is_apart = !cloud.is_distributed && holder.is_some_and(|it| it != NODE_OF_METAL);
     let only_weft = ovn.is_none();
     [
         (
@@ -56,7 +60,15 @@ pub(super) fn reason(
             "a member's own request",
             is_balanced && from == to && only_weft,
         ),
-        ("a balancer for bare metal", is_balanced && is_bare_metal),
+        ("a balancer for bare metal", is_balanced && from == METAL),
+        (
+            "bare metal apart from its router",
+            only_weft && is_apart && [from, to].contains(&METAL),
+        ),
+        (
+            "a member with a floating address",
+            only_weft && is_balanced && cloud.is_distributed && cloud.has(to, FLOATING),
+        ),
     ]
     .into_iter()
     .find_map(|(name, applies)| applies.then_some(name))
@@ -81,7 +93,7 @@ fn is_allowed(cloud: &Cloud, probe: Probe, (server, source): &Reply) -> bool {
             .get(usize::from(machine))
             .and_then(|it| it.group);
         // No switch sees the packets of a physical machine at its port.
-        let group = group.filter(|_| MACHINES[usize::from(machine)].1.is_some());
+        let group = group.filter(|_| machine != METAL);
         group.is_none_or(|group| {
             cloud.groups[usize::from(group)].iter().any(|it| {
                 let is_served = it.service == "ip"

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 
 use super::cloud::{
-    BALANCED, Cloud, FLOATING, FORWARDED, MACHINES, OWN, PORTS, PUBLIC, Port, Remote, Router, Rule,
-    SECOND, addresses, addresses_of, mac, network_of, prefixes, tag,
+    BALANCED, Cloud, FLOATING, FORWARDED, MACHINES, NODE_OF_METAL, OWN, PORTS, PUBLIC, Port,
+    Remote, Router, Rule, SECOND, addresses, addresses_of, mac, network_of, prefixes, tag,
 };
 use crate::cases::model::{joined, quoted};
 
@@ -172,7 +172,7 @@ fn port(cloud: &Cloud, m: u8, port: &Port, all: &mut Vec<Object>) {
         ),
         None => {
             let add = format!(
-                "{add}\n--id=@node create HA_Chassis chassis_name=hv1 priority=1
+                "{add}\n--id=@node create HA_Chassis chassis_name=hv{NODE_OF_METAL} priority=1
                 --id=@rack create HA_Chassis_Group name=rack ha_chassis=@node
                 set Logical_Switch_Port m{m} type=external ha_chassis_group=@rack"
             );
