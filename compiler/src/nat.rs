@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `model.rs` | a translation as a value |
 //! | `row.rs` | parses and validates the rows |
+//! | `gateway.rs` | finds the hairpin packets of a gateway port |
 //! | `flow.rs` | writes the flows |
 //!
 //! Must not: import `flow.rs` from `row.rs`, or either from `model.rs`.

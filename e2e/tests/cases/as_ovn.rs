@@ -56,9 +56,7 @@ async fn run(parity: u64) -> Result<()> {
     ));
     ensure!(failed.is_empty(), "these seeds differ: {failed:?}");
     // Two sites that deliver nothing would agree too.
-    let is_telling = counts
-        .get(REPLIED)
-        .is_some_and(|it| it * 8 > counts.values().sum());
+    let is_telling = counts.get(REPLIED).unwrap_or(&0) * 8 > counts.values().sum();
     ensure!(is_telling, "{counts:?}");
     Ok(())
 }

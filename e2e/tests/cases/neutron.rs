@@ -34,6 +34,7 @@ use machine::Machine;
 use server::Neutron;
 
 pub(super) async fn neutron_drives_weft_with_its_ovn_driver() -> Result<()> {
+    metadata::prepare()?;
     let setting = Setting::Apart(Database::Weft, Reach::Sockets);
     lab::run_as(setting, 3, "", async |lab| {
         lab.programs.kill(Role::Northd)?;
@@ -97,7 +98,8 @@ async fn steps(lab: &mut Lab, neutron: &Neutron, of_n1: &TlsFiles) -> Result<()>
     routing::router(lab, neutron, &a).await.context("router")?;
     bare_metal::boot(lab, neutron).await.context("bare metal")?;
     a.remove(neutron).await?;
-    b.remove(neutron).await
+    b.remove(neutron).await?;
+    metadata::await_clean_up().await
 }
 
 async fn agents_are_alive(neutron: &Neutron, expected: &[&str]) -> Result<()> {

@@ -14,6 +14,29 @@ use super::{machine::Machine, server::Neutron};
 use crate::cases::southbound_clients::SECURE;
 use crate::cases::{inspect::eventually, lab::Lab, lab::sh};
 
+/// Makes the sandbox's folder of namespaces a mount point. Otherwise the agent does that later, and
+/// the namespaces in it cannot be removed.
+pub(super) fn prepare() -> Result<()> {
+    std::fs::create_dir_all(NAMESPACES)?;
+    let status = std::process::Command::new("mount")
+        .args(["--bind", NAMESPACES, NAMESPACES])
+        .status()?;
+    ensure!(status.success(), "mount: {status}");
+    Ok(())
+}
+
+/// Waits until the agent has noticed that its node has no machines.
+pub(super) async fn await_clean_up() -> Result<()> {
+    eventually(async || {
+        for entry in std::fs::read_dir(NAMESPACES)? {
+            let name = entry?.file_name();
+            ensure!(!name.to_string_lossy().starts_with("ovnmeta"), "{name:?}");
+        }
+        Ok(())
+    })
+    .await
+}
+
 /// Starts the agent, and lets a machine on n1 ask it.
 pub(super) async fn agent(
     lab: &Lab,
@@ -78,3 +101,4 @@ async fn echo_requests(listener: TcpListener) -> Result<()> {
 
 /// The agent's address, inside the machine's own network.
 const ADDRESS: &str = "169.254.169.254";
+const NAMESPACES: &str = "/run/netns";
