@@ -13,7 +13,7 @@
 //! [`FIRST_SEARCH`], and then every minute.
 //!
 //! The addresses of a router with several candidates count as held. They are announced after any
-//! other candidate has gone or returned, and never passed on.
+//! other candidate has gone or returned, for eight seconds, and never passed on.
 //!
 //! The switch drops the announcement of a held address unless it is the holder. Only the first ones
 //! after a change are passed on to the holder, so that it takes its clients back after a false
@@ -80,7 +80,14 @@ impl Announcements {
             return;
         }
         for pending in affected.filter(|pending| pending.due.is_some()) {
-            (pending.due, pending.sent, pending.is_after_change) = (Some(now), 0, true);
+            // The group of a standby may not know yet that the holder is alive. No later packet
+            // would take the MAC back, because these are not passed on.
+            let waits =
+                is_live && matches!(&pending.address, Address::OfRouter(_, it) if !it.is_first);
+            let due = pending
+                .due
+                .map(|it| it.min(if waits { now + YIELDING } else { now }));
+            (pending.due, pending.sent, pending.is_after_change) = (due, 0, true);
         }
     }
 }
@@ -195,7 +202,8 @@ impl Pending {
     /// Returns the next packet with its actions, and the milliseconds until another one follows.
     fn next(&self) -> (Vec<Action>, Vec<u8>, Option<u64>) {
         let pauses = match self.is_after_change {
-            true => &PAUSES_AFTER_CHANGE[..],
+            true if matches!(self.address, Address::OfRouter(..)) => &PAUSES_OF_ROUTER[..],
+            true => &PAUSES_AFTER_CHANGE,
             false => &HELD_PAUSES,
         };
         let pause = Some(pauses.get(self.sent).copied().unwrap_or(REPETITION));
@@ -214,6 +222,10 @@ impl Pending {
 const PAUSES: [u64; 4] = [1_000, 2_000, 4_000, 8_000];
 const HELD_PAUSES: [u64; 2] = [1_000, 1_000];
 const PAUSES_AFTER_CHANGE: [u64; 4] = [100, 200, 700, 1_000];
+/// They outlast the time in which a standby's new watch may come up.
+const PAUSES_OF_ROUTER: [u64; 6] = [100, 200, 700, 1_000, 2_000, 4_000];
+/// Time in which the groups of a switch follow a watch.
+const YIELDING: Duration = Duration::from_secs(1);
 /// Physical switches forget a MAC after five minutes.
 const REPETITION: u64 = 60_000;
 /// A new watch needs about two seconds to come up. Until then its node takes itself for the holder.

@@ -113,3 +113,15 @@ fn only_the_first_candidate_searches_for_rivals() {
         assert_eq!(schedule(&mut announcements, start), expected);
     }
 }
+
+#[test]
+fn the_standby_of_a_router_waits_for_its_group_when_the_holder_appears() {
+    for (position, is_live, first) in [(1, true, 0), (2, true, 1_000), (2, false, 0)] {
+        let text = OF_PORT.replace("drop", &format!("note:00.0{position}.80.ea"));
+        let (mut announcements, start) = (with(&text), Instant::now());
+        announcements.start(start);
+        announcements.port_changed(&status(PortReason::Modify, WATCH_PORT, is_live), start);
+        let expected = [0, 100, 300, 1_000, 2_000, 4_000].map(|time| (first + time, false));
+        assert_eq!(schedule(&mut announcements, start), expected);
+    }
+}
