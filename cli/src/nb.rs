@@ -31,7 +31,12 @@ pub(crate) async fn run(arguments: Nb) -> Result<()> {
 
 /// A connection for a long-running part, which reconnects.
 pub(crate) fn connect(remote: Remotes, certificates: &Certificates) -> Result<Connection> {
-    connect_with(remote, certificates, ConnectOptions::default())
+    let mut options = ConnectOptions::default();
+    // A controller has only some seconds to find a new leader.
+    if remote.is_cluster() {
+        options.backoff.1 = Duration::from_secs(1);
+    }
+    connect_with(remote, certificates, options)
 }
 
 /// A connection for a command at a prompt, which fails soon if the server does not answer.

@@ -121,6 +121,8 @@ impl Controller {
             match self.northbound.lock(LOCK).await {
                 Err(error @ weft_ovsdb::Error::Timeout { .. }) => {
                     warn!(%error, "northbound database is not reachable; trying again");
+                    // The request may have been sent, and a second one would be refused.
+                    let _not_requested = self.northbound.unlock(LOCK).await;
                 }
                 outcome => return outcome,
             }
@@ -129,6 +131,10 @@ impl Controller {
 
     /// Waits for the lock. After a cluster has lost its leader, the running controller comes first.
     async fn await_lock(&self, lock: &mut Lock, is_cluster: bool) -> Result<(), weft_ovsdb::Error> {
+        // If this controller has run until a long election, it still comes first.
+        if is_cluster {
+            await_reply(&self.northbound).await;
+        }
         loop {
             let is_interrupted = is_cluster && !await_grant(lock).await;
             if !is_interrupted {
@@ -190,19 +196,21 @@ async fn deposed_in_cluster(northbound: &Connection, lock: &mut Lock) {
             () = confirming => {}
         }
         let refused = async {
-            let reconnected = async {
-                while northbound.transact(Vec::new()).await.is_err() {
-                    sleep(PAUSE).await;
-                }
-            };
             let left = ELECTION.saturating_sub(heard.elapsed());
-            let _no_leader = timeout(left.saturating_sub(MOMENT), reconnected).await;
+            let _no_leader = timeout(left.saturating_sub(MOMENT), await_reply(northbound)).await;
             sleep(MOMENT).await;
         };
         tokio::select! {
             true = lock.held() => info!("the database's leader has returned the lock"),
             () = refused => return,
         }
+    }
+}
+
+/// Waits until a server replies. Its answer about the lock has arrived by then.
+async fn await_reply(northbound: &Connection) {
+    while northbound.transact(Vec::new()).await.is_err() {
+        sleep(PAUSE).await;
     }
 }
 
