@@ -675,7 +675,9 @@ impl Main {
             if let Some(holders) = weft_inspect::internal::take_router_holders(&mut self.observer) {
                 southbound.set_holders(holders);
             }
-            southbound.publish(&self.cluster, &touched, now());
+            let mut candidates = weft_inspect::internal::candidates(&self.observer);
+            let awaits_holders = || candidates.any(|it| self.cluster.is_pending(it));
+            southbound.publish(&self.cluster, &touched, now(), awaits_holders);
         }
         for node in &touched {
             if let Some(status) = self.current.nodes.get_mut(node.as_str()) {

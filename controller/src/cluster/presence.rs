@@ -8,6 +8,7 @@ use weft_compiler::NodeName;
 
 use super::{Cluster, Link};
 use crate::chassis::Offer;
+use crate::northbound::Stamp;
 
 /// A node that has reported to this controller or an earlier one, is trusted and has a tunnel.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +29,11 @@ impl Cluster {
             is_connected: member.link == Link::Up,
         };
         Some((presence, member.offer.as_ref()?))
+    }
+
+    /// Returns the last `nb_cfg` that all nodes have reached, according to the database.
+    pub(crate) fn stored_progress(&self) -> Option<Stamp> {
+        self.northbound.hv_cfg()
     }
 
     /// Returns when the nodes reached this `nb_cfg`, in Unix milliseconds, also if that was under

@@ -135,15 +135,22 @@ impl Feed {
     }
 
     /// Sends the changes of nodes and of the progress. `touched` are the nodes that have reported,
-    /// come or gone.
-    pub(crate) fn publish(&mut self, cluster: &Cluster, touched: &BTreeSet<NodeName>, now: Now) {
+    /// come or gone. The start lasts while `awaits_holders` returns true.
+    pub(crate) fn publish(
+        &mut self,
+        cluster: &Cluster,
+        touched: &BTreeSet<NodeName>,
+        now: Now,
+        awaits_holders: impl FnOnce() -> bool,
+    ) {
+        let starts = self.global.is_none() && cluster.has_started(now.instant) && !awaits_holders();
         let progress = cluster.progress();
         let [compiled, reached, _] =
             progress.map(|cfg| cfg.filter(|_| self.link.northbound.is_some()));
         let is_new = std::mem::replace(&mut self.reached, reached) != reached;
         let mut dirty = std::mem::take(&mut self.dirty);
         dirty.extend(touched.iter().cloned());
-        if is_new {
+        if is_new || starts {
             dirty.extend(self.nodes.keys().cloned());
         }
         let mut nodes = Vec::new();
@@ -151,7 +158,15 @@ impl Feed {
             // A new `nb_cfg` has waited for every connected node, but an old one has not waited for
             // a node that returns.
             let reached = reached.filter(|_| is_new || !cluster.is_behind(&name));
-            let node = self.node(cluster, &name, reached, now);
+            let mut node = self.node(cluster, &name, reached, now);
+            // With 0, Neutron would take a node for dead until all switches are read.
+            if let Some(node) = node
+                .as_mut()
+                .filter(|_| starts && self.link.northbound.is_some())
+                && (node.presence.is_connected || cluster.is_pending(&name))
+            {
+                node.progress = node.progress.or(cluster.stored_progress());
+            }
             let before = match node.clone() {
                 Some(node) => self.nodes.insert(name.clone(), node),
                 None => self.nodes.remove(&name),
@@ -160,7 +175,7 @@ impl Feed {
                 nodes.push((name, node));
             }
         }
-        let has_started = self.global.is_some() || cluster.has_started(now.instant);
+        let has_started = self.global.is_some() || starts;
         let global = has_started.then_some(Global {
             nb_cfg: compiled.unwrap_or_default(),
             ipsec: self.ipsec,

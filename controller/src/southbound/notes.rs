@@ -67,6 +67,7 @@ impl Notes {
                 }
             }
             self.store(std::mem::take(&mut wanted)).await;
+            tokio::time::sleep(INTERVAL).await;
         }
         Ok(())
     }
@@ -91,6 +92,8 @@ impl Notes {
 async fn retry(northbound: &Connection, operation: Operation) -> Option<OperationResult> {
     loop {
         match northbound.transact(vec![operation.clone()]).await {
+            // `NB_Global` has no row yet.
+            Ok(results) if matches!(results[..], [OperationResult::Count(0)]) => {}
             Ok(mut results) => return results.pop(),
             Err(error) => tracing::debug!(%error, "the notes of the southbound view wait"),
         }
@@ -107,3 +110,5 @@ fn ids(row: &Row) -> BTreeMap<String, String> {
 
 const COLUMN: &str = "external_ids";
 const PAUSE: Duration = Duration::from_secs(2);
+/// Shortest time between two writes, however fast clients change their notes.
+const INTERVAL: Duration = Duration::from_millis(200);

@@ -35,6 +35,7 @@ pub(super) async fn a_client_of_the_view_receives_no_row_again_after_a_restart()
             Ok(())
         })
         .await?;
+        lab.nbctl_with(&["--wait=hv"], "sync").await?;
         let client = Connection::connect(Remote::Unix(SB.into()), DATABASE, patient());
         let tables = database_schema().tables.into_keys().map(MonitorTable::new);
         let mut monitor = client.monitor(tables.collect()).await?;
@@ -55,6 +56,7 @@ pub(super) async fn a_client_of_the_view_receives_no_row_again_after_a_restart()
                 let has_counters = ["SB_Global", "Chassis_Private"].contains(&&*change.table);
                 ensure!(has_counters, "{change:?}");
                 let row = change.row.context("a row is gone")?;
+                ensure!(row.get("nb_cfg") != Some(&0_i64.into()), "{row:?}");
                 current += usize::from(row.get("nb_cfg") == Some(&7000_i64.into()));
             }
         }
