@@ -489,6 +489,9 @@ impl Northbound {
             self.port_names.insert(name.clone(), uuid);
             self.health_checks.touch(&name);
             self.virtual_ports.touch(&name);
+            if row.kind == "virtual" && row.up == Some(true) {
+                self.virtual_ports.verify(&name);
+            }
             update.terms.push((name.clone(), terms(row)));
             update.nested.push((name.clone(), parent(row)));
             update.answers.insert(name);

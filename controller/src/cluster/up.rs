@@ -86,7 +86,8 @@ impl Cluster {
                 }
             }
         }
-        self.northbound.settle_virtual_ports();
+        self.northbound
+            .settle_virtual_ports(|it| self.bound.get(it).is_some());
     }
 
     /// Takes virtual ports with the parents that announce them. A node reports only its own ports.

@@ -506,14 +506,13 @@ impl Task {
             let readers = Vec::from_iter(self.waiting.extract_if(.., |_| is_fresh));
             self.reporter.report(Report::Record(tally, readers)).await;
         }
-        // Late, so that the counts are current when the acknowledgement is published.
-        if let Some(generation) = acknowledged {
-            self.reporter.report(Report::Acknowledged(generation)).await;
-        }
-        // A parent counts once it is up, which the acknowledgement may cause.
         let parents = self.session.take_virtual_parents();
         if !parents.is_empty() {
             self.reporter.report(Report::VirtualParents(parents)).await;
+        }
+        // Last, so that the counts are current when the acknowledgement is published.
+        if let Some(generation) = acknowledged {
+            self.reporter.report(Report::Acknowledged(generation)).await;
         }
         verdict
     }

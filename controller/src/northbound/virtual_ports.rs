@@ -46,6 +46,11 @@ impl VirtualPorts {
         self.dirty.extend(children.chain(own).cloned());
     }
 
+    /// Notes a virtual port whose row is `up`, perhaps without a parent.
+    pub(super) fn verify(&mut self, port: &Arc<str>) {
+        self.dirty.insert(Arc::clone(port));
+    }
+
     fn set(&mut self, port: Arc<str>, parent: Option<Arc<str>>) {
         if self.parents.get(&port) == parent.as_ref() {
             return;
@@ -79,8 +84,9 @@ impl Northbound {
         }
     }
 
-    /// Removes the parents that do not count any more, and sets `up`.
-    pub(crate) fn settle_virtual_ports(&mut self) {
+    /// Removes the parents that do not count any more, and sets `up`. A parent that `is_bound` may
+    /// announce before it is up.
+    pub(crate) fn settle_virtual_ports(&mut self, is_bound: impl Fn(&str) -> bool) {
         if let Some(global) = &self.global
             && !std::mem::replace(&mut self.virtual_ports.has_read_keys, true)
         {
@@ -94,13 +100,14 @@ impl Northbound {
         for name in take(&mut self.virtual_ports.dirty) {
             let port = self.port_names.get(&name).and_then(|it| self.port(it));
             let parent = self.virtual_ports.parents.get(&name);
-            let is_up = port.zip(parent).is_some_and(|(port, parent)| {
-                self.will_be_up(parent) && virtual_parents(port).any(|it| *it == **parent)
-            });
+            let listed = || port.into_iter().flat_map(virtual_parents);
+            let parent = parent.filter(|parent| listed().any(|it| *it == ***parent));
+            let is_up = parent.is_some_and(|it| self.will_be_up(it));
+            let counts = is_up || parent.is_some_and(|it| is_bound(it));
             if port.is_some_and(|it| it.kind == "virtual") && self.will_be_up(&name) != is_up {
                 self.set_up(&name, is_up);
             }
-            if !is_up {
+            if !counts {
                 self.virtual_ports.set(name, None);
             }
         }
