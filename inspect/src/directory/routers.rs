@@ -23,7 +23,11 @@ impl Directory {
         diagnostics: &BTreeSet<Diagnostic>,
         is_reachable: impl Fn(&NodeName) -> bool,
     ) -> Routers {
-        let reported = BTreeSet::from_iter(diagnostics.iter().map(|it| it.uuid));
+        // With a message about these columns, the holder still translates.
+        let grave = diagnostics
+            .iter()
+            .filter(|it| !["external_mac", "logical_port"].contains(&it.column));
+        let reported = BTreeSet::from_iter(grave.map(|it| it.uuid));
         let sides = self.ports.values().filter(|it| it.enabled == Some(false));
         let closed = BTreeSet::from_iter(sides.filter_map(|it| it.options.get(keys::ROUTER_PORT)));
         let (plugged, mut all) = (self.plugged_by_router_port(), Routers::default());

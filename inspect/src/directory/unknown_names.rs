@@ -101,7 +101,9 @@ impl Directory {
                 .iter()
                 .filter_map(|it| self.router_ports.get(it));
             found.extend(ports.filter(|it| it.enabled != Some(false)).filter_map(|port| {
-                let node = nodes.difference(plugged.get(port.name.as_str())?).next()?;
+                // A network without any node has a message of its own.
+                let plugged = plugged.get(port.name.as_str()).filter(|it| !it.is_empty())?;
+                let node = nodes.difference(plugged).next()?;
                 Some(Diagnostic {
                     table: LogicalRouterPort::NAME,
                     uuid: port.uuid,
@@ -117,15 +119,22 @@ impl Directory {
         found
     }
 
-    /// Returns the nodes with a physical network of each router port's switch, if there are any.
+    /// Returns the nodes with a physical network of each router port's switch, if it has one.
     pub(super) fn plugged_by_router_port(&self) -> BTreeMap<&str, Arc<BTreeSet<&NodeName>>> {
         let (plugs, mut all) = (&self.of_nodes.plugs, BTreeMap::new());
-        for switch in self.switches.values().filter(|_| !plugs.is_empty()) {
+        for switch in self
+            .switches
+            .values()
+            .filter(|it| !plugs.is_empty() || !it.external_ids.contains_key(keys::OWNER))
+        {
             let ports = || switch.ports.iter().filter_map(|it| self.ports.get(it));
-            let localnets = ports().filter(|it| it.kind == "localnet");
+            let mut localnets = ports()
+                .filter(|it| it.kind == "localnet" && it.enabled != Some(false))
+                .peekable();
+            let is_physical = localnets.peek().is_some();
             let nodes = localnets.filter_map(|it| plugs.get(it.name.as_str()));
             let nodes = Arc::new(BTreeSet::from_iter(nodes.flatten()));
-            if !nodes.is_empty() {
+            if is_physical {
                 let names = ports().filter_map(|it| it.options.get(keys::ROUTER_PORT));
                 all.extend(names.map(|it| (it.as_str(), Arc::clone(&nodes))));
             }
