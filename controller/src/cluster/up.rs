@@ -102,7 +102,7 @@ impl Cluster {
         }
     }
 
-    /// Returns the virtual ports whose parent has changed since the last call.
+    /// Returns the virtual ports that have changed their parent since the last call.
     pub(crate) fn take_virtual_parents(&mut self) -> ParentChanges {
         self.northbound.take_virtual_parents()
     }

@@ -28,7 +28,7 @@ pub(super) struct VirtualPorts {
     /// The reverse of `parents`.
     children: BTreeSet<(Arc<str>, Arc<str>)>,
     dirty: BTreeSet<Arc<str>>,
-    /// Ports whose key may be outdated.
+    /// Ports that may have an outdated key.
     unsaved: BTreeSet<Arc<str>>,
     changes: ParentChanges,
     has_read_keys: bool,
@@ -46,7 +46,7 @@ impl VirtualPorts {
         self.dirty.extend(children.chain(own).cloned());
     }
 
-    /// Notes a virtual port whose row is `up`, perhaps without a parent.
+    /// Notes a virtual port that is `up` in its row, perhaps without a parent.
     pub(super) fn verify(&mut self, port: &Arc<str>) {
         self.dirty.insert(Arc::clone(port));
     }

@@ -202,8 +202,8 @@ pub fn permit(operation: &Operation) -> Result<(), String> {
     })
 }
 
-/// Returns the node whose rows alone an operation changes, by their UUID or name. `None` if it may
-/// change others.
+/// Returns the node of the row that an operation selects by UUID or name. `None` if the operation
+/// may change other rows.
 #[must_use]
 pub fn node_of<'a>(operation: &Operation, view: &'a Database) -> Option<&'a str> {
     let (Operation::Update {
@@ -244,7 +244,7 @@ pub fn limit_notes(row: &Row) -> Result<(), String> {
     }
 }
 
-/// The tables whose `external_ids` belong to clients.
+/// The tables in which `external_ids` belong to clients.
 pub const WITH_NOTES: [&str; 3] = [SbGlobal::NAME, Chassis::NAME, ChassisPrivate::NAME];
 /// The columns that move on while no controller runs.
 pub const COUNTERS: &[(&str, &str)] = &[

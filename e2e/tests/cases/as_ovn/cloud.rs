@@ -1,7 +1,7 @@
 //! A cloud in Neutron's terms, drawn from a seed.
 //!
-//! The machines are the same in every cloud. Network N has `10.0.N.0/24` and `fd00:N::/64`. Networks
-//! 0 to 2 belong to projects, and 3 and 4 are external. The last number of an address has its use:
+//! The machines are the same in every cloud. Network N has `10.0.N.0/24` and `fd00:N::/64`.
+//! Networks 0 to 2 belong to projects, and 3 and 4 are external. An address ends with its use:
 //!
 //! | number | use |
 //! | --- | --- |
@@ -150,8 +150,8 @@ impl Cloud {
             .is_none_or(|it| it.is_vlan)
     }
 
-    /// Returns whether a machine has an address of this kind. OVN 23.03 does not balance on a router
-    /// with two gateways.
+    /// Returns whether a machine has an address of this kind. OVN 23.03 does not balance on a
+    /// router with two gateways.
     pub(super) fn has(&self, machine: u8, kind: u8) -> bool {
         let gateways = self.router_of(machine).map_or(0, |it| it.1.gateways);
         let is_possible = match kind {
