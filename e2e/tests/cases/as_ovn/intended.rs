@@ -74,14 +74,14 @@ pub(super) fn reason(
     .find_map(|(name, applies)| applies.then_some(name))
 }
 
-/// Returns whether the reply is from the right server, and both groups allow its request.
+/// Returns whether the reply is from the right server, and both groups allow its request. A
+/// member's own request needs no ingress rule.
 fn is_allowed(cloud: &Cloud, probe: Probe, (server, source): &Reply) -> bool {
     let port = if probe.kind >= FORWARDED {
         PORTS[0]
     } else {
         probe.at.port()
     };
-    let own = addresses_of(probe.from, OWN)[usize::from(source.is_ipv6())];
     let protocol = if probe.over == Over::Tcp {
         "tcp"
     } else {
@@ -106,7 +106,7 @@ fn is_allowed(cloud: &Cloud, probe: Probe, (server, source): &Reply) -> bool {
     *server == format!("m{}:{port}", probe.to)
         && allows(probe.from, false, probe.at.ip(), probe.at.port())
         && (allows(probe.to, true, *source, port)
-            || probe.from == probe.to && allows(probe.to, true, own, port))
+            || probe.from == probe.to && probe.kind >= FORWARDED)
 }
 
 fn includes(cloud: &Cloud, remote: Remote, peer: IpAddr) -> bool {
