@@ -101,8 +101,7 @@ async fn ping_host(
     source(&seen).context("the frame has no IP packet")
 }
 
-/// Pings the host until it answers. The router drops the first packet to an unknown neighbour and
-/// resolves its address.
+/// Pings the host until it answers, so that the router knows its MAC.
 async fn resolve_host(from: &Pod, own: impl Into<IpAddr>, host: &Host) -> anyhow::Result<()> {
     let own = own.into();
     let found = async {

@@ -18,14 +18,15 @@ use super::{Effect, Responder, packet_out};
 /// The recent requests and the waiting packets of one node, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Neighbours {
-    asked: VecDeque<(Instant, Neighbour)>,
+    /// Each request with whether it has had a reply.
+    asked: VecDeque<(Instant, Neighbour, bool)>,
     /// Each packet as the message that releases it.
     waiting: VecDeque<(Instant, Neighbour, Bytes)>,
 }
 
 impl Responder for Neighbours {
     fn respond(&mut self, packet: &PacketIn2, now: Instant, effects: &mut Vec<Effect>) {
-        self.asked.retain(|(at, _)| now < *at + PAUSE);
+        self.asked.retain(|(at, ..)| now < *at + PAUSE);
         self.waiting.retain(|(at, ..)| now < *at + PATIENCE);
         if let Some(sender) = Neighbour::of_reply(packet) {
             return self.release(sender, effects);
@@ -41,11 +42,15 @@ impl Responder for Neighbours {
         if let Some(actions) = resumption {
             let actions = [restored(&packet.metadata), actions].concat();
             if let Some(message) = packet_out(actions, packet.packet.to_vec()) {
-                self.hold(neighbour, message, now);
+                // The datapath's cache reports packets for a moment after the reply.
+                match self.asked.iter().any(|it| it.1 == neighbour && it.2) {
+                    true => effects.push(Effect::Answer(message)),
+                    false => self.hold(neighbour, message, now),
+                }
             }
         }
         if self.asked.len() < REQUESTS_MAX && self.asked.iter().all(|it| it.1 != neighbour) {
-            self.asked.push_back((now, neighbour));
+            self.asked.push_back((now, neighbour, false));
             effects.extend(created(request, packet).map(Effect::Answer));
         }
     }
@@ -69,6 +74,9 @@ impl Neighbours {
         let own = self.waiting.iter().filter(|it| it.1 == neighbour);
         effects.extend(own.map(|it| Effect::Answer(it.2.clone())));
         self.waiting.retain(|it| it.1 != neighbour);
+        for (_, asked, has_reply) in &mut self.asked {
+            *has_reply |= *asked == neighbour;
+        }
     }
 }
 
@@ -131,6 +139,7 @@ mod tests {
         assert_eq!(sent(0, vec![unresolved(1); 100]), 1, "one request");
         assert_eq!(sent(0, vec![reply(7, 2), reply(8, 1)]), 0);
         assert_eq!(sent(0, vec![reply(7, 1); 2]), PACKETS_MAX);
+        assert_eq!(sent(0, vec![unresolved(1); 3]), 3, "they follow the reply");
         assert_eq!(sent(1, (1..=200).map(unresolved).collect()), 200);
         assert_eq!(
             sent(1, vec![reply(7, 1)]),
