@@ -93,5 +93,5 @@ pub use weft_stream::{OVSDB_PORT as DEFAULT_PORT, Passive, Remote, RemoteError, 
 pub mod internal {
     pub use crate::connection::{await_grant, connect_to_leader};
     pub use crate::database::fingerprint::derived;
-    pub use crate::server::restrict;
+    pub use crate::server::{restrict, serve_derived};
 }

@@ -25,6 +25,7 @@ pub(crate) mod session;
 mod update;
 
 use std::fmt;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -35,15 +36,17 @@ use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, debug, info, info_span, warn};
 use weft_stream::{Listener, LogLimit, Passive, Stream, Tls};
 
+use crate::database::fingerprint::continued;
 use crate::database::{Database, Rule};
 use crate::error::Error;
 use crate::framing::{Framer, Limits};
 use crate::jsonrpc::{self, Message};
 use crate::row::Row;
+use crate::schema::DatabaseSchema;
 use crate::server::core::{Core, Permission, SessionId};
-use crate::server::saving::Writer;
+use crate::server::saving::{OnWriteError, Writer};
 use crate::server::session::Session;
-use crate::storage::Stored;
+use crate::storage::{Compaction, StorageError, Stored, io_error};
 
 pub use end::ServerEnd;
 
@@ -102,9 +105,13 @@ impl Server {
     /// # Errors
     /// When the writer thread cannot be started.
     pub fn stored(stored: Stored) -> Result<Server, Error> {
+        Server::with_file(stored, OnWriteError::Refuse).map_err(Error::Writer)
+    }
+
+    fn with_file(stored: Stored, on_error: OnWriteError) -> std::io::Result<Server> {
         let mut server = Server::new(vec![stored.database]);
         let backlog = server.lock().keep(0);
-        let writer = Writer::start(stored.log, &server.core, backlog).map_err(Error::Writer)?;
+        let writer = Writer::start(stored.log, &server.core, backlog, on_error)?;
         server.writer = Some(Arc::new(writer));
         Ok(server)
     }
@@ -185,6 +192,23 @@ impl Server {
         // single steps.
         self.core.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Creates a server of a [derived](crate::internal::derived) database, which starts with the rows
+/// that the last process has left in a file. If that file cannot be written later, the server
+/// continues without it. Blocks on the disk.
+///
+/// # Errors
+/// As [`Stored::open`].
+pub fn serve_derived(
+    path: &Path,
+    schema: DatabaseSchema,
+    counters: &'static [(&'static str, &'static str)],
+) -> Result<Server, StorageError> {
+    let empty = |schema| continued(schema, counters);
+    let stored = Stored::open_as(path, schema, Compaction::default(), &empty)?;
+    Server::with_file(stored, OnWriteError::GiveUp)
+        .map_err(|source| io_error(path, "start its writer", source))
 }
 
 /// Limits the operations of clients over the wire. If `permission` returns an error for one, its

@@ -151,6 +151,16 @@ impl Stored {
         schema: DatabaseSchema,
         compaction: Compaction,
     ) -> Result<Stored, StorageError> {
+        Stored::open_as(path, schema, compaction, &Database::new)
+    }
+
+    /// Like [`Stored::open_with`]. `empty` creates the database that receives the file's rows.
+    pub(crate) fn open_as(
+        path: &Path,
+        schema: DatabaseSchema,
+        compaction: Compaction,
+        empty: &dyn Fn(DatabaseSchema) -> Database,
+    ) -> Result<Stored, StorageError> {
         // Lock and replace the file itself, not a symbolic link to it.
         let path = match path.canonicalize() {
             Ok(path) => path,
@@ -159,9 +169,9 @@ impl Stored {
         };
         let lock = LockFile::take(&path)?;
         let stored = match fs::read(&path) {
-            Ok(bytes) => Stored::read(&path, &bytes, schema, compaction, lock)?,
+            Ok(bytes) => Stored::read(&path, &bytes, schema, compaction, lock, empty)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Stored::create(&path, schema, compaction, lock)?
+                Stored::create(&path, empty(schema), compaction, lock)?
             }
             Err(source) => return Err(io_error(&path, "read it", source)),
         };
@@ -175,11 +185,10 @@ impl Stored {
 
     fn create(
         path: &Path,
-        schema: DatabaseSchema,
+        database: Database,
         compaction: Compaction,
         lock: LockFile,
     ) -> Result<Stored, StorageError> {
-        let database = Database::new(schema);
         let file = File::new(path, lock);
         let mut log = Log::new(Box::new(file), path, database.schema().clone(), compaction);
         log.rewrite(&database.snapshot(), "")
@@ -194,6 +203,7 @@ impl Stored {
         schema: DatabaseSchema,
         compaction: Compaction,
         lock: LockFile,
+        empty: &dyn Fn(DatabaseSchema) -> Database,
     ) -> Result<Stored, StorageError> {
         let no_database = |problem: String| StorageError::NoDatabase {
             path: path.to_owned(),
@@ -211,7 +221,7 @@ impl Stored {
         let found =
             DatabaseSchema::from_json(&found).map_err(|error| no_database(error.to_string()))?;
         check_schema(path, &found, &schema)?;
-        let mut database = Database::new(found);
+        let mut database = empty(found);
         let replayed = replay(&mut database, bytes, start);
         let mut file =
             File::open(path, lock).map_err(|source| io_error(path, "open it", source))?;
@@ -223,7 +233,7 @@ impl Stored {
         let dropped = match is_same {
             true => None,
             false => {
-                let converted = convert(path, &database, schema)?;
+                let converted = convert(path, &database, empty(schema))?;
                 database = converted.database;
                 Some(converted.dropped)
             }
@@ -367,12 +377,8 @@ fn check_schema(
     Ok(())
 }
 
-fn convert(
-    path: &Path,
-    database: &Database,
-    schema: DatabaseSchema,
-) -> Result<Converted, StorageError> {
-    let (found, expected) = (database.schema().version.clone(), schema.version.clone());
+fn convert(path: &Path, database: &Database, into: Database) -> Result<Converted, StorageError> {
+    let [found, expected] = [database, &into].map(|it| it.schema().version.clone());
     let copy = beside(path, &format!("before-{expected}"));
     fs::copy(path, &copy).map_err(|source| io_error(&copy, "copy the file to it", source))?;
     info!(
@@ -380,7 +386,7 @@ fn convert(
         "converting the file, which has another schema"
     );
     database
-        .convert(schema)
+        .convert(into)
         .map_err(|error| StorageError::Unconvertible {
             path: path.to_owned(),
             found,
@@ -407,7 +413,7 @@ fn beside(path: &Path, suffix: &str) -> PathBuf {
     PathBuf::from(name)
 }
 
-fn io_error(path: &Path, action: &'static str, source: io::Error) -> StorageError {
+pub(crate) fn io_error(path: &Path, action: &'static str, source: io::Error) -> StorageError {
     StorageError::Io {
         path: path.to_owned(),
         action,

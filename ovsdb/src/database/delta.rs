@@ -154,11 +154,21 @@ pub(crate) struct History {
     bytes: usize,
     /// Identity of the transaction before the oldest delta.
     base: Option<Uuid>,
+    /// Replaces [`History::MAX_BYTES`].
+    max_bytes: Option<usize>,
 }
 
 impl History {
     const MAX_DELTAS: usize = 1000;
     const MAX_BYTES: usize = 1 << 20;
+
+    /// Creates a history that has room for the changes of thousands of rows.
+    pub(crate) fn long() -> History {
+        History {
+            max_bytes: Some(32 << 20),
+            ..History::default()
+        }
+    }
 
     /// Adds a delta. `before` is the identity of the transaction before it.
     pub(crate) fn push(&mut self, before: Uuid, delta: &Arc<Delta>) {
@@ -167,7 +177,8 @@ impl History {
         self.base.get_or_insert(before);
         self.deltas.push_back((delta.clone(), bytes));
         self.bytes = self.bytes.saturating_add(bytes);
-        while self.deltas.len() > Self::MAX_DELTAS || self.bytes > Self::MAX_BYTES {
+        let max_bytes = self.max_bytes.unwrap_or(Self::MAX_BYTES);
+        while self.deltas.len() > Self::MAX_DELTAS || self.bytes > max_bytes {
             let Some((delta, bytes)) = self.deltas.pop_front() else {
                 break;
             };

@@ -1,7 +1,8 @@
 //! Identities of transactions that follow from the rows, for a database that each start derives.
 //!
 //! A client that reconnects names its last transaction. If a new process has had the same rows, it
-//! knows that identity, and the client receives no row again.
+//! knows that identity, and the client receives no row again. A process that starts with the file of
+//! the last one has had its rows, so the client receives only what has changed since then.
 //!
 //! A *counter* is an integer column that may have moved on between two processes, such as a
 //! timestamp. An identity has two sums of hashes:
@@ -18,7 +19,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::database::{Database, Delta, RowDelta, StoredRow};
+use crate::database::{Database, Delta, History, RowDelta, StoredRow};
 use crate::row::Row;
 use crate::schema::DatabaseSchema;
 use crate::value::Datum;
@@ -38,6 +39,18 @@ pub fn derived(
         last_id: Uuid::new_v5(&Uuid::nil(), schema.to_json().to_string().as_bytes()),
         fingerprint: Some(Fingerprint(counters)),
         ..Database::new(schema)
+    }
+}
+
+/// Like [`derived`], for a database that starts with the rows of an earlier process. Its history
+/// has to hold all that has changed between the two.
+pub(crate) fn continued(
+    schema: DatabaseSchema,
+    counters: &'static [(&'static str, &'static str)],
+) -> Database {
+    Database {
+        history: History::long(),
+        ..derived(schema, counters)
     }
 }
 

@@ -75,6 +75,15 @@ struct State {
     is_closed: bool,
 }
 
+/// What happens to transactions that cannot be written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OnWriteError {
+    /// They are undone and refused.
+    Refuse,
+    /// They succeed, and the file is no longer written. Each start derives the rows again.
+    GiveUp,
+}
+
 /// The thread that writes the file.
 #[derive(Debug)]
 pub(super) struct Writer {
@@ -141,6 +150,14 @@ impl Core {
         };
         for unsaved in saving.take(count) {
             self.complete(unsaved.request, unsaved.outcome);
+        }
+    }
+
+    /// Answers all unsaved transactions, and ends the writer.
+    fn stop_saving(&mut self) {
+        self.saved(usize::MAX);
+        if let Some(saving) = self.saving.take() {
+            saving.backlog.take();
         }
     }
 
@@ -255,8 +272,10 @@ impl Writer {
         log: Log,
         core: &Arc<Mutex<Core>>,
         backlog: Arc<Backlog>,
+        on_error: OnWriteError,
     ) -> io::Result<Writer> {
         let work = Work {
+            on_error,
             write_problem: LastingProblems::of(log.path().display()),
             size_problem: LastingProblems::of(log.path().display()),
             log,
@@ -287,6 +306,7 @@ impl Writer {
 /// State of the writer thread.
 struct Work {
     log: Log,
+    on_error: OnWriteError,
     /// Weak, so that the thread does not keep an unused server alive.
     core: Weak<Mutex<Core>>,
     /// Why the last transactions were refused.
@@ -367,6 +387,11 @@ impl Work {
 
     fn refuse(&self, problem: &io::Error) {
         let path = self.log.path().display();
+        if self.on_error == OnWriteError::GiveUp {
+            warn!(file = %path, error = %problem, "continuing without the file, because it cannot be written");
+            self.with_core(Core::stop_saving);
+            return;
+        }
         error!(file = %path, error = %problem, "refusing transactions, because they cannot be written");
         let message = format!("the last transaction could not be written: {problem}");
         self.write_problem.set([message]);

@@ -203,7 +203,7 @@ fn rows_are_converted_to_another_schema() {
     table
         .columns
         .insert("new".into(), ColumnSchema::new(integer));
-    let converted = database.convert(wider).unwrap();
+    let converted = database.convert(Database::new(wider)).unwrap();
     assert_eq!(
         converted.dropped,
         ["column any of table T"],
@@ -226,7 +226,10 @@ fn rows_are_converted_to_another_schema() {
         .kind
         .key
         .integer_range = (None, Some(4));
-    let error = database.convert(narrow).unwrap_err().to_string();
+    let error = database
+        .convert(Database::new(narrow))
+        .unwrap_err()
+        .to_string();
     assert!(
         error.contains("column number: 5 is not at most 4"),
         "{error}"
@@ -245,7 +248,7 @@ fn a_conversion_keeps_a_value_that_was_the_default_of_its_column() {
     columns.get_mut("number").unwrap().kind.min = 0;
     // An absent value becomes mandatory, so it takes the new default.
     columns.get_mut("one").unwrap().kind.min = 1;
-    let converted = database.convert(optional).unwrap();
+    let converted = database.convert(Database::new(optional)).unwrap();
     assert_eq!(
         rows(&converted.database)[0].2,
         Row::new().with("number", 0).with("some", "")

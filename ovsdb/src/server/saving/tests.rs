@@ -42,12 +42,16 @@ impl Disk {
 
     /// Starts a server on this disk, with an empty database.
     fn serve(self: &Arc<Disk>, compaction: Compaction) -> Server {
+        Server::stored(self.open(compaction)).unwrap()
+    }
+
+    fn open(self: &Arc<Disk>, compaction: Compaction) -> Stored {
         let database = Database::new(schema());
         let shape = database.schema().clone();
         let medium = Box::new(OnDisk(self.clone()));
         let mut log = Log::new(medium, "zoo.db".as_ref(), shape, compaction);
         log.rewrite(&database.snapshot(), "").unwrap();
-        Server::stored(Stored { database, log }).unwrap()
+        Stored { database, log }
     }
 
     /// Waits until the writer has reached a state.
@@ -257,6 +261,22 @@ async fn a_transaction_that_a_full_disk_cannot_take_is_refused_and_undone() {
         .unwrap()
         .unwrap();
     assert_eq!(disk.tags(), [1, 3]);
+}
+
+#[tokio::test]
+async fn a_derived_database_continues_without_a_file_that_cannot_be_written() {
+    let disk = Disk::new(100);
+    let stored = disk.open(Compaction::default());
+    let server = Server::with_file(stored, OnWriteError::GiveUp).unwrap();
+    let connection = Connection::local(&server, "Zoo");
+    connection.transact(tag(1)).await.unwrap();
+    let used = disk.bytes.lock().unwrap().len() as u64;
+    disk.capacity.store(used + 20, Ordering::SeqCst);
+    connection.transact(tag(2)).await.unwrap();
+    // A later record would follow a gap.
+    disk.capacity.store(u64::MAX, Ordering::SeqCst);
+    connection.transact(tag(3)).await.unwrap();
+    assert_eq!((disk.tags(), count(&connection).await), (vec![1], 3));
 }
 
 #[tokio::test]
