@@ -167,6 +167,11 @@ pub(crate) struct Sessions {
     #[arg(long, value_name = "REMOTE")]
     pub(crate) sb_listen: Vec<Passive>,
 
+    /// File that keeps that view, so that after a restart its clients receive only the changes
+    /// [default: sb-view.db next to the unix socket of --sb-listen; /run/weft/sb-view.db]
+    #[arg(long, value_name = "FILE", requires = "sb_listen")]
+    pub(crate) sb_db: Option<PathBuf>,
+
     /// Address that serves Prometheus metrics at /metrics, without authentication
     #[arg(long, value_name = "ADDRESS:PORT", value_parser = inspect::listen_address)]
     pub(crate) metrics_listen: Option<SocketAddr>,

@@ -24,11 +24,7 @@ use crate::{
 /// `weft run`.
 pub(crate) async fn run(mut arguments: Run) -> Result<()> {
     let cancel = shutdown::on_signal()?;
-    let database = arguments.nb_listen.iter().find_map(|listen| match listen {
-        Passive::Unix(path) => Some(path.as_path()),
-        _ => None,
-    });
-    serve_status(&mut arguments.sessions, database);
+    serve_status(&mut arguments.sessions, first_socket(&arguments.nb_listen));
     let certificates = &arguments.certificates;
     let view = southbound(&arguments.sessions, certificates)?;
     // Without a private key, this process is a replica in the cluster that it serves. The CAs in
@@ -84,6 +80,14 @@ pub(crate) async fn controller(mut arguments: Controller) -> Result<()> {
     .await?)
 }
 
+/// Returns the first unix socket among these addresses.
+fn first_socket(listen: &[Passive]) -> Option<&Path> {
+    listen.iter().find_map(|listen| match listen {
+        Passive::Unix(path) => Some(path.as_path()),
+        _ => None,
+    })
+}
+
 /// Chooses a status socket if none was given. `database` is the unix socket of the northbound
 /// database.
 fn serve_status(sessions: &mut Sessions, database: Option<&Path>) {
@@ -106,7 +110,10 @@ fn southbound(sessions: &Sessions, certificates: &Certificates) -> Result<Southb
         };
     let nodes = || certificates::nodes(certificates, &sessions.nodes_certificates);
     let tls = tls.map(|own| nodes().map(|it| weft_stream::internal::with_guests(own, it)));
+    let socket = first_socket(&listen).unwrap_or(Path::new(status::DEFAULT_SOCKET));
+    let default_file = (!listen.is_empty()).then(|| socket.with_file_name("sb-view.db"));
     Ok(SouthboundConfig {
+        file: sessions.sb_db.clone().or(default_file),
         listen,
         tls: tls.transpose()?,
         loopback_port: None,

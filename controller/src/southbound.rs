@@ -65,8 +65,8 @@ impl Southbound {
         }
     }
 
-    /// Fills an empty database, sends to `filled`, and keeps the rows current until the database is
-    /// closed.
+    /// Fills a database, sends to `filled`, and keeps the rows current until the database is closed.
+    /// The database may have the rows of an earlier controller.
     ///
     /// # Errors
     /// The database has another schema.
@@ -115,19 +115,50 @@ impl Southbound {
             if !view.has_started() {
                 continue;
             }
+            let mut rows = view.take_rows();
+            if filled.is_some() {
+                add_leftovers(database, &mut rows).await?;
+            }
             loop {
-                if let Err(error) = write(database, view.take_rows()).await {
+                if let Err(error) = write(database, rows).await {
                     tracing::error!(%error, "the southbound view misses a change; please report this");
                 }
                 if !view.has_next_step() {
                     break;
                 }
+                rows = view.take_rows();
             }
             if let Some(filled) = filled.take() {
                 let _caller_is_gone = filled.send(());
             }
         }
     }
+}
+
+/// Adds a removal for each row that an earlier controller has left, and that the first rows of this
+/// one lack.
+async fn add_leftovers(database: &Connection, first: &mut Rows) -> Result<(), Error> {
+    async fn of_table<T: Table>(
+        database: &Connection,
+        first: &mut BTreeMap<Uuid, Option<T>>,
+    ) -> Result<(), Error> {
+        let select = Operation::Select {
+            table: T::NAME.into(),
+            conditions: Vec::new(),
+            columns: None,
+        };
+        if let Some(OperationResult::Rows(rows)) = database.transact(vec![select]).await?.pop() {
+            for (uuid, _) in rows {
+                first.entry(uuid).or_insert(None);
+            }
+        }
+        Ok(())
+    }
+    of_table(database, &mut first.global).await?;
+    of_table(database, &mut first.chassis).await?;
+    of_table(database, &mut first.progress).await?;
+    of_table(database, &mut first.datapaths).await?;
+    of_table(database, &mut first.ports).await
 }
 
 /// Writes rows. It keeps the `external_ids` that belong to clients.

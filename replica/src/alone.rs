@@ -65,7 +65,7 @@ pub async fn run_alone(
     let mut controller = config.sessions.controller(nodes, config.nodes_tls);
     controller.problems = Some(known_problems);
     controller.next_hops = Some(bgp.next_hops);
-    controller.southbound = view.start(&mut tasks, link);
+    controller.southbound = view.start(&mut tasks, link).await;
     controller.northbound_ready = Some(is_synchronized);
     parts::start_controller(&mut tasks, controller, database.connect(), &mut inspected);
     inspection.attach(inspected);

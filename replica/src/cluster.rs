@@ -223,7 +223,7 @@ async fn run_parts(
         loopback_port: in_force.southbound_port,
         ..view.clone()
     };
-    controller.southbound = view.start(&mut tasks, Southbound::without_progress());
+    controller.southbound = view.start(&mut tasks, Southbound::without_progress()).await;
     controller.others = Some(Others {
         own: own_sender,
         theirs,

@@ -77,10 +77,8 @@ pub(crate) async fn listen(
 ) -> Result<Vec<Listening>, Error> {
     let mut listeners = Vec::with_capacity(addresses.len());
     for passive in addresses {
-        if let Passive::Unix(path) = &passive
-            && let Some(folder) = path.parent()
-        {
-            create_folder(folder, &passive.to_string()).await?;
+        if let Passive::Unix(path) = &passive {
+            create_folder_of(path, &passive.to_string()).await?;
         }
         let listening = server.listen_with(passive, options.clone(), cancel.clone());
         listeners.push(listening.await?);
@@ -124,17 +122,16 @@ async fn open(file: Option<PathBuf>) -> Result<Server, Error> {
     let Some(file) = file else {
         return Ok(Server::new(vec![Database::new(nb::database_schema())]));
     };
-    if let Some(folder) = file.parent() {
-        create_folder(folder, &file.display().to_string()).await?;
-    }
+    create_folder_of(&file, &file.display().to_string()).await?;
     let opened = tokio::task::spawn_blocking(move || Stored::open(&file, nb::database_schema()));
     Ok(Server::stored(opened.await??)?)
 }
 
-async fn create_folder(folder: &Path, needed_by: &str) -> Result<(), Error> {
-    if folder.as_os_str().is_empty() {
+/// Creates the folder of a file or a socket, if it is missing.
+pub(crate) async fn create_folder_of(path: &Path, needed_by: &str) -> Result<(), Error> {
+    let Some(folder) = path.parent().filter(|it| !it.as_os_str().is_empty()) else {
         return Ok(());
-    }
+    };
     let created = tokio::fs::create_dir_all(folder).await;
     created.map_err(|source| Error::Folder {
         folder: folder.to_owned(),

@@ -1,15 +1,22 @@
-//! The server of the southbound view, which has its rows in memory only.
+//! The server of the southbound view, which derives its rows again at each start.
+//!
+//! Its file has the rows that clients received last. So a client that reconnects receives only what
+//! has changed while no controller ran. Neutron takes a chassis that it receives again for a new
+//! one, and moves routers.
 //!
 //! Invariant: it listens only once the view is filled. Neutron would take the missing rows of a
 //! controller that starts for removed nodes, and move their gateways.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use weft_controller::internal::Southbound;
-use weft_ovsdb::internal::{derived, restrict};
-use weft_ovsdb::{Connection, Database, ListenOptions, Listening, Operation, Passive, Server};
+use weft_ovsdb::internal::{derived, restrict, serve_derived};
+use weft_ovsdb::{
+    Connection, Database, ListenOptions, Listening, Operation, Passive, Server, StorageError,
+};
 use weft_schema::internal::southbound;
 use weft_stream::Tls;
 use weft_stream::internal::PeerCertificate;
@@ -24,18 +31,19 @@ pub struct SouthboundConfig {
     pub listen: Vec<Passive>,
     /// Certificates for `pssl:` addresses. Their guests are nodes.
     pub tls: Option<Tls>,
+    /// File that keeps the rows for the next start. The view also runs if it cannot be used.
+    pub file: Option<PathBuf>,
     /// A further port on the loopback address, which another replica on the node may have.
     pub loopback_port: Option<u16>,
 }
 
 impl SouthboundConfig {
     /// Starts the view, if it has an address. Returns `link` for the controller in that case.
-    pub(crate) fn start(self, tasks: &mut Tasks, link: Southbound) -> Option<Southbound> {
+    pub(crate) async fn start(self, tasks: &mut Tasks, link: Southbound) -> Option<Southbound> {
         if self.listen.is_empty() && self.loopback_port.is_none() {
             return None;
         }
-        let rows = derived(southbound::database_schema(), southbound::COUNTERS);
-        let server = Server::new(vec![rows]);
+        let server = open(self.file.clone()).await;
         for table in southbound::WITH_NOTES {
             server.constrain(table, southbound::limit_notes);
         }
@@ -74,6 +82,30 @@ impl SouthboundConfig {
         }
         Ok(())
     }
+}
+
+/// Returns a server with the rows of the file, or else without any.
+async fn open(file: Option<PathBuf>) -> Server {
+    const EFFECT: &str =
+        "after a restart, clients of the southbound view may receive all rows again";
+    let with_file = async |file: PathBuf| -> Result<Server, Error> {
+        northbound::create_folder_of(&file, &file.display().to_string()).await?;
+        let open =
+            move || serve_derived(&file, southbound::database_schema(), southbound::COUNTERS);
+        Ok(tokio::task::spawn_blocking(open).await??)
+    };
+    if let Some(file) = file {
+        match with_file(file).await {
+            Ok(server) => return server,
+            // The controller that this one replaces may hang on the same machine.
+            Err(Error::DatabaseFile(error @ StorageError::Locked { .. })) => {
+                tracing::info!(%error, "{EFFECT}");
+            }
+            Err(error) => tracing::warn!(%error, "{EFFECT}; choose another file with --sb-db"),
+        }
+    }
+    let rows = derived(southbound::database_schema(), southbound::COUNTERS);
+    Server::new(vec![rows])
 }
 
 /// Lets a client write what Neutron writes. With a `node`'s certificate, only in that node's rows.

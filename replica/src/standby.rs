@@ -108,7 +108,7 @@ impl Controller {
         let (nodes, tls) = (self.nodes.clone(), self.nodes_tls.clone());
         let mut config = self.sessions.clone().controller(nodes, tls);
         let link = Southbound::with_progress(self.northbound.clone());
-        config.southbound = view.start(&mut tasks, link);
+        config.southbound = view.start(&mut tasks, link).await;
         parts::start_controller(&mut tasks, config, self.northbound.clone(), &mut inspected);
         self.inspection.attach(inspected);
         tasks.join().await

@@ -3,14 +3,15 @@
 //! The *notes* of a row are its `external_ids`. Neutron's metadata agent registers there. Their
 //! copy is JSON in `NB_Global.external_ids`, under the key `weft-notes:UUID`.
 //!
-//! Must not: delay the view. While the northbound database is away, changes wait in the monitor.
+//! Must not: delay the view after its start. While the northbound database is away, changes wait in
+//! the monitor.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use uuid::Uuid;
 use weft_ovsdb::{
-    Condition, Connection, Error, Event, MonitorTable, Operation, OperationResult, Row,
+    Condition, Connection, Datum, Error, Event, MonitorTable, Operation, OperationResult, Row,
 };
 use weft_schema::Table as _;
 use weft_schema::internal::southbound::{SbGlobal, WITH_NOTES};
@@ -39,6 +40,13 @@ impl Notes {
             _ => BTreeMap::new(),
         };
         stored.retain(|key, _| key.starts_with(VIEW_NOTES));
+        // Another controller may have run since the view's own file was written.
+        let clear = |table: &str| Operation::Update {
+            table: table.into(),
+            conditions: Vec::new(),
+            row: Row::new().with(COLUMN, Datum::empty_map()),
+        };
+        let _is_closed = view.transact(WITH_NOTES.map(clear).into()).await;
         for (key, text) in &stored {
             let row = key.trim_start_matches(VIEW_NOTES).parse();
             let notes = serde_json::from_str::<BTreeMap<String, Option<String>>>(text);

@@ -115,6 +115,11 @@ fn news(mut news: News, steps: &[Step]) -> News {
 
 /// Writes the view after each of these news. Returns all rows of the database.
 fn rows_after(all: impl IntoIterator<Item = News>) -> Vec<OperationResult> {
+    rows_after_runs([Vec::from_iter(all)])
+}
+
+/// Like [`rows_after`], for controllers that use one database in turn.
+fn rows_after_runs<const N: usize>(runs: [Vec<News>; N]) -> Vec<OperationResult> {
     let schema = southbound::database_schema();
     let select = |table: &Arc<str>| Operation::Select {
         table: Arc::clone(table),
@@ -125,10 +130,16 @@ fn rows_after(all: impl IntoIterator<Item = News>) -> Vec<OperationResult> {
     let server = Server::new(vec![Database::new(schema)]);
     let database = Connection::local(&server, southbound::DATABASE);
     futures::executor::block_on(async {
-        let mut view = View::default();
-        for news in all {
-            view.apply(news);
-            write(&database, view.take_rows()).await.unwrap();
+        for all in runs {
+            let mut view = View::default();
+            for (number, news) in all.into_iter().enumerate() {
+                view.apply(news);
+                let mut rows = view.take_rows();
+                if number == 0 {
+                    add_leftovers(&database, &mut rows).await.unwrap();
+                }
+                write(&database, rows).await.unwrap();
+            }
         }
         database.transact(selects).await.unwrap()
     })
@@ -156,6 +167,15 @@ proptest! {
         let one_by_one = steps.chunks(1).map(|step| news(News::default(), step));
         let changed = rows_after([start()].into_iter().chain(one_by_one));
         prop_assert_eq!(changed, rows_after([news(start(), &steps)]));
+    }
+
+    #[test]
+    fn nothing_remains_of_the_rows_of_an_earlier_controller(
+        earlier in prop::collection::vec(step(), 0..15),
+        steps in prop::collection::vec(step(), 0..15),
+    ) {
+        let runs = [&earlier, &steps].map(|it| vec![news(start(), it)]);
+        prop_assert_eq!(rows_after_runs(runs), rows_after([news(start(), &steps)]));
     }
 }
 

@@ -1,13 +1,15 @@
 //! Clients of the southbound view: across a restart of the controller, and on nodes.
 
+use std::collections::BTreeMap;
+
 use anyhow::{Context, Result, bail, ensure};
 use tokio::process::Command;
 use tokio::time::timeout;
 use weft_fabric::patience::{patient, scaled};
-use weft_ovsdb::{Connection, Event, MonitorTable, Remote};
+use weft_ovsdb::{Connection, Event, Monitor, MonitorTable, Remote, RowChange, Uuid};
 use weft_schema::internal::southbound::{DATABASE, database_schema};
 use weft_stream::pki::{Directory, Existing, Period};
-use weft_stream::{PeerName, TlsFiles};
+use weft_stream::{PeerName, Tls, TlsFiles};
 
 use super::inspect::{enable_loopback, eventually};
 use super::lab::{self, Lab, PATIENCE};
@@ -41,29 +43,75 @@ pub(super) async fn a_client_of_the_view_receives_no_row_again_after_a_restart()
         let mut monitor = client.monitor(tables.collect()).await?;
         monitor.next().await.context("no rows")?;
 
-        // Neutron checks its agents in this way, also while no controller runs.
+        // Without the file, as on the machine of a standby.
         lab.kill_weft()?;
+        std::fs::remove_file("/run/weft/sb-view.db")?;
+        // Neutron checks its agents in this way, also while no controller runs.
         lab.nbctl("set NB_Global . nb_cfg=7000").await?;
         lab.restart_weft()?;
         let mut current = 0;
         while current < 3 {
-            let changes = match timeout(scaled(PATIENCE), monitor.next()).await? {
-                Some(Event::Disconnected { .. }) => continue,
-                Some(Event::Changes(changes)) => changes,
-                other => bail!("the client has received {other:?}"),
-            };
-            for change in changes {
-                let has_counters = ["SB_Global", "Chassis_Private"].contains(&&*change.table);
-                ensure!(has_counters, "{change:?}");
+            for change in next_changes(&mut monitor).await? {
+                ensure!(has_counters(&change), "{change:?}");
                 let row = change.row.context("a row is gone")?;
                 ensure!(row.get("nb_cfg") != Some(&0_i64.into()), "{row:?}");
                 current += usize::from(row.get("nb_cfg") == Some(&7000_i64.into()));
             }
         }
         prints("get Chassis_Private n1 external_ids:agent", "metadata").await?;
+
+        // With the file, ports may come and go while no controller runs.
+        lab.nbctl("lsp-add blue early").await?;
+        let early = other_changes(&mut monitor, 1).await?;
+        eventually(async || {
+            let saved = std::fs::read_to_string("/run/weft/sb-view.db")?;
+            ensure!(saved.contains("early"), "{saved}");
+            Ok(())
+        })
+        .await?;
+        lab.kill_weft()?;
+        lab.nbctl("lsp-del early\nlsp-add blue late").await?;
+        lab.restart_weft()?;
+        let mut changed = other_changes(&mut monitor, 2).await?;
+        let removed = early.keys().filter_map(|it| changed.remove(it));
+        ensure!(Vec::from_iter(removed) == [None], "{early:?}, {changed:?}");
+        ensure!(changed.into_values().eq([Some("late".to_owned())]));
+        prints("get Chassis_Private n1 external_ids:agent", "metadata").await?;
         without(lab, &["blue"], &["gw"]).await
     })
     .await
+}
+
+/// Waits for changes. Fails if the client receives all rows again.
+async fn next_changes(monitor: &mut Monitor) -> Result<Vec<RowChange>> {
+    loop {
+        match timeout(scaled(PATIENCE), monitor.next()).await? {
+            Some(Event::Disconnected { .. }) => {}
+            Some(Event::Changes(changes)) => return Ok(changes),
+            other => bail!("the client has received {other:?}"),
+        }
+    }
+}
+
+/// Waits until this many rows without counters have changed. Returns them, each with its port's
+/// name if it has one.
+async fn other_changes(
+    monitor: &mut Monitor,
+    count: usize,
+) -> Result<BTreeMap<Uuid, Option<String>>> {
+    let mut changed = BTreeMap::new();
+    while changed.len() < count {
+        let changes = next_changes(monitor).await?.into_iter();
+        for RowChange { uuid, row, .. } in changes.filter(|it| !has_counters(it)) {
+            let name = row.and_then(|it| Some(it.get("logical_port")?.as_str()?.to_owned()));
+            changed.insert(uuid, name);
+        }
+    }
+    Ok(changed)
+}
+
+fn has_counters(change: &RowChange) -> bool {
+    ["SB_Global", "Chassis_Private"].contains(&&*change.table)
 }
 
 pub(super) async fn a_certificate_of_a_node_reads_the_view_and_writes_only_its_own_rows()
@@ -92,6 +140,16 @@ pub(super) async fn a_certificate_of_a_node_reads_the_view_and_writes_only_its_o
                 "{command:.60}"
             );
         }
+        // A node could otherwise keep Neutron's workers from their lock.
+        let mut as_node = patient();
+        as_node.tls = Some(Tls::load(n1)?.to_anyone());
+        let client = Connection::connect(SECURE.parse()?, DATABASE, as_node);
+        let refusal = client
+            .lock("neutron")
+            .await
+            .err()
+            .context("it has the lock")?;
+        ensure!(refusal.to_string().contains("not allowed"), "{refusal}");
         sbctl_as(&controller, "set Chassis_Private n2 external_ids:agent=any")
             .await
             .map(drop)

@@ -108,7 +108,7 @@ pub(super) async fn router(lab: &mut Lab, neutron: &Neutron, a: &Machine) -> Res
     c.remove(neutron).await
 }
 
-/// Restarts the controller while two routers have gateways.
+/// Restarts the controller while two routers have gateways. Neutron creates a network meanwhile.
 async fn restart_moves_no_router(lab: &mut Lab, neutron: &Neutron, public: &Value) -> Result<()> {
     let second = json!({"external_gateway_info": {"network_id": public["id"]}});
     let second = neutron.create("routers", second).await?;
@@ -132,6 +132,10 @@ async fn restart_moves_no_router(lab: &mut Lab, neutron: &Neutron, public: &Valu
     let priorities = "--columns=_uuid,chassis_name,priority list HA_Chassis";
     let before = lab.nbctl(priorities).await?;
     ensure!(before.matches("priority").count() >= 4, "{before}");
+    lab.kill_weft()?;
+    let meanwhile = neutron
+        .create("networks", json!({"name": "meanwhile"}))
+        .await?;
     lab.restart_weft()?;
     eventually(async || sbctl("show").await).await?;
     // Neutron handles the rows of its new connection before it notices this mark.
@@ -148,6 +152,9 @@ async fn restart_moves_no_router(lab: &mut Lab, neutron: &Neutron, public: &Valu
     super::agents_are_alive(neutron, &["n1", "n1", "n2", "n3"]).await?;
     let after = lab.nbctl(priorities).await?;
     ensure!(before == after, "{before}\nhas become\n{after}");
+    let name = meanwhile["id"].as_str().context("no ID")?;
+    let shown = sbctl("list Datapath_Binding").await?;
+    ensure!(shown.contains(name), "{shown}");
     Ok(())
 }
 
