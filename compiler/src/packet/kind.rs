@@ -267,6 +267,16 @@ impl Kind {
         self.row().0.map(|meter| meter.id)
     }
 
+    /// Returns the most packets that its meter passes in a second: the rate and the burst. 0 if it
+    /// has no fixed meter.
+    #[must_use]
+    pub const fn most_per_second(self) -> usize {
+        match self.row().0 {
+            Some(meter) => (meter.rate as usize).saturating_mul(2),
+            None => 0,
+        }
+    }
+
     /// Returns whether its packets pass the meter with this number, on some port.
     #[must_use]
     pub fn uses_meter(self, id: u32) -> bool {

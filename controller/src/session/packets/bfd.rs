@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use openflow_rs::PacketIn2;
-use weft_compiler::internal::relayed_bfd;
+use weft_compiler::internal::{Kind, relayed_bfd};
 use weft_untrusted::Allowance;
 
 use super::{Effect, Responder, packet_out};
@@ -14,7 +14,10 @@ pub(super) struct Bfd(Allowance);
 
 impl Bfd {
     pub(super) fn new() -> Bfd {
-        Bfd(Allowance::new(RATE, Duration::from_secs(1)))
+        Bfd(Allowance::new(
+            Kind::Bfd.most_per_second(),
+            Duration::from_secs(1),
+        ))
     }
 }
 
@@ -27,6 +30,3 @@ impl Responder for Bfd {
         }
     }
 }
-
-/// Packets per second: the rate and the burst of the switch's meter.
-const RATE: usize = 2_000;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use openflow_rs::PacketIn2;
 use uuid::Uuid;
-use weft_compiler::internal::read_virtual_parent;
+use weft_compiler::internal::{Kind, read_virtual_parent};
 use weft_untrusted::Allowance;
 
 use super::{Effect, Responder};
@@ -33,5 +33,5 @@ impl Responder for VirtualParents {
     }
 }
 
-/// Reports per second: the rate and the burst of the switch's meter.
-const RATE: usize = 200;
+/// Reports per second.
+const RATE: usize = Kind::VirtualParent.most_per_second();
