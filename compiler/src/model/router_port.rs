@@ -3,10 +3,12 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv6Net};
 use rustc_hash::FxHashMap;
 use uuid::Uuid;
 use weft_expr::Mac;
+
+use super::address::link_local;
 
 /// A router port without its networks. The networks change more often and few cells need them, so
 /// leaving them out saves recomputation.
@@ -26,6 +28,14 @@ pub(crate) struct RouterPort {
     pub(crate) mtu: Option<u16>,
     /// As [`ParsedRouterPort::route_table`].
     pub(crate) route_table: Option<Arc<str>>,
+}
+
+impl RouterPort {
+    /// Returns the port's link-local address in `fe80::/10`, or `None` if the port has no IPv6.
+    pub(crate) fn link_scope(&self) -> Option<IpNet> {
+        let network = Ipv6Net::new(link_local(self.mac), 10).ok()?;
+        self.has_ipv6.then_some(IpNet::V6(network))
+    }
 }
 
 /// A port of a router, parsed from its row.

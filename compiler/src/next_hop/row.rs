@@ -90,7 +90,8 @@ fn read(
         .read(cell::Connected(port))
         .cloned()
         .unwrap_or_default();
-    let near = networks.iter().filter(|it| it.contains(&peer));
+    let networks = networks.iter().copied().chain(router_port.link_scope());
+    let near = networks.filter(|it| it.contains(&peer));
     let own = near.map(|it| it.addr()).find(|own| *own != peer);
     let own = own.ok_or(("dst_ip", "write another host in a network of the port"))?;
     let nodes = homes_of_port(reader, &router_port);

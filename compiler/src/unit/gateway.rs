@@ -343,15 +343,26 @@ pub(crate) fn answer_as(
         }
     };
     add(priority::ANSWER, None, &on(askers));
-    for node in homes {
+    for (localnet, here) in networks_at(reader, switch, homes) {
+        // Takes precedence over the flow that ignores requests from physical networks.
+        add(priority::ANSWER_NETWORK, Some(&localnet), &here);
+    }
+}
+
+/// Returns the name of each localnet port of a switch, with the scope of each of these nodes.
+pub(super) fn networks_at(
+    reader: &mut Reader<'_>,
+    switch: Uuid,
+    nodes: &[NodeName],
+) -> Vec<(Arc<str>, Scope)> {
+    let mut all = Vec::new();
+    for node in nodes {
         for localnet in reader.members(cell::LocalnetsOf(switch)) {
-            if let Some(port) = reader.read(cell::SwitchPort(localnet)) {
-                // Takes precedence over the flow that ignores requests from physical networks.
-                let here = Scope::At(node.clone());
-                add(priority::ANSWER_NETWORK, Some(&port.name), &here);
-            }
+            let port = reader.read(cell::SwitchPort(localnet));
+            all.extend(port.map(|it| (it.name.clone(), Scope::At(node.clone()))));
         }
     }
+    all
 }
 
 /// Drops packets that enter the router with its own address, or the network's broadcast address, as

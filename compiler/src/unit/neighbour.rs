@@ -24,7 +24,7 @@ mod learning;
 
 use std::net::{IpAddr, Ipv6Addr};
 
-use ipnet::{IpNet, Ipv6Net};
+use ipnet::IpNet;
 use openflow_rs::{Action as OfAction, Field, Match, Subfield};
 use uuid::Uuid;
 use weft_expr::{Mac, Pipeline};
@@ -34,7 +34,6 @@ use super::draft::{Draft, datapath_key, physical_flow, port_key};
 use crate::cell::{self, Reader};
 use crate::logical_flow::{NodeSet, Scope};
 use crate::lowering::resubmit;
-use crate::model::address::link_local;
 use crate::model::{Link, RouterPort};
 use crate::node::NodeName;
 use crate::packet::kind::Kind;
@@ -45,12 +44,6 @@ use crate::pipeline::{
 use crate::punt::{Opcode, Request};
 use crate::topology::residence::senders_of_port;
 
-/// Returns the port's link-local address in `fe80::/10`, or `None` if the port has no IPv6.
-pub(super) fn link_scope(router_port: &RouterPort) -> Option<IpNet> {
-    let network = Ipv6Net::new(link_local(router_port.mac), 10).ok()?;
-    router_port.has_ipv6.then_some(IpNet::V6(network))
-}
-
 /// Returns the networks in which a router port can have neighbours, including the link-local one.
 pub(super) fn networks(
     reader: &mut Reader<'_>,
@@ -59,7 +52,7 @@ pub(super) fn networks(
 ) -> Vec<IpNet> {
     let connected = reader.read(cell::Connected(port));
     let connected = connected.iter().flat_map(|networks| networks.iter());
-    let all = connected.copied().chain(link_scope(router_port));
+    let all = connected.copied().chain(router_port.link_scope());
     all.map(|network| network.trunc()).collect()
 }
 

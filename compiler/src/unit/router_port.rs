@@ -10,10 +10,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::IpNet;
 use openflow_rs::{Action as OfAction, Field};
 use uuid::Uuid;
-use weft_expr::{Action, Pipeline, Symbol, inport, outport, reply};
+use weft_expr::{Action, Symbol, inport, outport, reply};
 
 use super::draft::{Draft, cross, datapath_key, port_flow, port_key, tunnel_address, tunnel_to};
-use super::gateway::{neighbours, resolve};
+use super::gateway::{answer_as, neighbours, networks_at, resolve};
 use super::neighbour;
 use crate::cell::{self, Reader};
 use crate::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
@@ -102,7 +102,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
                 add(stage, priority::ROUTER_TO_ITSELF, back, drop());
             }
             if router_port.has_ipv6 {
-                link_local_flows(draft, &router_port, *switch, &on_switch);
+                link_local_flows(reader, draft, &router_port, *switch);
             }
         }
     }
@@ -115,7 +115,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     }
     if router_port.has_ipv6 {
         link_local_hops(reader, draft, &router_port, port);
-        if let Some(own) = neighbour::link_scope(&router_port) {
+        if let Some(own) = router_port.link_scope() {
             neighbour::look_up(reader, draft, port, &router_port, own);
         }
     }
@@ -270,22 +270,36 @@ fn link_local_hops(
 
 /// Answers neighbour solicitations and pings for the router's link-local address, on this switch
 /// only.
-fn link_local_flows(draft: &mut Draft, router_port: &RouterPort, switch: Uuid, scope: &Scope) {
-    let address = link_local(router_port.mac);
-    let stage = Stage::LsInArpRsp;
-    let datapath = Datapath::One(DatapathRef::switch(switch));
-    let (reserved, number) = (reply::ND_ROUTER, stage.number());
-    let turn = reply::nd_turn(router_port.mac, reserved, Pipeline::Ingress, number);
-    let mut add = draft.flows(datapath, scope);
-    let request = reply::nd_solicitation(address);
-    add(stage, priority::ANSWER, request, turn);
+fn link_local_flows(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    router_port: &RouterPort,
+    switch: Uuid,
+) {
+    let (mac, address) = (router_port.mac, link_local(router_port.mac));
+    let (askers, homes) = (NodeSet::Switch(switch), homes_of_port(reader, router_port));
+    answer_as(
+        reader,
+        draft,
+        switch,
+        (askers.clone(), &homes),
+        (mac, address.into()),
+    );
     let mut back = reply::ping6_answer();
     back.extend([
         Symbol::EthDst.copy_from(Symbol::EthSrc),
-        Symbol::EthSrc.set(router_port.mac),
+        Symbol::EthSrc.set(mac),
         Action::turn_back(),
         Action::Output,
     ]);
-    let matches = Symbol::EthDst.is(router_port.mac) & reply::ping6(address);
-    add(stage, priority::ANSWER, matches, back);
+    let (stage, ping) = (
+        Stage::LsInArpRsp,
+        Symbol::EthDst.is(mac) & reply::ping6(address),
+    );
+    let datapath = Datapath::One(DatapathRef::switch(switch));
+    for (localnet, here) in networks_at(reader, switch, &homes) {
+        let matches = inport(localnet) & ping.clone();
+        draft.flows(datapath, &here)(stage, priority::ANSWER_NETWORK, matches, back.clone());
+    }
+    draft.flows(datapath, &on(askers))(stage, priority::ANSWER, ping, back);
 }

@@ -20,7 +20,7 @@ use weft_fabric::patience::scaled;
 use super::egress::exchange;
 use super::errors::output_of;
 use super::inspect::{answers, eventually};
-use super::lab::{self, Lab, PATIENCE};
+use super::lab::{self, Lab, PATIENCE, sh};
 use super::localnet::{Segment, nothing_is_connected};
 use super::model::{joined, pod, quoted, without};
 use super::southbound;
@@ -242,6 +242,10 @@ pub(super) async fn bfd_over_ipv6_keeps_its_route_across_a_restart() -> Result<(
     watched_route(["fd81::1", "fd81::50"]).await
 }
 
+pub(super) async fn bfd_watches_a_next_hop_at_its_link_local_address() -> Result<()> {
+    watched_route(["fe80::800:ff:fe00:202", "fe80::50"]).await
+}
+
 /// Makes a default route depend on a session between these addresses of the router and the host.
 async fn watched_route([own, peer]: [&str; 2]) -> Result<()> {
     lab::run(3, "", async |lab| {
@@ -252,12 +256,14 @@ async fn watched_route([own, peer]: [&str; 2]) -> Result<()> {
         let host = lab.fabric.nodes()[2].clone();
         host.run("ip", &["address", "add", "203.0.113.9", "dev", "host0"])
             .await?;
+        sh(host.netns(), "ip address add fe80::50/64 dev host0 nodad")?;
         let far = ips(["203.0.113.9"]);
         let _witness = Witness::start_at(host.netns(), "far", PORT, &far)?;
-        let escaped = format!("\"{peer}\"");
-let watched = &format!("--id=@bfd create BFD logical_port=gw-outer dst_ip={escaped}\n\
+        let watched = &format!(
+            "--id=@bfd create BFD logical_port=gw-outer dst_ip=\"{peer}\"\n\
              --id=@route create Logical_Router_Static_Route ip_prefix=0.0.0.0/0 \
-             nexthop=10.81.0.50 bfd=@bfd\nadd Logical_Router gw static_routes @route");
+             nexthop=10.81.0.50 bfd=@bfd\nadd Logical_Router gw static_routes @route"
+        );
         lab.nbctl(&(rows() + watched)).await?;
         let [a, ..] = &lab.pods(["hand/a", "hand/b", "hand/c"]).await?;
         all_watches_are_up(lab).await?;
@@ -271,8 +277,10 @@ let watched = &format!("--id=@bfd create BFD logical_port=gw-outer dst_ip={escap
         let withdrawn = ["has no route", &format!("BFD is down with {peer}")];
         answers("trace 10.83.0.2 203.0.113.9", 1, &withdrawn).await?;
 
-        let configuration = format!("router id 10.81.0.50; protocol device {{}} \
-             protocol bfd {{ interface \"host0\" {{ interval 1 s; }}; neighbor {own} local {peer}; }}");
+        let configuration = format!(
+            "router id 10.81.0.50; protocol device {{}} protocol bfd {{ \
+             interface \"host0\" {{ interval 1 s; }}; neighbor {own} dev \"host0\" local {peer}; }}"
+        );
         std::fs::write("/run/weft/bird.conf", configuration)?;
         let mut bird = Command::new("/usr/sbin/bird");
         bird.args([
@@ -288,6 +296,7 @@ let watched = &format!("--id=@bfd create BFD logical_port=gw-outer dst_ip={escap
             bird.kill_on_drop(true).spawn()
         })??;
         has_status(lab, "up").await?;
+        host.run("ping", &["-c1", "-w20", "-Ihost0", own]).await?;
         let hop = ["The next hop of router gw is 10.81.0.50"];
         answers("trace 10.83.0.2 203.0.113.9", 0, &hop).await?;
         is_seen(a.netns(), Over::Tcp, (far, PORT), ips(["10.81.0.1"])).await?;

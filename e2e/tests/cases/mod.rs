@@ -322,6 +322,7 @@ cases! {
     gateways::a_gateway_port_fails_over_with_and_without_a_controller,
     gateways::a_route_applies_only_while_bird_answers_its_bfd,
     gateways::bfd_over_ipv6_keeps_its_route_across_a_restart,
+    gateways::bfd_watches_a_next_hop_at_its_link_local_address,
     gateways::a_machine_on_the_physical_network_gets_its_lease_from_either_node,
     gateways::routers_on_one_physical_network_reach_each_others_addresses,
     nat::pods_leave_through_one_node_and_are_reached_at_a_floating_address.datapath(),
