@@ -40,6 +40,7 @@ pub(crate) struct Directory {
     pub(crate) routers: Rows<nb::LogicalRouter>,
     pub(crate) router_ports: Rows<nb::LogicalRouterPort>,
     pub(crate) balancers: Rows<LoadBalancer>,
+    balancer_groups: Rows<nb::LoadBalancerGroup>,
     pub(crate) acls: Rows<nb::Acl>,
     groups: Rows<nb::PortGroup>,
     nats: Rows<nb::Nat>,
@@ -137,6 +138,10 @@ impl Directory {
             Change::PortGroup(uuid, row) => self.apply_group(*uuid, row.as_ref()),
             Change::Nat(uuid, row) => {
                 replace(&mut self.nats, *uuid, row.as_ref());
+                self.apply_other(change)
+            }
+            Change::LoadBalancerGroup(uuid, row) => {
+                replace(&mut self.balancer_groups, *uuid, row.as_ref());
                 self.apply_other(change)
             }
             _ => self.apply_other(change),

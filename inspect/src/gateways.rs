@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+use weft_schema::nb::{LogicalRouter, Nat};
 
 use crate::document::{Finding, Level};
 use crate::holders::Held;
@@ -17,6 +18,18 @@ pub(crate) struct Floating {
     pub(crate) router: String,
 }
 
+impl Floating {
+    /// Returns `None` for a `snat` row, and for one whose addresses are not valid.
+    pub(crate) fn of(nat: &Nat, router: &LogicalRouter) -> Option<Floating> {
+        let floating = Floating {
+            address: nat.external_ip.parse().ok()?,
+            inside: nat.logical_ip.parse().ok()?,
+            router: router.name.clone(),
+        };
+        (nat.kind != "snat").then_some(floating)
+    }
+}
+
 /// What routers do beyond routing, and why some do not.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -26,7 +39,7 @@ pub(crate) struct Routers {
     /// The virtual addresses of load balancers, such as Neutron's port forwardings.
     pub(crate) balanced: BTreeSet<Front>,
     /// Floating addresses that are disabled, cut off, or have a message of their own.
-    pub(crate) unconfirmed: BTreeSet<IpAddr>,
+    pub(crate) unconfirmed: BTreeSet<Floating>,
     /// `router NAME` or `port NAME`.
     pub(crate) disabled: BTreeSet<String>,
     /// Routers with translations that no node can serve.
@@ -78,7 +91,7 @@ pub(crate) fn findings(
     let translated = |wanted| {
         let all = floating
             .iter()
-            .filter(|it| !routers.unconfirmed.contains(&it.address));
+            .filter(|it| !routers.unconfirmed.contains(it));
         let some = all.filter(|it| is_held(&it.router) == wanted);
         list(some.map(|it| format!("{} to {}", it.address, it.inside)))
     };

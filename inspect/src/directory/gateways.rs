@@ -139,14 +139,8 @@ impl Directory {
     }
 
     fn floating_of(&self, router: &LogicalRouter) -> impl Iterator<Item = Floating> {
-        let rows = self.nats_of(router).filter(|it| it.kind != "snat");
-        rows.filter_map(|it| {
-            Some(Floating {
-                address: it.external_ip.parse().ok()?,
-                inside: it.logical_ip.parse().ok()?,
-                router: router.name.clone(),
-            })
-        })
+        self.nats_of(router)
+            .filter_map(|it| Floating::of(it, router))
     }
 }
 

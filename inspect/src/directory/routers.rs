@@ -9,11 +9,11 @@ use uuid::Uuid;
 use weft_compiler::{Diagnostic, NodeName};
 use weft_schema::internal::is_gateway;
 use weft_schema::keys;
-use weft_schema::nb::{LogicalRouter, LogicalRouterPort};
+use weft_schema::nb::{LoadBalancer, LogicalRouter, LogicalRouterPort};
 
 use super::Directory;
 use super::gateways::networks_of;
-use crate::gateways::{Front, Routers};
+use crate::gateways::{Floating, Front, Routers};
 
 impl Directory {
     /// Returns the facts for `weft status`. `holders` has the node of each router with candidates.
@@ -67,7 +67,8 @@ impl Directory {
                 lacks(&it.name) || node.is_none() && reported.contains(&it.uuid)
             };
             let is_cut_off = !gateways.is_empty() && gateways.iter().all(|it| is_lost(it));
-            if is_on && is_cut_off && !(router.nat.is_empty() && router.load_balancer.is_empty()) {
+            let has_fronts = !router.nat.is_empty() || self.balancers_of(router).next().is_some();
+            if is_on && is_cut_off && has_fronts {
                 all.cut_off.insert(router.name.clone());
             }
             let translates = is_on && !is_cut_off && (pinned.is_some() || !gateways.is_empty());
@@ -104,18 +105,26 @@ impl Directory {
             if nat.kind == "snat" {
                 all.shared.extend(front);
             } else if front.is_none() {
-                all.unconfirmed.extend(address_in(&nat.external_ip));
+                all.unconfirmed.extend(Floating::of(nat, router));
             }
         }
-        for row in router
-            .load_balancer
-            .iter()
-            .filter_map(|it| self.balancers.get(it))
-        {
+        for row in self.balancers_of(router) {
             let served = row.vips.iter().filter(|it| !it.1.is_empty());
             all.balanced
                 .extend(served.filter_map(|it| front(row.uuid, it.0, it.1)));
         }
+    }
+
+    /// Returns the load balancers that a router lists itself, and those of its groups.
+    fn balancers_of<'a>(
+        &'a self,
+        router: &'a LogicalRouter,
+    ) -> impl Iterator<Item = &'a LoadBalancer> {
+        let groups = router.load_balancer_group.iter();
+        let groups = groups.filter_map(|it| self.balancer_groups.get(it));
+        let all = router.load_balancer.iter();
+        let all = all.chain(groups.flat_map(|it| &it.load_balancer));
+        all.filter_map(|it| self.balancers.get(it).map(AsRef::as_ref))
     }
 }
 
@@ -123,4 +132,83 @@ impl Directory {
 fn address_in(text: &str) -> Option<IpAddr> {
     let with_port = text.parse::<SocketAddr>().map(|it| it.ip());
     with_port.or(text.split('/').next()?.parse()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use weft_compiler::Input;
+    use weft_schema::nb::{Change, LoadBalancerGroup, Nat};
+
+    use super::*;
+    use crate::gateways::findings;
+
+    /// Returns the lines of `weft status` about these rows.
+    fn status(rows: Vec<Change>) -> String {
+        let mut directory = Directory::default();
+        for row in rows {
+            directory.apply(&Input::Nb(row));
+        }
+        let node = NodeName::from("n1");
+        directory
+            .node_addresses
+            .insert(node.to_string(), [192, 0, 2, 1].into());
+        let facts = directory.router_facts(&BTreeMap::new(), &BTreeSet::new(), |_| true);
+        format!("{:?}", findings(&facts, &directory.floating(), &[], &[]))
+    }
+
+    fn router(number: u128) -> LogicalRouter {
+        LogicalRouter {
+            uuid: Uuid::from_u128(number),
+            name: format!("r{number}"),
+            options: [("chassis".into(), "n1".into())].into(),
+            ..LogicalRouter::default()
+        }
+    }
+
+    #[test]
+    fn a_router_lists_the_balancers_of_its_groups() {
+        let balancer = LoadBalancer {
+            uuid: Uuid::from_u128(10),
+            vips: [("192.0.2.9:81".into(), "10.0.0.9:80".into())].into(),
+            ..LoadBalancer::default()
+        };
+        let group = LoadBalancerGroup {
+            uuid: Uuid::from_u128(11),
+            load_balancer: vec![balancer.uuid],
+            ..LoadBalancerGroup::default()
+        };
+        let router = LogicalRouter {
+            load_balancer_group: vec![group.uuid],
+            ..router(1)
+        };
+        let text = status(vec![balancer.into(), group.into(), router.into()]);
+        assert!(
+            text.contains("Routers forward 192.0.2.9:81 to 10.0.0.9:80."),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn a_disabled_router_hides_no_equal_address_of_another() {
+        let rows = [(1, true), (2, false)].map(|(number, is_enabled)| {
+            let nat = Nat {
+                uuid: Uuid::from_u128(number + 10),
+                kind: "dnat_and_snat".into(),
+                external_ip: "192.0.2.8".into(),
+                logical_ip: format!("10.0.0.{number}"),
+                ..Nat::default()
+            };
+            let router = LogicalRouter {
+                nat: vec![nat.uuid],
+                enabled: Some(is_enabled),
+                ..router(number)
+            };
+            [nat.into(), router.into()]
+        });
+        let text = status(rows.concat());
+        assert!(
+            text.contains("Routers translate 192.0.2.8 to 10.0.0.1."),
+            "{text}"
+        );
+    }
 }

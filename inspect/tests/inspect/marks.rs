@@ -104,7 +104,7 @@ fn the_status_confirms_only_what_holds() {
         (
             "Routers translate",
             "/fabric/routers/unconfirmed",
-            json!(["192.0.2.8"]),
+            json!([{"address": "192.0.2.8", "inside": "10.0.0.8", "router": "r"}]),
         ),
         ("BFD is up", "/fabric/next_hops/0/is_up", json!(false)),
         (
