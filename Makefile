@@ -27,7 +27,7 @@ build: ## the optimised weft program, into target/release/weft
 plugin: ## the static weft-cni program that nodes run, into target/plugin/weft-cni
 	@$(SETUP) build -- cargo xtask plugin
 
-test: ## every test that needs no virtual machine, container engine or browser
+test: ## the tests that need no virtual machine, container engine or browser, except the heavy ones
 	@$(SETUP) build fabric test -- xtask/root-runner.sh cargo test --workspace --locked
 	@$(SETUP) build -- cargo test --package xtask --features api --bin xtask --locked -- api::
 
