@@ -65,8 +65,8 @@ impl Southbound {
         }
     }
 
-    /// Fills a database, sends to `filled`, and keeps the rows current until the database is closed.
-    /// The database may have the rows of an earlier controller.
+    /// Fills a database, sends to `filled`, and keeps the rows current until the database is
+    /// closed. The database may have the rows of an earlier controller.
     ///
     /// # Errors
     /// The database has another schema.

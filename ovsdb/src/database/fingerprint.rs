@@ -1,8 +1,8 @@
 //! Identities of transactions that follow from the rows, for a database that each start derives.
 //!
 //! A client that reconnects names its last transaction. If a new process has had the same rows, it
-//! knows that identity, and the client receives no row again. A process that starts with the file of
-//! the last one has had its rows, so the client receives only what has changed since then.
+//! knows that identity, and the client receives no row again. A process that starts with the file
+//! of the last one has had its rows, so the client receives only what has changed since then.
 //!
 //! A *counter* is an integer column that may have moved on between two processes, such as a
 //! timestamp. An identity has two sums of hashes:

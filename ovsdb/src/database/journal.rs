@@ -147,9 +147,9 @@ impl Database {
         transaction.commit().ok().flatten()
     }
 
-    /// Copies the rows to an empty database with another schema. Removed columns are dropped. New columns
-    /// hold their defaults, and so does a column that held its old default, if its new type does
-    /// not allow that value.
+    /// Copies the rows to an empty database with another schema. Removed columns are dropped. New
+    /// columns hold their defaults, and so does a column that held its old default, if its new type
+    /// does not allow that value.
     pub(crate) fn convert(&self, mut database: Database) -> Result<Converted, ReplayError> {
         let mut dropped = Vec::new();
         let mut transaction = Transaction::new(&mut database);
