@@ -233,7 +233,7 @@ impl Egress {
             self.assign(pod, cluster, &mut changed);
         }
         for name in changed {
-            self.publish(name, problems);
+            self.publish(name, cluster.settings, problems);
         }
         has_other_lists
     }
@@ -354,7 +354,7 @@ impl Egress {
     }
 
     /// Replaces the group and the problems of an object.
-    fn publish(&mut self, name: Arc<str>, problems: &mut Problems) {
+    fn publish(&mut self, name: Arc<str>, settings: &Settings, problems: &mut Problems) {
         let Some(entry) = self.objects.get(&name) else {
             return;
         };
@@ -367,6 +367,15 @@ impl Egress {
                 "no node can hold them, so the selected pods cannot connect to the outside; give a node the label {ASSIGNABLE}"
             );
             found.push((spec::ADDRESSES.to_owned(), message));
+        }
+        let exceptions = IpNet::aggregate(&settings.features.egress_exceptions);
+        for all in exceptions.iter().filter(|it| it.prefix_len() == 0) {
+            if let Some(address) = entry.accepted.iter().find(|it| all.contains(*it)) {
+                let message = format!(
+                    "no packet gets {address}, because egressExceptions (--egress-exception) covers {all}; name only the networks that pods reach through their own node"
+                );
+                found.push((spec::ADDRESSES.to_owned(), message));
+            }
         }
         if let Some((pod, other)) = entry.lost.first_key_value() {
             let message = format!(

@@ -155,6 +155,31 @@ fn an_object_becomes_a_group_policies_translations_and_candidates_and_leaves_not
 }
 
 #[test]
+fn exceptions_for_a_whole_family_are_reported() {
+    for (networks, message) in [
+        (&["0.0.0.0/0"][..], &["no packet gets 192.0.2.77"][..]),
+        (&["::/1", "8000::/1"], &["2001:db8::77", "covers ::/0"]),
+        (&["0.0.0.0/1"], &[]),
+    ] {
+        let features = Features {
+            egress_exceptions: networks.iter().map(|it| it.parse().unwrap()).collect(),
+            ..Features::of_new_cluster()
+        };
+        check(&cluster_with(features), &["fixed: shop_web"], message);
+    }
+}
+
+#[test]
+fn a_misspelt_selector_is_reported_and_selects_no_pod() {
+    let mut index = cluster();
+    let spec = json!({"egressIPs": ADDRESSES, "namespaceSelector": {}, "podSelectors": {}});
+    index.apply_input(object("fixed", 2020, spec));
+    index.step();
+    check(&index, &[], &["spec.podSelectors", "write podSelector"]);
+    assert_eq!(rows(&index), [""; 0]);
+}
+
+#[test]
 fn a_change_of_labels_changes_only_the_group_and_the_pods_own_port() {
     let mut index = cluster();
     for (object, members) in [

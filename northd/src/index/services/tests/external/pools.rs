@@ -68,6 +68,44 @@ fn a_misspelt_selector_is_reported_and_selects_nothing() {
 }
 
 #[test]
+fn every_kind_is_ignored_with_a_misspelt_field_that_would_narrow_it() {
+    let of_pool = json!({"addresses": ["198.18.0.0/28"]});
+    let of_peer = json!({"myASN": 64512, "peerASN": 64513, "peerAddress": "192.0.2.254"});
+    let of_all = json!({});
+    for (kind, valid, path) in [
+        ("IPAddressPool", &of_pool, "serviceAllocation"),
+        ("IPAddressPool", &of_pool, "serviceAllocation.namespaces"),
+        (
+            "IPAddressPool",
+            &of_pool,
+            "serviceAllocation.namespaceSelectors",
+        ),
+        (
+            "IPAddressPool",
+            &of_pool,
+            "serviceAllocation.serviceSelectors",
+        ),
+        ("L2Advertisement", &of_all, "ipAddressPoolSelectors"),
+        ("L2Advertisement", &of_all, "nodeSelectors"),
+        ("BGPAdvertisement", &of_all, "ipAddressPools"),
+        ("BGPAdvertisement", &of_all, "ipAddressPoolSelectors"),
+        ("BGPAdvertisement", &of_all, "nodeSelectors"),
+        ("BGPAdvertisement", &of_all, "serviceSelectors"),
+        ("BGPAdvertisement", &of_all, "peers"),
+        ("BGPPeer", &of_peer, "nodeSelectors"),
+    ] {
+        let (mut spec, misspelt) = (valid.clone(), &path[..path.len() - 1]);
+        let field = misspelt.split('.').fold(&mut spec, |it, key| &mut it[key]);
+        *field = json!([]);
+        let mut index = announcing("");
+        index.apply_input(metallb(kind, json!({"name": "some"}), spec));
+        index.translate();
+        let remedy = format!("write {}", path.rsplit('.').next().unwrap());
+        check_message(&index, &[kind, misspelt, &remedy, "object is ignored"]);
+    }
+}
+
+#[test]
 fn the_configuration_has_several_pools_and_only_networks_spare_their_first_and_last_address() {
     let mut index = announcing("203.0.113.0/30,203.0.113.8-203.0.113.9,203.0.113.20/32");
     let mut found = exhaust(&mut index);
