@@ -35,7 +35,9 @@ mod uplinks;
 use std::{net::IpAddr, ops::RangeInclusive, path::PathBuf, time::Duration};
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-use weft_schema::internal::holder::{BLOCKED, OWN_ADDRESS, OWN_ADDRESSES_MAX, UPLINKS};
+use weft_schema::internal::holder::{
+    BLOCKED, CURRENT_ADDRESSES, OWN_ADDRESS, OWN_ADDRESSES_MAX, UPLINKS,
+};
 use weft_schema::internal::settings::{Blocked, Encapsulation};
 use weft_schema::internal::vxlan;
 use weft_schema::{host_ports, service};
@@ -321,6 +323,8 @@ async fn update_database(
     let mut ovsdb = LocalOvsdb::new(&setup.ovsdb, setup.patience);
     problems::report(&mut ovsdb, problems::NETWORKS, overlap).await?;
     problems::set_external_id(&mut ovsdb, UPLINKS, uplinks).await?;
+    // The node may have no Open vSwitch pod any more. Otherwise the pod writes the key again.
+    problems::set_external_id(&mut ovsdb, CURRENT_ADDRESSES, None).await?;
     let removed = remove_ports(&mut ovsdb, is_gone).await?;
     if !removed.is_empty() {
         tracing::info!(ports = removed.len(), "removed ports without an interface");

@@ -43,7 +43,7 @@ use weft_fabric::{
 use weft_ovsdb::{Connection, Event, MonitorTable};
 use weft_schema::internal::ExtraChange;
 use weft_schema::internal::encryption::{STEP, Step};
-use weft_schema::internal::holder::UPLINKS;
+use weft_schema::internal::holder::{CURRENT_ADDRESSES, UPLINKS};
 use weft_schema::internal::mirror::plug_of;
 use weft_schema::{keys, nb};
 
@@ -448,12 +448,15 @@ pub async fn recompute(fabric: &Fabric, nb: &Connection) -> anyhow::Result<Compi
             "open_vswitch",
             ".",
             &key,
+            &format!("external_ids:{CURRENT_ADDRESSES}"),
             "external_ids:system-id",
         ];
         let text = node.vsctl(&get).await?.replace('"', "");
-        let (uplinks, id) = text.split_once('\n').context("two values")?;
+        let [uplinks, addresses, id] = Vec::from_iter(text.splitn(3, '\n'))[..] else {
+            bail!("not three values: {text}");
+        };
         compiler.apply(Input::SystemId(name.clone(), Some(id.trim().into())));
-        let uplinks = Uplinks::parse(uplinks);
+        let uplinks = Uplinks::parse(uplinks).map(|it| it.with_current(addresses));
         apply_extra(&mut compiler, ExtraInput::Uplinks(name.clone(), uplinks));
         for input in interfaces(node, &name).await? {
             match input {

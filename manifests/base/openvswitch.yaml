@@ -74,7 +74,8 @@ spec:
             - name: DATAPATH
               valueFrom: {configMapKeyRef: {name: weft, key: datapath, optional: true}}
           # Not a check: it records the use of the kernel's table of connections for weft status and the metrics. The value is rounded to whole
-          # percent, so that the database changes seldom. A node that is not set up gets no record.
+          # percent, so that the database changes seldom. It also records the node's further addresses, which pods reach without their egress
+          # address. A node that is not set up gets no record.
           livenessProbe:
             exec:
               command:
@@ -82,12 +83,16 @@ spec:
                 - -c
                 - |
                   table=/proc/sys/net/netfilter/nf_conntrack vsctl='ovs-vsctl --timeout=10 --no-wait --verbose=off'
+                  own=$(ip -o address show scope global | grep -vE '^[0-9]+: (weft0|kube-ipvs0) | temporary ' |
+                    sed -E 's|.* inet6? ([^ /]+).*|\1|' | grep -vxF "$HOST_IP" | head -n 64 | xargs)
+                  $vsctl get open_vswitch . external_ids:weft-underlay-mtu \
+                    -- set open_vswitch . "external_ids:weft-own-addresses=\"$own\""
                   entries=$(cat ${table}_count) && limit=$(cat ${table}_max) && [ $limit -gt 0 ] || exit 0
                   percent=$((entries * 100 / limit))
                   $vsctl get open_vswitch . external_ids:weft-underlay-mtu \
                     -- set open_vswitch . "external_ids:weft-connections=\"$(((percent * limit + 99) / 100))/$limit\"" || true
             periodSeconds: 30
-            timeoutSeconds: 20
+            timeoutSeconds: 25
             failureThreshold: 1000000
           resources:
             requests: {cpu: 100m, memory: 64Mi}

@@ -22,7 +22,7 @@
 //! | `Load_Balancer_Health_Check.external_ids`: see [`crate::health`] | controller | compiler, users |
 //! | `Load_Balancer.options`: see [`crate::service`] | northd | compiler |
 //! | `Open_vSwitch.external_ids` [`SYSTEM_ID`], [`OVN_ENCAP_IP`], … | node set-up by OVN or weft | controller |
-//! | `Open_vSwitch.external_ids` `weft-problem-TOPIC`, `weft-connections` | node set-up, Open vSwitch pod | controller |
+//! | `Open_vSwitch.external_ids` `weft-problem-TOPIC`, `weft-connections`, `weft-own-addresses` | node set-up, Open vSwitch pod | controller |
 //! | `Open_vSwitch.external_ids` `weft-encryption` | controller | all controllers, the script that runs strongSwan |
 //! | `Open_vSwitch.external_ids` [`TERM`], [`FORMAT`] | controller | other controllers |
 //!

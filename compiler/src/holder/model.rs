@@ -94,6 +94,19 @@ pub struct Uplink {
     role: Role,
 }
 
+impl Uplink {
+    /// Returns an entry about the host itself, without a network.
+    fn of_host(role: Role) -> Uplink {
+        Uplink {
+            network: IpNet::default(),
+            mac: Mac::default(),
+            is_connected: false,
+            has_link: true,
+            role,
+        }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Role {
     /// The host passes ARP and neighbour discovery for the network to its switch.
@@ -131,13 +144,7 @@ impl Uplinks {
                 _ => (entry == vxlan::ENTRY).then_some(Role::Vxlan),
             };
             if let Some(role) = of_host {
-                return Some(Uplink {
-                    network: IpNet::default(),
-                    mac: Mac::default(),
-                    is_connected: false,
-                    has_link: true,
-                    role,
-                });
+                return Some(Uplink::of_host(role));
             }
             let mut words = entry.split_whitespace();
             let (network, mac, kind) = (words.next()?, words.next()?, words.next()?);
@@ -159,6 +166,23 @@ impl Uplinks {
             .filter_map(uplink)
             .collect();
         (!all.is_empty()).then_some(Uplinks::Known(all))
+    }
+
+    /// Adds the addresses that the node has got since its set-up, from the value of
+    /// [`CURRENT_ADDRESSES`](weft_schema::internal::holder::CURRENT_ADDRESSES). Only egress
+    /// addresses need them, and those are among the pools. An address of a pool is not the node's.
+    #[must_use]
+    pub fn with_current(self, addresses: &str) -> Uplinks {
+        if self.pools().next().is_none() {
+            return self;
+        }
+        let is_new = |address: &IpAddr| {
+            self.of(*address).is_none() && self.with(Role::Own(*address)).next().is_none()
+        };
+        let all = addresses.split(' ').take(CURRENT_MAX);
+        let new = all.filter_map(|it| it.parse().ok()).filter(is_new);
+        let new = new.map(|it| Uplink::of_host(Role::Own(it)));
+        Uplinks::Known(self.all().iter().copied().chain(new).collect())
     }
 
     /// Returns the networks that a subnet of the node contains.
@@ -239,3 +263,26 @@ pub(crate) struct Outlet {
 /// Open vSwitch gives a port a number above 32,767 only on request.
 const BELOW_PORTS: u16 = 33_000;
 const UPLINKS_MAX: usize = 10_000;
+/// The Open vSwitch pod reports no more addresses.
+const CURRENT_MAX: usize = 64;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_with_a_pool_adds_its_current_addresses_to_those_of_its_set_up() {
+        let pool = "192.0.2.8/29 0a:00:00:00:00:01 connected,own 10.0.0.1";
+        let many = Vec::from_iter((0..99).map(|it| format!("10.1.0.{it}"))).join(" ");
+        for (record, current, expected) in [
+            (pool, "", 1),
+            (pool, "10.0.0.1 192.0.2.9 none", 1),
+            (pool, "10.0.0.2 fd00::2", 3),
+            (pool, &many, OWN_ADDRESSES_MAX),
+            (vxlan::ENTRY, "10.0.0.2", 0),
+        ] {
+            let uplinks = Uplinks::parse(record).unwrap().with_current(current);
+            assert_eq!(uplinks.own_addresses().count(), expected, "{current}");
+        }
+    }
+}

@@ -1,5 +1,5 @@
 //! What a node reports about its host in the `external_ids` of `Open_vSwitch`: problems that its
-//! set-up has found, its uplinks, and the use of the kernel's table of connections.
+//! set-up has found, its uplinks and addresses, and the use of the kernel's table of connections.
 //!
 //! OVSDB and OpenFlow have no figures about that table. The Open vSwitch pod writes them.
 //!
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use weft_compiler::internal::Uplinks;
 use weft_inspect::internal::HOST_FAULT;
-use weft_schema::internal::holder::{LINK_OF, NO_LINK, UPLINKS};
+use weft_schema::internal::holder::{CURRENT_ADDRESSES, LINK_OF, NO_LINK, UPLINKS};
 use weft_schema::internal::{CONNECTIONS, PROBLEM_PREFIX, vxlan};
 
 use super::Rows;
@@ -18,6 +18,8 @@ use super::Rows;
 #[derive(Debug, Default)]
 pub(super) struct ParsedUplinks {
     text: String,
+    /// The value of [`CURRENT_ADDRESSES`].
+    addresses: String,
     /// The networks on interfaces without a link.
     cut_off: BTreeSet<String>,
     uplinks: Option<Uplinks>,
@@ -26,14 +28,17 @@ pub(super) struct ParsedUplinks {
 impl ParsedUplinks {
     pub(super) fn read(&mut self, rows: &Rows) -> Option<&Uplinks> {
         let (text, cut_off) = (uplinks(rows), cut_off(rows));
-        if text != self.text || cut_off != self.cut_off {
+        let addresses = external_id(rows, CURRENT_ADDRESSES);
+        if text != self.text || addresses != self.addresses || cut_off != self.cut_off {
             let entries = text.split(',').map(|entry| match entry.split_once(' ') {
                 Some((network, _)) if cut_off.contains(network) => {
                     entry.replace("connected", NO_LINK)
                 }
                 _ => entry.to_owned(),
             });
-            self.uplinks = Uplinks::parse(&Vec::from_iter(entries).join(","));
+            let recorded = Uplinks::parse(&Vec::from_iter(entries).join(","));
+            self.uplinks = recorded.map(|it| it.with_current(addresses));
+            addresses.clone_into(&mut self.addresses);
             (self.text, self.cut_off) = (text.to_owned(), cut_off);
         }
         self.uplinks.as_ref()
@@ -64,8 +69,12 @@ pub(super) fn tunnel_kind(rows: &Rows) -> &'static str {
 }
 
 fn uplinks(rows: &Rows) -> &str {
+    external_id(rows, UPLINKS)
+}
+
+fn external_id<'a>(rows: &'a Rows, key: &str) -> &'a str {
     let root = rows.open_vswitch.values().next();
-    let text = root.and_then(|it| it.external_ids.get(UPLINKS));
+    let text = root.and_then(|it| it.external_ids.get(key));
     text.map_or("", String::as_str)
 }
 

@@ -25,6 +25,7 @@ use weft_fabric::pod::Pod;
 use super::inspect::{answers, eventually};
 use super::lab::{self, Lab, PATIENCE, sh, underlay};
 use super::programs::Setting;
+use super::switch_pod::report_host;
 use super::witness::{Over, Witness, ask, is_seen};
 
 pub(super) async fn selected_pods_leave_with_an_egress_address_and_connections_survive_its_holder()
@@ -172,6 +173,16 @@ async fn other_ways_stay(lab: &Lab, client: &Client, pod: &Pod) -> Result<()> {
     set_up_host(pod.node(), POOLS).await?;
     let addresses: [IpAddr; 2] = pod.addresses().try_into().expect("both families");
     is_seen(own, Over::Tcp, (further, PORT), addresses).await?;
+    // The Open vSwitch pod reports those that the node gets later.
+    let later: [IpAddr; 2] = ["10.50.1.3".parse()?, "fd51::3".parse()?];
+    for address in later {
+        sh(
+            pod.node().netns(),
+            &format!("ip address add {address} dev lo"),
+        )?;
+    }
+    report_host(pod.node()).await?;
+    is_seen(own, Over::Tcp, (later, PORT), addresses).await?;
     let service = [IpAddr::from([10, 96, 0, 77])];
     is_seen(own, Over::Tcp, (service, PORT), [underlay(3)[0]]).await?;
 

@@ -51,17 +51,16 @@ async fn choose_datapath(family: &str) -> anyhow::Result<()> {
 pub(super) async fn a_table_of_connections_that_fills_up_is_reported() -> anyhow::Result<()> {
     lab::run(1, "", async |lab| {
         let node = Arc::clone(&lab.fabric.nodes()[0]);
-        let probe = of_vswitchd("/livenessProbe/exec/command/2")?;
         let table = "/proc/sys/net/netfilter/nf_conntrack";
         let limit = node.run("cat", &[&format!("{table}_max")]).await?;
-        node.run("sh", &["-c", &probe]).await?;
+        report_host(&node).await?;
         let recorded = external_id(&node, "weft-connections").await?;
         ensure!(recorded == format!("0/{}", limit.trim()), "{recorded}");
         // The limit belongs to the whole machine, so files stand in for a full table.
         std::fs::write(node.directory().join("table_count"), "117965\n")?;
         std::fs::write(node.directory().join("table_max"), "131072\n")?;
         lab.expect("conntrack table");
-        let probe = probe.replace(table, "table");
+        let probe = of_vswitchd(PROBE)?.replace(table, "table");
         node.run("sh", &["-c", &probe]).await?;
         lab.await_log(&["90 % full", "nf_conntrack_max=262144"])
             .await?;
@@ -69,6 +68,14 @@ pub(super) async fn a_table_of_connections_that_fills_up_is_reported() -> anyhow
     })
     .await
 }
+
+/// Runs the script with which the pod regularly reports the state of its host.
+pub(super) async fn report_host(node: &Node) -> anyhow::Result<()> {
+    node.run("sh", &["-c", &of_vswitchd(PROBE)?]).await?;
+    Ok(())
+}
+
+const PROBE: &str = "/livenessProbe/exec/command/2";
 
 /// Returns a text in the container `ovs-vswitchd`, by its JSON pointer.
 fn of_vswitchd(pointer: &str) -> anyhow::Result<String> {

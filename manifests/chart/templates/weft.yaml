@@ -1305,13 +1305,17 @@ spec:
             - -c
             - |
               table=/proc/sys/net/netfilter/nf_conntrack vsctl='ovs-vsctl --timeout=10 --no-wait --verbose=off'
+              own=$(ip -o address show scope global | grep -vE '^[0-9]+: (weft0|kube-ipvs0) | temporary ' |
+                sed -E 's|.* inet6? ([^ /]+).*|\1|' | grep -vxF "$HOST_IP" | head -n 64 | xargs)
+              $vsctl get open_vswitch . external_ids:weft-underlay-mtu \
+                -- set open_vswitch . "external_ids:weft-own-addresses=\"$own\""
               entries=$(cat ${table}_count) && limit=$(cat ${table}_max) && [ $limit -gt 0 ] || exit 0
               percent=$((entries * 100 / limit))
               $vsctl get open_vswitch . external_ids:weft-underlay-mtu \
                 -- set open_vswitch . "external_ids:weft-connections=\"$(((percent * limit + 99) / 100))/$limit\"" || true
           failureThreshold: 1000000
           periodSeconds: 30
-          timeoutSeconds: 20
+          timeoutSeconds: 25
         name: ovs-vswitchd
         resources:
           requests:

@@ -26,6 +26,10 @@ pub const OWN_ADDRESS: &str = "own";
 /// Most such entries of a node.
 pub const OWN_ADDRESSES_MAX: usize = 16;
 
+/// Key of `Open_vSwitch.external_ids`: the further addresses that the node has now, separated by
+/// spaces. The Open vSwitch pod updates it. They count like entries with [`OWN_ADDRESS`].
+pub const CURRENT_ADDRESSES: &str = "weft-own-addresses";
+
 /// First word of an entry of [`UPLINKS`] with a destination that the host refuses to pods.
 pub const BLOCKED: &str = "blocked";
 
