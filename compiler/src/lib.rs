@@ -121,6 +121,7 @@ pub mod internal {
     pub use crate::packet::{Ethernet, Ip};
     pub use crate::punt::neighbour::{Neighbour, Unresolved};
     pub use crate::record::model::{Pattern, Point, Transport};
+    pub use crate::router_policy::translation::may_translate_egress;
     pub use crate::tap::direct_probe::{
         DIRECTLY, direct_probes, of_direct_probes, read_direct_probe,
     };

@@ -39,7 +39,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use openflow_rs::internal::Listing;
-use openflow_rs::{ErrorMessage, Message, PortReason};
+use openflow_rs::{ErrorMessage, Message, MultipartReply, PortReason};
 use weft_compiler::internal::Kind;
 use weft_compiler::{CompiledFlow, CompiledGroup, CompiledMeter, Ofport};
 use weft_expr::Severity;
@@ -331,6 +331,8 @@ impl Session {
             effects.extend(self.record.run(now).map(Effect::Send));
         }
         self.packets.run(now, &mut effects);
+        let stale = self.packets.standby.flushes.drain(..);
+        self.connections.disinherit(stale, now);
         effects
     }
 
@@ -521,6 +523,8 @@ impl Session {
             Message::MultipartReply(reply) => {
                 if let Some(disturbed) = disturbance::reports_change(&reply.body) {
                     self.disturbed |= disturbed;
+                } else if let MultipartReply::Ports(ports) = &reply.body {
+                    self.packets.standby.observe(ports, now);
                 } else if let Phase::Reading(reading) = &mut self.phase {
                     self.answered = now;
                     let ledgers = (&mut self.flows, &mut self.groups, &mut self.meters);

@@ -16,7 +16,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use openflow_rs::{Action as OfAction, Field, Match, PortNo};
+use openflow_rs::{Action as OfAction, EncodedKey, Field, Match, PortNo};
 use uuid::Uuid;
 use weft_expr::{Action, Mac, NatSide, outport};
 
@@ -87,6 +87,12 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, 
         let place = (host.datapath(), Stage::LsOutUnsnat, priority::FROM_EGRESS);
         draft.stand_in(&here, place, leaving, vec![Action::Output]);
     }
+}
+
+/// Returns whether the flow with this key is in the table that translates to egress addresses.
+#[must_use]
+pub fn may_translate_egress(key: &EncodedKey) -> bool {
+    key.table() == table::HOLDER.get()
 }
 
 /// Returns the tag of an egress address: a local unicast MAC with 40 bits of a hash.

@@ -83,8 +83,8 @@ impl Connections {
         bytes.freeze()
     }
 
-    /// Schedules one flush for connections with an address that another port now has. It is not
-    /// repeated, because the new port soon has connections of its own.
+    /// Schedules one flush for connections with an address that another port or node now has. It
+    /// is not repeated, because the address soon has new connections.
     pub(super) fn disinherit(
         &mut self,
         inherited: impl IntoIterator<Item = CtFlush>,
@@ -278,7 +278,8 @@ fn without_icmp6(what: CtFlush) -> Vec<CtFlush> {
     [TCP, UDP, SCTP].map(with).into()
 }
 
-fn of_flow(flow: &CompiledFlow) -> Option<CtFlush> {
+/// Returns the connections that a flow translates.
+pub(super) fn of_flow(flow: &CompiledFlow) -> Option<CtFlush> {
     if !flow.translates() {
         return None;
     }

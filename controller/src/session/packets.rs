@@ -27,6 +27,7 @@ mod health_checks;
 mod host_probes;
 mod neighbours;
 mod replies;
+mod standby;
 mod virtual_parents;
 
 use std::collections::BTreeMap;
@@ -83,6 +84,7 @@ pub(super) struct Packets {
     health_checks: health_checks::HealthChecks,
     host_probes: host_probes::HostProbes,
     announcements: announcements::Announcements,
+    pub(super) standby: standby::Standby,
     pub(super) domain_names: domain_names::DomainNames,
     /// The allowance of [`Limit::Shared`].
     shared: Allowance,
@@ -111,6 +113,7 @@ impl Packets {
             health_checks: health_checks::HealthChecks::new(),
             host_probes: host_probes::HostProbes::new(probe),
             announcements: announcements::Announcements::default(),
+            standby: standby::Standby::default(),
             domain_names: domain_names::DomainNames::default(),
             shared: Allowance::new(Limit::SHARED_RATE, SECOND),
             logs: Allowance::new(0, SECOND),
@@ -147,6 +150,7 @@ impl Packets {
             &mut self.health_checks,
             &mut self.host_probes,
             &mut self.announcements,
+            &mut self.standby,
             &mut self.advertisements,
             &mut self.dns,
             &mut self.domain_names,
@@ -175,6 +179,7 @@ impl Packets {
     /// Handles a port that the switch has added, changed or removed.
     pub(super) fn port_changed(&mut self, status: &PortStatus, now: Instant) {
         self.announcements.port_changed(status, now);
+        self.standby.observe([&status.port], now);
     }
 
     /// Sends the packets that are due. The session calls it after every event.
@@ -222,6 +227,8 @@ fn packet_out(actions: Vec<Action>, packet: Vec<u8>) -> Option<Bytes> {
 }
 
 const SECOND: Duration = Duration::from_secs(1);
+/// `OFPPS_LIVE`
+const LIVE: u32 = 1 << 2;
 
 #[cfg(test)]
 mod tests;

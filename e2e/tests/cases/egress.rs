@@ -222,12 +222,43 @@ async fn connections_survive(lab: &mut Lab, client: &Client, pods: [&Pod; 2]) ->
     is_held_by(lab, client, "n2").await?;
     let way = ["source 172.30.0.229 (EgressIP partners)", "tunnel to n2"];
     answers("trace default/far 172.30.0.210:8080", 0, &way).await?;
+    let open = async |pod, server| {
+        let connection = timeout(scaled(PATIENCE), connect(pod, 21_000, server, &listener));
+        connection.await.context("the shared port")?
+    };
+    let mut ending = Vec::new();
+    for server in underlay(CLIENT) {
+        ending.push(open(pods[0], server).await?);
+    }
     set_silent(&lab.fabric, "n1", false)?;
     all_watches_are_up(lab).await?;
     is_held_by(lab, client, "n1").await?;
     exchange(&mut connections)
         .await
         .context("after the return")?;
+    // n2 does not see these connections end. When it takes over again, another pod has their port.
+    // The pod's ends stay silent, so that n1 does not reserve the port for them.
+    let mut silent = Vec::new();
+    for [pod, server] in ending {
+        server.set_zero_linger()?;
+        silent.push(pod);
+    }
+    for server in underlay(CLIENT) {
+        connections.push(open(pods[1], server).await?);
+    }
+    eventually(async || {
+        let n2 = &lab.fabric.nodes()[1];
+        let known = n2.appctl("dpctl/dump-conntrack", &[]).await?;
+        // The entries without a zone are the host's, which translates nothing.
+        let known = Vec::from_iter(known.lines().filter(|it| it.contains("zone="))).join("\n");
+        let is_known = |it: &IpAddr| known.contains(&format!("dst={it},sport=7,"));
+        ensure!(
+            !egress().iter().any(is_known),
+            "the standby keeps:\n{known}"
+        );
+        Ok(())
+    })
+    .await?;
 
     lab.kill_weft()?;
     // n3 loses only the packets of its watch for n1, so it sends to the standby.

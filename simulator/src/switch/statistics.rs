@@ -61,6 +61,11 @@ pub(super) fn reply(
             let meters = MultipartReply::Meters(meters(tables, id).cloned().collect());
             Reply::Whole(Message::MultipartReply(Part::last(meters)))
         }
+        // The controller asks only for the state of watches, and no BFD runs here.
+        MultipartRequest::Ports(_) => {
+            let ports = MultipartReply::Ports(Vec::new());
+            Reply::Whole(Message::MultipartReply(Part::last(ports)))
+        }
         MultipartRequest::Unknown { kind, body } => {
             Reply::Whole(whole(kind, counters(tables, kind, &body, pool)?))
         }

@@ -32,7 +32,7 @@ use weft_compiler::announcement::Announcement;
 use weft_compiler::internal::{HeldAddress, Takeover, read_claim};
 
 use self::rival::Rival;
-use super::{Effect, Responder, Sender, packet_out};
+use super::{Effect, LIVE, Responder, Sender, packet_out};
 
 /// The announcements that are not finished.
 #[derive(Debug, Default)]
@@ -235,8 +235,6 @@ const FIRST_SEARCH: Duration = Duration::from_secs(10);
 /// The delay limits the rate of a fight. It also lets a node learn that it is no candidate any
 /// more, if the new holder is faster.
 const DEFENCE: Duration = Duration::from_millis(500);
-/// `OFPPS_LIVE`
-const LIVE: u32 = 1 << 2;
 
 #[cfg(test)]
 mod tests;

@@ -1,0 +1,156 @@
+//! Flushes the connections of an egress address on a *standby*: a candidate that sees a preferred
+//! one alive.
+//!
+//! A node that has held the address would keep these entries for days, because the connections end
+//! elsewhere. At its next takeover, another pod may have the source port of such an entry. That
+//! connection would get another port and break, and its replies would reach the wrong pod.
+//!
+//! A standby translates no packet, so the flush harms no connection.
+//!
+//! Must not: flush on a node that may be the holder. Its idle connections need their entries if the
+//! server sends first.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+use openflow_rs::{CtFlush, EncodedKey, Message, MultipartRequest, Part, PortDesc, PortNo};
+use weft_compiler::CompiledFlow;
+use weft_compiler::internal::{HeldAddress, may_translate_egress};
+
+use super::{Effect, LIVE, Sender};
+use crate::session::{connections, request};
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(in crate::session) struct Standby {
+    /// The connections of each egress address, by the flow that translates them.
+    translations: BTreeMap<EncodedKey, CtFlush>,
+    /// The held addresses that have preferred candidates, by the flow that announces them.
+    deferring: BTreeMap<EncodedKey, HeldAddress>,
+    /// The ports of the switch that are live.
+    live: BTreeSet<u16>,
+    /// True once the ports were requested on this connection.
+    has_asked: bool,
+    /// True if flows have changed since the switch last had all of them.
+    has_other_flows: bool,
+    /// The addresses that were flushed, and that this node has not held since.
+    clean: BTreeSet<IpAddr>,
+    /// Time of the next look for addresses to flush.
+    due: Option<Instant>,
+    /// Flushes that the session has not taken yet.
+    pub(in crate::session) flushes: Vec<CtFlush>,
+}
+
+impl Standby {
+    /// Notes the state of ports that the switch has listed or changed.
+    pub(in crate::session) fn observe<'a>(
+        &mut self,
+        ports: impl IntoIterator<Item = &'a PortDesc>,
+        now: Instant,
+    ) {
+        for port in ports {
+            let Some(number) = port.port.to_u16() else {
+                continue;
+            };
+            let has_changed = match port.state & LIVE {
+                0 => self.live.remove(&number),
+                _ => self.live.insert(number),
+            };
+            let is_watch = |held: &HeldAddress| held.preferred.contains(&number);
+            if has_changed && self.deferring.values().any(is_watch) {
+                self.look_again(now);
+            }
+        }
+    }
+
+    fn look_again(&mut self, now: Instant) {
+        self.clean = &self.clean & &self.held_elsewhere();
+        let has_work = !self.translations.is_empty() && !self.deferring.is_empty();
+        self.due = has_work.then(|| now + DELAY);
+    }
+
+    /// Returns a flush of the whole zone, unless another address shares it. The userspace datapath
+    /// skips some entries if it has to select many.
+    fn widened(&self, connections: &CtFlush) -> CtFlush {
+        let zone = connections.zone;
+        let mut others = self.translations.values().filter(|it| *it != connections);
+        match zone.is_none() || others.any(|it| it.zone == zone) {
+            true => connections.clone(),
+            false => CtFlush {
+                zone,
+                ..CtFlush::default()
+            },
+        }
+    }
+
+    fn held_elsewhere(&self) -> BTreeSet<IpAddr> {
+        let defers = |held: &&HeldAddress| held.preferred.iter().any(|it| self.live.contains(it));
+        let all = self.deferring.values().filter(defers);
+        all.map(|held| held.address).collect()
+    }
+}
+
+impl Sender for Standby {
+    fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
+        if may_translate_egress(key) {
+            match flow.and_then(connections::of_flow) {
+                Some(connections) => self.translations.insert(key.clone(), connections),
+                None => self.translations.remove(key),
+            };
+            self.has_other_flows = true;
+        } else if let Some(held) = flow.and_then(HeldAddress::of)
+            && !held.preferred.is_empty()
+        {
+            self.deferring.insert(key.clone(), held);
+            self.has_other_flows = true;
+        } else if self.deferring.remove(key).is_some() {
+            self.has_other_flows = true;
+        }
+    }
+
+    fn start(&mut self, now: Instant) {
+        if std::mem::take(&mut self.has_other_flows) {
+            self.look_again(now);
+        }
+    }
+
+    fn stop(&mut self) {
+        // The node may hold an address before the switch is back.
+        self.clean.clear();
+        self.live.clear();
+        (self.has_asked, self.has_other_flows, self.due) = (false, true, None);
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.due
+    }
+
+    fn run(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        // Until the switch has its new flows, the old order of candidates applies.
+        if self.due.take_if(|due| *due <= now).is_none() || self.has_other_flows {
+            return;
+        }
+        // The address may have returned while no session was connected.
+        if !std::mem::replace(&mut self.has_asked, true) {
+            let list = Part::last(MultipartRequest::Ports(PortNo::ANY));
+            let message = request::encode(0, Message::MultipartRequest(list));
+            effects.push(Effect::Send(message));
+        }
+        let elsewhere = self.held_elsewhere();
+        for connections in self.translations.values() {
+            if let Some(address) = connections.reply.destination
+                && elsewhere.contains(&address)
+                && self.clean.insert(address)
+            {
+                self.flushes.push(self.widened(connections));
+            }
+        }
+    }
+}
+
+/// Time for which the watches must be stable. The groups of a switch follow them a moment later.
+const DELAY: Duration = Duration::from_secs(1);
+
+#[cfg(test)]
+mod tests;

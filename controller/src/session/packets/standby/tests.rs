@@ -1,0 +1,112 @@
+//! When a candidate flushes the connections of an egress address.
+
+use super::*;
+
+const TRANSLATION: &str =
+    "table=123,ip,metadata=0 actions=ct(commit,table=124,zone=33100,nat(src=192.0.2.7))";
+const FIRST: &str = "table=117,arp,metadata=0,arp_spa=192.0.2.7 actions=note:00.00,group:9";
+/// Its preferred candidate has the watch port 0x80ea.
+const SECOND: &str = "table=117,arp,metadata=0,arp_spa=192.0.2.7 actions=note:80.ea,group:9";
+
+struct Node {
+    standby: Standby,
+    now: Instant,
+    /// Number of requests for the ports.
+    requests: usize,
+}
+
+impl Node {
+    fn with(flows: &[&str]) -> Node {
+        let mut node = Node {
+            standby: Standby::default(),
+            now: Instant::now(),
+            requests: 0,
+        };
+        node.install(flows);
+        node
+    }
+
+    fn install(&mut self, flows: &[&str]) {
+        for text in flows {
+            let flow = CompiledFlow::new(text.parse().expect("a flow")).expect("it is short");
+            self.standby.flow_changed(flow.key(), Some(&flow));
+        }
+        self.standby.start(self.now);
+    }
+
+    /// Reports these states of the watch in a row. Returns the number of flushes that follow.
+    fn flushes_after(&mut self, states: &[u32]) -> usize {
+        let mut effects = Vec::new();
+        for state in states {
+            let port = PortDesc {
+                port: PortNo::from_u16(0x80ea),
+                address: [0; 6],
+                name: "patch-watch-1".into(),
+                config: 0,
+                state: *state,
+                properties: bytes::Bytes::new(),
+            };
+            self.standby.observe([&port], self.now);
+            self.standby.run(self.now, &mut effects);
+        }
+        self.now += DELAY;
+        self.standby.run(self.now, &mut effects);
+        self.requests += effects.len();
+        let flushes = std::mem::take(&mut self.standby.flushes);
+        for flush in &flushes {
+            let is_shared = self.standby.translations.len() > 1;
+            let own = (Some(33_100), is_shared.then(|| [192, 0, 2, 7].into()));
+            assert_eq!((flush.zone, flush.reply.destination), own);
+        }
+        flushes.len()
+    }
+}
+
+#[test]
+fn a_standby_flushes_once_after_each_return_of_the_preferred_candidate() {
+    let mut node = Node::with(&[TRANSLATION, SECOND]);
+    for (states, flushes) in [
+        (&[][..], 0),
+        (&[LIVE], 1),
+        (&[LIVE], 0),
+        (&[0], 0),
+        // The node is the holder again before the flush is due.
+        (&[LIVE, 0], 0),
+        (&[LIVE], 1),
+        (&[0, LIVE], 1),
+    ] {
+        assert_eq!(node.flushes_after(states), flushes, "{states:?}");
+    }
+    assert_eq!(node.requests, 1);
+}
+
+#[test]
+fn the_first_candidate_flushes_only_when_it_is_no_longer_the_first() {
+    let mut node = Node::with(&[TRANSLATION, FIRST]);
+    assert_eq!((node.flushes_after(&[LIVE]), node.requests), (0, 0));
+    node.install(&[SECOND]);
+    assert_eq!(node.flushes_after(&[]), 1);
+}
+
+#[test]
+fn a_new_connection_to_the_switch_asks_for_the_watches_again() {
+    let mut node = Node::with(&[TRANSLATION, SECOND]);
+    assert_eq!(node.flushes_after(&[LIVE]), 1);
+    node.standby.stop();
+    node.install(&[]);
+    assert_eq!((node.flushes_after(&[]), node.requests), (0, 2));
+    assert_eq!(node.flushes_after(&[LIVE]), 1);
+}
+
+#[test]
+fn another_address_in_the_same_zone_keeps_its_connections() {
+    let other = TRANSLATION.replace(".7", ".8").replace("ip,", "ip,reg0=1,");
+    let mut node = Node::with(&[TRANSLATION, &other, SECOND]);
+    assert_eq!(node.flushes_after(&[LIVE]), 1);
+}
+
+#[test]
+fn the_address_of_a_load_balancer_is_not_flushed() {
+    let mut node = Node::with(&[SECOND]);
+    assert_eq!((node.flushes_after(&[LIVE]), node.requests), (0, 0));
+}
