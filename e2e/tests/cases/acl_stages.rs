@@ -165,7 +165,11 @@ pub(super) async fn a_udp_client_that_began_before_its_service_is_served() -> an
 
 /// Exchanges some bytes from a source port. A reset ends the connection, so that the port is free
 /// at once.
-async fn talk_and_reset(client: &Pod, port: u16, target: SocketAddr) -> anyhow::Result<()> {
+pub(super) async fn talk_and_reset(
+    client: &Pod,
+    port: u16,
+    target: SocketAddr,
+) -> anyhow::Result<()> {
     let socket = client.netns().run(|| match target {
         SocketAddr::V4(_) => TcpSocket::new_v4(),
         SocketAddr::V6(_) => TcpSocket::new_v6(),

@@ -19,6 +19,7 @@ use weft_fabric::{
 };
 
 use super::{
+    acl_stages::talk_and_reset,
     lab,
     model::{joined, pod, without},
     programs::{Database, Reach, Setting},
@@ -168,7 +169,7 @@ pub(super) async fn a_source_port_can_be_used_for_a_service_and_then_for_its_end
             ["10.96.0.10:80", "10.91.0.12:7"],
             ["[fd96::10]:80", "[fd91::c]:7"],
         ] {
-            for port in 4001..4009 {
+            for port in 4001..4013 {
                 // Alternates which one comes first.
                 let targets = if port % 2 == 1 {
                     [service, endpoint]
@@ -176,7 +177,12 @@ pub(super) async fn a_source_port_can_be_used_for_a_service_and_then_for_its_end
                     [endpoint, service]
                 };
                 for target in targets {
-                    let talked = timeout(scaled(PATIENCE), talk(client, port, target.parse()?));
+                    let (to, resets) = (target.parse()?, port > 4008);
+                    let talk = async || match resets {
+                        true => talk_and_reset(client, port, to).await,
+                        false => talk(client, port, to).await,
+                    };
+                    let talked = timeout(scaled(PATIENCE), talk());
                     if let Err(error) = talked.await.map_err(anyhow::Error::from).flatten() {
                         let known = client.node().appctl("dpctl/dump-conntrack", &[]).await?;
                         bail!("{target} from port {port}: {error}; tracked connections:\n{known}");

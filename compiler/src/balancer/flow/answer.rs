@@ -5,9 +5,10 @@
 //! and later from the same port to the endpoint's own address. Connection tracking keeps the first
 //! connection for minutes, and would translate the replies of the second.
 //!
-//! So an endpoint's FIN or RST marks its connection as *ended* in `ct_mark`. An endpoint sends no
-//! SYN ACK after that, so one that matches an ended connection belongs to a new one. It passes
-//! untranslated, and the old connection is deleted. UDP has no such signs: see `direct.rs`.
+//! So an endpoint's FIN, or the RST of either end, marks the connection as *ended* in `ct_mark`. An
+//! endpoint sends no SYN ACK after that, so one that matches an ended connection belongs to a new
+//! one. It passes untranslated, and the old connection is deleted. UDP has no such signs: see
+//! `direct.rs`.
 //!
 //! ```text
 //!   packet     table answer     table known
@@ -116,7 +117,7 @@ fn record_ends(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), family:
     add(table::KNOWN, priority::USUAL_END, usual_end, actions);
 }
 
-/// Adds the flows of `ls_in_lb` for late packets, reopened connections and ICMP errors.
+/// Adds the flows of `ls_in_lb` for late packets, reopened and reset connections, and ICMP errors.
 fn check_requests(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), family: u16) {
     let (table, onwards) = (Stage::LsInLb.table(), after(Stage::LsInLb));
     // ACLs may have tracked packets to other addresses too.
@@ -140,6 +141,10 @@ fn check_requests(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), fami
     let reopens = balanced(tcp(family, SYN, SYN | ACK), ESTABLISHED);
     let clear = vec![mark_ended(0, Some(onwards))];
     add(table, priority::BY_STATE, reopens, clear);
+    // The endpoint does not reply to a client's RST.
+    let resets = balanced(tcp(family, RST, SYN | RST), ESTABLISHED);
+    let mark = vec![mark_ended(ENDED, Some(onwards))];
+    add(table, priority::BY_STATE, resets, mark);
     let (error, translate) = (balanced(ip(family), RELATED), translate_error(onwards));
     add(table, priority::BY_STATE, error, vec![translate]);
 }
