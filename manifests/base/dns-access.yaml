@@ -1,5 +1,6 @@
 # Lets weft restart the cluster's DNS pods if they run without a network. A rule cannot select pods by label, so this permission covers all pods of the
-# namespace. weft evicts only those with the label k8s-app=kube-dns (operator/src/stranded.rs). Without this Role, weft reports them and does nothing else.
+# namespace. weft evicts only those that the Service of dnsService selects (operator/src/stranded.rs). Without such a Role in their namespace, weft only
+# reports them.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -43,6 +43,7 @@ pub mod internal {
     pub use crate::egress::{EgressHolders, write_egress_status};
     pub use crate::password::read_password;
     pub use crate::setup::{SetupReplica, run_setup_in};
+    pub use crate::stranded::stranded_pods;
 }
 
 pub use configuration::{Configuration, Settings};

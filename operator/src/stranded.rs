@@ -20,13 +20,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::{Node, Pod, Service};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{DeleteParams, EvictParams, ListParams, Preconditions};
 use kube::{Api, Client, Resource as _, ResourceExt as _};
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 use weft_events::Events;
+use weft_schema::internal::settings::Features;
 use weft_stream::internal::LastingProblems;
 
 use crate::events::warn_of_retry;
@@ -49,6 +50,8 @@ pub struct UnattachedPod {
 pub struct StrandedPods {
     client: Client,
     events: Events,
+    /// Namespace and name of the Service that selects the cluster's DNS pods.
+    dns_service: (String, String),
     restarts: DnsRestarts,
     /// After a refused eviction, the time of the next attempt.
     retry_at: Option<Instant>,
@@ -59,13 +62,23 @@ pub struct StrandedPods {
     problems: LastingProblems,
 }
 
+/// Like [`StrandedPods::new`], for a cluster with these settings.
+#[must_use]
+pub fn stranded_pods(client: Client, features: &Features) -> StrandedPods {
+    StrandedPods {
+        dns_service: features.dns_service.clone(),
+        ..StrandedPods::new(client)
+    }
+}
+
 impl StrandedPods {
-    /// Returns a value that has not looked at any pod.
+    /// Returns a value that has not looked at any pod. The cluster's DNS is `kube-system/kube-dns`.
     #[must_use]
     pub fn new(client: Client) -> StrandedPods {
         StrandedPods {
             events: Events::new(client.clone()),
             client,
+            dns_service: Features::default().dns_service,
             restarts: DnsRestarts::default(),
             retry_at: None,
             next_looks: BTreeMap::new(),
@@ -87,7 +100,7 @@ impl StrandedPods {
         let after = |pause| now.checked_add(pause).unwrap_or(now);
         let is_dns_affected = lasting
             .keys()
-            .any(|(namespace, _)| namespace == DNS_NAMESPACE);
+            .any(|(namespace, _)| *namespace == self.dns_service.0);
         if is_dns_affected && self.retry_at.is_none_or(|at| at <= now) {
             self.retry_at = None;
             if let Err(error) = self.restart_dns(unattached, &mut nodes).await {
@@ -137,8 +150,13 @@ impl StrandedPods {
         unattached: &[UnattachedPod],
         nodes: &mut ReadyNodes,
     ) -> Result<(), kube::Error> {
-        let pods = Api::<Pod>::namespaced(self.client.clone(), DNS_NAMESPACE);
-        let of_dns = ListParams::default().labels(DNS_LABEL);
+        let (namespace, name) = &self.dns_service;
+        let services = Api::<Service>::namespaced(self.client.clone(), namespace);
+        let Some(selector) = services.get_opt(name).await?.and_then(selector_of) else {
+            return Ok(());
+        };
+        let pods = Api::<Pod>::namespaced(self.client.clone(), namespace);
+        let of_dns = ListParams::default().labels(&selector);
         let listed = pods.list(&of_dns).await?.items;
         let now = Timestamp::now();
         let dns = listed.iter().map(|pod| DnsPod::of(pod, unattached, now));
@@ -220,6 +238,14 @@ impl ReadyNodes {
     }
 }
 
+/// Returns the label selector of a Service as text. `None` if it has none, because an empty text
+/// would select all pods.
+fn selector_of(service: Service) -> Option<String> {
+    let labels = service.spec?.selector?.into_iter();
+    let terms = Vec::from_iter(labels.map(|(key, value)| format!("{key}={value}")));
+    (!terms.is_empty()).then(|| terms.join(","))
+}
+
 /// Returns whether a pod has had a sandbox with an address for [`GRACE`]. Its containers may be
 /// crashing, because they reach nothing.
 fn runs(pod: &Pod, now: Timestamp) -> bool {
@@ -287,9 +313,9 @@ enum DnsState {
 
 impl DnsPod {
     fn of(pod: &Pod, unattached: &[UnattachedPod], now: Timestamp) -> DnsPod {
-        let name = pod.name_any();
+        let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
         let mut unattached = unattached.iter();
-        let port = unattached.find(|it| it.namespace == DNS_NAMESPACE && it.name == name);
+        let port = unattached.find(|it| it.namespace == namespace && it.name == name);
         let state = match port {
             _ if !runs(pod, now) => DnsState::Other,
             None => DnsState::Attached,
@@ -333,9 +359,6 @@ impl DnsRestarts {
 /// Time for which a port must have had no interface before its pod counts as stranded. It exceeds
 /// the time that a pod needs to start on a busy node.
 pub const GRACE: Duration = Duration::from_secs(180);
-const DNS_NAMESPACE: &str = "kube-system";
-/// Label of the cluster's DNS pods, CoreDNS or kube-dns.
-const DNS_LABEL: &str = "k8s-app=kube-dns";
 /// Annotation of a static pod, which a kubelet reads from a file.
 const MIRROR: &str = "kubernetes.io/config.mirror";
 /// Maximum number of pods that one call looks at. The installation of weft on a cluster with

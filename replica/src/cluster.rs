@@ -178,7 +178,8 @@ async fn run_parts(
     let nodes_tls = cluster
         .start_operator(&mut tasks, in_force.clone(), leads.clone(), accepted)
         .await?;
-    let unattached = unattached::report(cluster.client.clone(), database.connect(), leads.clone());
+    let (client, features) = (cluster.client.clone(), in_force.features.clone());
+    let unattached = unattached::report(client, features, database.connect(), leads.clone());
     tasks.spawn_background(unattached);
     let bgp = Bgp::start(&mut tasks, &config.replica, Some(cluster.client.clone()));
     if in_force.features.announces() {

@@ -16,19 +16,20 @@ use std::{
 
 use tokio::{sync::watch, time::MissedTickBehavior};
 use weft_northd::kubernetes::Client;
-use weft_operator::{StrandedPods, UnattachedPod, stranded::GRACE};
+use weft_operator::{UnattachedPod, internal::stranded_pods, stranded::GRACE};
 use weft_ovsdb::{Condition, Connection, Datum, Function, Operation, OperationResult, Row};
-use weft_schema::internal::live_migration::IFACE_IDS;
+use weft_schema::internal::{live_migration::IFACE_IDS, settings::Features};
 use weft_schema::{Table, keys, nb::LogicalSwitchPort};
 
 /// Observes the ports while this replica leads. Ends with the parts that publish the leader.
 pub(crate) async fn report(
     client: Client,
+    features: Features,
     northbound: Connection,
     mut leads: watch::Receiver<bool>,
 ) {
     while leads.wait_for(|leads| *leads).await.is_ok() {
-        let (mut ports, mut pods) = (Ports::default(), StrandedPods::new(client.clone()));
+        let (mut ports, mut pods) = (Ports::default(), stranded_pods(client.clone(), &features));
         let mut tick = tokio::time::interval(INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // The first tick is immediate, and right after the start all ports are down.

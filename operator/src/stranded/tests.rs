@@ -1,5 +1,7 @@
 //! Decisions about pods without a network, with pods as the API server describes them.
 
+use std::sync::{Arc, Mutex};
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -166,4 +168,58 @@ fn a_restart_that_did_not_help_is_not_repeated() {
     // The new pod has another network too, and the attached pod is not new.
     assert_eq!(next(&[("b", Attached), ("c", Stranded)]), None);
     assert_eq!(next(&[("b", Attached), ("c", Stranded)]), None);
+}
+
+/// Returns an API server with the stranded pod `dns/coredns-1`, and a Service `dns/names` with this
+/// selector. It notes the paths of evictions.
+fn api_server(selector: Value, evictions: Arc<Mutex<Vec<String>>>) -> Client {
+    let answer = move |request: http::Request<kube::client::Body>| {
+        let (path, query) = (request.uri().path(), request.uri().query());
+        let ready = json!([{"type": "Ready", "status": "True"}]);
+        let found = match path.trim_start_matches("/api/v1/") {
+            "nodes/n1" => Some(json!({"status": {"conditions": ready}})),
+            "namespaces/dns/services/names" => Some(json!({"spec": {"selector": selector}})),
+            "namespaces/dns/pods" => {
+                assert!(
+                    query.unwrap().ends_with("labelSelector=app%3Ddns"),
+                    "{query:?}"
+                );
+                let pod = pod(json!({"metadata": {"namespace": "dns"}}));
+                Some(json!({"metadata": {}, "items": [pod]}))
+            }
+            other if other.ends_with("/eviction") => {
+                evictions.lock().unwrap().push(other.to_owned());
+                Some(json!({"kind": "Status", "status": "Success"}))
+            }
+            _ => None,
+        };
+        let missing = json!({"status": "Failure", "code": 404, "reason": "NotFound"});
+        let (code, body) = found.map_or((404, missing), |it| (200, it));
+        let body = kube::client::Body::from(body.to_string().into_bytes());
+        std::future::ready(http::Response::builder().status(code).body(body))
+    };
+    Client::new(tower::service_fn(answer), "weft-system")
+}
+
+#[tokio::test]
+async fn the_dns_pods_are_those_that_the_service_of_the_setting_selects() {
+    let evicted = ["namespaces/dns/pods/coredns-1/eviction"];
+    for (service, selector, expected) in [
+        ("names", json!({"app": "dns"}), &evicted[..]),
+        ("names", json!({}), &[]),
+        ("missing", json!({"app": "dns"}), &[]),
+    ] {
+        let evictions = Arc::default();
+        let features = Features {
+            dns_service: ("dns".to_owned(), service.to_owned()),
+            ..Features::default()
+        };
+        let port = UnattachedPod {
+            namespace: "dns".to_owned(),
+            ..port(true)
+        };
+        let mut pods = stranded_pods(api_server(selector, Arc::clone(&evictions)), &features);
+        pods.observe(&[port]).await;
+        assert_eq!(*evictions.lock().unwrap(), expected, "{service}");
+    }
 }
