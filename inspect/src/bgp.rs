@@ -73,8 +73,11 @@ pub(crate) fn findings(all: &[BgpSession]) -> Vec<Finding> {
                 Level::Warning,
                 format!("{title} has a session with a problem."),
             )
-        } else if first.announced == 0 && all.iter().any(|it| it.announced > 0) {
-            reasons.push("Check its nodeSelectors, and the peers of the BGPAdvertisements.");
+        } else if first.announced == 0 {
+            reasons.push(match all.iter().any(|it| it.announced > 0) {
+                true => "Check its nodeSelectors, and the peers of the BGPAdvertisements.",
+                false => "A route needs a BGPAdvertisement for this router, and an address that a node serves.",
+            });
             (Level::Warning, format!("{title} gets no route."))
         } else {
             fine.push(format!("{} to {title}", count(first.announced, "route")));
@@ -122,6 +125,7 @@ mod tests {
         let session = |is_standby: bool| BgpSession {
             is_standby,
             is_established: !is_standby,
+            announced: 1,
             ..BgpSession::default()
         };
         let levels = |all: &[BgpSession]| Vec::from_iter(findings(all).iter().map(|it| it.level));

@@ -201,7 +201,7 @@ pub struct Frame {
 /// A replica's facts about itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replica {
-    /// Its version of weft.
+    /// Its version of weft, with the processor and a hash of its build: `0.1.0+x86-64.5f3a9c01`.
     pub version: String,
     /// Its clock, in milliseconds since the Unix epoch.
     pub now_ms: u64,

@@ -12,6 +12,7 @@ mod metrics;
 mod objects;
 mod process;
 mod socket;
+mod version;
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -144,7 +145,7 @@ impl Parts {
             let expiries = metrics::expiries(self.certificates).await.into_iter();
             let now = UNIX_EPOCH.elapsed().unwrap_or_default();
             snapshot.exam.replicas.push(Replica {
-                version: env!("CARGO_PKG_VERSION").to_owned(),
+                version: version::of_program().await,
                 now_ms: now.as_millis().try_into().unwrap_or(u64::MAX),
                 expiries: expiries
                     .map(|(authority, time)| (authority.to_owned(), time))

@@ -169,7 +169,8 @@ pub(super) async fn the_status_names_a_firewall_against_bfd_and_a_router_without
             "peer",
             Some(&peer.replace("myASN", "enableGracefulRestart: false, myASN")),
         )?;
-        answers("status", 0, &["✓ BGP announces"]).await
+        // Only a session without a problem gets this finding.
+        answers("status", 0, &["(172.30.0.210) gets no route"]).await
     })
     .await
 }

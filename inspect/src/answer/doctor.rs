@@ -35,7 +35,13 @@ pub(super) fn answer(snapshot: &Snapshot, now_ms: u64) -> Answer {
         &snapshot.fabric.sessions,
     ));
     findings.extend(bgp::findings(&snapshot.fabric.sessions));
-    findings.extend([certificates(snapshot, now_ms), clocks(exam), versions(exam)]);
+    if exam.replicas.is_empty() {
+        let summary =
+            "Certificates, clocks and versions: not known, because no replica has reported them.";
+        findings.push(Finding::new(Level::Unknown, summary));
+    } else {
+        findings.extend([certificates(snapshot, now_ms), clocks(exam), versions(exam)]);
+    }
     findings.sort_by_key(|it| it.level);
     let worst = findings
         .iter()
@@ -177,11 +183,22 @@ fn versions(exam: &Examined) -> Finding {
             list(BTreeSet::from_iter(exam.switches.values()))
         );
     }
-    match weft.len() {
-        0 | 1 => Finding::new(Level::Fine, summary + "."),
-        _ => Finding::new(Level::Warning, summary + ".")
-            .with(["The replicas differ. Finish the upgrade."]),
-    }
+    // The same sources give another build for each kind of processor.
+    let parts = Vec::from_iter(weft.iter().filter_map(|it| it.split_once('+')));
+    let numbers = BTreeSet::from_iter(parts.iter().map(|it| it.0));
+    let processors = BTreeSet::from_iter(parts.iter().map(|it| it.1.split('.').next()));
+    let (level, detail) = match weft.len() {
+        1 => (Level::Fine, None),
+        builds if numbers.len() == 1 && processors.len() == builds => (
+            Level::Fine,
+            Some("Not known: whether the builds for different processors have the same sources."),
+        ),
+        _ => (
+            Level::Warning,
+            Some("The replicas differ. Finish the upgrade."),
+        ),
+    };
+    Finding::new(level, summary + ".").with(detail)
 }
 
 const TUNNELS: Way = Way {

@@ -103,10 +103,9 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
         count(pods, "pod"),
         count(services, "Service"),
     ];
-    findings.insert(
-        0,
-        Finding::new(level, format!("{verdict} ({})", size.join(", "))),
-    );
+    let verdict = Finding::new(level, format!("{verdict} ({})", size.join(", ")));
+    let has_tunnels = level == Level::Fine && nodes > 1;
+    findings.insert(0, verdict.with(has_tunnels.then_some(UNPROBED)));
     if let [compiled @ (1..), reached] = snapshot.revisions
         && snapshot.nodes.values().any(|it| it.has_switch)
     {
@@ -144,3 +143,6 @@ fn floods(snapshot: &Snapshot) -> Option<Finding> {
     let details = "Its switch drops those above the limit, and other ports are not affected.";
     (!ports.is_empty()).then(|| Finding::new(Level::Warning, summary).with([details]))
 }
+
+/// The limit of a verdict without problems. It is no finding, which would change the exit status.
+const UNPROBED: &str = "Tunnels: not known, because only weft doctor probes them.";

@@ -15,7 +15,7 @@ fn healthy() -> Value {
             "is_routed": is_routed, "needs_route": is_routed})
     };
     let direct = format!("n1{DIRECTLY}IPv4");
-    let replica = json!({"version": "1", "now_ms": 0, "expiries": {}});
+    let replica = json!({"version": "1+arm.a", "now_ms": 0, "expiries": {}});
     json!({
         "is_ready": true,
         "nodes": {"n1": node, "n2": node},
@@ -77,6 +77,7 @@ fn of_the_edge() -> Vec<(&'static str, &'static str, Value)> {
         ("All next hops", "/fabric/sessions/0/routed", json!([])),
         ("BGP announces 1", "/fabric/sessions/0/is_established", json!(false)),
         ("BGP announces 1", "/fabric/sessions/0/problem", json!("no BFD")),
+        ("BGP announces", "/fabric/sessions", json!([{"is_established": true}])),
         ("Encryption", "/fabric/encryption/is_plain", json!(true)),
         ("Encryption", "/fabric/encryption/waiting", json!(["n2"])),
     ]
@@ -117,6 +118,25 @@ fn the_status_confirms_only_what_holds() {
 }
 
 #[test]
+fn a_mark_names_what_it_does_not_cover() {
+    let mut facts = healthy();
+    facts["exam"]["replicas"][1]["version"] = json!("1+x86.b");
+    let snapshot = serde_json::from_value(facts).unwrap();
+    let doctor = Query::Exam(Exam::Doctor(1, Step::Close));
+    for (query, mark, limit) in [
+        (Query::Status, "✓ No problems", "  Tunnels: not known"),
+        (doctor, "✓ Versions", "  Not known: whether the builds"),
+    ] {
+        let text = Answer::new(&query, &snapshot, 1000).text(Layout::default());
+        let mut lines = text.lines().skip_while(|it| !it.starts_with(mark));
+        assert!(
+            lines.nth(1).is_some_and(|it| it.starts_with(limit)),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn the_doctor_confirms_only_what_holds() {
     let mut rows = of_the_edge();
     rows.extend([
@@ -127,7 +147,12 @@ fn the_doctor_confirms_only_what_holds() {
         ("Certificates", "/exam/expiries", json!({"n1": 0})),
         ("Certificates", "/nodes/n2/has_switch", json!(false)),
         ("Clocks", "/exam/skew_ms", json!(3_600_000)),
-        ("Versions", "/exam/replicas/1/version", json!("2")),
+        ("Versions", "/exam/replicas/1/version", json!("2+x86.a")),
+        ("Versions", "/exam/replicas/1/version", json!("1+arm.b")),
+        ("Versions", "/exam/replicas/1/version", json!("1")),
+        ("Versions", "/exam/replicas", json!([])),
+        ("Clocks", "/exam/replicas", json!([])),
+        ("Certificates", "/exam/replicas", json!([])),
     ]);
     let (query, mut without_tls) = (Query::Exam(Exam::Doctor(1, Step::Close)), healthy());
     check(&query, &rows);
