@@ -26,6 +26,8 @@ use crate::{
 pub(super) struct Underlay {
     addresses: Vec<(IpNet, String)>,
     routes: Vec<(IpNet, String)>,
+    /// Names of the Ethernet interfaces.
+    ethernet: BTreeSet<String>,
     /// The tunnel address, if it is known.
     tunnel: Option<IpAddr>,
 }
@@ -54,7 +56,11 @@ impl Underlay {
         let addresses = links.addresses().await?.into_iter().filter_map(named);
         let routes = links.route_entries().await?.into_iter();
         let routes = routes.filter_map(|route| named((route.interface, route.to)));
+        let ethernet = others
+            .iter()
+            .filter(|it| it.mac.is_some() && !is_loopback(&it.name));
         Ok(Underlay {
+            ethernet: ethernet.map(|it| it.name.clone()).collect(),
             addresses: addresses.collect(),
             routes: routes.filter(|(_, name)| !is_loopback(name)).collect(),
             tunnel,
@@ -142,10 +148,18 @@ impl Underlay {
         Some(interface)
     }
 
-    /// Returns the interfaces with the tunnel address or a default route.
+    /// Returns the interfaces with the tunnel address or a default route, and the other Ethernet
+    /// interfaces with a subnet. The hub of a VPN has no load balancer as its neighbour.
     pub(super) fn uplinks(&self) -> Vec<&str> {
         let defaults = self.routes.iter().filter(|it| it.0.prefix_len() == 0);
         let mut all = Vec::from_iter(defaults.map(|it| &*it.1).chain(self.interface_of_tunnel()));
+        let subnets = self.addresses.iter().filter(|(own, interface)| {
+            let is_link_local = matches!(own, IpNet::V6(it) if it.addr().is_unicast_link_local());
+            !is_link_local
+                && own.prefix_len() < own.max_prefix_len()
+                && self.ethernet.contains(interface)
+        });
+        all.extend(subnets.map(|it| &*it.1));
         all.retain(|name| is_quotable(name));
         all.sort_unstable();
         all.dedup();
@@ -217,6 +231,25 @@ impl Kind {
 mod tests {
     use super::*;
 
+    #[test]
+    fn other_load_balancers_are_expected_on_ethernet_interfaces_with_a_subnet() {
+        let addresses = [
+            ("192.0.2.1/32", "tunnel"),
+            ("198.51.100.1/24", "vlan"),
+            ("203.0.113.1/24", "vpn"),
+            ("169.254.20.10/32", "dummy"),
+            ("fe80::1/64", "pod"),
+        ];
+        let addresses = addresses.map(|(own, name)| (own.parse().unwrap(), name.to_owned()));
+        let underlay = Underlay {
+            addresses: addresses.into(),
+            ethernet: ["vlan", "dummy", "pod"].map(str::to_owned).into(),
+            tunnel: Some([192, 0, 2, 1].into()),
+            routes: Vec::new(),
+        };
+        assert_eq!(underlay.uplinks(), ["tunnel", "vlan"]);
+    }
+
     /// The first address is the tunnel address.
     fn check(addresses: &str, routes: &str) -> String {
         let networks = |text: &str| -> Vec<IpNet> {
@@ -228,6 +261,7 @@ mod tests {
             addresses: on_eth0(addresses).collect(),
             routes: on_eth0(routes).collect(),
             tunnel: Some(networks(addresses)[0].addr()),
+            ..Underlay::default()
         };
         let setup = HostSetup {
             ovsdb: "db.sock".into(),

@@ -37,6 +37,7 @@ pub(super) async fn nodes_serve_the_address_that_another_load_balancer_keeps_in_
         let trace = "trace 203.0.113.9 198.18.0.7:8080";
         answers(trace, 3, &["whether the packet reaches a node"]).await?;
         answers(&format!("{trace} --via n2"), 0, &["Delivered"]).await?;
+        on_a_second_interface(lab, cloud).await?;
         lab.write("service", Some(&SERVICE.replace("Cluster", "Local")))?;
         route(cloud, fronts, 1)?;
         is_seen(cloud, Over::Tcp, (fronts, PORT), underlay(CLOUD)).await?;
@@ -51,6 +52,35 @@ pub(super) async fn nodes_serve_the_address_that_another_load_balancer_keeps_in_
         lab.write("service", None)
     })
     .await
+}
+
+/// Connects the cloud to n2 by a further link, whose subnets have the addresses of the Service.
+async fn on_a_second_interface(lab: &Lab, cloud: &Netns) -> Result<()> {
+    let (node, peer) = (&lab.fabric.nodes()[1], cloud.path().display());
+    let pair = format!("ip link add lan type veth peer name lan netns {peer}");
+    sh(node.netns(), &pair)?;
+    for (netns, host) in [(node.netns(), 2), (cloud, 1)] {
+        netns.run(|| disable_transmit_checksums("lan"))??;
+        let configure = format!(
+            "ip link set lan up; ip address add 198.19.0.{host}/24 dev lan
+            ip address add 2001:db8:19::{host}/64 dev lan nodad"
+        );
+        sh(netns, &configure)?;
+    }
+    set_up(node)?;
+    let service = SERVICE
+        .replace("198.18.", "198.19.")
+        .replace(":7::", ":19::");
+    lab.write("service", Some(&service))?;
+    for (front, via) in [
+        ("198.19.0.7", "198.19.0.2"),
+        ("2001:db8:19::7", "2001:db8:19::2"),
+    ] {
+        sh(cloud, &format!("ip route add {front} via {via}"))?;
+        let to = SocketAddr::new(front.parse()?, PORT);
+        eventually(async || ask(cloud, Over::Tcp, to).await.context(to)).await?;
+    }
+    Ok(())
 }
 
 /// AWS limits the hops of the replies with its tokens. Operators use that to shut pods out.
