@@ -40,6 +40,7 @@ fn the_plugin_asks_every_replica_and_names_those_that_fail() {
         ),
         ("old,", 0, "generation 3"),
         ("", 3, "no replica of weft runs"),
+        ("", 3, "webhook"),
     ] {
         let mut command = Command::new(&plugin);
         command.args(["status", "--context", "other", "--check"]);

@@ -15,7 +15,10 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     if !names.is_empty() {
         report.warning(
             &format!("While webhooks are unreachable, they refuse weft's Leases, pods or Jobs: {names}."),
-            &[&format!("No node is then set up or repaired. Exclude {NAMESPACE} in their namespaceSelector.")],
+            &[
+                "No node is then set up or repaired. After a drain or a graceful shutdown, weft's pods do not return, and the webhooks may never get a network.",
+                &format!("Exclude {NAMESPACE} in their namespaceSelector."),
+            ],
         );
     }
 }

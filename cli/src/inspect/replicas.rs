@@ -180,8 +180,9 @@ async fn output(command: &mut Command) -> Result<String> {
 /// Merges the replies, by name of the replica. Fails only if there is none.
 fn merge(replies: impl Iterator<Item = (String, Result<String>)>) -> Result<Snapshot> {
     let (mut snapshots, mut gaps) = (Vec::new(), Vec::new());
-    let mut last =
-        anyhow!("no replica of weft runs; to see why, run: kubectl get pods -n {NAMESPACE}");
+    let mut last = anyhow!(
+        "no replica of weft runs; to see why, run: kubectl get pods -n {NAMESPACE}; if pods are missing, an admission webhook may refuse them, and weft check names the remedy"
+    );
     for (name, reply) in replies {
         match reply.and_then(|reply| Ok(serde_json::from_str(&reply)?)) {
             Ok(snapshot) => snapshots.push(snapshot),

@@ -75,6 +75,7 @@ fn only_webhooks_that_fail_closed_for_wefts_pods_are_named() {
         ]}));
     };
     check(hooks, "", "pods or Jobs: locks, closed.", true);
+    check(hooks, "", "After a drain or a graceful shutdown", true);
 }
 
 #[test]
