@@ -322,8 +322,8 @@ pub(super) async fn a_flood_of_names_harms_no_other_pod_and_other_servers_open_n
 /// processor here. If either is starved, answers of all pods are lost
 /// (docs/reference/domain-names.md).
 fn prefer_controller_and_switch(lab: &Lab) -> Result<()> {
-    let switch = fs::read_to_string(lab.fabric.nodes()[0].directory().join("ovs-vswitchd.pid"))?;
-    for process in [lab.programs.id(Role::Controller)?, switch.trim().parse()?] {
+    let switch = lab::switch_process(&lab.fabric.nodes()[0])?.as_raw();
+    for process in [lab.programs.id(Role::Controller)?, switch.try_into()?] {
         let threads = fs::read_dir(format!("/proc/{process}/task"))?;
         let threads = threads.flatten().map(|it| it.file_name());
         let output = Command::new("renice").arg("-15").args(threads).output()?;

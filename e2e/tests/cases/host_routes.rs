@@ -8,11 +8,11 @@ use std::{
 
 use anyhow::ensure;
 use weft_cni::link::Mac;
-use weft_fabric::{host::OUTSIDE, node::Node, patience::scaled, tap::Tap};
+use weft_fabric::{host::OUTSIDE, patience::scaled, tap::Tap};
 
 use super::{
     host::{program, set_up},
-    lab::{self, PATIENCE},
+    lab::{self, PATIENCE, sh},
     packet::{IPV6, ethernet, icmpv6, multicast_mac},
     programs::Setting,
     runtime::{Container, Runtime},
@@ -24,11 +24,14 @@ pub(super) async fn the_set_up_and_its_removal_keep_every_route_of_the_node() ->
         let node = Arc::clone(&lab.fabric.nodes()[0]);
         let router = lab.fabric.add_outside_host("router", &node).await?;
         let settings = "cd /proc/sys/net/ipv6/conf; echo 0 >all/forwarding; echo 1 >lo/forwarding";
-        sh(&node, &format!("{settings}; echo 1 >{OUTSIDE}/accept_ra")).await?;
+        sh(
+            node.netns(),
+            &format!("{settings}; echo 1 >{OUTSIDE}/accept_ra"),
+        )?;
         let (tap, frame) = (Tap::open(&router, "eth0")?, router_advertisement()?);
         let deadline = Instant::now() + scaled(PATIENCE);
         let mut ticks = tokio::time::interval(Duration::from_millis(50));
-        while sh(&node, "ip -6 route show default").await?.is_empty() {
+        while sh(node.netns(), "ip -6 route show default")?.is_empty() {
             ensure!(Instant::now() < deadline, "no default route was learned");
             tap.send(&frame).await?;
             ticks.tick().await;
@@ -36,18 +39,18 @@ pub(super) async fn the_set_up_and_its_removal_keep_every_route_of_the_node() ->
         // Another program has routes to the same networks as weft.
         let others = "ip route add 10.96.0.0/16 via 198.51.100.9
             ip route add fd77:6566:7400:3::/112 via 2001:db8:1::9";
-        sh(&node, others).await?;
+        sh(node.netns(), others)?;
         let own = format!("(ip route; ip -6 route) | grep {OUTSIDE} | sed 's/ expires [^ ]*//'");
-        let before = sh(&node, &own).await?;
+        let before = sh(node.netns(), &own)?;
         set_up(&node)?;
-        let after = sh(&node, &own).await?;
+        let after = sh(node.netns(), &own)?;
         ensure!(after == before, "before:\n{before}after:\n{after}");
         for service in ["10.96.0.1", "fd77:6566:7400:3::1"] {
-            let route = sh(&node, &format!("ip route get {service}")).await?;
+            let route = sh(node.netns(), &format!("ip route get {service}"))?;
             ensure!(route.contains("dev weft0"), "{route}");
         }
         program(&node, &["uninstall"])?;
-        let after = sh(&node, &own).await?;
+        let after = sh(node.netns(), &own)?;
         ensure!(after == before, "before:\n{before}removed:\n{after}");
         Ok(())
     })
@@ -61,30 +64,29 @@ pub(super) async fn without_the_routes_of_weft0_no_packet_for_the_cluster_follow
         lab.fabric.add_outside_host("router", &node).await?;
         let defaults = "ip route add default via 198.51.100.9
             ip route add default via 2001:db8:1::9";
-        sh(&node, defaults).await?;
+        sh(node.netns(), defaults)?;
         let inside = "10.128.0.9 10.96.0.1 100.64.0.9 fd77:6566:7400::9 fd77:6566:7400:3::1";
         let routed = format!("for to in {inside}; do ip -o route get $to || true; done");
-        let routed = async || anyhow::Ok(sh(&node, &routed).await?.lines().count());
+        let routed = || anyhow::Ok(sh(node.netns(), &routed)?.lines().count());
         set_up(&node)?;
         lab.expect("host of n1 does not answer");
         sh(
-            &node,
+            node.netns(),
             "ip route flush dev weft0; ip -6 route flush dev weft0",
-        )
-        .await?;
-        ensure!(routed().await? == 0, "{}", sh(&node, "ip route").await?);
+        )?;
+        ensure!(routed()? == 0, "{}", sh(node.netns(), "ip route")?);
         // After a boot the node has only its files, and a pod may start before the set-up.
         let network = node.directory().join("cni/net.d/10-weft.conflist");
         let mut runtime = Runtime::new(&node);
         runtime.network = serde_json::from_slice(&std::fs::read(network)?)?;
         program(&node, &["uninstall"])?;
-        ensure!(routed().await? == 5, "uninstall has left routes");
+        ensure!(routed()? == 5, "uninstall has left routes");
         let plugin = &mut runtime.network["plugins"][0];
         plugin["ovsdb"] = serde_json::json!(node.directory().join("stopped.sock"));
         (plugin["logFile"], plugin["wait"]) = ("".into(), 1.into());
         let container = Container::new("early", String::new())?;
         ensure!(runtime.add(&container, "eth0").await?.is_err());
-        ensure!(routed().await? == 0, "{}", sh(&node, "ip route").await?);
+        ensure!(routed()? == 0, "{}", sh(node.netns(), "ip route")?);
         program(&node, &["uninstall"])
     })
     .await
@@ -94,12 +96,12 @@ pub(super) async fn a_join_network_that_overlaps_a_subnet_of_the_node_is_reporte
 -> anyhow::Result<()> {
     lab::run_as(Setting::WithHosts, 1, "", async |lab| {
         let node = Arc::clone(&lab.fabric.nodes()[0]);
-        sh(&node, "ip address add 100.64.200.5/24 dev lo").await?;
+        sh(node.netns(), "ip address add 100.64.200.5/24 dev lo")?;
         lab.expect("overlaps");
         set_up(&node)?;
         let overlap = "100.64.0.0/16 overlaps 100.64.200.5/24 of interface lo";
         lab.await_log(&[overlap, "joinCIDRs"]).await?;
-        sh(&node, "ip address del 100.64.200.5/24 dev lo").await?;
+        sh(node.netns(), "ip address del 100.64.200.5/24 dev lo")?;
         set_up(&node)?;
         let ids = node.vsctl(&["get", "open_vswitch", ".", "external_ids"]);
         let ids = ids.await?;
@@ -116,8 +118,4 @@ fn router_advertisement() -> anyhow::Result<Vec<u8>> {
     let packet = icmpv6(source.into(), all_nodes.into(), 255, 134, &body);
     let mac = Mac([2, 0, 0, 0, 0, 9]);
     Ok(ethernet(mac, multicast_mac(all_nodes), IPV6, &packet))
-}
-
-async fn sh(node: &Node, script: &str) -> anyhow::Result<String> {
-    node.run("sh", &["-ec", script]).await
 }

@@ -151,8 +151,7 @@ pub(super) async fn a_node_that_stops_is_first_in_every_answer_until_it_returns(
         node.vsctl(&["set", "Open_vSwitch", ".", &good]).await?;
         answers("nodes", 0, &["n1    ok", "n2    ok", &flows]).await?;
         // A switch that hangs keeps its connection.
-        let pid = std::fs::read_to_string(node.directory().join("ovs-vswitchd.pid"))?;
-        let pid = nix::unistd::Pid::from_raw(pid.trim().parse()?);
+        let pid = lab::switch_process(node)?;
         kill(pid, Signal::SIGSTOP)?;
         let hangs = answers(
             "trace shop/web-0 shop/web-1",
@@ -272,8 +271,7 @@ pub(super) async fn metrics_count_what_happens_on_the_switches() -> Result<()> {
         lab.pods(PODS.map(|it| if it == "shop/web-1" { "shop/web-2" } else { it }))
             .await?;
         // A switch that hangs is reported while its session is still open.
-        let pid = std::fs::read_to_string(db.node().directory().join("ovs-vswitchd.pid"))?;
-        let pid = nix::unistd::Pid::from_raw(pid.trim().parse()?);
+        let pid = lab::switch_process(db.node())?;
         kill(pid, Signal::SIGSTOP)?;
         let hangs = answers(
             "status",

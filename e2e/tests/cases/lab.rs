@@ -395,6 +395,12 @@ pub(super) fn sh(netns: &Netns, script: &str) -> anyhow::Result<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
+/// Returns the process of a node's `ovs-vswitchd`.
+pub(super) fn switch_process(node: &weft_fabric::node::Node) -> anyhow::Result<nix::unistd::Pid> {
+    let id = std::fs::read_to_string(node.directory().join("ovs-vswitchd.pid"))?;
+    Ok(nix::unistd::Pid::from_raw(id.trim().parse()?))
+}
+
 /// Returns a command that runs this program as `weft`.
 pub(super) fn weft(arguments: &[&str]) -> Command {
     let mut command = Command::new(std::env::current_exe().expect("/proc is mounted"));
