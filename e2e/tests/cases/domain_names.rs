@@ -272,10 +272,10 @@ pub(super) async fn a_flood_of_names_harms_no_other_pod_and_other_servers_open_n
             .netns()
             .run(|| std::net::UdpSocket::bind("0.0.0.0:0"))??;
         socket.set_nonblocking(true)?;
-        let flood = async {
+        let flood = async |first: u32| {
             let mut ticks = tokio::time::interval(Duration::from_millis(5));
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            for number in (0..1 << 17).cycle() {
+            for number in (first..first + (1 << 16)).cycle() {
                 if number % 50 == 0 {
                     ticks.tick().await;
                     tokio::task::yield_now().await;
@@ -286,14 +286,31 @@ pub(super) async fn a_flood_of_names_harms_no_other_pod_and_other_servers_open_n
                     socket.send_to(&dns_query(&name, Family::Ipv4), DNS_ADDRESSES[0]);
             }
         };
-        let meanwhile = async {
+        let overflow = async || {
             let mut opened = BTreeSet::new();
             eventually(async || {
                 opened.extend(address_flows(lab).await?);
                 ensure!(opened.len() > 1_024, "only {} were opened", opened.len());
                 Ok(())
             })
-            .await?;
+            .await
+        };
+        let are_open = async |expected| {
+            eventually(async || {
+                let open = open_addresses(lab).await?;
+                ensure!(open == expected, "{open} addresses are open");
+                Ok(())
+            })
+            .await
+        };
+        // A listing of flows is not atomic, so the flood pauses for the exact number.
+        tokio::select! {
+            result = overflow() => result?,
+            () = flood(0) => unreachable!("it never ends"),
+        }
+        are_open(1_024).await?;
+        let meanwhile = async {
+            overflow().await?;
             // Both pods share the server, which may drop queries.
             eventually(async || must_resolve(&twin, "a.cdn.example", Family::Ipv4).await).await?;
             let answer = ask(twin.netns(), Over::Tcp, (a[0], PORT).into()).await;
@@ -301,19 +318,14 @@ pub(super) async fn a_flood_of_names_harms_no_other_pod_and_other_servers_open_n
         };
         let result = tokio::select! {
             result = meanwhile => result,
-            () = flood => unreachable!("it never ends"),
+            () = flood(1 << 16) => unreachable!("it never ends"),
         };
         for name in ["rconn_overflow", "packet_in_overflow"] {
             let count = web.node().appctl("coverage/read-counter", &[name]).await?;
             lab::tell(&format!("{name}: {}", count.trim()));
         }
         result?;
-        eventually(async || {
-            let open = open_addresses(lab).await?;
-            ensure!(open == 1_024 + 1, "{open} addresses are open");
-            Ok(())
-        })
-        .await
+        are_open(1_024 + 1).await
     })
     .await
 }
