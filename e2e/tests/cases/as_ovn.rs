@@ -24,7 +24,7 @@ use weft_fabric::fabric::{Fabric, FabricConfig};
 
 use super::lab::tell;
 use cloud::{Cloud, Probe};
-use site::Site;
+use site::{Reply, Site};
 
 pub(super) async fn clouds_of_even_seeds_deliver_the_same_packets_as_on_ovn() -> Result<()> {
     run(0).await
@@ -69,6 +69,14 @@ pub(super) fn seeds() -> u64 {
 /// The number of probes with each outcome.
 type Counts = BTreeMap<&'static str, usize>;
 
+/// A probe with its two replies.
+#[derive(Debug)]
+struct Difference {
+    probe: Probe,
+    weft: Option<Reply>,
+    ovn: Option<Reply>,
+}
+
 /// Creates a cloud, changes it, and removes it. Returns the first difference.
 async fn play(sites: &[Site<'_>; 2], seed: u64, counts: &mut Counts) -> Result<Option<String>> {
     let mut dice = StdRng::seed_from_u64(seed);
@@ -77,11 +85,22 @@ async fn play(sites: &[Site<'_>; 2], seed: u64, counts: &mut Counts) -> Result<O
         let wanted = rows::of(&cloud);
         let commands = rows::change(&written, &wanted);
         try_join_all(sites.iter().map(|it| it.write(&commands))).await?;
+        sites[1].forget_neighbours().await?;
         sites.iter().try_for_each(|it| it.route(&cloud))?;
         written = wanted;
-        let differences = compare(sites, &cloud, cloud.probes(&mut dice), counts).await;
+        let mut differences = compare(sites, &cloud, cloud.probes(&mut dice), counts).await;
+        if !differences.is_empty() && differences.iter().all(|it| it.ovn.is_none()) {
+            tell(&format!(
+                "WEFT_SEED={seed}: OVN recomputes for {differences:?}"
+            ));
+            differences = ask_ovn_again(&sites[1], differences, counts).await?;
+        }
         if !differences.is_empty() {
-            report = Some(format!("round {round}\n{cloud}{}", differences.join("\n")));
+            let lines = Vec::from_iter(differences.iter().map(|it| format!("  {it:?}\n")));
+            let (lines, learned) = (lines.concat(), sites[1].neighbours().await?);
+            report = Some(format!(
+                "round {round}\n{cloud}{lines}OVN has learned:\n{learned}"
+            ));
             break;
         }
         cloud.change(&mut dice);
@@ -100,7 +119,7 @@ async fn compare(
     cloud: &Cloud,
     mut open: Vec<Probe>,
     counts: &mut Counts,
-) -> Vec<String> {
+) -> Vec<Difference> {
     let mut differences = Vec::new();
     for (attempt, limit) in ATTEMPTS_MS
         .map(Duration::from_millis)
@@ -122,15 +141,36 @@ async fn compare(
             if let Some(outcome) = outcome {
                 *counts.entry(outcome).or_default() += 1;
             } else {
-                differences.push(format!(
-                    "  {probe:?}: weft {:?}, OVN {:?}",
-                    replies.0, replies.1
-                ));
+                let (weft, ovn) = replies;
+                differences.push(Difference { probe, weft, ovn });
                 open.push(probe);
             }
         }
     }
     differences
+}
+
+/// Lets OVN compute its flows from scratch. Returns the probes for which it still lacks the reply
+/// that weft has given. weft is not asked again.
+async fn ask_ovn_again(
+    ovn: &Site<'_>,
+    mut open: Vec<Difference>,
+    counts: &mut Counts,
+) -> Result<Vec<Difference>> {
+    ovn.recompute().await?;
+    let before = open.len();
+    for limit in ATTEMPTS_MS.map(Duration::from_millis) {
+        let replies = join_all(open.iter().map(|it| ovn.ask(it.probe, limit))).await;
+        let mut replies = replies.into_iter();
+        open.retain_mut(|it| {
+            it.ovn = replies.next().flatten();
+            it.ovn != it.weft
+        });
+    }
+    *counts
+        .entry("the same reply after OVN's recompute")
+        .or_default() += before - open.len();
+    Ok(open)
 }
 
 fn number(variable: &str, default: u64) -> u64 {

@@ -18,8 +18,12 @@ pub(super) async fn start_central(node: &Node) -> Result<()> {
         .await?;
     }
     let [nb, sb] = ["nb", "sb"].map(|it| remote(node, it));
-    node.run("ovn-sbctl", &["--db", &sb, "init"]).await?;
-    detach(node, &format!("ovn-northd --ovnnb-db={nb} --ovnsb-db={sb}")).await
+    sbctl(node, "init").await?;
+    detach(
+        node,
+        &format!("ovn-northd --pidfile --ovnnb-db={nb} --ovnsb-db={sb}"),
+    )
+    .await
 }
 
 /// Starts `ovn-controller` on a node that has a `system-id` and a tunnel address.
@@ -30,7 +34,7 @@ pub(super) async fn start_controller(node: &Node, central: &Node) -> Result<()> 
         .await?;
     detach(
         node,
-        &format!("ovn-controller unix:{}", node.ovsdb().display()),
+        &format!("ovn-controller --pidfile unix:{}", node.ovsdb().display()),
     )
     .await
 }
@@ -47,6 +51,21 @@ pub(super) async fn nbctl(central: &Node, commands: &str) -> Result<()> {
         central.run("ovn-nbctl", &words).await?;
     }
     Ok(())
+}
+
+/// Runs one command on the southbound database in the directory of a node.
+pub(super) async fn sbctl(central: &Node, command: &str) -> Result<String> {
+    let database = format!("--db={}", remote(central, "sb"));
+    let words = Vec::from_iter([database.as_str()].into_iter().chain(command.split(' ')));
+    central.run("ovn-sbctl", &words).await
+}
+
+/// Sends a command to a daemon of OVN on a node.
+pub(super) async fn appctl(node: &Node, daemon: &str, command: &str) -> Result<()> {
+    let here = format!("OVN_RUNDIR={}", node.directory().display());
+    node.run("env", &[&here, "ovn-appctl", "-t", daemon, command])
+        .await
+        .map(drop)
 }
 
 /// Returns the address of the database `nb` or `sb`.

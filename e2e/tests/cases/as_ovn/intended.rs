@@ -60,14 +60,21 @@ pub(super) fn reason(
             "a member's own request",
             is_balanced && from == to && only_weft,
         ),
-        ("a balancer for bare metal", is_balanced && from == METAL),
+        (
+            "a balancer for bare metal",
+            is_balanced && from == METAL && (only_weft || network_of(to) == network_of(METAL)),
+        ),
         (
             "bare metal apart from its router",
             only_weft && is_apart && [from, to].contains(&METAL),
         ),
         (
             "a member with a floating address",
-            only_weft && is_balanced && cloud.is_distributed && cloud.has(to, FLOATING),
+            only_weft
+                && is_balanced
+                && !is_inside
+                && cloud.is_distributed
+                && cloud.has(to, FLOATING),
         ),
     ]
     .into_iter()

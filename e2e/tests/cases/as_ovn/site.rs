@@ -58,10 +58,7 @@ impl<'a> Site<'a> {
             );
             node.vsctl(&["set", "Open_vSwitch", ".", &own]).await?;
             ovn::start_controller(node, central).await?;
-            let (sb, name) = (ovn::remote(central, "sb"), format!("hv{number}"));
-            central
-                .run("ovn-sbctl", &["--db", &sb, "wait-until", "Chassis", &name])
-                .await?;
+            ovn::sbctl(central, &format!("wait-until Chassis hv{number}")).await?;
         }
         Ok(site)
     }
@@ -72,6 +69,32 @@ impl<'a> Site<'a> {
             ovn::nbctl(&self.nodes[0], commands).await?;
         }
         Ok(())
+    }
+
+    /// Returns the MACs that OVN's routers have learned.
+    pub(super) async fn neighbours(&self) -> Result<String> {
+        ovn::sbctl(
+            &self.nodes[0],
+            "--format=table --columns=logical_port,ip,mac list MAC_Binding",
+        )
+        .await
+    }
+
+    /// Removes those MACs. OVN keeps one even if its address moves, so Neutron deletes it then.
+    pub(super) async fn forget_neighbours(&self) -> Result<()> {
+        ovn::sbctl(&self.nodes[0], "--all destroy MAC_Binding")
+            .await
+            .map(drop)
+    }
+
+    /// Makes OVN's daemons compute all flows again, and waits until the nodes have them.
+    pub(super) async fn recompute(&self) -> Result<()> {
+        ovn::appctl(&self.nodes[0], "ovn-northd", "inc-engine/recompute").await?;
+        for node in self.nodes {
+            ovn::appctl(node, "ovn-controller", "inc-engine/recompute").await?;
+        }
+        self.forget_neighbours().await?;
+        ovn::nbctl(&self.nodes[0], "sync").await
     }
 
     /// Gives the machines on external networks routes to the addresses that routers do not
