@@ -362,7 +362,8 @@ fn is_expected(line: &str) -> bool {
     let is_about_the_machine =
         patience::is_longer() && (says("silent for ") || says("no session yet"));
     // The line after this summary has the repeated message, and is judged by itself.
-    let is_summary = says("|ofproto_dpif_upcall(revalidator") && says("|WARN|Dropped ");
+    let is_summary = says("|ofproto_dpif_upcall(revalidator") && says("|WARN|Dropped ")
+        || says("|jsonrpc|WARN|Dropped ");
     is_about_the_machine
         || is_summary
         || is_about_removed_veth(line)
