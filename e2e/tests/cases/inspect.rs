@@ -197,6 +197,7 @@ pub(super) async fn a_node_that_stops_is_first_in_every_answer_until_it_returns(
             answers(command, status, parts).await?;
         }
         node.start_vswitchd().await?;
+        lab.fabric.restore_underlay(node).await?;
         answers("trace shop/web-0 shop/web-1", 0, &["n1 works, n2 works"]).await?;
         answers("changes n2", 0, &["node n2 is back after"]).await
     })
