@@ -63,6 +63,7 @@ pub struct StrandedPods {
 }
 
 /// Like [`StrandedPods::new`], for a cluster with these settings.
+#[doc(hidden)]
 #[must_use]
 pub fn stranded_pods(client: Client, features: &Features) -> StrandedPods {
     StrandedPods {
