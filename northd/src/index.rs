@@ -60,6 +60,7 @@ mod metallb;
 mod migration;
 mod names;
 mod network_spec;
+mod network_status;
 mod networks;
 mod object;
 mod pods;
@@ -117,11 +118,10 @@ pub(crate) use bgp::ADVERTISE;
 pub use config::{Config, ConfigError, HostConfig, Records};
 pub use foreign::{ForeignKind, ForeignPolicy};
 pub(crate) use hosts::record_of as host_record_of;
+pub use id::PolicyKind;
 pub(crate) use input::Input;
 pub use names::{is_label, is_subdomain};
-pub use object::{
-    ClusterPolicy, ContainerPort, NetworkConfig, NetworkDefinition, Object, Pod, PolicyKind,
-};
+pub use object::{ClusterPolicy, ContainerPort, NetworkConfig, NetworkDefinition, Object, Pod};
 pub use record::{Note, Record};
 pub(crate) use row::{Delta, Row};
 pub use services::{INGRESS, LOAD_BALANCER_CLASS};

@@ -28,8 +28,7 @@ use weft_schema::nb::{HaChassis, HaChassisGroup};
 use weft_schema::{RowId, keys};
 
 use super::id::Way;
-use super::row::Row;
-use super::rows::owned;
+use super::row::{Row, owned};
 use crate::diagnostic::ObjectRef;
 
 /// An address, and the way in which a group of candidates announces it.

@@ -12,8 +12,9 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 use weft_schema::internal::kinds::{Kind, Scope};
 
+use super::id::PolicyKind;
 use super::labels::LabelSelector;
-use super::object::{ClusterPolicy, NetworkDefinition, Object, PolicyKind, namespace_of};
+use super::object::{ClusterPolicy, NetworkDefinition, Object, namespace_of};
 use crate::diagnostic::ObjectRef;
 
 /// An object of any kind in the table of kinds.

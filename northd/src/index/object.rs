@@ -16,7 +16,7 @@ use weft_schema::internal::WORKLOAD;
 
 use super::annotations::{NETWORK_STATUS, NETWORKS, PREFIX};
 use super::foreign::ForeignPolicy;
-use super::id::PodId;
+use super::id::{PodId, PolicyKind};
 use super::protocol::port_number;
 use crate::diagnostic::ObjectRef;
 use crate::legacy::Protocol;
@@ -42,42 +42,6 @@ pub enum Object {
     Network(Box<NetworkDefinition>),
     /// A policy of another network, which weft only reports.
     Foreign(Box<ForeignPolicy>),
-}
-
-/// Kind of a policy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum PolicyKind {
-    /// `NetworkPolicy` (`networking.k8s.io/v1`).
-    Network,
-    /// `ClusterNetworkPolicy` (`policy.networking.k8s.io/v1beta1` and `v1alpha2`).
-    Cluster,
-    /// `AdminNetworkPolicy` (`policy.networking.k8s.io/v1alpha1`).
-    Admin,
-    /// `BaselineAdminNetworkPolicy` (`policy.networking.k8s.io/v1alpha1`).
-    Baseline,
-}
-
-impl PolicyKind {
-    /// Kinds of policies that administrators write for all namespaces.
-    pub const OF_CLUSTER: [Self; 3] = [Self::Cluster, Self::Admin, Self::Baseline];
-
-    /// The name of the kind.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Network => "NetworkPolicy",
-            Self::Cluster => "ClusterNetworkPolicy",
-            Self::Admin => "AdminNetworkPolicy",
-            Self::Baseline => "BaselineAdminNetworkPolicy",
-        }
-    }
-
-    /// The kind with this name.
-    #[must_use]
-    pub fn from_name(name: &str) -> Option<Self> {
-        let mut all = Self::OF_CLUSTER.into_iter().chain([Self::Network]);
-        all.find(|kind| kind.name() == name)
-    }
 }
 
 /// A policy that an administrator writes for all namespaces.

@@ -14,11 +14,12 @@
 mod interface;
 mod options;
 mod secondary;
-mod status;
+mod selections;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+pub(crate) use self::options::Options;
 use self::secondary::{Secondary, Selected};
 use super::annotations::{self, ALLOCATION, NETWORKS};
 use super::config::Records;
@@ -38,7 +39,7 @@ pub(crate) struct Pods {
     interfaces: HashMap<NetworkId, BTreeMap<InterfaceId, Box<Interface>>>,
     /// The network of each secondary interface, by the interface's name.
     secondary: BTreeMap<PodId, BTreeMap<Arc<str>, NetworkId>>,
-    selections: BTreeMap<PodId, status::Selections>,
+    selections: BTreeMap<PodId, selections::Selections>,
     /// Namespaces that are tenants.
     tenants: BTreeSet<Arc<str>>,
     /// Pods that arrived before their namespace. Until it arrives, northd does not know whether

@@ -1,4 +1,4 @@
-//! Rows of the tables that northd writes, and their changes.
+//! Rows of the tables that northd writes, their changes, and values that many rows have.
 //!
 //! Another table is a line in `rows!` below. The public [`NbRow`](super::NbRow) shows only those
 //! tables that it has a variant for.
@@ -13,7 +13,7 @@ use weft_schema::nb::{
     LogicalRouterPolicy, LogicalRouterPort, LogicalRouterStaticRoute, LogicalSwitch,
     LogicalSwitchPort, Nat, PortGroup,
 };
-use weft_schema::{ColumnError, Table, shared};
+use weft_schema::{ColumnError, RowId, Table, keys, shared};
 
 /// A change of a row. A new row has no `old`, and a removed one no `new`.
 #[derive(Clone, Debug, PartialEq)]
@@ -183,4 +183,29 @@ impl Row {
             Self::DhcpOptions(row) => Some(&row.external_ids),
         }
     }
+}
+
+/// `external_ids` of a row that northd owns.
+pub(crate) fn owned<'a>(
+    ids: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> BTreeMap<String, String> {
+    let ids = ids.into_iter().chain([(keys::OWNER, keys::OWNER_NORTHD)]);
+    // `collect` would sort a copy first.
+    let mut owned = BTreeMap::new();
+    owned.extend(ids.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    owned
+}
+
+/// UUID of a switch's port to its router. It follows from a name that ends with an underscore,
+/// which no name of a pod's port does.
+pub(crate) fn switch_side_id(switch: &str) -> Uuid {
+    RowId::<LogicalSwitchPort>::derived(&format!("{switch}_to_")).uuid()
+}
+
+/// MAC address of a router port: `0a:57` and four bytes of its UUID. Those of pods begin with
+/// `0a:58`.
+pub(crate) fn router_mac(uuid: Uuid) -> String {
+    let (first, ..) = uuid.as_fields();
+    let [a, b, c, d] = first.to_be_bytes();
+    format!("0a:57:{a:02x}:{b:02x}:{c:02x}:{d:02x}")
 }

@@ -23,6 +23,9 @@ pub(super) enum Change {
     Deleted(ObjectRef),
 }
 
+/// A change with its revision, or 0 if it has none.
+pub(super) type Revised = (i64, Change);
+
 impl Change {
     /// Returns whether a pod was listed, changed or deleted.
     pub(super) fn is_of_pod(&self) -> bool {

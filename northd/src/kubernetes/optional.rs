@@ -20,8 +20,7 @@ use tracing::debug;
 use weft_schema::internal::kinds::{Kind, Role};
 
 use super::catalog::Catalog;
-use super::listing::Change;
-use super::watch::Revised;
+use super::listing::{Change, Revised};
 
 /// A kind that the API server may not serve.
 #[derive(Clone, Copy, Debug)]

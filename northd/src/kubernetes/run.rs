@@ -27,10 +27,10 @@ use weft_untrusted::ProblemQueue;
 
 use super::catch_up::{CatchUp, Progress};
 use super::events::{self, Change};
-use super::listing::Listing;
+use super::listing::{Listing, Revised};
 use super::notes::Notes;
 use super::revision::Revision;
-use super::watch::{Revised, changes};
+use super::watch::changes;
 use crate::diagnostic::Diagnostic;
 use crate::index::bgp::RouteTable;
 use crate::index::{self, ConfigError, Index};

@@ -22,14 +22,11 @@ use weft_schema::internal::settings::Features;
 use weft_stream::internal::note_retry;
 
 use super::catalog::{Catalog, watch_catalog};
-use super::listing::Change;
+use super::listing::{Change, Revised};
 use super::optional::{Optional, until_removed};
 use super::pod::SparsePod;
 use super::revision;
 use crate::index::{ForeignKind, ForeignPolicy, Input, Object};
-
-/// A change with its revision, or 0 if it has none.
-pub(super) type Revised = (i64, Change);
 
 /// All changes of the kinds that these features need. Never ends.
 pub(super) fn changes(

@@ -22,6 +22,7 @@
 
 mod aggregates;
 mod error;
+mod owner;
 mod single;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,8 +31,8 @@ use std::sync::Arc;
 use ipnet::IpNet;
 
 use self::aggregates::Aggregates;
-pub(crate) use self::aggregates::Owner;
 pub(crate) use self::error::{DomainError, ReserveError};
+pub(crate) use self::owner::Owner;
 pub(super) use self::single::{GATEWAY, SINGLE};
 use super::Pool;
 use crate::index::addressing::Addressing;

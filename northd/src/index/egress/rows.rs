@@ -10,8 +10,7 @@ use weft_schema::internal::holder::{EGRESS_IP, HOST_ADDRESSES, TUNNEL_ADDRESSES}
 use weft_schema::nb::{LogicalRouterPolicy, Nat, PortGroup};
 
 use crate::index::cluster::Cluster;
-use crate::index::row::Row;
-use crate::index::rows::owned;
+use crate::index::row::{Row, owned};
 
 /// Returns the group with the ports of the pods that an object applies to.
 pub(super) fn group(object: &str, ports: &BTreeSet<Uuid>) -> Row {

@@ -19,7 +19,7 @@ use super::Hosts;
 use crate::index::annotations::HEALTH_CHECKS;
 use crate::index::id::PodId;
 use crate::index::object::Pod;
-use crate::index::rows::owned;
+use crate::index::row::owned;
 
 /// A pod that answers health checks.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -17,8 +17,7 @@ use weft_schema::{RowId, keys};
 use super::{Hosts, ROUTER, health};
 use crate::index::addressing::mac;
 use crate::index::choice::address_at;
-use crate::index::row::Row;
-use crate::index::rows::{owned, router_mac, switch_side_id};
+use crate::index::row::{Row, owned, router_mac, switch_side_id};
 
 impl Hosts {
     /// Returns whether the hosts' switch exists: it does if there is a host.

@@ -17,8 +17,7 @@ use weft_schema::nb::{LogicalRouterStaticRoute, LogicalSwitch, LogicalSwitchPort
 use super::Migration;
 use crate::index::hosts::Hosts;
 use crate::index::id::PodId;
-use crate::index::row::Row;
-use crate::index::rows::owned;
+use crate::index::row::{Row, owned};
 
 impl Migration {
     /// Returns the rows that may have changed; `None` for those that are gone. Must be called

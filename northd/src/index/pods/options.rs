@@ -11,10 +11,10 @@ use weft_schema::secondary::Settings;
 
 /// The further keys of one selection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Options {
-    pub(super) settings: Settings,
+pub(crate) struct Options {
+    pub(crate) settings: Settings,
     /// A message for each key that has no effect.
-    pub(super) ignored: Vec<String>,
+    pub(crate) ignored: Vec<String>,
 }
 
 /// Rates in bits per second, and bursts in bits. A rate of 0 means no limit.

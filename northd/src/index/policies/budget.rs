@@ -1,26 +1,19 @@
 //! The flow budget: limits for the OpenFlow flows that NetworkPolicies may need on a node.
 //!
 //! Any user of a namespace can write policies, and all namespaces share the nodes. A short policy
-//! can need very many flows, because OpenFlow matches only values with masks: a port range or a
-//! network with exceptions expands into many of them. So this file estimates the flows of a policy
-//! before any ACL is written. There are two limits:
-//!
-//! - A rule above [`RULE_FLOWS`] is refused when the policy is parsed.
-//! - All NetworkPolicies of a namespace share [`NAMESPACE_FLOWS`]. [`Budget`] tracks their sum, and
-//!   reports the namespaces in which the caller has to choose the policies that still fit.
-//!
-//! A selector counts as one flow, however many pods it matches.
+//! can need very many flows, so they are estimated before any ACL is written. The parser limits
+//! each rule, and all NetworkPolicies of a namespace share [`NAMESPACE_FLOWS`]. [`Budget`] tracks
+//! their sum, and reports the namespaces in which the caller has to choose the policies that still
+//! fit.
 //!
 //! Must not: depend on the pods of other namespaces, or on the order in which policies arrive.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use ipnet::{IpNet, Ipv4Subnets};
-
 use super::Entry;
 use super::named_ports::NamedPorts;
-use super::spec::{Peer, Port, Rule, Spec};
+use super::spec::{PORT_FLOWS, Peer, Port, Rule, Spec};
 use crate::index::labels::PodSelector;
 
 /// The sum of estimated flows for each namespace, including policies that do not fit.
@@ -101,69 +94,7 @@ fn with_named_ports(rules: Option<&[Rule]>) -> impl Iterator<Item = &Rule> {
     rules.into_iter().flatten().filter(|it| it.names_ports())
 }
 
-impl Spec {
-    /// Estimates the flows of all rules, assuming that each named port has exactly one number.
-    fn flows(&self) -> usize {
-        let with_copies = |rule: &Rule| {
-            // A rule has one ACL for its numbered ports, and one more for each named port.
-            let named = rule
-                .ports
-                .iter()
-                .flatten()
-                .filter(|it| matches!(it, Port::Named(..)));
-            rule.flows().saturating_mul(named.count().saturating_add(1))
-        };
-        self.rules().map(with_copies).fold(0, usize::saturating_add)
-    }
-}
-
-impl Rule {
-    /// Estimates the flows of one ACL with all peers and ports of this rule. The ACL is a
-    /// conjunctive match, so peers and ports add up instead of multiplying. One more flow carries
-    /// the verdict.
-    pub(super) fn flows(&self) -> usize {
-        let peers = self.peers.iter().flatten().map(|peer| match peer {
-            Peer::Block(cidr, except) => prefixes(*cidr, except),
-            Peer::Pods(_) | Peer::Nodes(_) | Peer::Domain(_) => 1,
-        });
-        let ports = self.ports.iter().flatten().map(|port| match port {
-            Port::Range(_, first, last) => masks(*first, *last).saturating_mul(PORT_FLOWS),
-            _ => PORT_FLOWS,
-        });
-        peers.chain(ports).fold(1, usize::saturating_add)
-    }
-}
-
-/// Returns how many masked values are needed to match a range of ports. For example, 4 to 7 needs
-/// one, and 4 to 8 needs two. Splitting a range of IPv4 addresses into prefixes is the same
-/// problem.
-fn masks(first: u16, last: u16) -> usize {
-    Ipv4Subnets::new(u32::from(first).into(), u32::from(last).into(), 0).count()
-}
-
-/// Returns how many prefixes cover `network` without the networks in `except`, which must lie
-/// within it. For example, a /24 without one /26 needs two: a /25 and a /26.
-fn prefixes(network: IpNet, except: &[IpNet]) -> usize {
-    match except {
-        [] => 1,
-        [one] => one.prefix_len().saturating_sub(network.prefix_len()).into(),
-        _ if except.contains(&network) => 0,
-        _ => {
-            let halves = network.subnets(network.prefix_len().saturating_add(1));
-            let of_half = |half: IpNet| {
-                let within = except.iter().copied().filter(|it| half.contains(it));
-                prefixes(half, &within.collect::<Vec<_>>())
-            };
-            halves.into_iter().flatten().map(of_half).sum()
-        }
-    }
-}
-
-/// Most flows for one rule. It is below the 8,192 at which the compiler refuses an ACL.
-pub(super) const RULE_FLOWS: usize = 8_000;
 /// Most flows for all NetworkPolicies of a namespace together.
 pub(super) const NAMESPACE_FLOWS: usize = 50_000;
-/// Flows for one port or masked range of ports: one in each address family.
-const PORT_FLOWS: usize = 2;
 /// Flows of an ACL with one peer and one port, including the flow with the verdict.
 const PEER_ACL_FLOWS: usize = 2 + PORT_FLOWS;

@@ -26,8 +26,7 @@ use crate::index::labels::{Labels, SelectorId};
 use crate::index::migration;
 use crate::index::object::Pod;
 use crate::index::protocol::Protocol;
-use crate::index::row::Row;
-use crate::index::rows::owned;
+use crate::index::row::{Row, owned};
 
 /// The conditions that define the members of a group. The row's UUID and name are derived from
 /// them.

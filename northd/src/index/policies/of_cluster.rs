@@ -25,9 +25,9 @@ use self::written::{WrittenPeer, WrittenPort, WrittenProtocol, WrittenRule};
 use super::rules::{STEPS, steps_of};
 use super::spec::{Action, Peer, Port, Rank, Reading, Rule, Spec};
 use crate::diagnostic::Diagnostic;
-use crate::index::id::PolicyId;
+use crate::index::id::{PolicyId, PolicyKind};
 use crate::index::labels::{LabelSelector, PodSelector};
-use crate::index::object::{ClusterPolicy, PolicyKind};
+use crate::index::object::ClusterPolicy;
 use crate::index::protocol::{Protocol, port_number};
 
 /// Parses a policy. Each returned problem names an invalid field, and what happens because of it.

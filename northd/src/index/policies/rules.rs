@@ -44,11 +44,10 @@ use super::named_ports::NamedPorts;
 use super::spec::{Action, Peer, Port, Rank, Rule};
 use super::{Entry, Selectors};
 use crate::index::cluster::Cluster;
-use crate::index::id::PolicyId;
+use crate::index::id::{PolicyId, PolicyKind};
 use crate::index::labels::{PodSelector, SelectorId};
-use crate::index::object::PolicyKind;
 use crate::index::protocol::Protocol;
-use crate::index::rows::owned;
+use crate::index::row::owned;
 
 /// An ACL row, with the port groups that must exist for it.
 pub(super) struct Acl {

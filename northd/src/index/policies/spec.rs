@@ -7,6 +7,8 @@
 //! Parsing never fails. An invalid peer, port or rule is reported and left out. Rules of a
 //! NetworkPolicy only allow, so the policy then allows less, and still isolates its pods.
 
+mod flows;
+
 use std::collections::BTreeSet;
 
 use ipnet::IpNet;
@@ -15,7 +17,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector as Written;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use weft_schema::internal::domain_name::Pattern;
 
-use super::budget::RULE_FLOWS;
+pub(super) use self::flows::PORT_FLOWS;
+use self::flows::RULE_FLOWS;
 use crate::diagnostic::Diagnostic;
 use crate::index::id::PolicyId;
 use crate::index::labels::{LabelSelector, PodSelector};

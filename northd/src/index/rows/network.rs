@@ -7,11 +7,11 @@ use weft_schema::internal::{HOST_ROUTES, MULTICAST};
 use weft_schema::nb::{LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort};
 use weft_schema::{RowId, keys};
 
-use super::{EgressLists, owned, router_mac, switch_side_id};
+use super::EgressLists;
 use crate::index::cluster::Cluster;
 use crate::index::hosts;
 use crate::index::id::NetworkId;
-use crate::index::row::Row;
+use crate::index::row::{Row, owned, router_mac, switch_side_id};
 use crate::index::services::{GroupId, ServiceRows};
 
 /// The switch of a network, if the network exists.

@@ -8,12 +8,12 @@ use weft_schema::internal::WORKLOAD;
 use weft_schema::keys;
 use weft_schema::nb::LogicalSwitchPort;
 
-use super::{network, owned, router_mac, tenant};
+use super::{network, tenant};
 use crate::index::cluster::Cluster;
 use crate::index::id::{InterfaceId, NetworkId, PodId, PortId, TENANT_INTERFACE};
 use crate::index::identity::Digest;
 use crate::index::machines;
-use crate::index::row::Row;
+use crate::index::row::{Row, owned, router_mac};
 
 /// The port of an interface, if it exists. The first port of a machine comes with DHCP options.
 pub(super) fn port(

@@ -16,10 +16,9 @@ use ipnet::IpNet;
 use uuid::Uuid;
 use weft_schema::nb::LogicalRouterStaticRoute;
 
-use super::owned;
 use crate::index::cluster::Cluster;
 use crate::index::id::{NetworkId, PortId};
-use crate::index::row::Row;
+use crate::index::row::{Row, owned};
 
 /// The shown addresses of a port's pod, each with the port's own address of that family. Empty
 /// unless the port is on a tenant's network.

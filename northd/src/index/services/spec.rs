@@ -7,6 +7,7 @@
 mod external;
 mod pools;
 mod read;
+mod reading;
 mod source_ranges;
 
 use std::collections::{BTreeMap, BTreeSet};

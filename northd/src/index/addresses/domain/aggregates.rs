@@ -7,10 +7,9 @@
 //! Invariants: aggregates overlap neither each other nor reserved subnets.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 
-use super::{BLOCK_LENGTH, DomainError, Pool, Span};
+use super::{BLOCK_LENGTH, DomainError, Owner, Pool, Span};
 use crate::index::id::NetworkId;
 
 #[derive(Clone, Debug)]
@@ -42,24 +41,6 @@ pub(super) struct Aggregate {
     pub(super) pool: Pool,
     /// Released blocks that nothing has taken since, with the time of their release.
     pub(super) released: BTreeMap<Span, u64>,
-}
-
-/// The use of a part of the address space.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Owner {
-    /// Pods of this node.
-    Node(Arc<str>),
-    /// A subnet of this network.
-    Network(NetworkId),
-}
-
-impl fmt::Display for Owner {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Node(node) => f.write_str(node),
-            Self::Network(network) => write!(f, "{network}"),
-        }
-    }
 }
 
 impl Aggregate {

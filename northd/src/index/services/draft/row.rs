@@ -23,7 +23,7 @@ use super::vip::{Clients, View, Vip, node_port_address};
 use super::{Draft, health_claim};
 use crate::index::hosts::health_vip;
 use crate::index::protocol::Protocol;
-use crate::index::rows::owned;
+use crate::index::row::owned;
 use crate::index::services::endpoint::{self, Endpoints};
 use crate::index::services::rows::{GroupId, GroupedRow, hairpin_option};
 use crate::index::services::spec::{Family, Policy};

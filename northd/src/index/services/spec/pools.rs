@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::read::Reading;
+use super::reading::Reading;
 use super::{External, Family, Source, without};
 use crate::index::annotations::{self, METALLB_POOL, METALLB_SHARING};
 use crate::index::pools::Pool;

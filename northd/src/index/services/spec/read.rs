@@ -4,7 +4,6 @@
 //! here. An invalid field is reported and left out, and the rest of the Service is still served.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1 as core;
@@ -12,7 +11,8 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use weft_schema::host_ports;
 
 use super::external::Balancer;
-use super::{Address, Distribution, Family, NodePort, Policy, Port, Spec, Target, is_of_a_host};
+use super::reading::Reading;
+use super::{Address, Distribution, Family, NodePort, Policy, Port, Spec, Target};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::pools::{Applicant, Pool};
 use crate::index::protocol::{Protocol, port_number};
@@ -126,64 +126,7 @@ const OF_OTHERS: [&str; 2] = [
     "service.kubernetes.io/service-proxy-name",
 ];
 
-/// The state of parsing one Service: its name, and the problems found so far.
-pub(super) struct Reading<'a> {
-    reference: &'a ObjectRef,
-    pub(super) service: &'a core::Service,
-    pub(super) settings: &'a Settings,
-    /// All pools, in the order in which Services try them.
-    pub(super) pools: &'a [Arc<Pool>],
-    /// The labels by which pools select the Service.
-    pub(super) applicant: &'a Applicant,
-    problems: Vec<Diagnostic>,
-}
-
-impl<'a> Reading<'a> {
-    /// Returns the value of one of the Service's annotations.
-    pub(super) fn annotation(&self, key: &str) -> Option<&'a str> {
-        let annotations = self.service.metadata.annotations.as_ref()?;
-        annotations.get(key).map(String::as_str)
-    }
-
-    pub(super) fn problem(&mut self, field: impl Into<String>, message: impl Into<String>) {
-        let problem = Diagnostic::new(self.reference.clone(), field, message);
-        self.problems.push(problem);
-    }
-
-    pub(super) fn address(&mut self, field: String, text: &str) -> Option<Address> {
-        let read = text.trim().parse::<IpAddr>().ok();
-        match read {
-            Some(address) if is_of_a_host(address) => Some(Address { address, field }),
-            Some(_) => {
-                self.problem(field, format!("{text} is not an address of a host"));
-                None
-            }
-            None => {
-                let message =
-                    format!("\"{text}\" is not an IP address; write one such as 10.96.0.10");
-                self.problem(field, message);
-                None
-            }
-        }
-    }
-
-    pub(super) fn addresses<'t>(
-        &mut self,
-        field: &str,
-        texts: impl Iterator<Item = &'t String>,
-    ) -> Vec<Address> {
-        let mut addresses: Vec<Address> = Vec::new();
-        for (number, text) in texts.enumerate() {
-            let Some(read) = self.address(format!("{field}[{number}]"), text) else {
-                continue;
-            };
-            if !addresses.iter().any(|other| other.address == read.address) {
-                addresses.push(read);
-            }
-        }
-        addresses
-    }
-
+impl Reading<'_> {
     fn cluster_addresses(&mut self, spec: &core::ServiceSpec) -> Vec<Address> {
         let first = spec.cluster_ip.as_deref().filter(|text| !text.is_empty());
         let mut addresses = match &spec.cluster_ips {

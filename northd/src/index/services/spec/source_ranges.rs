@@ -5,7 +5,7 @@
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
 
-use super::read::Reading;
+use super::reading::Reading;
 use crate::index::annotations;
 
 impl Reading<'_> {

@@ -6,31 +6,19 @@
 //!
 //! Must not: report anything about networks of other plugins.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use weft_schema::secondary::Settings;
 
-use super::Pods;
-use super::options::Options;
+use super::annotations::NETWORK_STATUS;
+use super::cluster::Cluster;
+use super::config::Records;
+use super::id::{InterfaceId, PodId, PortId};
+use super::pods::Options;
+use super::problems::{Problems, Subject};
+use super::record::Note;
 use crate::diagnostic::{Diagnostic, ObjectRef};
-use crate::index::annotations::NETWORK_STATUS;
-use crate::index::cluster::Cluster;
-use crate::index::config::Records;
-use crate::index::id::{InterfaceId, PodId, PortId};
-use crate::index::object::Pod;
-use crate::index::problems::{Problems, Subject};
-use crate::index::record::Note;
-
-/// The selections of a pod that has some.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Selections {
-    options: BTreeMap<Arc<str>, Options>,
-    /// The pod's annotation `network-status`.
-    status: Option<String>,
-}
 
 /// An entry of `network-status` (Network Plumbing Working Group, v1.3, section 5).
 #[derive(Default, Deserialize, Serialize)]
@@ -43,34 +31,6 @@ struct Status {
     default: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     gateway: Option<Vec<IpAddr>>,
-}
-
-impl Pods {
-    pub(super) fn set_selections(&mut self, pod: &Pod, options: BTreeMap<Arc<str>, Options>) {
-        let (id, status) = (pod.id(), pod.annotations.get(NETWORK_STATUS).cloned());
-        let now = (!options.is_empty()).then_some(Selections { options, status });
-        if self.selections.remove(&id) != now {
-            self.changes.secondary.insert(id.clone());
-        }
-        self.selections.extend(now.map(|now| (id, now)));
-    }
-
-    /// The settings that the node applies to a secondary interface.
-    pub(crate) fn settings_of(&self, pod: &PodId, interface: &str) -> Settings {
-        self.options_of(pod, interface).settings
-    }
-
-    fn options_of(&self, pod: &PodId, interface: &str) -> Options {
-        let options = self
-            .selections
-            .get(pod)
-            .and_then(|it| it.options.get(interface));
-        let mut options = options.cloned().unwrap_or_default();
-        if self.is_tenant(&pod.namespace) {
-            options.refuse_default_route("a tenant's pod needs its default route on tenant0");
-        }
-        options
-    }
 }
 
 impl Cluster<'_> {
@@ -109,7 +69,7 @@ impl Cluster<'_> {
 
     /// `None` if the status is up to date, or an interface has no port.
     fn status_note(&self, pod: &PodId) -> Option<Note> {
-        let selections = self.pods.selections.get(pod)?;
+        let selections = self.pods.selections_of(pod)?;
         if self.settings.records != Records::Annotations {
             return None;
         }
