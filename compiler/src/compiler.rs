@@ -13,18 +13,20 @@ use weft_schema::internal::encryption::Step;
 use weft_schema::internal::settings::Blocked;
 use weft_schema::nb::{self, support::Unserved};
 
-use crate::cell::{self, Assignments, Context, Emission, Engine, HolderChanges, Holding, Value};
-use crate::compilation::change::NodeChange;
-use crate::compilation::layer::NodeLayers;
-use crate::compilation::nodes::Nodes;
-use crate::compilation::unit::Unit;
-use crate::compilation::{Compilation, NodeDelta, NodeState, Statistics};
+use crate::cells::cell::{
+    self, Assignments, Context, Emission, Engine, HolderChanges, Holding, Value,
+};
 use crate::diagnostic::Diagnostic;
 use crate::input::extra::ExtraInput;
 use crate::input::{Input, Options};
-use crate::node::NodeName;
-use crate::reuse::Reuse;
-use crate::topology;
+use crate::network::node::NodeName;
+use crate::network::topology;
+use crate::output::compilation::change::NodeChange;
+use crate::output::compilation::layer::NodeLayers;
+use crate::output::compilation::nodes::Nodes;
+use crate::output::compilation::unit::Unit;
+use crate::output::compilation::{Compilation, NodeDelta, NodeState, Statistics};
+use crate::policy::reuse::Reuse;
 
 /// The incremental compiler. The same inputs give the same flows, in any order. There is one
 /// exception: if two rows claim the same value, such as an address, [`Options::is_first_come`] lets

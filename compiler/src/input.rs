@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use weft_schema::nb;
 
-use crate::node::{Binding, Node, NodeName, Ofport};
+use crate::network::node::{Binding, Node, NodeName, Ofport};
 
 /// A change to one object.
 #[derive(Clone, Debug)]
@@ -39,8 +39,8 @@ pub(crate) mod extra {
     use weft_schema::internal::ExtraChange;
     use weft_schema::internal::encryption::Step;
 
-    use crate::holder::model::Uplinks;
-    use crate::node::{Binding, NodeName};
+    use crate::edge::holder::model::Uplinks;
+    use crate::network::node::{Binding, NodeName};
 
     /// A change to one object.
     #[derive(Clone, Debug)]

@@ -7,10 +7,10 @@ use ipnet::IpNet;
 use openflow_rs::Action;
 use uuid::Uuid;
 
-use crate::acl::model::AddressSet;
-use crate::health_check::{HealthCheck, Token};
-use crate::node::NodeName;
-use crate::packet::kind;
+use crate::network::node::NodeName;
+use crate::policy::acl::model::AddressSet;
+use crate::punts::packet::kind;
+use crate::service::health_check::{HealthCheck, Token};
 
 /// The kinds of units that commit c228228 has. No function takes or returns one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

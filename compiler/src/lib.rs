@@ -19,67 +19,45 @@
 //!
 //! Must not: do IO, read the clock, or use randomness.
 
-mod acl;
-pub mod acl_log;
-mod advertisement;
-pub mod announcement;
-mod balancer;
-mod cell;
-pub mod compilation;
+mod cells;
 mod compiler;
-mod dhcp;
 pub mod diagnostic;
-mod direct;
-mod dns;
-mod domain_name;
-mod encryption;
+mod edge;
 mod engine;
-mod forwarding_group;
-mod gateway_port;
-pub mod health_check;
-mod holder;
-pub mod host_probe;
-mod host_route;
-mod identity;
+mod guest;
 pub mod input;
-mod key_table;
 mod legacy;
-mod live_migration;
-pub mod logical_flow;
-pub mod lowering;
-mod mirror;
-mod model;
-mod nat;
-mod next_hop;
-pub mod node;
-mod packet;
+mod network;
+mod output;
 pub mod pipeline;
-mod program;
-pub mod punt;
-mod qos;
-mod record;
-mod reuse;
-mod route;
-mod router_policy;
-mod rule_match;
-mod subject;
-pub mod tap;
-mod topology;
+mod policy;
+mod punts;
+mod routing;
+mod service;
 mod trace;
-mod unit;
-mod vxlan;
+mod tunnel;
 
-pub use compilation::{
+pub use compiler::Compiler;
+pub use diagnostic::Diagnostic;
+pub use edge::announcement;
+pub use input::{Input, Options};
+pub use legacy::Unit;
+pub use network::node;
+pub use network::node::{Binding, Node, NodeName, Ofport};
+pub use network::subject::Subject;
+pub use output::compilation;
+pub use output::compilation::{
     Compilation, CompiledFlow, CompiledGroup, CompiledMeter, FlowChange, GroupChange, MeterChange,
     NodeDelta, NodeState, Statistics,
 };
-pub use compiler::Compiler;
-pub use diagnostic::Diagnostic;
-pub use input::{Input, Options};
-pub use legacy::Unit;
-pub use logical_flow::LogicalFlow;
-pub use node::{Binding, Node, NodeName, Ofport};
-pub use subject::Subject;
+pub use output::logical_flow;
+pub use output::logical_flow::LogicalFlow;
+pub use output::lowering;
+pub use policy::acl_log;
+pub use punts::host_probe;
+pub use punts::punt;
+pub use punts::tap;
+pub use service::health_check;
 pub use trace::excerpt::Excerpt;
 pub use trace::interpret;
 pub use trace::view::View;
@@ -87,47 +65,47 @@ pub use trace::view::View;
 /// Items that only weft's other crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::advertisement::flow::{advertisements_of, advertises};
-    pub use crate::advertisement::model::Advertisement;
-    pub use crate::cell::{Assignments, HolderChanges};
-    pub use crate::compilation::layer::{
-        FlowLayer, GroupLayer, Layer, LayerId, NodeLayers, uses_groups,
-    };
-    pub use crate::compilation::shared_map::{Difference, Packed, SHARDS, SharedMap};
+    pub use crate::cells::cell::{Assignments, HolderChanges};
     pub use crate::compiler::{
         apply_extra, bandwidth_meter, compile_layered, host_blocks, is_bandwidth_meter, layered,
         take_assignments, take_holder_changes, take_inherited, take_reused,
     };
-    pub use crate::dhcp::dhcp_reply;
-    pub use crate::direct::flow::sends_directly;
-    pub use crate::dns::attendance::Attendance;
-    pub use crate::dns::model::DnsRecord;
-    pub use crate::dns::reply::{dns_reply, to_dns_client};
-    pub use crate::domain_name::address::{AddressFlow, is_address_flow};
-    pub use crate::domain_name::answer::DnsAnswer;
-    pub use crate::domain_name::held::HeldPacket;
-    pub use crate::domain_name::rule::{Clause, DomainRules, SendingPort};
-    pub use crate::domain_name::transport::{DnsCopy, DnsStreams};
-    pub use crate::encryption::{GUARD_OFPORT, encrypted, plain};
-    pub use crate::gateway_port::takeover::Takeover;
-    pub use crate::holder::address::HeldAddress;
-    pub use crate::holder::claim::read_claim;
-    pub use crate::holder::model::{Duty, HolderGroup, Uplink, Uplinks, Watch, Watches};
+    pub use crate::edge::gateway_port::takeover::Takeover;
+    pub use crate::edge::holder::address::HeldAddress;
+    pub use crate::edge::holder::claim::read_claim;
+    pub use crate::edge::holder::model::{Duty, HolderGroup, Uplink, Uplinks, Watch, Watches};
+    pub use crate::guest::advertisement::flow::{advertisements_of, advertises};
+    pub use crate::guest::advertisement::model::Advertisement;
+    pub use crate::guest::dhcp::dhcp_reply;
+    pub use crate::guest::dns::attendance::Attendance;
+    pub use crate::guest::dns::model::DnsRecord;
+    pub use crate::guest::dns::reply::{dns_reply, to_dns_client};
     pub use crate::input::extra::ExtraInput;
-    pub use crate::mirror::model::Tunnels as MirrorTunnels;
-    pub use crate::next_hop::model::bfd_row;
-    pub use crate::next_hop::relay::relayed_bfd;
-    pub use crate::packet::kind::{Kind, Limit, ofport_of_meter};
-    pub use crate::packet::{Ethernet, Ip};
-    pub use crate::punt::neighbour::{Neighbour, Unresolved};
-    pub use crate::record::model::{Pattern, Point, Transport};
-    pub use crate::router_policy::translation::may_translate_egress;
-    pub use crate::tap::direct_probe::{
+    pub use crate::network::unit::responder::back_to_asker;
+    pub use crate::network::unit::virtual_port::read_virtual_parent;
+    pub use crate::output::compilation::layer::{
+        FlowLayer, GroupLayer, Layer, LayerId, NodeLayers, uses_groups,
+    };
+    pub use crate::output::compilation::shared_map::{Difference, Packed, SHARDS, SharedMap};
+    pub use crate::policy::domain_name::address::{AddressFlow, is_address_flow};
+    pub use crate::policy::domain_name::answer::DnsAnswer;
+    pub use crate::policy::domain_name::held::HeldPacket;
+    pub use crate::policy::domain_name::rule::{Clause, DomainRules, SendingPort};
+    pub use crate::policy::domain_name::transport::{DnsCopy, DnsStreams};
+    pub use crate::policy::mirror::model::Tunnels as MirrorTunnels;
+    pub use crate::policy::record::model::{Pattern, Point, Transport};
+    pub use crate::punts::packet::kind::{Kind, Limit, ofport_of_meter};
+    pub use crate::punts::packet::{Ethernet, Ip};
+    pub use crate::punts::punt::neighbour::{Neighbour, Unresolved};
+    pub use crate::punts::tap::direct_probe::{
         DIRECTLY, direct_probes, of_direct_probes, read_direct_probe,
     };
-    pub use crate::tap::tunnel_probe::encrypted_probe;
+    pub use crate::punts::tap::tunnel_probe::encrypted_probe;
+    pub use crate::routing::next_hop::model::bfd_row;
+    pub use crate::routing::next_hop::relay::relayed_bfd;
+    pub use crate::routing::router_policy::translation::may_translate_egress;
     pub use crate::trace::excerpt::{assume_resolved, trace_domain_names, trace_with_holders};
-    pub use crate::unit::responder::back_to_asker;
-    pub use crate::unit::virtual_port::read_virtual_parent;
-    pub use crate::vxlan::tunnel_fault;
+    pub use crate::tunnel::direct::flow::sends_directly;
+    pub use crate::tunnel::encryption::{GUARD_OFPORT, encrypted, plain};
+    pub use crate::tunnel::vxlan::tunnel_fault;
 }

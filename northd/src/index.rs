@@ -37,46 +37,22 @@
 //!
 //! Must not: do IO, read the clock, use randomness or tokio.
 
-mod addresses;
-mod addressing;
-mod annotations;
-pub(crate) mod bgp;
-mod choice;
 mod cluster;
 mod config;
-mod egress;
+pub(crate) mod edge;
 mod explain;
-mod foreign;
-mod guests;
-mod holders;
-mod hosts;
-mod id;
-mod identity;
-pub(crate) mod input;
-mod kubevirt;
-mod labels;
-mod machines;
-mod metallb;
-mod migration;
-mod names;
-mod network_spec;
-mod network_status;
-mod networks;
-mod object;
-mod pods;
+mod ipam;
+pub(crate) mod objects;
 mod policies;
-mod pools;
 mod problems;
-mod protocol;
-mod record;
 pub(crate) mod row;
 mod rows;
 mod services;
 mod settings;
-mod span;
+mod topology;
 mod translate;
 pub(crate) mod trial;
-mod workload;
+mod workloads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -87,46 +63,48 @@ use k8s_openapi::api::core::v1 as core;
 use uuid::Uuid;
 use weft_schema::internal::settings::{Features, SetupNeeds};
 
-use self::addresses::Addresses;
-use self::bgp::Bgp;
-use self::egress::Egress;
-use self::guests::Guests;
-use self::holders::Holders;
-use self::hosts::Hosts;
-use self::id::{NetworkId, PodId, PolicyId, PortId, ServiceId};
-use self::labels::Labels;
-use self::machines::{Machines, launcher};
-use self::migration::Migration;
-use self::network_spec::{Declaration, NetworkSpec};
-use self::networks::Networks;
-use self::object::namespace_of;
-use self::pods::Pods;
+use self::edge::bgp::Bgp;
+use self::edge::egress::Egress;
+use self::edge::holders::Holders;
+use self::edge::pools::Pools;
+use self::ipam::addresses::Addresses;
+use self::objects::id::{NetworkId, PodId, PolicyId, PortId, ServiceId};
+use self::objects::object::namespace_of;
 use self::policies::Policies;
-use self::pools::Pools;
 use self::problems::{Problems, Subject};
 use self::rows::Rows;
 use self::services::Services;
 use self::settings::Settings;
+use self::topology::hosts::Hosts;
+use self::topology::migration::Migration;
+use self::topology::network_spec::{Declaration, NetworkSpec};
+use self::topology::networks::Networks;
+use self::workloads::guests::Guests;
+use self::workloads::labels::Labels;
+use self::workloads::machines::{Machines, launcher};
+use self::workloads::pods::Pods;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
 pub use crate::legacy::{NbRow, Protocol, RowDelta};
-pub use annotations::{
+pub use config::{Config, ConfigError, HostConfig, Records};
+pub(crate) use edge::bgp::ADVERTISE;
+pub use ipam::record::{Note, Record};
+pub use objects::annotations::{
     ADDRESSES, ALLOCATION, HOST_ADDRESS, LOAD_BALANCER_IP, MAC, PREFIX, ROUTER, SUBNETS,
 };
-pub(crate) use annotations::{HEALTH_CHECKS, MULTICAST, NETWORK_STATUS};
-pub(crate) use bgp::ADVERTISE;
-pub use config::{Config, ConfigError, HostConfig, Records};
-pub use foreign::{ForeignKind, ForeignPolicy};
-pub(crate) use hosts::record_of as host_record_of;
-pub use id::PolicyKind;
-pub(crate) use input::Input;
-pub use names::{is_label, is_subdomain};
-pub use object::{ClusterPolicy, ContainerPort, NetworkConfig, NetworkDefinition, Object, Pod};
-pub use record::{Note, Record};
+pub(crate) use objects::annotations::{HEALTH_CHECKS, MULTICAST, NETWORK_STATUS};
+pub use objects::foreign::{ForeignKind, ForeignPolicy};
+pub use objects::id::PolicyKind;
+pub(crate) use objects::input::Input;
+pub use objects::names::{is_label, is_subdomain};
+pub use objects::object::{
+    ClusterPolicy, ContainerPort, NetworkConfig, NetworkDefinition, Object, Pod,
+};
 pub(crate) use row::{Delta, Row};
 pub use services::{INGRESS, LOAD_BALANCER_CLASS};
 pub use services::{Listener, Unserved};
 pub(crate) use services::{has_recorded_addresses, read_addresses, status_with};
+pub(crate) use topology::hosts::record_of as host_record_of;
 
 /// What [`Index::translate`] found.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -246,19 +224,19 @@ impl Index {
             && (Pools::reads(object.kind.name) || Bgp::reads(object.kind.name))
         {
             let (reference, own) = (input.reference(), &self.own_namespace);
-            let refusal = metallb::refusal(&self.settings, own, &reference.namespace);
+            let refusal = edge::metallb::refusal(&self.settings, own, &reference.namespace);
             return match Pools::reads(object.kind.name) {
                 true => self.pools.apply(reference, object, refusal),
                 false => self.bgp.apply(reference, object, refusal),
             };
         }
         if let Input::Untyped(object) = &input
-            && object.kind.name == egress::KIND
+            && object.kind.name == edge::egress::KIND
         {
             return self.egress.apply(object, &mut self.labels);
         }
         if let Input::Untyped(object) = &input
-            && object.kind.name == guests::KIND
+            && object.kind.name == workloads::guests::KIND
         {
             return self.set_guest(&input.reference(), Some(object));
         }
@@ -301,8 +279,8 @@ impl Index {
                     self.networks.withdraw(&network);
                 }
             }
-            guests::KIND => self.set_guest(object, None),
-            egress::KIND => self
+            workloads::guests::KIND => self.set_guest(object, None),
+            edge::egress::KIND => self
                 .egress
                 .remove(name, &mut self.labels, &mut self.problems),
             kind if Pools::reads(kind) => self.pools.remove(object, &mut self.problems),
@@ -383,7 +361,7 @@ impl Index {
 
     /// Brings the table of BGP's routes up to date with the last translation. It must be the same
     /// table at each call. Returns whether it has changed.
-    pub(crate) fn update_routes(&mut self, table: &mut bgp::RouteTable) -> bool {
+    pub(crate) fn update_routes(&mut self, table: &mut edge::bgp::RouteTable) -> bool {
         let blocks = |wants_all| self.addresses.take_blocks(wants_all);
         let around = (&self.hosts, self.pools.routed());
         let selected = self.services.announcements_mut().take_selected();
@@ -524,7 +502,7 @@ impl Index {
         }
     }
 
-    fn set_guest(&mut self, instance: &ObjectRef, object: Option<&input::Untyped>) {
+    fn set_guest(&mut self, instance: &ObjectRef, object: Option<&objects::input::Untyped>) {
         for launcher in self.guests.set(instance, object, &mut self.problems) {
             self.apply_pod_or_launcher(launcher);
         }

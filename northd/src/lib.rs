@@ -37,8 +37,8 @@ pub mod standalone;
 /// Items for weft's other crates. They may change in any version.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::index::bgp::{Origin, RouteTable, Session};
-    pub use crate::index::input::{Input, Untyped};
+    pub use crate::index::edge::bgp::{Origin, RouteTable, Session};
+    pub use crate::index::objects::input::{Input, Untyped};
     pub use crate::index::row::Row;
     pub use crate::index::trial::Trial;
     pub use crate::inventory::Inventory;

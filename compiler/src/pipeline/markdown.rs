@@ -8,7 +8,7 @@ use super::{
     DatapathKind, FIRST_BALANCER_GROUP, FIRST_MULTICAST_KEY, OPTION_CLASS, OPTION_LENGTH,
     OPTION_TYPE, PortKey, Stage, TUNNEL_OFPORT, meter, register, table, zone,
 };
-use crate::packet::kind::{Meter, PORT_METERS, meters};
+use crate::punts::packet::kind::{Meter, PORT_METERS, meters};
 
 /// Returns the text of `docs/design/pipeline.md`.
 #[must_use]

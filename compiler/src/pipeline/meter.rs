@@ -24,7 +24,7 @@
 use openflow_rs::{Action, METER_BURST, METER_KBPS, METER_PKTPS, Meter, MeterBand};
 
 pub use crate::legacy::{ALL, MeterSpec, Punt};
-use crate::packet::kind;
+use crate::punts::packet::kind;
 
 /// Returns the number of the meter for reports at this rate, in packets per second. Above
 /// [`MAX_RATE`], that rate applies.

@@ -127,7 +127,7 @@ fn the_page_names_every_stage_and_table() {
 #[test]
 fn every_meter_has_a_unique_number_by_which_it_is_found() {
     let mut seen = BTreeSet::new();
-    for spec in crate::packet::kind::meters() {
+    for spec in crate::punts::packet::kind::meters() {
         assert!(
             seen.insert(spec.id),
             "two meters have the number {}",

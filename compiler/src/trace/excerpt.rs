@@ -24,17 +24,17 @@ use std::sync::Arc;
 use weft_expr::{Constant, Mac, Packet, Pipeline, PortSymbol, Sets, Symbol};
 use weft_schema::internal::domain_name::Pattern;
 
-use crate::acl::model::PortSet;
-use crate::cell;
-use crate::compilation::unit::Unit;
+use crate::cells::cell;
 use crate::compiler::Compiler;
-use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner};
-use crate::node::NodeName;
+use crate::network::node::NodeName;
+use crate::network::unit::{self, is_on};
+use crate::output::compilation::unit::Unit;
+use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner};
 use crate::pipeline::Stage;
-use crate::router_policy::flow::follow_holder;
+use crate::policy::acl::model::PortSet;
+use crate::routing::router_policy::flow::follow_holder;
 use crate::trace::interpret::{Connections, CtState, Network, Outcome, Outlet, interpret_among};
 use crate::trace::view::View;
-use crate::unit::{self, is_on};
 
 /// A network for the interpreter that writes logical flows on demand, and caches them by unit.
 pub struct Excerpt<'a> {

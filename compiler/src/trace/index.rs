@@ -14,9 +14,9 @@ use std::sync::Arc;
 use rustc_hash::FxBuildHasher;
 use weft_expr::{Expr, Operand, Packet, Part, PortOperand, PortSymbol, Relation};
 
-use crate::compilation::unit::{TraceKey, Unit};
-use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, Scope};
-use crate::node::NodeName;
+use crate::network::node::NodeName;
+use crate::output::compilation::unit::{TraceKey, Unit};
+use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Scope};
 use crate::pipeline::Stage;
 
 /// The units that have logical flows, by the keys of these flows.

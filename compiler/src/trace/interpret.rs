@@ -36,8 +36,8 @@ pub use self::connections::{Connections, CtState};
 pub use self::network::{Delivery, Network, Outcome, Outlet};
 pub use self::probe::{NotAProbe, Probe};
 pub use self::trace::{Event, Trace};
-use crate::logical_flow::{DatapathRef, LogicalFlow};
-use crate::node::NodeName;
+use crate::network::node::NodeName;
+use crate::output::logical_flow::{DatapathRef, LogicalFlow};
 use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, HOLDER, Stage, UNKNOWN};
 
 /// Sends `packet` into `port` of `datapath` on `node`. Ignores the logical ports, registers and

@@ -2,9 +2,9 @@
 
 use weft_schema::{Table as _, nb};
 
-use crate::cell::{self, Engine};
-use crate::logical_flow::Owner;
-use crate::qos;
+use crate::cells::cell::{self, Engine};
+use crate::output::logical_flow::Owner;
+use crate::policy::qos;
 
 /// Returns what the row of a flow does to a packet. `None` if the flow explains itself.
 pub(super) fn describe(engine: &Engine, Owner { table, uuid }: Owner) -> Option<String> {

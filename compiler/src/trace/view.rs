@@ -13,16 +13,16 @@ use uuid::Uuid;
 use weft_expr::{Constant, Mac, Sets};
 use weft_schema::keys;
 
-use crate::cell::{self, Holding, Relation};
+use crate::cells::cell::{self, Holding, Relation};
 use crate::compiler::Compiler;
-use crate::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner, Scope};
-use crate::model::{Link, SwitchPort};
-use crate::node::NodeName;
+use crate::network::model::{Link, SwitchPort};
+use crate::network::node::NodeName;
+use crate::network::topology::constant;
+use crate::network::unit::{is_on, nodes_of};
+use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner, Scope};
 use crate::pipeline::{DatapathKind, Stage};
-use crate::route::model::Side;
-use crate::topology::constant;
+use crate::routing::route::model::Side;
 use crate::trace::interpret::{Network, Outlet};
-use crate::unit::{is_on, nodes_of};
 
 /// A view of a [`Compiler`]'s results.
 pub struct View<'a> {
@@ -364,7 +364,8 @@ impl Network for View<'_> {
     }
 
     fn floods_to_others(&self, datapath: DatapathRef) -> bool {
-        self.get(cell::FloodReach(datapath.uuid)) != Some(&crate::model::FloodReach::OwnNode)
+        self.get(cell::FloodReach(datapath.uuid))
+            != Some(&crate::network::model::FloodReach::OwnNode)
     }
 
     fn has_localport(&self, port: &str, node: &NodeName) -> bool {

@@ -8,7 +8,7 @@
 //! A [`Responder`] handles the packets of one [`Kind`]. A [`Sender`] sends packets on a schedule.
 //! Health checks, probes of the host, announcements, router advertisements, DNS and domain names
 //! are both. Each learns all that it needs from userdata or from flows. A new protocol is a row in
-//! `compiler/src/packet/kind.rs`, a file beside the ones below, and an entry in
+//! `compiler/src/punts/packet/kind.rs`, a file beside the ones below, and an entry in
 //! [`Packets::responder`] or [`Packets::senders`].
 //!
 //! Invariants: packets go only to the session's own switch, so a node that forges packet-ins harms

@@ -1,13 +1,13 @@
 //! Read access to the sub-indexes that Services and rows build on.
 
-use super::addresses::Addresses;
-use super::hosts::Hosts;
-use super::labels::Labels;
-use super::machines::Machines;
-use super::migration::Migration;
-use super::networks::Networks;
-use super::pods::Pods;
+use super::ipam::addresses::Addresses;
 use super::settings::Settings;
+use super::topology::hosts::Hosts;
+use super::topology::migration::Migration;
+use super::topology::networks::Networks;
+use super::workloads::labels::Labels;
+use super::workloads::machines::Machines;
+use super::workloads::pods::Pods;
 
 /// The cluster without its Services.
 #[derive(Clone, Copy)]

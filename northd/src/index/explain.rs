@@ -4,8 +4,8 @@
 use std::cmp::Reverse;
 
 use super::Index;
-use super::id::{PodId, ServiceId};
-use super::labels::LabelSet;
+use super::objects::id::{PodId, ServiceId};
+use super::workloads::labels::LabelSet;
 
 impl Index {
     /// Explains in full sentences why a Service has no endpoints. `None` if there is no such

@@ -45,11 +45,11 @@ use self::named_ports::NamedPorts;
 use self::rules::Acl;
 use self::spec::Spec;
 use super::cluster::Cluster;
-use super::id::{NetworkId, PodId, PolicyId, PolicyKind, PortId};
-use super::labels::{Labels, PodSelector, SelectorId};
-use super::object::{ClusterPolicy, Pod, namespace_of};
+use super::objects::id::{NetworkId, PodId, PolicyId, PolicyKind, PortId};
+use super::objects::object::{ClusterPolicy, Pod, namespace_of};
 use super::problems::{Problems, Subject};
 use super::row::Row;
+use super::workloads::labels::{Labels, PodSelector, SelectorId};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
 /// All policies, and the state from which their rows are computed.
@@ -208,7 +208,7 @@ impl Policies {
     pub(crate) fn named_ports(
         &self,
         pod: &PodId,
-    ) -> impl Iterator<Item = (&str, super::protocol::Protocol, u16)> {
+    ) -> impl Iterator<Item = (&str, super::objects::protocol::Protocol, u16)> {
         let ports = self.groups.ports_of(pod).iter();
         ports.filter_map(|it| Some((&*it.name, it.protocol, *it.numbers.first()?)))
     }

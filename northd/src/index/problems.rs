@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::annotations::{self, NETWORKS};
-use super::id::{
+use super::objects::annotations::{self, NETWORKS};
+use super::objects::id::{
     InterfaceId, NetworkId, PodId, PolicyId, PortId, ServiceId, TENANT_INTERFACE, Way,
 };
-use super::input::Problem;
+use super::objects::input::Problem;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
 /// The part of the index that a problem belongs to. Several may report on one object.

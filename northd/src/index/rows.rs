@@ -13,12 +13,13 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use uuid::Uuid;
+use weft_schema::keys;
 
 use super::cluster::Cluster;
-use super::id::{InterfaceId, NetworkId, PodId, PortId};
-use super::machines::rows::dhcp_id;
-use super::row::{Delta, Row};
+use super::objects::id::{InterfaceId, NetworkId, PodId, PortId};
+use super::row::{Delta, Row, switch_side_id};
 use super::services::{GroupId, ServiceRows};
+use super::workloads::machines::rows::dhcp_id;
 use crate::legacy::NbRow;
 
 /// All rows, by UUID.

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use ipnet::{IpNet, Ipv4Net};
 use weft_schema::internal::settings::Features;
 
-use super::addressing::Addressing;
 use super::config::{Config, ConfigError, HostConfig, Records};
-use super::span::Span;
+use super::ipam::addressing::Addressing;
+use super::ipam::span::Span;
 
 /// A checked configuration.
 #[derive(Clone, Debug)]

@@ -4,15 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::addresses::Unassigned;
 use super::cluster::Cluster;
-use super::hosts::POD_CIDRS;
-use super::id::{PodId, PortId};
-use super::labels::SelectorId;
-use super::networks::NetworkChanges;
+use super::ipam::addresses::Unassigned;
+use super::objects::id::{PodId, PortId};
 use super::problems::Subject;
 use super::rows::Touched;
 use super::services::GroupId;
+use super::topology::hosts::POD_CIDRS;
+use super::topology::networks::NetworkChanges;
+use super::workloads::labels::SelectorId;
 use super::{Delta, Index, Note, RowDelta, Translation};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 

@@ -9,7 +9,7 @@ use weft_schema::internal::settings::Features;
 
 use super::Index;
 use super::config::{Config, ConfigError, Records};
-use super::input::Input;
+use super::objects::input::Input;
 use super::row::Row;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 

@@ -32,7 +32,7 @@ use super::notes::Notes;
 use super::revision::Revision;
 use super::watch::changes;
 use crate::diagnostic::Diagnostic;
-use crate::index::bgp::RouteTable;
+use crate::index::edge::bgp::RouteTable;
 use crate::index::{self, ConfigError, Index};
 use crate::inquiry::{self, Inquiries, Inquiry};
 use crate::keeper::{self, DatabaseError, Keeper};

@@ -22,7 +22,7 @@ use weft_untrusted::ProblemQueue;
 use super::files::{self, FilesError};
 use super::{Manifests, Placement, Sourced, node};
 use crate::diagnostic::{Diagnostic, ObjectRef};
-use crate::index::bgp::RouteTable;
+use crate::index::edge::bgp::RouteTable;
 use crate::index::{self, ConfigError, Index, Input};
 use crate::inquiry::{self, Inquiries};
 use crate::keeper::{DatabaseError, Keeper};

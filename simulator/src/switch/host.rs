@@ -1,4 +1,4 @@
-//! The node's host, as far as a controller's probes see it (`compiler/src/host_probe.rs`).
+//! The node's host, as far as a controller's probes see it (`compiler/src/punts/host_probe.rs`).
 //!
 //! A working host forwards a probe to the address of the node ports, and returns the reply from
 //! there to the probe's source. Only addresses are rewritten: the controller verifies no checksum.

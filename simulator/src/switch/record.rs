@@ -1,5 +1,5 @@
-//! Traffic, as far as the record of connections sees it (`compiler/src/record.rs`): reports of
-//! first packets, and entries whose counters rise.
+//! Traffic, as far as the record of connections sees it (`compiler/src/policy/record.rs`): reports
+//! of first packets, and entries whose counters rise.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::LazyLock;

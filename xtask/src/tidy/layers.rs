@@ -13,30 +13,30 @@ use super::Finding;
 /// the others.
 const LAYERS: &[(&str, &[&str])] = &[
     ("compiler/src/engine", &["engine"]),
-    ("compiler/src/model", MODELS),
-    ("compiler/src/acl/model", MODELS),
-    ("compiler/src/balancer/model", MODELS),
-    ("compiler/src/direct/model", MODELS),
-    ("compiler/src/holder/model", MODELS),
-    ("compiler/src/identity/model", MODELS),
-    ("compiler/src/nat/model", MODELS),
-    ("compiler/src/route/model", MODELS),
-    ("compiler/src/router_policy/model", MODELS),
+    ("compiler/src/network/model", MODELS),
+    ("compiler/src/policy/acl/model", MODELS),
+    ("compiler/src/service/balancer/model", MODELS),
+    ("compiler/src/tunnel/direct/model", MODELS),
+    ("compiler/src/edge/holder/model", MODELS),
+    ("compiler/src/policy/identity/model", MODELS),
+    ("compiler/src/routing/nat/model", MODELS),
+    ("compiler/src/routing/route/model", MODELS),
+    ("compiler/src/routing/router_policy/model", MODELS),
 ];
 
 /// The modules that the values of cells may use.
 const MODELS: &[&str] = &[
-    "model",
-    "acl::model",
-    "acl::step",
-    "balancer::model",
-    "holder::model",
-    "identity::model",
-    "nat::model",
-    "route::model",
-    "node",
+    "network::model",
+    "policy::acl::model",
+    "policy::acl::step",
+    "service::balancer::model",
+    "edge::holder::model",
+    "policy::identity::model",
+    "routing::nat::model",
+    "routing::route::model",
+    "network::node",
     "pipeline",
-    "compilation::unit",
+    "output::compilation::unit",
 ];
 
 pub(super) fn check(root: &Path, files: &BTreeSet<String>) -> Result<Vec<Finding>> {

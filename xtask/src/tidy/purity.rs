@@ -225,14 +225,14 @@ mod tests {
     #[test]
     fn a_clock_in_pure_code_is_found_and_a_comment_about_one_is_not() {
         let found = check_text(
-            "compiler/src/unit.rs",
+            "compiler/src/network/unit.rs",
             "//! Unit.\nlet now = Instant::now();\n// never Instant::now\n",
         );
         assert_eq!(found.len(), 1, "{found:?}");
-        assert_eq!(found[0].place, "compiler/src/unit.rs:2");
+        assert_eq!(found[0].place, "compiler/src/network/unit.rs:2");
         let clock = "//! Unit.\nlet now = Instant::now();\n";
-        assert_eq!(check_text("compiler/src/unit/tests.rs", clock), []);
+        assert_eq!(check_text("compiler/src/network/unit/tests.rs", clock), []);
         let longer_word = "//! Unit.\nuse operand::X;\n";
-        assert_eq!(check_text("compiler/src/unit.rs", longer_word), []);
+        assert_eq!(check_text("compiler/src/network/unit.rs", longer_word), []);
     }
 }

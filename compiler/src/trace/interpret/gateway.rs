@@ -7,9 +7,9 @@ use std::sync::Arc;
 use weft_expr::{Mac, Packet, PortSymbol, Symbol};
 
 use super::{Event, Outlet, Place, Run, Trace, bare, entering};
-use crate::gateway_port::flow::is_held;
-use crate::logical_flow::DatapathRef;
-use crate::node::NodeName;
+use crate::edge::gateway_port::flow::is_held;
+use crate::network::node::NodeName;
+use crate::output::logical_flow::DatapathRef;
 use crate::pipeline::Stage;
 
 impl Run<'_> {

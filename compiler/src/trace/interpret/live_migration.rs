@@ -1,5 +1,5 @@
 //! The steps of the interpreter for a port that is on two nodes while it
-//! [migrates](crate::live_migration).
+//! [migrates](crate::guest::live_migration).
 //!
 //! Only the target's switch knows whether the machine has announced itself. A trace assumes that it
 //! has not.
@@ -7,8 +7,8 @@
 use weft_expr::{Packet, PortSymbol};
 
 use super::{Event, Outlet, Place, Run, Trace};
-use crate::logical_flow::DatapathRef;
-use crate::node::NodeName;
+use crate::network::node::NodeName;
+use crate::output::logical_flow::DatapathRef;
 
 impl Run<'_> {
     /// Returns the other end of a port for the packets on `node`.

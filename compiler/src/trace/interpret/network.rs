@@ -8,8 +8,8 @@ use std::sync::Arc;
 use weft_expr::{Mac, Packet, Pipeline, Sets};
 
 use super::{Connections, CtState, Trace};
-use crate::logical_flow::{DatapathRef, LogicalFlow, Owner};
-use crate::node::NodeName;
+use crate::network::node::NodeName;
+use crate::output::logical_flow::{DatapathRef, LogicalFlow, Owner};
 use crate::pipeline::Stage;
 
 /// The network that packets cross.

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use weft_expr::{Mac, NoSets, Sets, parse_actions, parse_match};
 
 use super::*;
-use crate::logical_flow::{Datapath, Scope};
+use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::DatapathKind;
 
 struct Fixture {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use weft_expr::{Action, Backend, Pipeline, Replacement};
 
-use crate::logical_flow::LogicalFlow;
-use crate::node::NodeName;
+use crate::network::node::NodeName;
+use crate::output::logical_flow::LogicalFlow;
 use crate::pipeline::Stage;
 
 /// An event on the path of a packet.

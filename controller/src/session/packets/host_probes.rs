@@ -6,7 +6,7 @@
 //!                          └── at once, with a ping ──────────┘           └─▶ MISSES in a row: the host does not answer
 //! ```
 //!
-//! `compiler/src/host_probe.rs` has the flows and the packets.
+//! `compiler/src/punts/host_probe.rs` has the flows and the packets.
 //!
 //! Invariants: a busy controller or switch is not a silent host. A probe counts as missed only if
 //! the switch has returned its copy, which takes the same path as the answer. Misses are counted

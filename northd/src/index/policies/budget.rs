@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use super::Entry;
 use super::named_ports::NamedPorts;
-use super::spec::{PORT_FLOWS, Peer, Port, Rule, Spec};
-use crate::index::labels::PodSelector;
+use super::spec::{PORT_FLOWS, Peer, Port, Rule};
+use crate::index::workloads::labels::PodSelector;
 
 /// The sum of estimated flows for each namespace, including policies that do not fit.
 #[derive(Debug, Default)]
@@ -50,7 +50,7 @@ impl Entry {
     /// Estimates the flows that this policy needs on a node, given the pods that exist now.
     ///
     /// A named port, such as `http`, can have a different number in each pod, and then its ACL is
-    /// repeated. [`Spec::flows`] counts the first number. This function adds the other numbers that
+    /// repeated. `Spec::flows` counts the first number. This function adds the other numbers that
     /// occur in pods of `namespace`.
     pub(super) fn estimate(&self, namespace: &str, named_ports: &NamedPorts) -> usize {
         let written = self.spec.flows();

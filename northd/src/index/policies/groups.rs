@@ -21,12 +21,12 @@ use weft_schema::{RowId, keys};
 
 use super::spec::Peer;
 use crate::index::cluster::Cluster;
-use crate::index::id::{InterfaceId, PodId, PortId, TENANT_INTERFACE};
-use crate::index::labels::{Labels, SelectorId};
-use crate::index::migration;
-use crate::index::object::Pod;
-use crate::index::protocol::Protocol;
+use crate::index::objects::id::{InterfaceId, PodId, PortId, TENANT_INTERFACE};
+use crate::index::objects::object::Pod;
+use crate::index::objects::protocol::Protocol;
 use crate::index::row::{Row, owned};
+use crate::index::topology::migration;
+use crate::index::workloads::labels::{Labels, SelectorId};
 
 /// The conditions that define the members of a group. The row's UUID and name are derived from
 /// them.

@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::groups::{Groups, NamedPort};
-use crate::index::id::{PodId, PolicyId};
-use crate::index::labels::{Labels, SelectorId};
-use crate::index::protocol::Protocol;
+use crate::index::objects::id::{PodId, PolicyId};
+use crate::index::objects::protocol::Protocol;
+use crate::index::workloads::labels::{Labels, SelectorId};
 
 /// The named ports of the pods of each selector that a policy with named ports uses.
 #[derive(Debug, Default)]

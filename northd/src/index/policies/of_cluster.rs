@@ -25,10 +25,10 @@ use self::written::{WrittenPeer, WrittenPort, WrittenProtocol, WrittenRule};
 use super::rules::{STEPS, steps_of};
 use super::spec::{Action, Peer, Port, Rank, Reading, Rule, Spec};
 use crate::diagnostic::Diagnostic;
-use crate::index::id::{PolicyId, PolicyKind};
-use crate::index::labels::{LabelSelector, PodSelector};
-use crate::index::object::ClusterPolicy;
-use crate::index::protocol::{Protocol, port_number};
+use crate::index::objects::id::{PolicyId, PolicyKind};
+use crate::index::objects::object::ClusterPolicy;
+use crate::index::objects::protocol::{Protocol, port_number};
+use crate::index::workloads::labels::{LabelSelector, PodSelector};
 
 /// Parses a policy. Each returned problem names an invalid field, and what happens because of it.
 pub(super) fn read(id: &PolicyId, policy: &ClusterPolicy) -> (Spec, Vec<Diagnostic>) {

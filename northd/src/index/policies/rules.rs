@@ -44,10 +44,10 @@ use super::named_ports::NamedPorts;
 use super::spec::{Action, Peer, Port, Rank, Rule};
 use super::{Entry, Selectors};
 use crate::index::cluster::Cluster;
-use crate::index::id::{PolicyId, PolicyKind};
-use crate::index::labels::{PodSelector, SelectorId};
-use crate::index::protocol::Protocol;
+use crate::index::objects::id::{PolicyId, PolicyKind};
+use crate::index::objects::protocol::Protocol;
 use crate::index::row::owned;
+use crate::index::workloads::labels::{PodSelector, SelectorId};
 
 /// An ACL row, with the port groups that must exist for it.
 pub(super) struct Acl {

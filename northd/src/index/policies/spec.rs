@@ -20,10 +20,10 @@ use weft_schema::internal::domain_name::Pattern;
 pub(super) use self::flows::PORT_FLOWS;
 use self::flows::RULE_FLOWS;
 use crate::diagnostic::Diagnostic;
-use crate::index::id::PolicyId;
-use crate::index::labels::{LabelSelector, PodSelector};
-use crate::index::protocol::{Protocol, port_number};
+use crate::index::objects::id::PolicyId;
+use crate::index::objects::protocol::{Protocol, port_number};
 use crate::index::settings::overlap;
+use crate::index::workloads::labels::{LabelSelector, PodSelector};
 
 /// A parsed policy of any kind.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -24,9 +24,9 @@ use ipnet::IpNet;
 
 use super::spec::{Action, Peer, Rule, Spec};
 use crate::index::cluster::Cluster;
-use crate::index::id::NetworkId;
+use crate::index::ipam::span::Span;
+use crate::index::objects::id::NetworkId;
 use crate::index::settings::overlap;
-use crate::index::span::Span;
 
 /// Returns the rules adapted to `router`. They are unchanged unless it belongs to a tenant.
 pub(super) fn rules_on<'a>(

@@ -9,10 +9,10 @@ use weft_schema::{RowId, keys};
 
 use super::EgressLists;
 use crate::index::cluster::Cluster;
-use crate::index::hosts;
-use crate::index::id::NetworkId;
+use crate::index::objects::id::NetworkId;
 use crate::index::row::{Row, owned, router_mac, switch_side_id};
 use crate::index::services::{GroupId, ServiceRows};
+use crate::index::topology::hosts;
 
 /// The switch of a network, if the network exists.
 pub(super) fn switch(

@@ -10,10 +10,10 @@ use weft_schema::nb::LogicalSwitchPort;
 
 use super::{network, tenant};
 use crate::index::cluster::Cluster;
-use crate::index::id::{InterfaceId, NetworkId, PodId, PortId, TENANT_INTERFACE};
-use crate::index::identity::Digest;
-use crate::index::machines;
+use crate::index::objects::id::{InterfaceId, NetworkId, PodId, PortId, TENANT_INTERFACE};
 use crate::index::row::{Row, owned, router_mac};
+use crate::index::workloads::identity::Digest;
+use crate::index::workloads::machines;
 
 /// The port of an interface, if it exists. The first port of a machine comes with DHCP options.
 pub(super) fn port(

@@ -17,7 +17,7 @@ use uuid::Uuid;
 use weft_schema::nb::LogicalRouterStaticRoute;
 
 use crate::index::cluster::Cluster;
-use crate::index::id::{NetworkId, PortId};
+use crate::index::objects::id::{NetworkId, PortId};
 use crate::index::row::{Row, owned};
 
 /// The shown addresses of a port's pod, each with the port's own address of that family. Empty

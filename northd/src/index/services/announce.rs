@@ -17,12 +17,12 @@ use weft_schema::keys;
 
 use super::claim::Rank;
 use crate::diagnostic::{Diagnostic, ObjectRef};
-use crate::index::bgp::Selected;
-use crate::index::holders::{Announced, Audience, Holders};
-use crate::index::hosts::Hosts;
-use crate::index::id::{ServiceId, Way};
-use crate::index::pools::Announcers;
+use crate::index::edge::bgp::Selected;
+use crate::index::edge::holders::{Announced, Audience, Holders};
+use crate::index::edge::pools::Announcers;
+use crate::index::objects::id::{ServiceId, Way};
 use crate::index::problems::{Problems, Subject};
+use crate::index::topology::hosts::Hosts;
 
 /// The wishes of all Services.
 #[derive(Debug, Default)]

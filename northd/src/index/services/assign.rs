@@ -21,10 +21,10 @@ use weft_schema::{host_ports, service::NODE_PORTS};
 use super::claim::{Claim, Claims, Origin};
 use super::sharing::Sharer;
 use super::spec::{Family, NodePort, Port, Source, Spec};
-use crate::index::choice::{address_at, choose};
-use crate::index::id::ServiceId;
-use crate::index::pools::Pool;
-use crate::index::protocol::Protocol;
+use crate::index::edge::pools::Pool;
+use crate::index::ipam::choice::{address_at, choose};
+use crate::index::objects::id::ServiceId;
+use crate::index::objects::protocol::Protocol;
 use crate::index::settings::Settings;
 
 /// Addresses and node ports that were assigned to a Service.

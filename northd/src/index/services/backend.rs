@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use super::endpoint::Endpoint;
 use super::spec::Target;
-use crate::index::object::Pod;
-use crate::index::protocol::Protocol;
+use crate::index::objects::object::Pod;
+use crate::index::objects::protocol::Protocol;
 
 /// A pod that can be an endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -13,8 +13,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::ingress::Tenure;
-use crate::index::id::ServiceId;
-use crate::index::protocol::Protocol;
+use crate::index::objects::id::ServiceId;
+use crate::index::objects::protocol::Protocol;
 
 /// Something that Services compete for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

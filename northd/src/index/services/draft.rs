@@ -36,9 +36,9 @@ use super::spec::{Distribution, Family, Policy, Port, Spec};
 use super::{Backend, Entry, Services};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::cluster::Cluster;
-use crate::index::id::{PodId, ServiceId};
-use crate::index::pools::Announcers;
-use crate::index::protocol::Protocol;
+use crate::index::edge::pools::Announcers;
+use crate::index::objects::id::{PodId, ServiceId};
+use crate::index::objects::protocol::Protocol;
 
 /// The inputs for the rows of one Service, and the problems found so far.
 struct Draft<'a> {

@@ -23,7 +23,7 @@ use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
-use crate::index::annotations::{LOAD_BALANCER_IP, METALLB_ADDRESSES};
+use crate::index::objects::annotations::{LOAD_BALANCER_IP, METALLB_ADDRESSES};
 
 /// Path of the field with a Service's load balancer addresses. A [`Note`](crate::index::Note) with
 /// this key lists the addresses that weft should write there, separated by commas. An empty note

@@ -12,8 +12,8 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use weft_schema::service::NODE_PORTS;
 
 use crate::index::Index;
-use crate::index::id::{PodId, ServiceId};
-use crate::index::protocol::{Protocol, port_number};
+use crate::index::objects::id::{PodId, ServiceId};
+use crate::index::objects::protocol::{Protocol, port_number};
 
 /// A destination and port to which a traced packet can be sent.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use super::backend::Backend;
 use super::endpoint::{self, Endpoints};
 use crate::index::cluster::Cluster;
-use crate::index::id::{NetworkId, PodId};
+use crate::index::objects::id::{NetworkId, PodId};
 
 impl Cluster<'_> {
     /// Returns the router on which the Services of a namespace are served.

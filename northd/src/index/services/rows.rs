@@ -16,7 +16,7 @@ use weft_schema::internal::SERVICE_NETWORKS;
 use weft_schema::nb::{LoadBalancer, LoadBalancerGroup};
 use weft_schema::{RowId, keys, service};
 
-use crate::index::id::ServiceId;
+use crate::index::objects::id::ServiceId;
 use crate::index::row::Row;
 use crate::index::settings::Settings;
 

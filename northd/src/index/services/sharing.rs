@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use super::claim::{Claim, Claims};
 use super::spec::Spec;
-use crate::index::id::ServiceId;
+use crate::index::objects::id::ServiceId;
 
 /// A Service that wants an external address.
 pub(super) struct Sharer<'a> {

@@ -11,9 +11,9 @@ use k8s_openapi::api::discovery::v1 as discovery;
 
 use super::endpoint::{self, Endpoint, Endpoints};
 use super::spec::{Family, Port, is_of_a_host};
-use crate::index::id::ServiceId;
-use crate::index::object::namespace_of;
-use crate::index::protocol::{Protocol, port_number};
+use crate::index::objects::id::ServiceId;
+use crate::index::objects::object::namespace_of;
+use crate::index::objects::protocol::{Protocol, port_number};
 
 /// All EndpointSlices.
 #[derive(Debug, Default)]

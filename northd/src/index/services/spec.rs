@@ -17,9 +17,9 @@ use std::sync::Arc;
 use ipnet::IpNet;
 
 use super::ingress::Tenure;
-use crate::index::labels::LabelSet;
-use crate::index::pools::Pool;
-use crate::index::protocol::Protocol;
+use crate::index::edge::pools::Pool;
+use crate::index::objects::protocol::Protocol;
+use crate::index::workloads::labels::LabelSet;
 
 pub(super) use self::read::read;
 

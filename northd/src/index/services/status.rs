@@ -19,8 +19,8 @@ use super::{Entry, Services};
 use crate::diagnostic::ObjectRef;
 use crate::index::cluster::Cluster;
 use crate::index::config::Records;
-use crate::index::id::ServiceId;
-use crate::index::record::Note;
+use crate::index::ipam::record::Note;
+use crate::index::objects::id::ServiceId;
 
 /// The parts of a Service's status that the index uses, and its UID.
 #[derive(Debug, Default)]

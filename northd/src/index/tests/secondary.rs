@@ -3,7 +3,7 @@
 use weft_schema::keys;
 
 use super::*;
-use crate::index::annotations::{NETWORK_STATUS, NETWORKS};
+use crate::index::objects::annotations::{NETWORK_STATUS, NETWORKS};
 
 fn network(name: &str, config: &str) -> Object {
     Object::Network(Box::new(NetworkDefinition {

@@ -21,12 +21,12 @@ use weft_schema::{RowId, keys, node_health};
 
 use super::vip::{Clients, View, Vip, node_port_address};
 use super::{Draft, health_claim};
-use crate::index::hosts::health_vip;
-use crate::index::protocol::Protocol;
+use crate::index::objects::protocol::Protocol;
 use crate::index::row::owned;
 use crate::index::services::endpoint::{self, Endpoints};
 use crate::index::services::rows::{GroupId, GroupedRow, hairpin_option};
 use crate::index::services::spec::{Family, Policy};
+use crate::index::topology::hosts::health_vip;
 
 impl Draft<'_> {
     /// Returns all rows of the Service. `endpoints` has one entry for each of its ports.

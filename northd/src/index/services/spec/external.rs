@@ -13,7 +13,7 @@ use k8s_openapi::api::core::v1 as core;
 
 use super::reading::Reading;
 use super::{Address, External, Source};
-use crate::index::annotations::{self, LOAD_BALANCER_IP, METALLB_ADDRESSES};
+use crate::index::objects::annotations::{self, LOAD_BALANCER_IP, METALLB_ADDRESSES};
 use crate::index::services::ingress::{INGRESS, Ingress, LOAD_BALANCER_CLASS, is_proxy};
 
 /// The load balancer addresses of a Service.

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use super::reading::Reading;
 use super::{External, Family, Source, without};
-use crate::index::annotations::{self, METALLB_POOL, METALLB_SHARING};
-use crate::index::pools::Pool;
+use crate::index::edge::pools::Pool;
+use crate::index::objects::annotations::{self, METALLB_POOL, METALLB_SHARING};
 
 impl<'a> Reading<'a> {
     /// Returns the first of these annotations that has a value, with that value. Unless weft

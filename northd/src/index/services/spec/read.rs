@@ -14,8 +14,8 @@ use super::external::Balancer;
 use super::reading::Reading;
 use super::{Address, Distribution, Family, NodePort, Policy, Port, Spec, Target};
 use crate::diagnostic::{Diagnostic, ObjectRef};
-use crate::index::pools::{Applicant, Pool};
-use crate::index::protocol::{Protocol, port_number};
+use crate::index::edge::pools::{Applicant, Pool};
+use crate::index::objects::protocol::{Protocol, port_number};
 use crate::index::services::ingress::Ingress;
 use crate::index::settings::Settings;
 

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1 as core;
 
 use super::{Address, is_of_a_host};
 use crate::diagnostic::{Diagnostic, ObjectRef};
-use crate::index::pools::{Applicant, Pool};
+use crate::index::edge::pools::{Applicant, Pool};
 use crate::index::settings::Settings;
 
 /// The state of parsing one Service: its name, and the problems found so far.

@@ -6,7 +6,7 @@ use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
 
 use super::reading::Reading;
-use crate::index::annotations;
+use crate::index::objects::annotations;
 
 impl Reading<'_> {
     /// Returns the valid networks of `spec.loadBalancerSourceRanges`, or else of the older

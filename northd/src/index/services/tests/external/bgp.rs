@@ -8,7 +8,7 @@ use weft_schema::internal::holder::ROUTED_ADDRESSES;
 
 use super::*;
 use crate::index::Row;
-use crate::index::bgp::{Origin, RouteTable};
+use crate::index::edge::bgp::{Origin, RouteTable};
 
 /// An index with the pool 198.18.0.0/28 and a Service in it, and what its routers know.
 struct Routers {

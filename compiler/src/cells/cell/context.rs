@@ -1,0 +1,302 @@
+//! State that the computations of all cells share: options, the numbers that rows are assigned,
+//! locations of addresses, and counters.
+//!
+//! Cells contribute to it, and other cells change as a result. For example, a row requests a
+//! number, and the cell with its number is set. Or a port contributes its address and node, and the
+//! location prefixes of its router change.
+//!
+//! Must not: depend on the order of contributions.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rustc_hash::FxHashMap;
+use uuid::Uuid;
+
+use super::{Emission, Holding, Key, Value};
+use crate::cells::cell;
+use crate::cells::key_table::KeyTable;
+use crate::edge::holder::model::{HolderGroup, Watch, Watches};
+use crate::engine::Consequence;
+use crate::input::Options;
+use crate::network::model::{Fact, LocationChange, Locations};
+use crate::network::node::NodeName;
+use crate::output::compilation::unit::{PlacedUnit, Unit};
+use crate::output::logical_flow::NodeSet;
+use crate::output::lowering::CONJUNCTIONS_MAX;
+use crate::pipeline::{BALANCER_SETS, DatapathKey, GroupId, PortKey, meter, zone};
+use crate::policy::mirror::model::Tunnels;
+use crate::trace::index::UnitIndex;
+
+/// See the [module](self).
+#[derive(Debug)]
+pub(crate) struct Context {
+    pub(crate) options: Options,
+    datapath_keys: KeyTable,
+    /// By datapath.
+    port_keys: FxHashMap<Uuid, KeyTable>,
+    set_numbers: KeyTable,
+    group_numbers: KeyTable,
+    zone_numbers: KeyTable,
+    gateway_zone_numbers: KeyTable,
+    conjunction_numbers: KeyTable,
+    term_numbers: KeyTable,
+    rule_numbers: KeyTable,
+    holder_numbers: KeyTable,
+    gateway_numbers: KeyTable,
+    /// By router.
+    locations: FxHashMap<Uuid, Locations>,
+    pub(crate) units: UnitIndex,
+    /// Units that are placed differently since this was last taken.
+    pub(crate) replaced: Vec<Replaced>,
+    /// Layers with other nodes since this was last taken. `None` if no unit uses the layer now.
+    pub(crate) layer_nodes: BTreeMap<Arc<NodeSet>, Option<Arc<[NodeName]>>>,
+    /// Changed since this was last taken.
+    pub(crate) holders: HolderChanges,
+    /// Changed since this was last taken. `None` unless the caller follows them.
+    pub(crate) assignments: Option<Assignments>,
+    /// Number of units that were compiled since this was last taken.
+    pub(crate) units_compiled: usize,
+    /// Number of flows that were encoded since this was last taken.
+    pub(crate) flows_encoded: usize,
+}
+
+/// A unit that is placed differently now.
+#[derive(Debug)]
+pub(crate) struct Replaced {
+    pub(crate) unit: Unit,
+    pub(crate) old: Option<Arc<PlacedUnit>>,
+    pub(crate) new: Option<Arc<PlacedUnit>>,
+}
+
+/// Changes for the controller that are no flows. `None` stands for a removal.
+#[derive(Debug, Default)]
+pub struct HolderChanges {
+    /// Groups of candidates, by their row.
+    pub groups: BTreeMap<Uuid, Option<Arc<HolderGroup>>>,
+    /// The watches of nodes.
+    pub watches: BTreeMap<NodeName, Option<Arc<Watches>>>,
+    /// The nodes that run the session of a `BFD` row.
+    pub next_hops: BTreeMap<Uuid, Option<Vec<NodeName>>>,
+    /// The tunnels that nodes need for mirrors.
+    pub mirrors: BTreeMap<NodeName, Option<Arc<Tunnels>>>,
+}
+
+/// Changes of the keys and nodes that the compiler assigns. `None` stands for a removal.
+#[derive(Debug, Default)]
+pub struct Assignments {
+    /// Keys of switches and routers.
+    pub datapaths: BTreeMap<Uuid, Option<u32>>,
+    /// Keys of ports, by the port and the datapath that lists it.
+    pub ports: BTreeMap<(Uuid, Uuid), Option<u32>>,
+    /// Nodes of routers that are on one node alone, and the preferred nodes of external ports.
+    pub residences: BTreeMap<Uuid, Option<NodeName>>,
+}
+
+/// A contribution of a cell to the [`Context`].
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Contribution {
+    /// A datapath needs a key.
+    Datapath(Uuid),
+    /// A port of a datapath needs a key.
+    Port(Uuid, Uuid),
+    /// A set of load balancers needs a number.
+    Set(Uuid),
+    /// A group of buckets needs a number.
+    Group(Uuid),
+    /// A router needs conntrack zones.
+    Zone(Uuid),
+    /// A router with a gateway port needs them.
+    GatewayZone(Uuid),
+    /// A conjunctive match needs a number.
+    Conjunction(Uuid),
+    /// A term of an access control rule needs a number.
+    Term(Uuid),
+    /// A row with a meter, a policy of a router or a chain of policies needs a number.
+    Rule(Uuid),
+    /// A group of candidates needs a number.
+    HolderGroup(Uuid),
+    /// A gateway needs a number.
+    Gateway(Uuid),
+    /// A fact about the addresses of a router's domain.
+    Fact(Uuid, Fact),
+}
+
+impl Context {
+    pub(crate) fn new(options: Options) -> Context {
+        Context {
+            options,
+            datapath_keys: KeyTable::new(DatapathKey::COUNT),
+            port_keys: FxHashMap::default(),
+            set_numbers: KeyTable::new(BALANCER_SETS),
+            group_numbers: KeyTable::new(GroupId::BALANCERS),
+            zone_numbers: KeyTable::new(zone::TRANSLATING_ROUTERS),
+            gateway_zone_numbers: KeyTable::new(zone::GATEWAY_ROUTERS),
+            conjunction_numbers: KeyTable::new(CONJUNCTIONS_MAX),
+            term_numbers: KeyTable::new(CONJUNCTIONS_MAX),
+            rule_numbers: KeyTable::new(meter::BANDWIDTHS),
+            holder_numbers: KeyTable::new(GroupId::HOLDERS),
+            gateway_numbers: KeyTable::new(Watch::COUNT.into()),
+            holders: HolderChanges::default(),
+            assignments: None,
+            locations: FxHashMap::default(),
+            units: UnitIndex::default(),
+            replaced: Vec::new(),
+            layer_nodes: BTreeMap::new(),
+            units_compiled: 0,
+            flows_encoded: 0,
+        }
+    }
+
+    /// Adds a contribution or removes it. Returns the changes of other cells.
+    pub(crate) fn change(
+        &mut self,
+        contribution: &Contribution,
+        is_added: bool,
+    ) -> Vec<Consequence<Context>> {
+        let number = |table: &mut KeyTable, row| table.change(row, is_added);
+        match contribution {
+            Contribution::Datapath(datapath) => {
+                let numbers = number(&mut self.datapath_keys, *datapath);
+                if let Some(assignments) = &mut self.assignments {
+                    assignments.datapaths.extend(&numbers);
+                }
+                assign(numbers, cell::DatapathNumber)
+            }
+            Contribution::Port(datapath, port) => {
+                let new = || KeyTable::new(u32::from(PortKey::COUNT));
+                let table = self.port_keys.entry(*datapath).or_insert_with(new);
+                let numbers = number(table, *port);
+                if table.is_empty() {
+                    self.port_keys.remove(datapath);
+                }
+                if let Some(assignments) = &mut self.assignments {
+                    let keys = numbers.iter().map(|(port, key)| ((*port, *datapath), *key));
+                    assignments.ports.extend(keys);
+                }
+                assign(numbers, |port| cell::PortNumber(*datapath, port))
+            }
+            Contribution::Set(set) => assign(number(&mut self.set_numbers, *set), cell::SetNumber),
+            Contribution::Group(group) => {
+                assign(number(&mut self.group_numbers, *group), cell::GroupNumber)
+            }
+            Contribution::Zone(router) => {
+                assign(number(&mut self.zone_numbers, *router), cell::ZoneNumber)
+            }
+            Contribution::GatewayZone(router) => assign(
+                number(&mut self.gateway_zone_numbers, *router),
+                cell::GatewayZoneNumber,
+            ),
+            Contribution::Conjunction(conjunction) => assign(
+                number(&mut self.conjunction_numbers, *conjunction),
+                cell::ConjunctionNumber,
+            ),
+            Contribution::Term(term) => {
+                assign(number(&mut self.term_numbers, *term), cell::TermNumber)
+            }
+            Contribution::Rule(rule) => {
+                assign(number(&mut self.rule_numbers, *rule), cell::RuleNumber)
+            }
+            Contribution::HolderGroup(group) => {
+                assign(number(&mut self.holder_numbers, *group), cell::HolderNumber)
+            }
+            Contribution::Gateway(gateway) => assign(
+                number(&mut self.gateway_numbers, *gateway),
+                cell::GatewayNumber,
+            ),
+            Contribution::Fact(router, fact) => {
+                let locations = self.locations.entry(*router).or_default();
+                let changes = locations.change(fact, is_added);
+                if locations.is_empty() {
+                    self.locations.remove(router);
+                }
+                let changes = changes.into_iter();
+                changes
+                    .flat_map(|change| relocate(*router, change))
+                    .collect()
+            }
+        }
+    }
+
+    /// Records the changes of cells that the compiler or its caller has to act on.
+    pub(crate) fn replace(&mut self, key: &Key, old: Option<&Value>, new: Option<&Value>) {
+        if let (Key::Residence(router), Some(assignments)) = (key, &mut self.assignments) {
+            let node = new.and_then(cell::Residence::held).cloned();
+            assignments.residences.insert(*router, node);
+        }
+        if let (Key::ExternalNodes(port), Some(assignments)) = (key, &mut self.assignments) {
+            let nodes = new.and_then(cell::ExternalNodes::held);
+            assignments
+                .residences
+                .insert(*port, nodes.and_then(|it| it.first().cloned()));
+        }
+        if let Key::CompiledUnit(unit) = key {
+            let [old, new] = [old, new].map(|it| {
+                it.and_then(cell::CompiledUnit::held)
+                    .map_or(&[][..], |it| &it.trace_keys)
+            });
+            self.units.replace(unit, old, new);
+        }
+        if let Key::NodesOfLayer(set) = key {
+            let nodes = new.and_then(cell::NodesOfLayer::held).cloned();
+            self.layer_nodes.insert(Arc::clone(set), nodes);
+        }
+        if let Key::HolderGroup(group) = key {
+            let new = new.and_then(cell::HolderGroup::held).cloned();
+            self.holders.groups.insert(*group, new);
+        }
+        if let Key::NextHopSession(row) = key {
+            let new = new.and_then(cell::NextHopSession::held);
+            let nodes = new.map(|it| it.nodes.clone());
+            self.holders.next_hops.insert(*row, nodes);
+        }
+        if let Key::Watches(node) = key {
+            let new = new.and_then(cell::Watches::held).cloned();
+            self.holders.watches.insert(node.clone(), new);
+        }
+        if let Key::MirrorTunnels(node) = key {
+            let new = new.and_then(cell::MirrorTunnels::held).cloned();
+            self.holders.mirrors.insert(node.clone(), new);
+        }
+        if let Key::PlacedUnit(unit) = key {
+            self.replaced.push(Replaced {
+                unit: unit.clone(),
+                old: old.and_then(cell::PlacedUnit::held).cloned(),
+                new: new.and_then(cell::PlacedUnit::held).cloned(),
+            });
+        }
+    }
+}
+
+/// Sets the numbers of rows.
+fn assign<C: Holding<Value = u32>>(
+    numbers: BTreeMap<Uuid, Option<u32>>,
+    cell: impl Fn(Uuid) -> C,
+) -> Vec<Consequence<Context>> {
+    numbers
+        .into_iter()
+        .map(|(row, number)| Consequence::Set(cell(row).into(), number.map(C::hold)))
+        .collect()
+}
+
+/// Applies a changed location to the relations of a router.
+fn relocate(router: Uuid, change: LocationChange) -> Vec<Consequence<Context>> {
+    match change {
+        LocationChange::Prefix(prefix, node, is_added) => {
+            let unit = Unit::Location(router, node.clone());
+            let member = Emission::member(cell::LocationPrefixes(router, node), prefix);
+            let demand = Emission::demand(cell::PlacedUnit(unit));
+            match is_added {
+                true => vec![Consequence::Add(member), Consequence::Add(demand)],
+                false => vec![Consequence::Remove(demand), Consequence::Remove(member)],
+            }
+        }
+        LocationChange::Double(address, is_added) => {
+            let member = Emission::member(cell::DuplicateAddresses(router), address);
+            vec![match is_added {
+                true => Consequence::Add(member),
+                false => Consequence::Remove(member),
+            }]
+        }
+    }
+}

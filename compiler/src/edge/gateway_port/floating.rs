@@ -1,0 +1,172 @@
+//! Translates a floating address with `external_mac` on the node of its `logical_port`, so that its
+//! packets pass no gateway.
+//!
+//! ```text
+//!   out   lr_in_arp_resolve   from the inside address to the gateway port   eth.src = MAC; held here
+//!   in    lr_in_admission     to the MAC and the outside address            held here
+//! ```
+//!
+//! That node answers ARP and ND for the address, and resolves neighbours with it. The holder keeps
+//! the row's translations for packets from inside hosts to the address.
+//!
+//! Invariant: both directions of a connection pass the same node. If that cannot be ensured, the
+//! holder translates, with the router's MAC.
+
+use openflow_rs::Field;
+use uuid::Uuid;
+use weft_expr::{Action, Symbol, inport, outport};
+
+use super::flow::{datapath_of, is_held};
+use super::model::Floating;
+use crate::cells::cell::{self, Reader};
+use crate::network::model::Link;
+use crate::network::topology::connected_to;
+use crate::network::topology::disabled;
+use crate::network::topology::residence::{homes_of_port, split};
+use crate::network::unit::draft::{
+    Draft, cross, datapath_key, port_flow, port_key, tunnel_address, tunnel_to,
+};
+use crate::network::unit::location::{destined_to, sent_from};
+use crate::network::unit::{announce, neighbour, tunnel_entry};
+use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::pipeline::{DatapathKind, Stage, priority, register, table};
+use crate::policy::rule_match::again;
+use crate::routing::nat::model::{Nat, Others};
+use crate::routing::nat::row::{gateway_port, remark};
+
+/// Returns the node that translates a row. `None` if the holder does.
+pub(crate) fn read(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Floating> {
+    let row = reader.read(cell::NatRow(uuid)).cloned()?;
+    let nat = reader.read(cell::Nat(uuid)).cloned()?;
+    let (mac, name) = nat.floats.clone()?;
+    split(reader, nat.router)?;
+    let port = gateway_port(reader, &row, &nat).ok()??;
+    let Link::Switch { switch, .. } = reader.read(cell::RouterPort(port))?.link else {
+        return None;
+    };
+    if disabled::leads_to(reader, nat.router, nat.logical.addr()) {
+        return None;
+    }
+    let is_taken = !reader.is_empty(cell::MacClaims(switch, mac));
+    let is_taken = is_taken.then_some("a port of the outside switch has this MAC");
+    if let Some(reason) = is_taken.or_else(|| obstacle(reader, (uuid, &nat), port)) {
+        let message = format!("the router's holder translates, with its own MAC: {reason}");
+        reader.diagnose(remark(&row, &nat, "external_mac", message));
+        return None;
+    }
+    let Some(inside) = reader.first(cell::SwitchPortsNamed(name.clone())) else {
+        let message = format!("the router's holder translates: no port is named {name:?}");
+        reader.diagnose(remark(&row, &nat, "logical_port", message));
+        return None;
+    };
+    let node = reader.read(cell::Place(inside))?.node.clone();
+    reader.first(cell::Uplink(switch, node.clone()))?;
+    reader.put(cell::FloatingNodes(port), node.clone());
+    reader.put(cell::FloatingMac(port, mac), node.clone());
+    Some(Floating { port, node, mac })
+}
+
+/// Returns why some packets of the address would pass the holder.
+fn obstacle(
+    reader: &mut Reader<'_>,
+    (uuid, nat): (Uuid, &Nat),
+    port: Uuid,
+) -> Option<&'static str> {
+    let (router, inside) = (nat.router, nat.logical.addr());
+    let inside_port = connected_to(reader, router, inside);
+    let inside_port = inside_port.and_then(|it| reader.read(cell::RouterPort(it.port)).cloned());
+    let is_lost = |(side, claimed)| reader.first(cell::NatClaims(router, side, claimed));
+    let is_lost = nat
+        .claims()
+        .into_iter()
+        .map(is_lost)
+        .any(|it| it != Some(uuid));
+    Some(if nat.condition.is_some() || nat.others != Others::All {
+        "the row applies only to some packets"
+    } else if is_lost || !reader.is_empty(cell::RepliesFrom(router, inside)) {
+        "another translation or a load balancer has one of its addresses"
+    } else if connected_to(reader, router, nat.external).is_none_or(|it| it.port != port) {
+        "the address is in no network of the gateway port"
+    } else if inside_port.is_none_or(|it| !homes_of_port(reader, &it).is_empty()) {
+        "the inside address is on a switch with a localnet port, or behind another router"
+    } else {
+        return None;
+    })
+}
+
+/// Writes the flows that keep the packets of a row on its node, and bring others there.
+pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: &Nat, floating: &Floating) {
+    let Floating { port, node, mac } = floating;
+    let Some(router_port) = reader.read(cell::RouterPort(*port)).cloned() else {
+        return;
+    };
+    let Link::Switch {
+        switch,
+        port: side,
+        name,
+    } = &router_port.link
+    else {
+        return;
+    };
+    let here = Scope::At(node.clone());
+    let (gateway, hold) = (&router_port.name, || is_held().set(1u8));
+    let mut add = draft.flows(datapath_of(nat.router), &here);
+    let stage = Stage::LrInAdmission;
+    let to_address = Symbol::EthDst.is(*mac) & destined_to(nat.external.into());
+    let matches = inport(gateway.clone()) & is_held().is(0) & to_address;
+    add(
+        stage,
+        priority::TO_FLOATING,
+        matches,
+        vec![hold(), again(stage)],
+    );
+    let stage = Stage::LrInArpResolve;
+    let matches = outport(gateway.clone()) & is_held().is(0) & sent_from(nat.logical);
+    let actions = vec![hold(), Symbol::EthSrc.set(*mac), again(stage)];
+    add(stage, priority::FROM_FLOATING, matches, actions);
+    drop(add);
+    let own = (*mac, nat.external);
+    neighbour::ask_as(reader, draft, (*port, &router_port), node, own);
+    announce::of_port(reader, draft, (*switch, *side), node, [own]);
+
+    let on = |except| Scope::On {
+        nodes: NodeSet::Domain(nat.router),
+        except,
+    };
+    let found = vec![Action::outport(name.clone()), Action::Output];
+    let (outside, stage) = (DatapathRef::switch(*switch), Stage::LsInL2Lkup);
+    let matches = Symbol::EthDst.is(*mac);
+    draft.flows(Datapath::One(outside), &on(None))(stage, priority::KNOWN_MAC, matches, found);
+    // A packet that the router cannot translate, such as an invalid one, would circle.
+    let back = inport(name.clone()) & Symbol::EthDst.is(*mac);
+    draft.flows(Datapath::One(outside), &on(None))(
+        stage,
+        priority::ROUTER_TO_ITSELF,
+        back,
+        vec![Action::Drop],
+    );
+    let (Some(switch), Some(side), Some(router), Some(port), Some(address)) = (
+        datapath_key(reader, *switch),
+        port_key(reader, *switch, *side),
+        datapath_key(reader, nat.router),
+        port_key(reader, nat.router, *port),
+        tunnel_address(reader, node),
+    ) else {
+        return;
+    };
+    let to_mac = |actions| {
+        let mut flow = port_flow(table::OUTPUT, switch, side, actions);
+        flow.priority = priority::EGRESS_BY_SENDER;
+        flow.matches = flow.matches.exact(Field::EthDst, mac.to_bits());
+        flow
+    };
+    draft.physical(&here, to_mac(cross(router, port, DatapathKind::Router)));
+    // Other nodes drop the frames that a physical switch floods to them.
+    let (flags, outside) = (Field::Reg(register::FLAGS), register::FROM_OUTSIDE);
+    let tunnel = tunnel_entry::measured(reader, nat.router, tunnel_to(address));
+    for (origin, actions) in [(0, tunnel), (outside, Vec::new())] {
+        let mut flow = to_mac(actions);
+        flow.matches = flow.matches.masked(flags, origin, outside);
+        draft.physical(&on(Some(node.clone())), flow);
+    }
+}

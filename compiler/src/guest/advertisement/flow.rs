@@ -1,0 +1,90 @@
+//! The flow that copies a port's router solicitations to the controller, once for each router. Only
+//! the port's node has it. It also defines the port's periodic advertisements.
+//!
+//! The solicitation is still flooded, because a machine on the switch may be a router too. The
+//! flow's logical form describes the replies, for traces.
+
+use std::net::Ipv6Addr;
+
+use openflow_rs::{Action as OfAction, Field};
+use uuid::Uuid;
+use weft_expr::{Action, Predicate, Symbol, inport};
+use weft_schema::{Table as _, nb};
+
+use super::model::{Advertisement, TYPE};
+use crate::cells::cell::{self, Reader};
+use crate::network::model::address::link_local;
+use crate::network::unit::draft::{Draft, NewFlow, Target};
+use crate::network::unit::responder::to_asker;
+use crate::output::compilation::CompiledFlow;
+use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Scope};
+use crate::output::lowering::resubmit;
+use crate::pipeline::{Stage, priority, register, table};
+use crate::punts::packet::kind::{PortMeters, REQUESTS};
+
+/// Adds the flow of a switch port.
+pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
+    let port = reader.read(cell::SwitchPort(uuid)).cloned();
+    let place = reader.read(cell::Place(uuid)).cloned();
+    let (Some(port), Some(place)) = (port, place) else {
+        return;
+    };
+    let routers = reader.read(cell::Advertisers(port.switch)).cloned();
+    let mut punts = Vec::new();
+    let mut described = vec![
+        Action::next(),
+        Symbol::EthDst.copy_from(Symbol::EthSrc),
+        Symbol::Ip6Dst.copy_from(Symbol::Ip6Src),
+        Symbol::Icmp6Type.set(TYPE),
+    ];
+    for router in routers.as_deref().unwrap_or_default() {
+        let Some(it) = reader.read(cell::Advertisement(*router)) else {
+            continue;
+        };
+        punts.push(REQUESTS.action(place.ofport.get(), it.encode()));
+        described.push(Symbol::EthSrc.set(it.mac));
+        described.push(Symbol::Ip6Src.set(link_local(it.mac)));
+        described.extend(to_asker());
+    }
+    if punts.is_empty() {
+        return;
+    }
+    punts.push(resubmit(Stage::LsInL2Lkup.table()));
+    draft.own(nb::LogicalSwitchPort::NAME, uuid, &port.name);
+    let to_routers = Symbol::Ip6Dst.is(Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 2));
+    let flow = NewFlow {
+        datapath: Datapath::One(DatapathRef::switch(port.switch)),
+        stage: Stage::LsInArpRsp,
+        priority: priority::ADVERTISE,
+        matches: inport(port.name.clone()) & Predicate::NdRs & to_routers,
+        actions: described,
+        scope: &Scope::At(place.node),
+    };
+    draft.add_to(flow, Target::Controller(punts));
+}
+
+/// Returns true if the controller replies with advertisements to the packets of a flow.
+#[must_use]
+pub fn advertises(flow: &LogicalFlow) -> bool {
+    flow.stage == Stage::LsInArpRsp && flow.actions.contains(&Symbol::Icmp6Type.set(TYPE))
+}
+
+/// Returns the advertisements of a port's flow, and the actions that send one to that port. `None`
+/// for all other flows.
+#[must_use]
+pub fn advertisements_of(flow: &CompiledFlow) -> Option<(Vec<Advertisement>, Vec<OfAction>)> {
+    // Few flows have such a meter, and only those are decoded.
+    let flow = (PortMeters::with(flow.meter()?)? == REQUESTS).then(|| flow.flow())?;
+    let all = Vec::from_iter(flow.actions.iter().filter_map(|action| match action {
+        OfAction::Controller(it) => Advertisement::decode(&it.userdata),
+        _ => None,
+    }));
+    let value = |field| flow.matches.exact_value(field);
+    let port = value(Field::Reg(register::INPORT))?;
+    let actions = vec![
+        OfAction::set(Field::Metadata, value(Field::Metadata)?),
+        OfAction::set(Field::Reg(register::OUTPORT), port),
+        resubmit(table::OUTPUT),
+    ];
+    (!all.is_empty()).then_some((all, actions))
+}

@@ -1,0 +1,411 @@
+//! The binary trie from which [location prefixes](super) are read.
+//!
+//! A trie node stands for a prefix, and has two children for its halves. It counts the routes for
+//! exactly that prefix, and a leaf lists the ports that have its address. Each trie node also has a
+//! [`Sum`], which says on which cluster node the addresses below it are. The highest trie nodes
+//! with [`Sum::Node`] are the location prefixes.
+//!
+//! A sum depends on the longest route above the trie node. So a trie node stores one sum for each
+//! [`Decision`] that such a route can make, and a new short route recomputes no sum below itself.
+//!
+//! Invariant: every trie node except the root has a route, an owner or a child. Others are pruned.
+
+use rustc_hash::FxHashMap;
+use uuid::Uuid;
+
+use super::Fact;
+use crate::network::node::NodeName;
+
+/// A prefix of either family. `bits` is left-aligned, and 0 after the first `length` bits.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Prefix {
+    pub(super) bits: u128,
+    pub(super) length: u8,
+}
+
+impl Prefix {
+    const ROOT: Prefix = Prefix { bits: 0, length: 0 };
+
+    fn bit(self, at: u8) -> usize {
+        usize::from((self.bits >> (127 - at)) & 1 == 1)
+    }
+
+    fn child(self, side: usize) -> Prefix {
+        let bit = if side == 1 {
+            1 << (127 - self.length)
+        } else {
+            0
+        };
+        Prefix {
+            bits: self.bits | bit,
+            length: self.length + 1,
+        }
+    }
+}
+
+/// The kind of the longest route that covers an address.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Decision {
+    /// No route covers it.
+    NoRoute = 0,
+    /// A connected network. The packet goes to the node that has the address.
+    Connected = 1,
+    /// A static route that forwards, or a switched subnet.
+    Static = 2,
+    /// A static route that discards. A location prefix may cover such an address only if no port
+    /// has it.
+    Discarded = 3,
+}
+
+/// An address without a route counts as free if it differs from a port's address only in this many
+/// low bits. That is a /24 in IPv4, and a /120 in IPv6.
+const NEIGHBOURHOOD: u8 = 8;
+
+const DECISIONS: [Decision; 4] = [
+    Decision::NoRoute,
+    Decision::Connected,
+    Decision::Static,
+    Decision::Discarded,
+];
+
+/// Summary of the addresses below a trie node. *Free* addresses may be sent to any node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Sum {
+    /// Only free addresses.
+    Nothing,
+    /// Addresses on one cluster node, and otherwise only free ones. The number indexes
+    /// `Trie::names`.
+    Node(u32),
+    /// Addresses that normal routing must handle, and otherwise only free ones.
+    Static,
+    /// Addresses on several cluster nodes, or a mix of `Node` and `Static`. The prefix must be
+    /// split.
+    Many,
+}
+
+impl Sum {
+    fn with(self, other: Sum) -> Sum {
+        match (self, other) {
+            (Sum::Nothing, sum) | (sum, Sum::Nothing) => sum,
+            (left, right) if left == right => left,
+            _ => Sum::Many,
+        }
+    }
+}
+
+#[derive(Debug)]
+struct TrieNode {
+    /// Indexes in `Trie::nodes`. 0 means no child, because the root is never one.
+    children: [u32; 2],
+    connected: u32,
+    statics: u32,
+    discards: u32,
+    switched: u32,
+    /// The ports that have this address, each with the number of its cluster node. Sorted.
+    owners: Vec<(Uuid, u32)>,
+    /// The summary of this subtree for each [`Decision`] of the routes above it.
+    sums: [Sum; DECISIONS.len()],
+}
+
+impl TrieNode {
+    fn new() -> TrieNode {
+        TrieNode {
+            children: [0, 0],
+            connected: 0,
+            statics: 0,
+            discards: 0,
+            switched: 0,
+            owners: Vec::new(),
+            sums: [Sum::Nothing; DECISIONS.len()],
+        }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.children == [0, 0]
+            && self.connected == 0
+            && self.statics == 0
+            && self.discards == 0
+            && self.switched == 0
+            && self.owners.is_empty()
+    }
+
+    /// Returns the decision for this prefix: that of its own routes, or else the one from `above`.
+    /// Among its own routes, a switched subnet comes first, then a connected network, a static
+    /// route, and a route that discards.
+    fn decision(&self, above: Decision) -> Decision {
+        match (self.switched, self.connected, self.statics, self.discards) {
+            (0, 0, 0, 0) => above,
+            (0, 0, 0, _) => Decision::Discarded,
+            (0, 0, ..) | (1.., ..) => Decision::Static,
+            _ => Decision::Connected,
+        }
+    }
+
+    /// Returns whether the change only adds or removes a duplicate of a static route, and so
+    /// changes no decision.
+    fn is_repeated(&self, fact: &Fact, is_added: bool) -> bool {
+        let others = |count: u32| count > u32::from(!is_added);
+        match fact {
+            Fact::Static(_) => others(self.statics),
+            Fact::Discarded(_) => others(self.discards),
+            _ => false,
+        }
+    }
+
+    fn is_double(&self) -> bool {
+        let first = self.owners.first().map(|(row, _)| row);
+        self.owners.iter().any(|(row, _)| Some(row) != first)
+    }
+}
+
+/// The location prefixes that were added (`true`) or removed. `double` is set if the address has
+/// become a duplicate (`true`), or is no longer one.
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    pub(super) prefixes: Vec<(Prefix, NodeName, bool)>,
+    pub(super) double: Option<bool>,
+}
+
+/// A trie over addresses of `BITS` bits.
+#[derive(Debug)]
+pub(super) struct Trie<const BITS: u8> {
+    nodes: Vec<TrieNode>,
+    free: Vec<u32>,
+    names: Vec<NodeName>,
+    numbers: FxHashMap<NodeName, u32>,
+}
+
+impl<const BITS: u8> Default for Trie<BITS> {
+    fn default() -> Self {
+        Trie {
+            nodes: vec![TrieNode::new()],
+            free: Vec::new(),
+            names: Vec::new(),
+            numbers: FxHashMap::default(),
+        }
+    }
+}
+
+impl<const BITS: u8> Trie<BITS> {
+    pub(super) fn is_empty(&self) -> bool {
+        self.node(0).is_idle()
+    }
+
+    pub(super) fn change(&mut self, at: Prefix, fact: &Fact, is_added: bool) -> Changes {
+        if let Some(index) = self.find(at)
+            && self.node(index).is_repeated(fact, is_added)
+        {
+            // Skip the search for changed prefixes. Each cluster node has its own default route,
+            // and the search below a default route would visit all location prefixes.
+            self.note(index, fact, is_added);
+            return Changes::default();
+        }
+        let before = self.frontier(at);
+        let (path, known) = self.path(at);
+        let last = *path.last().expect("a path holds the root at least");
+        let was_double = self.node(last).is_double();
+        self.note(last, fact, is_added);
+        let is_double = self.node(last).is_double();
+        self.sum_up(&path, known, at);
+        let after = self.frontier(at);
+        let mut changes = Changes {
+            double: (was_double != is_double).then_some(is_double),
+            ..Changes::default()
+        };
+        for (prefix, number) in after
+            .iter()
+            .filter(|entry| before.binary_search(entry).is_err())
+        {
+            changes.prefixes.push((*prefix, self.name(*number), true));
+        }
+        for (prefix, number) in before
+            .iter()
+            .filter(|entry| after.binary_search(entry).is_err())
+        {
+            changes.prefixes.push((*prefix, self.name(*number), false));
+        }
+        changes
+    }
+
+    /// Returns the trie node of a prefix, if it exists.
+    fn find(&self, at: Prefix) -> Option<u32> {
+        (0..at.length).try_fold(0, |index, depth| {
+            Some(self.node(index).children[at.bit(depth)]).filter(|child| *child != 0)
+        })
+    }
+
+    /// Returns the trie nodes from the root to `at`, creating the missing ones. Also returns how
+    /// many of them existed before.
+    fn path(&mut self, at: Prefix) -> (Vec<u32>, usize) {
+        let mut path = Vec::with_capacity(usize::from(at.length) + 1);
+        path.push(0);
+        let mut known = 1;
+        let mut index = 0;
+        for depth in 0..at.length {
+            let side = at.bit(depth);
+            let mut child = self.node(index).children[side];
+            if child == 0 {
+                child = match self.free.pop() {
+                    Some(free) => free,
+                    None => {
+                        self.nodes.push(TrieNode::new());
+                        u32::try_from(self.nodes.len() - 1)
+                            .expect("fewer than 2^32 trie nodes fit in memory")
+                    }
+                };
+                self.node_mut(index).children[side] = child;
+            } else {
+                known += 1;
+            }
+            index = child;
+            path.push(index);
+        }
+        (path, known)
+    }
+
+    /// Adds a fact to a trie node, or removes it.
+    fn note(&mut self, index: u32, fact: &Fact, is_added: bool) {
+        let number = match fact {
+            Fact::At(_, node, _) | Fact::Host(_, node, _) => self.number(node),
+            _ => 0,
+        };
+        let node = self.node_mut(index);
+        if let Fact::At(.., row) | Fact::Host(.., row) = fact {
+            let owner = (*row, number);
+            match (node.owners.binary_search(&owner), is_added) {
+                (Ok(place) | Err(place), true) => {
+                    // Nearly every address has one owner.
+                    node.owners.reserve_exact(1);
+                    node.owners.insert(place, owner);
+                }
+                (Ok(place), false) => drop(node.owners.remove(place)),
+                (Err(_), false) => {}
+            }
+        }
+        let count = match fact {
+            Fact::Connected(_) | Fact::Host(..) => &mut node.connected,
+            Fact::Static(_) => &mut node.statics,
+            Fact::Discarded(_) => &mut node.discards,
+            Fact::Switched(_) => &mut node.switched,
+            Fact::At(..) => return,
+        };
+        *count = if is_added {
+            *count + 1
+        } else {
+            count.saturating_sub(1)
+        };
+    }
+
+    /// Recomputes the sums from the end of `path` towards the root, and prunes empty trie nodes.
+    /// Stops at the first unchanged sum. The trie nodes after the first `known` are new, and have
+    /// no old sum to compare.
+    fn sum_up(&mut self, path: &[u32], known: usize, at: Prefix) {
+        for (depth, index) in path.iter().enumerate().rev() {
+            let sums = DECISIONS.map(|above| self.sum(*index, depth, above));
+            let before = std::mem::replace(&mut self.node_mut(*index).sums, sums);
+            let is_idle = self.node(*index).is_idle();
+            if before == sums && depth < known && !is_idle {
+                return;
+            }
+            if let (true, Some(parent)) = (is_idle, depth.checked_sub(1)) {
+                let side = at.bit(u8::try_from(parent).expect("a path has 128 steps at most"));
+                self.node_mut(path[parent]).children[side] = 0;
+                self.free.push(*index);
+            }
+        }
+    }
+
+    fn sum(&self, index: u32, depth: usize, above: Decision) -> Sum {
+        let node = self.node(index);
+        let decision = node.decision(above);
+        let missing = match decision {
+            Decision::Static => Sum::Static,
+            // Addresses without a route must stay out of location prefixes, so that the sender's
+            // node reports the error. Those near a port are exempt. Otherwise each small network
+            // that is added would change the prefixes of its node on all nodes.
+            Decision::NoRoute if depth < usize::from(BITS - NEIGHBOURHOOD) => Sum::Static,
+            Decision::NoRoute | Decision::Connected | Decision::Discarded => Sum::Nothing,
+        };
+        if depth == usize::from(BITS) {
+            return match (decision, node.owners.first()) {
+                (Decision::Connected, Some((_, number))) => Sum::Node(*number),
+                (Decision::Discarded, Some(_)) => Sum::Static,
+                _ => missing,
+            };
+        }
+        let below = node.children.map(|child| match child {
+            0 => missing,
+            child => self.node(child).sums[decision as usize],
+        });
+        below[0].with(below[1])
+    }
+
+    /// Returns the location prefixes that a change at `at` can affect, sorted: those on its path,
+    /// next to the path, and below it.
+    fn frontier(&self, at: Prefix) -> Vec<(Prefix, u32)> {
+        let mut found = Vec::new();
+        self.collect(0, Prefix::ROOT, Decision::NoRoute, at, &mut found);
+        found
+    }
+
+    fn collect(
+        &self,
+        index: u32,
+        here: Prefix,
+        above: Decision,
+        at: Prefix,
+        found: &mut Vec<(Prefix, u32)>,
+    ) {
+        #[cfg(test)]
+        VISITS.set(VISITS.get() + 1);
+        let node = self.node(index);
+        match node.sums[above as usize] {
+            Sum::Nothing | Sum::Static => {}
+            Sum::Node(number) => found.push((here, number)),
+            Sum::Many => {
+                let decision = node.decision(above);
+                for side in [0, 1] {
+                    let child = node.children[side];
+                    if child == 0 {
+                        continue;
+                    }
+                    let below = here.child(side);
+                    if here.length >= at.length || at.bit(here.length) == side {
+                        self.collect(child, below, decision, at, found);
+                    } else if let Sum::Node(number) = self.node(child).sums[decision as usize] {
+                        // This is a sibling of the path, so nothing below it can change.
+                        found.push((below, number));
+                    }
+                }
+            }
+        }
+    }
+
+    fn number(&mut self, node: &NodeName) -> u32 {
+        if let Some(number) = self.numbers.get(node) {
+            return *number;
+        }
+        let number = u32::try_from(self.names.len()).expect("fewer than 2^32 nodes");
+        self.names.push(node.clone());
+        self.numbers.insert(node.clone(), number);
+        number
+    }
+
+    fn name(&self, number: u32) -> NodeName {
+        self.names[number as usize].clone()
+    }
+
+    fn node(&self, index: u32) -> &TrieNode {
+        &self.nodes[index as usize]
+    }
+
+    fn node_mut(&mut self, index: u32) -> &mut TrieNode {
+        &mut self.nodes[index as usize]
+    }
+}
+
+#[cfg(test)]
+thread_local! {
+    /// Number of trie nodes that this thread has searched for location prefixes.
+    pub(super) static VISITS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}

@@ -1,0 +1,49 @@
+//! Decides which nodes receive the *floods* of a switch: broadcast, multicast, and unicast frames
+//! to a MAC that the sender's node does not know.
+//!
+//! A flood sends one copy through the tunnel to each node with a port of the switch. Floods stay on
+//! the sender's node if the switch has multicast switched off, or spans too many nodes.
+//!
+//! Must not: put the list of nodes into the result. The groups of every node read it, and would all
+//! be recompiled whenever a node joins the switch.
+
+use uuid::Uuid;
+use weft_schema::internal::MULTICAST;
+
+use crate::cells::cell::{self, Reader};
+use crate::diagnostic::Diagnostic;
+use crate::network::model::FloodReach;
+use crate::output::compilation::unit::Unit;
+
+pub(crate) fn reach(reader: &mut Reader<'_>, switch: Uuid) -> Option<FloodReach> {
+    let row = reader.read(cell::SwitchRow(switch)).cloned()?;
+    if row
+        .external_ids
+        .get(MULTICAST)
+        .is_some_and(|it| it == "false")
+    {
+        return Some(FloodReach::OwnNode);
+    }
+    let nodes = reader.count(cell::NodesOfSwitch(switch));
+    if nodes > NODES_MAX {
+        reader.diagnose(Diagnostic {
+            table: "Logical_Switch",
+            uuid: switch,
+            name: row.name.clone(),
+            column: "ports",
+            message: format!(
+                "the ports are on more than {NODES_MAX} nodes, so broadcast and multicast stay on the sender's node; to accept that, annotate the namespace with weft.dev/multicast=false, or set external_ids:{MULTICAST}=false"
+            ),
+        });
+        return Some(FloodReach::OwnNode);
+    }
+    if nodes < 2 || !reader.is_empty(cell::LocalnetsOf(switch)) {
+        return Some(FloodReach::ListOfEachNode);
+    }
+    reader.demand(cell::PlacedUnit(Unit::shared_groups(switch)));
+    Some(FloodReach::SharedList)
+}
+
+/// Most nodes that a flood reaches. The actions for all copies have to fit into one flow of Open
+/// vSwitch's datapath.
+const NODES_MAX: usize = 800;

@@ -1,0 +1,486 @@
+//! Feeds northbound rows into the engine.
+//!
+//! Each row becomes an input cell. The engine computes only the cells that something needs, so a
+//! row also has *emissions*, which exist for as long as the row has its content:
+//!
+//! - It puts members into relations. These serve as indexes, such as "switch ports by name" or "the
+//!   switches that list this port".
+//! - It demands the cells that parse the row and compile its flows.
+//! - It requests numbers, such as the tunnel key of a datapath.
+//!
+//! Rows are not validated here. The demanded cells do that.
+
+use std::sync::Arc;
+
+use ipnet::IpNet;
+use rustc_hash::FxHashSet;
+use uuid::Uuid;
+use weft_schema::internal::holder::addresses_in;
+use weft_schema::internal::{PASSTHRU, SERVICE_NETWORKS, direct, vxlan};
+use weft_schema::{Table as _, keys, nb};
+
+use super::residence::chassis;
+use super::{router_port, switch_port, unserved};
+use crate::cells::cell::{self, Contribution, Emission, Holder, Holding, Key, Reader, Value};
+use crate::network::model::address;
+use crate::output::compilation::unit::Unit;
+use crate::policy::acl::model::{AddressSet, PortSet};
+use crate::service::balancer::model::set_of_row;
+
+/// Converts a change of the northbound database to the key and new value of an input cell.
+pub(crate) fn change_of(change: nb::Change) -> Option<(Key, Option<Value>)> {
+    use nb::Change;
+    Some(match change {
+        Change::LogicalSwitch(uuid, row) => input(cell::SwitchRow(uuid), row),
+        Change::LogicalSwitchPort(uuid, row) => input(cell::SwitchPortRow(uuid), row),
+        Change::LogicalRouter(uuid, row) => input(cell::RouterRow(uuid), row),
+        Change::LogicalRouterPort(uuid, row) => input(cell::RouterPortRow(uuid), row),
+        Change::LogicalRouterStaticRoute(uuid, row) => input(cell::RouteRow(uuid), row),
+        Change::LoadBalancer(uuid, row) => input(cell::BalancerRow(uuid), row),
+        Change::LoadBalancerGroup(uuid, row) => input(cell::BalancerGroupRow(uuid), row),
+        Change::LoadBalancerHealthCheck(uuid, row) => input(cell::HealthCheckRow(uuid), row),
+        Change::GatewayChassis(uuid, row) => input(cell::GatewayChassisRow(uuid), row),
+        Change::HaChassis(uuid, row) => input(cell::HaChassisRow(uuid), row),
+        Change::HaChassisGroup(uuid, row) => input(cell::HaChassisGroupRow(uuid), row),
+        Change::Nat(uuid, row) => input(cell::NatRow(uuid), row),
+        Change::StaticMacBinding(uuid, row) => input(cell::MacBindingRow(uuid), row),
+        Change::AddressSet(uuid, row) => input(cell::AddressSetRow(uuid), row),
+        Change::Acl(uuid, row) => input(cell::AclRow(uuid), row),
+        Change::PortGroup(uuid, row) => input(cell::PortGroupRow(uuid), row),
+        Change::Meter(uuid, row) => input(cell::MeterRow(uuid), row),
+        Change::MeterBand(uuid, row) => input(cell::MeterBandRow(uuid), row),
+        // Only this option is taken, so that the row's frequently changing counters recompute
+        // nothing.
+        Change::NbGlobal(_, row) => {
+            let is_set = row.is_some_and(|row| keys::is_true(&row.options, DEFAULT_DROP));
+            input(cell::DefaultDrop, is_set.then_some(true))
+        }
+    })
+}
+
+fn input<C: Holding>(cell: C, row: Option<C::Value>) -> (Key, Option<Value>) {
+    (cell.into(), row.map(C::hold))
+}
+
+/// Returns the emissions to add and those to remove when a row changes from `old` to `new`.
+pub(crate) fn difference(
+    old: Option<&Value>,
+    new: Option<&Value>,
+) -> (Vec<Emission>, Vec<Emission>) {
+    let (old_ports, new_ports) = (listed(old), listed(new));
+    // A list can have thousands of entries, of which few change. So compare the entries first, and
+    // build emissions only for the difference.
+    let (old_set, new_set): (FxHashSet<_>, FxHashSet<_>) =
+        (old_ports.iter().collect(), new_ports.iter().collect());
+    let (before, after) = (emissions(old), emissions(new));
+    let without = |all: &[Emission], others: &[Emission]| -> Vec<Emission> {
+        all.iter()
+            .filter(|emission| !others.contains(emission))
+            .cloned()
+            .collect()
+    };
+    let (mut added, mut removed) = match before.is_empty() {
+        true => (after, before),
+        false => (without(&after, &before), without(&before, &after)),
+    };
+    added.extend(
+        new_set
+            .difference(&old_set)
+            .flat_map(|entry| entry.emissions()),
+    );
+    removed.extend(
+        old_set
+            .difference(&new_set)
+            .flat_map(|entry| entry.emissions()),
+    );
+    (added, removed)
+}
+
+/// One entry of a list in a row, such as a port of a switch. The first field is the owner of the
+/// list, and the second is the entry.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Listed {
+    SwitchPort(Uuid, Uuid),
+    /// The same, if the switch has DNS records.
+    DnsClient(Uuid, Uuid),
+    /// The same, if the switch carries frames with a VLAN tag.
+    TaggedPort(Uuid, Uuid),
+    RouterPort(Uuid, Uuid),
+    Route(Uuid, Uuid),
+    Nat(Uuid, Uuid),
+    Policy(Uuid, Uuid),
+    Balancer(Holder, Uuid),
+    BalancerGroup(Holder, Uuid),
+    /// A group, and a load balancer in it.
+    BalancerOfGroup(Uuid, Uuid),
+    PortOfGroup(Uuid, Uuid),
+    AclOfGroup(Uuid, Uuid),
+    AclOfSwitch(Uuid, Uuid),
+    Qos(Uuid, Uuid),
+    ForwardingGroup(Uuid, Uuid),
+    /// A set of addresses, and one of them.
+    Address(Uuid, IpNet),
+}
+
+impl Listed {
+    fn emissions(self) -> Vec<Emission> {
+        match self {
+            Listed::SwitchPort(switch, port) => vec![
+                Emission::member(cell::SwitchesOf(port), switch),
+                Emission::Contribution(Contribution::Port(switch, port)),
+            ],
+            Listed::DnsClient(_, port) => {
+                vec![Emission::demand(cell::PlacedUnit(Unit::DnsQueries(port)))]
+            }
+            Listed::TaggedPort(switch, port) => {
+                let units = [Unit::TaggedSwitch(switch), Unit::TaggedPort(port)];
+                Vec::from(units.map(|unit| Emission::demand(cell::PlacedUnit(unit))))
+            }
+            Listed::RouterPort(router, port) => vec![
+                Emission::member(cell::RoutersOf(port), router),
+                Emission::Contribution(Contribution::Port(router, port)),
+            ],
+            Listed::Balancer(holder, balancer) => {
+                vec![Emission::member(cell::HoldersOf(balancer), holder)]
+            }
+            Listed::BalancerGroup(holder, group) => {
+                vec![Emission::member(cell::HoldersOfGroup(group), holder)]
+            }
+            Listed::BalancerOfGroup(group, balancer) => {
+                vec![Emission::member(cell::GroupsOf(balancer), group)]
+            }
+            Listed::PortOfGroup(group, port) => vec![
+                Emission::member(cell::GroupsOfPort(port), group),
+                Emission::demand(cell::GroupedPort(port)),
+            ],
+            Listed::AclOfGroup(group, acl) => {
+                vec![Emission::member(
+                    cell::OwnersOfAcl(acl),
+                    PortSet::Group(group),
+                )]
+            }
+            Listed::AclOfSwitch(switch, acl) => {
+                vec![Emission::member(
+                    cell::OwnersOfAcl(acl),
+                    PortSet::Switch(switch),
+                )]
+            }
+            Listed::Qos(switch, rule) => vec![
+                Emission::member(cell::SwitchesOfQos(rule), switch),
+                Emission::demand(cell::QosRule(rule)),
+                Emission::demand(cell::PlacedUnit(Unit::Qos(rule))),
+            ],
+            Listed::ForwardingGroup(switch, group) => vec![
+                Emission::member(cell::SwitchesOfForwarding(group), switch),
+                Emission::member(cell::Obstacles(switch), cell::Obstacle::Rule),
+                Emission::demand(cell::ForwardingClaims(group)),
+                Emission::demand(cell::PlacedUnit(Unit::ForwardingGroup(group))),
+            ],
+            Listed::Address(set, address) => {
+                let set = AddressSet::Named(set);
+                let part = AddressSet::part(address);
+                vec![
+                    Emission::member(cell::AddressesIn(set, part), address),
+                    Emission::demand(cell::PlacedUnit(Unit::AddressSet(set, part))),
+                ]
+            }
+            Listed::Nat(router, nat) => vec![Emission::member(cell::RoutersOfNat(nat), router)],
+            Listed::Policy(router, policy) => vec![
+                Emission::member(cell::RoutersOfPolicy(policy), router),
+                Emission::demand(cell::RouterPolicy(policy)),
+                Emission::demand(cell::PlacedUnit(Unit::RouterPolicy(policy))),
+            ],
+            Listed::Route(router, route) => {
+                vec![Emission::member(cell::RoutersOfRoute(route), router)]
+            }
+        }
+    }
+}
+
+/// Returns the entries of all lists in a row.
+fn listed(row: Option<&Value>) -> Vec<Listed> {
+    let Some(row) = row else {
+        return Vec::new();
+    };
+    match row {
+        Value::SwitchRow(row) => {
+            let port = |port: &Uuid| Listed::SwitchPort(row.uuid, *port);
+            let acl = |acl: &Uuid| Listed::AclOfSwitch(row.uuid, *acl);
+            let acls = row.acls.iter().map(acl);
+            let mut all: Vec<Listed> = row.ports.iter().map(port).chain(acls).collect();
+            if !row.dns_records.is_empty() {
+                all.extend(row.ports.iter().map(|it| Listed::DnsClient(row.uuid, *it)));
+            }
+            if keys::is_true(&row.other_config, PASSTHRU) {
+                all.extend(row.ports.iter().map(|it| Listed::TaggedPort(row.uuid, *it)));
+            }
+            all.extend(row.qos_rules.iter().map(|it| Listed::Qos(row.uuid, *it)));
+            let groups = row.forwarding_groups.iter();
+            all.extend(groups.map(|it| Listed::ForwardingGroup(row.uuid, *it)));
+            if let Some(set) = set_of_row(row) {
+                let (balancers, groups) = (&row.load_balancer, &row.load_balancer_group);
+                all.extend(held(Holder::Set(set), balancers, groups));
+            }
+            all
+        }
+        Value::RouterRow(row) => {
+            let port = |port: &Uuid| Listed::RouterPort(row.uuid, *port);
+            let route = |route: &Uuid| Listed::Route(row.uuid, *route);
+            let ports = row.ports.iter().map(port);
+            let nat = |nat: &Uuid| Listed::Nat(row.uuid, *nat);
+            let routes = row.static_routes.iter().map(route);
+            let mut all: Vec<Listed> = ports.chain(routes).chain(row.nat.iter().map(nat)).collect();
+            all.extend(row.policies.iter().map(|it| Listed::Policy(row.uuid, *it)));
+            let (balancers, groups) = (&row.load_balancer, &row.load_balancer_group);
+            all.extend(held(Holder::Router(row.uuid), balancers, groups));
+            all
+        }
+        Value::PortGroupRow(row) => {
+            let port = |port: &Uuid| Listed::PortOfGroup(row.uuid, *port);
+            let acl = |acl: &Uuid| Listed::AclOfGroup(row.uuid, *acl);
+            let acls = row.acls.iter().map(acl);
+            row.ports.iter().map(port).chain(acls).collect()
+        }
+        Value::AddressSetRow(row) => {
+            let addresses = row.addresses.iter();
+            let addresses = addresses.filter_map(|text| address::parse_prefix(text));
+            let address = |address| Listed::Address(row.uuid, address);
+            addresses.map(address).collect()
+        }
+        Value::BalancerGroupRow(row) => {
+            let balancer = |balancer: &Uuid| Listed::BalancerOfGroup(row.uuid, *balancer);
+            row.load_balancer.iter().map(balancer).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns an entry for each load balancer and each group of them that a switch or router lists.
+fn held(holder: Holder, balancers: &[Uuid], groups: &[Uuid]) -> impl Iterator<Item = Listed> {
+    let balancer = move |balancer: &Uuid| Listed::Balancer(holder, *balancer);
+    let group = move |group: &Uuid| Listed::BalancerGroup(holder, *group);
+    balancers
+        .iter()
+        .map(balancer)
+        .chain(groups.iter().map(group))
+}
+
+/// Returns the emissions of a row, except those for the entries of its lists.
+fn emissions(row: Option<&Value>) -> Vec<Emission> {
+    let Some(row) = row else {
+        return Vec::new();
+    };
+    match row {
+        Value::SwitchRow(row) => {
+            let mut all = vec![Emission::Contribution(Contribution::Datapath(row.uuid))];
+            if !row.dns_records.is_empty() {
+                all.push(Emission::demand(cell::PlacedUnit(Unit::DnsRecords(
+                    row.uuid,
+                ))));
+            }
+            if let Some(set) = set_of_row(row) {
+                all.push(Emission::demand(cell::BalancerSet(set)));
+                all.push(Emission::demand(cell::BalancedNodes(row.uuid)));
+                let units = [Unit::BalancerSet(set), Unit::BalancedSwitch(row.uuid)];
+                all.extend(units.map(|unit| Emission::demand(cell::PlacedUnit(unit))));
+            }
+            all
+        }
+        Value::BalancerRow(row) => {
+            let mut all = vec![
+                Emission::demand(cell::Balancer(row.uuid)),
+                Emission::demand(cell::PlacedUnit(Unit::Balancer(row.uuid))),
+            ];
+            if row.options.contains_key(SERVICE_NETWORKS) {
+                all.push(Emission::member(cell::NetworkRows, row.uuid));
+            }
+            all
+        }
+        Value::RouterRow(row) => {
+            let mut all = vec![Emission::Contribution(Contribution::Datapath(row.uuid))];
+            all.push(Emission::demand(cell::ResidentNode(row.uuid)));
+            all.push(Emission::demand(cell::PlacedCandidates(row.uuid)));
+            let is_balanced = !row.load_balancer.is_empty() || !row.load_balancer_group.is_empty();
+            // The router requests its zone, not each NAT row. Requests are not counted, so the
+            // removal of one row would release the zone that others still need.
+            let translates = (!row.nat.is_empty() || is_balanced) && chassis(row).is_some();
+            all.extend(translates.then_some(Emission::Contribution(Contribution::Zone(row.uuid))));
+            all.extend(is_balanced.then_some(Emission::Contribution(Contribution::Set(row.uuid))));
+            let unit = cell::PlacedUnit(Unit::BalancedRouter(row.uuid));
+            all.extend(is_balanced.then_some(Emission::demand(unit)));
+            all
+        }
+        Value::SwitchPortRow(row) => {
+            let mut all = vec![
+                Emission::member(
+                    cell::SwitchPortsNamed(Arc::from(row.name.as_str())),
+                    row.uuid,
+                ),
+                Emission::demand(cell::ParsedSwitchPort(row.uuid)),
+            ];
+            if row.kind != "router" {
+                all.push(Emission::demand(cell::SwitchPort(row.uuid)));
+                all.push(Emission::demand(cell::Place(row.uuid)));
+                // The port of a pod has no flows until it is bound, and then `Place` demands them.
+                // Other ports have ARP and ND replies even while they are unbound.
+                if !row.external_ids.contains_key(keys::OWNER) {
+                    all.push(Emission::demand(cell::PlacedUnit(Unit::Port(row.uuid))));
+                }
+            }
+            let may_ask = ["", "external"].contains(&row.kind.as_str());
+            let has_dhcp = row.dhcpv4_options.or(row.dhcpv6_options).is_some();
+            if may_ask && has_dhcp {
+                all.push(Emission::demand(cell::PlacedUnit(Unit::Dhcp(row.uuid))));
+            }
+            if row.kind == "external" && (has_dhcp || row.ha_chassis_group.is_some()) {
+                all.push(Emission::demand(cell::ExternalNodes(row.uuid)));
+            }
+            if !row.mirror_rules.is_empty() {
+                all.push(Emission::demand(cell::MirrorsOf(row.uuid)));
+                all.push(Emission::demand(cell::PlacedUnit(Unit::Mirrored(row.uuid))));
+            }
+            if row
+                .options
+                .contains_key(crate::network::model::QOS_MAX_RATE)
+            {
+                all.push(Emission::Contribution(Contribution::Rule(row.uuid)));
+                all.push(Emission::demand(cell::PlacedUnit(Unit::PortRate(row.uuid))));
+            }
+            if row.external_ids.contains_key(keys::IDENTITY) {
+                all.push(Emission::demand(cell::Identified(row.uuid)));
+            }
+            match row.kind.as_str() {
+                "localnet" => all.extend([
+                    Emission::demand(cell::Plugs(row.uuid)),
+                    Emission::demand(cell::PlacedUnit(Unit::Localnet(row.uuid))),
+                ]),
+                "localport" => all.push(Emission::demand(cell::Localport(row.uuid))),
+                kind if switch_port::is_unserved(kind) => {
+                    all.push(Emission::demand(cell::UnservedType(Arc::from(kind))));
+                }
+                _ => {}
+            }
+            let is_host = keys::is_true(&row.options, keys::HOST);
+            let zone = row.external_ids.get(keys::ZONE).filter(|_| is_host);
+            if let (Some(zone), Some(node)) = (zone, row.external_ids.get(keys::NODE)) {
+                let key = cell::NodesInZone(Arc::from(zone.as_str()));
+                let node = crate::network::node::NodeName::from(node.as_str());
+                all.push(Emission::member(key, node));
+            }
+            if let ("router", Some(peer)) = (row.kind.as_str(), row.options.get(keys::ROUTER_PORT))
+            {
+                all.push(Emission::member(
+                    cell::SwitchSides(Arc::from(peer.as_str())),
+                    row.uuid,
+                ));
+            }
+            all
+        }
+        Value::RouterPortRow(row) => {
+            let mut all = vec![
+                Emission::member(
+                    cell::RouterPortsNamed(Arc::from(row.name.as_str())),
+                    row.uuid,
+                ),
+                Emission::demand(cell::ParsedRouterPort(row.uuid)),
+                Emission::demand(cell::Connected(row.uuid)),
+                Emission::demand(cell::PlacedUnit(Unit::RouterPort(row.uuid))),
+            ];
+            if !row.ipv6_ra_configs.is_empty() {
+                all.push(Emission::demand(cell::Advertisement(row.uuid)));
+            }
+            if keys::is_true(&row.options, vxlan::OPTION) {
+                all.push(Emission::member(cell::VxlanPorts, row.uuid));
+            }
+            if row.options.contains_key(direct::NETWORKS) {
+                all.push(Emission::member(cell::DirectPorts, row.uuid));
+                all.push(Emission::demand(cell::DirectRouter));
+            }
+            for network in router_port::addresses(row).networks {
+                let network = network.trunc();
+                all.push(Emission::demand(cell::SubnetPlacement(row.uuid, network)));
+                all.push(Emission::demand(cell::PlacedUnit(Unit::Gateway(
+                    row.uuid, network,
+                ))));
+            }
+            all
+        }
+        Value::NatRow(row) => vec![
+            Emission::demand(cell::Nat(row.uuid)),
+            Emission::demand(cell::PlacedUnit(Unit::Nat(row.uuid))),
+        ],
+        Value::AddressSetRow(row) => {
+            let key = cell::AddressSetsNamed(Arc::from(row.name.as_str()));
+            vec![
+                Emission::member(key, row.uuid),
+                Emission::demand(cell::CheckedSet(row.uuid)),
+            ]
+        }
+        Value::PortGroupRow(row) => {
+            let key = cell::PortGroupsNamed(Arc::from(row.name.as_str()));
+            vec![Emission::member(key, row.uuid)]
+        }
+        Value::MeterRow(row) => {
+            let key = cell::MetersNamed(Arc::from(row.name.as_str()));
+            vec![Emission::member(key, row.uuid)]
+        }
+        Value::ExtraRow(row) if row.table == nb::Bfd::NAME => {
+            let session = |it: nb::Bfd| Emission::demand(cell::NextHopSession(it.uuid));
+            Vec::from_iter(row.typed().map(session))
+        }
+        Value::ExtraRow(row) => {
+            let app = row.typed::<nb::SamplingApp>();
+            Vec::from_iter(app.map(|app| Emission::member(cell::SamplingApps, app.uuid)))
+        }
+        Value::AclRow(row) => vec![Emission::demand(cell::Acl(row.uuid))],
+        Value::MacBindingRow(row) => {
+            let port = cell::MacBindingsOf(Arc::from(row.logical_port.as_str()));
+            vec![
+                Emission::member(port, row.uuid),
+                Emission::demand(cell::PlacedUnit(Unit::MacBinding(row.uuid))),
+            ]
+        }
+        Value::RouteRow(row) => vec![
+            Emission::demand(cell::Route(row.uuid)),
+            Emission::demand(cell::StaticPrefix(row.uuid)),
+            Emission::demand(cell::PlacedUnit(Unit::Route(row.uuid))),
+        ],
+        Value::HaChassisGroupRow(row) if addresses_in(&row.external_ids).is_some() => vec![
+            Emission::demand(cell::ParsedHolderGroup(row.uuid)),
+            Emission::demand(cell::HolderGroup(row.uuid)),
+        ],
+        Value::UnservedSettings(unserved) => unserved::emissions(unserved),
+        _ => Vec::new(),
+    }
+}
+
+/// The name of a switch or router.
+pub(crate) fn datapath_name(reader: &mut Reader<'_>, datapath: Uuid) -> Option<Arc<str>> {
+    if let Some(switch) = reader.read(cell::SwitchRow(datapath)) {
+        return Some(Arc::from(switch.name.as_str()));
+    }
+    let router = reader.read(cell::RouterRow(datapath))?;
+    Some(Arc::from(router.name.as_str()))
+}
+
+/// Option of `NB_Global`: drops packets that match no ACL, on switches that have ACLs.
+const DEFAULT_DROP: &str = "default_acl_drop";
+
+/// Returns true if a switch carries frames with a VLAN tag.
+pub(crate) fn passes_tags(reader: &mut Reader<'_>, switch: Uuid) -> bool {
+    let row = reader.read(cell::SwitchRow(switch));
+    row.is_some_and(|row| keys::is_true(&row.other_config, PASSTHRU))
+}
+
+/// Returns true if a router exists and is enabled.
+pub(crate) fn router_is_on(reader: &mut Reader<'_>, router: Uuid) -> bool {
+    let row = reader.read(cell::RouterRow(router));
+    row.is_some_and(|row| row.enabled != Some(false))
+}
+
+/// Returns true if ARP and ND requests are answered only for ports that are bound to a node. This
+/// is the case with `options:ignore_lsp_down=false`, which is not the default.
+pub(crate) fn answers_bound_only(row: &nb::NbGlobal) -> bool {
+    let value = row.options.get("ignore_lsp_down");
+    value.is_some_and(|value| value.eq_ignore_ascii_case("false"))
+}

@@ -1,0 +1,449 @@
+//! Parses switch ports, and resolves conflicts between the ports of a switch.
+//!
+//! There are two steps. [`parse`] reads one row, and *claims* its MACs, IP addresses and VLAN tag.
+//! [`resolve_claims`] then keeps those for which this port has the first claim, and reports the
+//! others. So if two ports list the same address, exactly one of them gets it.
+
+use std::fmt::Display;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ipnet::IpNet;
+use uuid::Uuid;
+use weft_expr::Mac;
+use weft_schema::{keys, nb};
+
+use super::listed::listed_twice;
+use super::{neighbour, router_port};
+use crate::cells::cell::{self, Claim, Obstacle, Reader, Relation};
+use crate::diagnostic::Diagnostic;
+use crate::guest::live_migration;
+use crate::network::model::address::{self, Address, Security};
+use crate::network::model::{
+    Derived, Localnet, Nest, ParsedSwitchPort, PortKind, ProbeOptions, SwitchPort,
+};
+
+/// A diagnostic about a switch port.
+pub(crate) fn diagnostic(
+    row: &nb::LogicalSwitchPort,
+    column: &'static str,
+    message: String,
+) -> Diagnostic {
+    Diagnostic {
+        table: "Logical_Switch_Port",
+        uuid: row.uuid,
+        name: row.name.clone(),
+        column,
+        message,
+    }
+}
+
+/// Parses a row, and claims its MACs and addresses.
+pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchPort> {
+    let row = reader.read(cell::SwitchPortRow(port)).cloned()?;
+    let switch = reader.first(cell::SwitchesOf(port))?;
+    let name: Arc<str> = Arc::from(row.name.as_str());
+    if reader.first(cell::SwitchPortsNamed(Arc::clone(&name))) != Some(port) {
+        let message =
+            format!("the port is ignored: another one is also named {name:?}; rename one");
+        reader.diagnose(diagnostic(&row, "name", message));
+        return None;
+    }
+    listed_twice(
+        reader,
+        cell::SwitchesOf(port),
+        "ports",
+        &format_args!("port {name:?}"),
+    );
+    if row.enabled == Some(false) {
+        return None;
+    }
+    let kind = kind(reader, &row)?;
+    let localnet = match kind {
+        PortKind::Localnet => localnet(reader, &row),
+        _ => None,
+    };
+    if kind == PortKind::Localnet && localnet.is_none() {
+        return None;
+    }
+    let nest = match nest(&row) {
+        Ok(nest) => nest,
+        Err(message) => {
+            reader.diagnose(diagnostic(&row, "tag", message));
+            return None;
+        }
+    };
+    if let Some(nest) = &nest {
+        let claims = cell::TagClaims(Arc::clone(&nest.parent), nest.tag);
+        reader.put(claims, Claim::SwitchPort(port));
+        if reader.is_empty(cell::SwitchPortsNamed(Arc::clone(&nest.parent))) {
+            let message = format!(
+                "the parent port {:?} does not exist; create it, or correct the name",
+                nest.parent
+            );
+            reader.diagnose(diagnostic(&row, "parent_name", message));
+        }
+    }
+    let mut parsed = SwitchPort {
+        kind,
+        name,
+        switch,
+        nest,
+        localnet,
+        addresses: Vec::new(),
+        takes_unknown: false,
+        security: Vec::new(),
+        is_host: keys::is_true(&row.options, keys::HOST),
+        probes: probes(reader, &row),
+        peers: networks(reader, &row, keys::PEERS),
+        askers: networks(reader, &row, keys::ASKERS).unwrap_or_default(),
+        activation: live_migration::row::activation(reader, &row),
+    };
+    let mut has_bare_mac = false;
+    if kind != PortKind::Router {
+        has_bare_mac = read_addresses(reader, &row, &mut parsed);
+        read_security(reader, &row, &mut parsed);
+        // A parent may also list the address of a virtual port, which is no conflict.
+        let claimed = parsed.addresses.iter();
+        for (mac, ips) in claimed.filter(|_| kind != PortKind::Virtual) {
+            reader.put(cell::MacClaims(switch, *mac), Claim::SwitchPort(port));
+            for ip in ips {
+                reader.put(cell::AddressClaims(switch, *ip), Claim::SwitchPort(port));
+            }
+        }
+    }
+    Some(ParsedSwitchPort {
+        kind,
+        has_bare_mac,
+        claimed: Arc::new(parsed),
+    })
+}
+
+fn kind(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<PortKind> {
+    match row.kind.as_str() {
+        "" => Some(PortKind::Interface),
+        "localport" => Some(PortKind::Localport),
+        "external" => Some(PortKind::External),
+        "virtual" => Some(PortKind::Virtual),
+        "router" => {
+            check_peer(reader, row);
+            Some(PortKind::Router)
+        }
+        "localnet" => Some(PortKind::Localnet),
+        // `unserved_type` reports this once for all ports of the type.
+        _ => None,
+    }
+}
+
+/// Returns true if ports of a type are not supported.
+pub(super) fn is_unserved(kind: &str) -> bool {
+    !["", "router", "localnet", "localport", "virtual", "external"].contains(&kind)
+}
+
+/// Adds one warning for all ports of an unsupported type. It names none of them, so it does not
+/// change while such ports are added and removed.
+pub(crate) fn unserved_type(reader: &mut Reader<'_>, kind: Arc<str>) {
+    let why = match TYPES_TO_COME.contains(&&*kind) {
+        true => "is not supported yet",
+        false => "is unknown",
+    };
+    reader.diagnose(Diagnostic {
+        table: "Logical_Switch_Port",
+        uuid: Uuid::nil(),
+        name: String::new(),
+        column: "type",
+        message: format!(
+            "type {kind:?} {why}, so its ports are ignored; ovn-nbctl find Logical_Switch_Port type={kind} lists them"
+        ),
+    });
+}
+
+/// Parses `options` and `tag` of a localnet port. `tag_request` is used if `tag` is not set.
+fn localnet(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<Localnet> {
+    if row
+        .options
+        .get(keys::NETWORK_NAME)
+        .is_none_or(String::is_empty)
+    {
+        let message = format!(
+            "the port is ignored: options:{} is missing; set it to the name of a physical network in the nodes' external_ids:{}",
+            keys::NETWORK_NAME,
+            keys::OVN_BRIDGE_MAPPINGS
+        );
+        reader.diagnose(diagnostic(row, "options", message));
+        return None;
+    }
+    let tag = row.tag.or(row.tag_request).filter(|tag| *tag != 0);
+    let vlan = tag.map(u16::try_from).transpose().ok();
+    let Some(vlan) = vlan.filter(|vlan| vlan.is_none_or(|vlan| vlan <= 4095)) else {
+        let message = format!(
+            "the port is ignored: tag {} is out of range; use one from 1 to 4095",
+            tag.unwrap_or_default()
+        );
+        reader.diagnose(diagnostic(row, "tag", message));
+        return None;
+    };
+    let ethertype = match row.options.get(ETHERTYPE).map(String::as_str) {
+        // Older versions of OVN misspell the names.
+        None | Some("802.1q" | "802.11q") => 0x8100,
+        Some("802.1ad" | "802.11ad") => 0x88a8,
+        Some(other) => {
+            let message = format!(
+                "options:{ETHERTYPE}={other:?} is unknown, so 802.1q applies; write 802.1q or 802.1ad"
+            );
+            reader.diagnose(diagnostic(row, "options", message));
+            0x8100
+        }
+    };
+    Some(Localnet { vlan, ethertype })
+}
+
+/// Parses `parent_name` and `tag` of a port that is nested in another port's interface. If `tag` is
+/// not set yet, a `tag_request` other than 0 is used, because allocation would assign exactly that.
+fn nest(row: &nb::LogicalSwitchPort) -> Result<Option<Nest>, String> {
+    let parent = row.parent_name.as_deref().filter(|name| !name.is_empty());
+    let Some(parent) = parent.filter(|_| row.kind.is_empty()) else {
+        return Ok(None);
+    };
+    let tag = row.tag.or(row.tag_request.filter(|tag| *tag != 0));
+    let tag = tag
+        .and_then(|tag| u16::try_from(tag).ok())
+        .filter(|tag| (1..=4095).contains(tag))
+        .ok_or_else(|| {
+            format!(
+                "the port is ignored: it is nested in {parent:?} and needs a tag from 1 to 4095"
+            )
+        })?;
+    let parent = Arc::from(parent);
+    Ok(Some(Nest { parent, tag }))
+}
+
+/// Reports a port of type `router` that names no router port, or one that is already joined to
+/// another port.
+fn check_peer(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) {
+    let peer = row.options.get(keys::ROUTER_PORT);
+    let message = match peer {
+        None => {
+            "the port is joined to no router: options:router-port is missing; set it to the name of a router port".to_owned()
+        }
+        Some(peer) => {
+            let peer: Arc<str> = Arc::from(peer.as_str());
+            let first = router_port::switch_sides(reader, &peer).into_iter().next();
+            match first {
+                _ if reader.is_empty(cell::RouterPortsNamed(Arc::clone(&peer))) => format!(
+                    "the port is joined to no router: options:router-port names {peer:?}, which does not exist; create it, or correct the name"
+                ),
+                Some((_, port, name)) if port != row.uuid => format!(
+                    "the port is joined to no router: options:router-port names {peer:?}, which is already joined to port {name:?}; \
+                     remove one of the two ports"
+                ),
+                _ => return,
+            }
+        }
+    };
+    reader.diagnose(diagnostic(row, "options", message));
+}
+
+/// Parses the column `addresses` into `parsed`. Returns true if a MAC has no IP addresses.
+fn read_addresses(
+    reader: &mut Reader<'_>,
+    row: &nb::LogicalSwitchPort,
+    parsed: &mut SwitchPort,
+) -> bool {
+    let mut has_bare_mac = false;
+    parsed.addresses.reserve_exact(row.addresses.len());
+    for text in &row.addresses {
+        let mut report = |message| reader.diagnose(diagnostic(row, "addresses", message));
+        match address::parse(text, &mut report) {
+            Ok(Address::Known(mac, ips)) => {
+                has_bare_mac |= text.split_whitespace().count() == 1;
+                add(&mut parsed.addresses, mac, ips);
+            }
+            Ok(Address::Unknown) => parsed.takes_unknown = !parsed.kind.is_placeless(),
+            Ok(Address::Dynamic) => {
+                let handed_out = row.dynamic_addresses.as_deref();
+                let handed_out = handed_out.map(|text| address::parse(text, &mut |_| {}));
+                if let Some(Ok(Address::Known(mac, ips))) = handed_out {
+                    has_bare_mac |= ips.is_empty();
+                    add(&mut parsed.addresses, mac, ips);
+                }
+            }
+            Ok(Address::Router) => {
+                let message =
+                    r#""router" is ignored; only a port of type "router" can have it"#.to_owned();
+                reader.diagnose(diagnostic(row, "addresses", message));
+            }
+            Err(message) => reader.diagnose(diagnostic(row, "addresses", message)),
+        }
+    }
+    for (_, ips) in &mut parsed.addresses {
+        ips.sort();
+        ips.dedup();
+    }
+    parsed.addresses.sort();
+    has_bare_mac
+}
+
+fn add(addresses: &mut Vec<(Mac, Vec<IpAddr>)>, mac: Mac, ips: Vec<IpAddr>) {
+    match addresses.iter_mut().find(|(known, _)| *known == mac) {
+        Some((_, known)) => known.extend(ips),
+        None => addresses.push((mac, ips)),
+    }
+}
+
+/// Parses an option with a list of networks. Returns `None` if the row does not have the option.
+/// Invalid entries are reported and left out.
+fn networks(
+    reader: &mut Reader<'_>,
+    row: &nb::LogicalSwitchPort,
+    option: &str,
+) -> Option<Vec<IpNet>> {
+    let mut networks = Vec::new();
+    for word in row.options.get(option)?.split_whitespace() {
+        match word.parse() {
+            Ok(network) => networks.push(network),
+            Err(_) => {
+                let message =
+                    format!("{option}: {word:?} is ignored; write a network such as 10.0.0.0/24");
+                reader.diagnose(diagnostic(row, "options", message));
+            }
+        }
+    }
+    Some(networks)
+}
+
+/// Parses the option for probes of a host.
+fn probes(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<Arc<ProbeOptions>> {
+    let text = row.options.get(keys::HOST_PROBES)?;
+    let parsed = ProbeOptions::parse(text);
+    if parsed.is_none() {
+        let message = format!(
+            "{}: {text:?} is ignored; write a range of ports and source addresses, such as 30000-32767 10.131.255.255",
+            keys::HOST_PROBES
+        );
+        reader.diagnose(diagnostic(row, "options", message));
+    }
+    parsed.map(Arc::new)
+}
+
+fn read_security(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort, parsed: &mut SwitchPort) {
+    parsed.security.reserve_exact(row.port_security.len());
+    for text in &row.port_security {
+        match address::parse_security(text) {
+            Ok(entries) => parsed.security.extend(entries),
+            Err(message) => reader.diagnose(diagnostic(row, "port_security", message)),
+        }
+    }
+    parsed.security.sort();
+    if parsed.security.is_empty() && !row.port_security.is_empty() {
+        // No entry could be parsed, and an empty list would switch port security off. Fail closed
+        // by allowing only the zero MAC, which no port has.
+        parsed.security.push(Security::default());
+    }
+}
+
+/// Returns the port without the MACs and addresses that belong to other ports. Returns `None` for a
+/// port of type `router`, and for a nested port if another port has its tag.
+pub(crate) fn resolve_claims(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<SwitchPort>> {
+    let read = reader.read(cell::ParsedSwitchPort(port)).cloned()?;
+    let parsed = &read.claimed;
+    if read.kind == PortKind::Router {
+        return None;
+    }
+    if read.kind == PortKind::Virtual {
+        neighbour::of_port(reader, port, &read);
+        return Some(read.claimed);
+    }
+    if let Some(nest) = &parsed.nest
+        && let claims = cell::TagClaims(Arc::clone(&nest.parent), nest.tag)
+        && !holds(
+            reader,
+            claims,
+            port,
+            "tag",
+            &format!("tag {} of {:?}", nest.tag, nest.parent),
+        )
+    {
+        return None;
+    }
+    let mut addresses = Vec::new();
+    for (mac, ips) in &parsed.addresses {
+        if !holds(
+            reader,
+            cell::MacClaims(parsed.switch, *mac),
+            port,
+            "addresses",
+            mac,
+        ) {
+            continue;
+        }
+        let mut kept = Vec::new();
+        for ip in ips {
+            if holds(
+                reader,
+                cell::AddressClaims(parsed.switch, *ip),
+                port,
+                "addresses",
+                ip,
+            ) {
+                kept.push(*ip);
+            }
+        }
+        addresses.push((*mac, kept));
+    }
+    if parsed.localnet.is_some() {
+        reader.put(cell::Obstacles(parsed.switch), Obstacle::PhysicalNetwork);
+        reader.put(cell::LocalnetsOf(parsed.switch), port);
+    } else if read.kind != PortKind::Localport {
+        neighbour::of_port(reader, port, &read);
+    }
+    let mut owned = read.claimed;
+    if addresses != owned.addresses {
+        Arc::make_mut(&mut owned).addresses = addresses;
+    }
+    Some(owned)
+}
+
+/// Returns true if `port` has the first claim in `claims`. Otherwise reports the conflict on
+/// `port`.
+fn holds(
+    reader: &mut Reader<'_>,
+    claims: impl Relation<Member = Claim>,
+    port: Uuid,
+    column: &'static str,
+    what: &dyn Display,
+) -> bool {
+    let Some(claim) = reader.first(claims).filter(|claim| claim.port() != port) else {
+        return true;
+    };
+    let holder = match claim {
+        Claim::RouterPort(holder) => reader
+            .read(cell::ParsedRouterPort(holder))
+            .map(|port| format!("router port {:?}", port.name)),
+        Claim::SwitchPort(holder) => reader
+            .read(cell::ParsedSwitchPort(holder))
+            .map(|port| format!("port {:?}", port.claimed.name)),
+    };
+    let message = format!(
+        "{what} already belongs to {} and is ignored here; change one of the two",
+        holder.unwrap_or_default()
+    );
+    if let Some(row) = reader.read(cell::SwitchPortRow(port)).cloned() {
+        reader.diagnose(diagnostic(&row, column, message));
+    }
+    false
+}
+
+/// Returns a port's addresses if it can use the shared flows for derived ports, which have the same
+/// number in their MAC and IP addresses. No port of a switch with a physical network can, because
+/// the path to it differs from node to node.
+pub(crate) fn derived_port(reader: &mut Reader<'_>, port: &SwitchPort) -> Option<Derived> {
+    let is_shared =
+        reader.options().derived_ports && reader.is_empty(cell::LocalnetsOf(port.switch));
+    is_shared.then(|| port.derived()).flatten()
+}
+
+/// Types of ovn-nb(5) that are not supported yet.
+const TYPES_TO_COME: &[&str] = &["l2gateway", "remote", "switch", "vtep", "l3gateway"];
+/// OVN's option for the kind of VLAN tag on a localnet port.
+const ETHERTYPE: &str = "ethtype";

@@ -1,0 +1,161 @@
+//! The flows of a *localport*: a port with the same addresses on many nodes, such as that of a
+//! metadata server. Each of its interfaces exchanges packets only with the ports of its own node.
+//!
+//! Its packets enter the switch as if they came from the tunnel. So they reach no other node and no
+//! physical network, whichever flow or group they meet. Packets from these do not reach it either.
+//! The exception is the machine of an external port, on the first node of its group that can.
+//!
+//! Must not: let a router reach it. The reply to another node would be lost.
+
+use openflow_rs::{Action as OfAction, Field, Match};
+use uuid::Uuid;
+use weft_expr::{Action, Symbol, inport};
+
+use super::draft::{Draft, datapath_key, physical_flow, port_flow, port_key};
+use super::{port_security, responder};
+use crate::cells::cell::{self, Reader};
+use crate::network::model::{Link, PortKind, SwitchPort};
+use crate::network::node::{NodeName, Ofport};
+use crate::network::topology::external;
+use crate::network::topology::localport::interface;
+use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::output::lowering::resubmit;
+use crate::pipeline::register::{FLAGS, FROM_OUTSIDE, INPORT, LOOPBACK, OFPORT};
+use crate::pipeline::{DatapathKey, PortKey, Stage, TUNNEL_OFPORT, priority, table};
+
+/// Adds the flows for all nodes of the switch. A node without an interface also looks the port's
+/// MAC up, so that it does not flood the frame as unknown.
+pub(super) fn compile_shared(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    uuid: Uuid,
+    port: &SwitchPort,
+) {
+    responder::unbound(reader, draft, uuid, port);
+    draft.own("Logical_Switch_Port", uuid, &port.name);
+    let (nodes, except) = (NodeSet::Switch(port.switch), None);
+    let scope = Scope::On { nodes, except };
+    let mut flows = draft.flows(Datapath::One(DatapathRef::switch(port.switch)), &scope);
+    let mut add = |priority, matches, actions| flows(Stage::LsInL2Lkup, priority, matches, actions);
+    let macs = || port.addresses.iter().map(|(mac, _)| *mac);
+    for mac in macs() {
+        let actions = vec![Action::outport(port.name.clone()), Action::Output];
+        add(priority::KNOWN_MAC, Symbol::EthDst.is(mac), actions);
+    }
+    for router_port in reader.members(cell::RouterPortsOn(port.switch)) {
+        if let Some(router_port) = reader.read(cell::RouterPort(router_port))
+            && let Link::Switch { name: side, .. } = &router_port.link
+        {
+            let from_router = macs().map(|mac| (side, mac));
+            for (from, to) in from_router.chain([(&port.name, router_port.mac)]) {
+                let matches = inport(from.clone()) & Symbol::EthDst.is(to);
+                add(priority::LOCALPORT_ROUTED, matches, vec![Action::Drop]);
+            }
+        }
+    }
+}
+
+/// Adds the flows of the port's interface on one node.
+pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, node: &NodeName) {
+    let port = reader.read(cell::SwitchPort(uuid)).cloned();
+    let Some(port) = port.filter(|port| port.kind == PortKind::Localport) else {
+        return;
+    };
+    let keys = datapath_key(reader, port.switch).zip(port_key(reader, port.switch, uuid));
+    let (Some(keys), Some(place)) = (keys, interface(reader, &port.name, node)) else {
+        return;
+    };
+    draft.own("Logical_Switch_Port", uuid, &port.name);
+    let here = Scope::At(place.node);
+    connect(draft, keys, place.ofport, &here);
+    for machine in reader.members(cell::ExternalPortsOn(port.switch)) {
+        serve(reader, draft, (&port, keys, place.ofport), node, machine);
+    }
+    let datapath = Datapath::One(DatapathRef::switch(port.switch));
+    port_security::compile(draft, datapath, &port, &here);
+    for address in port.ips() {
+        responder::answer(draft, &port, address, &here, Some(&here));
+    }
+}
+
+/// Adds the flows between a localport and the machine of an external port, if `node` serves it.
+fn serve(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    (port, (datapath, key), ofport): (&SwitchPort, (DatapathKey, PortKey), Ofport),
+    node: &NodeName,
+    uuid: Uuid,
+) -> Option<()> {
+    let machine = reader.read(cell::SwitchPort(uuid)).cloned()?;
+    let mut servers = external::servers(reader, uuid, &machine).into_iter();
+    let first = servers.find(|(_, it)| interface(reader, &port.name, &it.node).is_some());
+    let (_, plug) = first.filter(|(_, it)| it.node == *node)?;
+    let localnet = reader.first(cell::Uplink(port.switch, node.clone()))?;
+    let (localnet, here) = (
+        port_key(reader, port.switch, localnet)?,
+        Scope::At(plug.node),
+    );
+    for (mac, _) in &machine.addresses {
+        for (from, to, ofport, field) in [
+            (localnet, key, ofport, Field::EthSrc),
+            (key, localnet, plug.ofport, Field::EthDst),
+        ] {
+            let mut flow = port_flow(table::OUTPUT, datapath, to, leave_by(ofport));
+            flow.priority = priority::EGRESS_BY_SENDER;
+            flow.matches = flow.matches.exact(Field::Reg(INPORT), from.get());
+            flow.matches = flow.matches.exact(field, mac.to_bits());
+            draft.physical(&here, flow);
+        }
+    }
+    let mut add = draft.flows(Datapath::One(DatapathRef::switch(port.switch)), &here);
+    for address in machine.ips() {
+        let (request, answer) = responder::exchange(address);
+        add(
+            Stage::LsInArpRsp,
+            priority::ANSWER,
+            inport(port.name.clone()) & request,
+            answer,
+        );
+    }
+    Some(())
+}
+
+fn leave_by(ofport: Ofport) -> Vec<OfAction> {
+    let set_ofport = OfAction::set(Field::Reg(OFPORT), ofport.get());
+    vec![set_ofport, resubmit(Stage::LsOutUnsnat.table())]
+}
+
+/// Adds the flows between an interface and its switch.
+fn connect(
+    draft: &mut Draft,
+    (datapath, port): (DatapathKey, PortKey),
+    ofport: Ofport,
+    here: &Scope,
+) {
+    let set_ofport = OfAction::set(Field::Reg(OFPORT), ofport.get());
+    let enter = vec![
+        OfAction::set(Field::Metadata, datapath.get()),
+        OfAction::set(Field::Reg(INPORT), port.get()),
+        set_ofport,
+        OfAction::SetField {
+            field: Field::Reg(FLAGS),
+            value: FROM_OUTSIDE.into(),
+            mask: FROM_OUTSIDE.into(),
+        },
+        // Open vSwitch sends no packet out of its `in_port`.
+        OfAction::set(Field::InPort, TUNNEL_OFPORT),
+        resubmit(Stage::LsInCheckPortSec.table()),
+    ];
+    let from = Match::new().exact(Field::InPort, ofport.get());
+    let classify = physical_flow(table::CLASSIFY, priority::INGRESS_PORT, from, enter);
+    draft.physical(here, classify);
+
+    let mut leave = port_flow(table::OUTPUT, datapath, port, leave_by(ofport));
+    // The switch's own replies, such as those to ARP, keep the flags of the request.
+    let (mut back, turned) = (leave.clone(), FROM_OUTSIDE | LOOPBACK);
+    back.matches = back.matches.exact(Field::Reg(INPORT), port.get());
+    back.matches = back.matches.masked(Field::Reg(FLAGS), turned, turned);
+    draft.physical(here, back);
+    leave.matches = leave.matches.masked(Field::Reg(FLAGS), 0u32, FROM_OUTSIDE);
+    draft.physical(here, leave);
+}

@@ -1,0 +1,64 @@
+//! The flows for the *location prefixes* of one node: the address ranges in which all of a router's
+//! destinations are on that node. `model/location.rs` computes them.
+//!
+//! The sender's node routes a matching packet straight into the tunnel, with the router's key and
+//! no egress port. The receiving node finds the port in the router's egress pipeline.
+
+use ipnet::IpNet;
+use uuid::Uuid;
+use weft_expr::{Action, Expr, Predicate, Symbol};
+
+use super::draft::{Draft, NewFlow, Target};
+use crate::cells::cell::{self, Reader};
+use crate::network::node::NodeName;
+use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::pipeline::{Stage, priority};
+
+pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, node: &NodeName) {
+    if !reader.is(cell::Plain(router)) {
+        return;
+    }
+    draft.own("Logical_Router", router, "");
+    let scope = Scope::On {
+        nodes: NodeSet::Domain(router),
+        except: None,
+    };
+    for prefix in reader.members(cell::LocationPrefixes(router, node.clone())) {
+        // It is safe to override all routes, because a location prefix contains no address for
+        // which a static route would forward packets.
+        let priority = priority::LOCATION + u16::from(prefix.prefix_len());
+        let datapath = Datapath::One(DatapathRef::router(router));
+        draft.add_to(
+            NewFlow {
+                datapath,
+                stage: Stage::LrInIpRouting,
+                priority,
+                matches: destined_to(prefix),
+                actions: vec![Action::forward(node.shared())],
+                scope: &scope,
+            },
+            Target::ForwardTo(node.clone()),
+        );
+    }
+}
+
+/// Matches packets to a network.
+pub(crate) fn destined_to(network: IpNet) -> Expr {
+    within(network, Symbol::Ip4Dst, Symbol::Ip6Dst)
+}
+
+/// Matches packets from a network.
+pub(crate) fn sent_from(network: IpNet) -> Expr {
+    within(network, Symbol::Ip4Src, Symbol::Ip6Src)
+}
+
+/// Matches packets in which the field of the network's family is in the network.
+fn within(network: IpNet, ipv4: Symbol, ipv6: Symbol) -> Expr {
+    let (address, length) = (network.addr(), network.prefix_len());
+    match (network, length) {
+        (IpNet::V4(_), 0) => Predicate::Ip4.into(),
+        (IpNet::V6(_), 0) => Predicate::Ip6.into(),
+        (IpNet::V4(_), _) => ipv4.in_prefix(address, length),
+        (IpNet::V6(_), _) => ipv6.in_prefix(address, length),
+    }
+}

@@ -1,0 +1,304 @@
+//! Results of the compiler: the flows, groups and meters that each node should have, and what has
+//! changed since the last compilation.
+//!
+//! A flow is encoded once, and all nodes that have it share the encoded bytes. Flows that many
+//! nodes have are also listed once, in a layer (`compilation/layers.rs`).
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use openflow_rs::{
+    Action, BundleAdd, CtFlush, EncodeError, EncodedFlow, EncodedKey, Flow, Group, Message, Meter,
+    MeterCommand, MeterMod,
+};
+
+use crate::diagnostic::Diagnostic;
+use crate::network::node::NodeName;
+use crate::pipeline::{meter, table};
+
+mod apply;
+pub(crate) mod change;
+pub(crate) mod generation;
+pub(crate) mod layer;
+mod layers;
+mod node_state;
+pub(crate) mod nodes;
+pub(crate) mod shared_map;
+pub(crate) mod unit;
+
+pub(crate) use node_state::MAX_PARTS;
+pub use node_state::NodeState;
+
+/// An encoded flow. It contains little else, because there are very many.
+#[derive(PartialEq, Eq, Debug)]
+pub struct CompiledFlow {
+    encoded: EncodedFlow,
+    /// The meter that limits its packets, or those that it sends to the controller.
+    meter: Option<NonZeroU32>,
+    translates: bool,
+    announces: bool,
+    is_conjunctive: bool,
+}
+
+impl CompiledFlow {
+    /// Encodes a flow.
+    ///
+    /// # Errors
+    /// Those of [`Flow::add`].
+    pub fn new(flow: Flow) -> Result<CompiledFlow, EncodeError> {
+        let mut meters = flow.actions.iter().filter_map(|action| match action {
+            Action::Controller(controller) => controller.meter,
+            Action::Meter(meter) => Some(*meter),
+            _ => None,
+        });
+        let meter = meters.next().and_then(NonZeroU32::new);
+        let commits = |action: &Action| matches!(action, Action::Ct(ct) if ct.commit);
+        let translates = flow.actions.iter().any(commits);
+        let announces = flow.table == table::ANNOUNCE.get();
+        let counts = |action: &Action| matches!(action, Action::Conjunction { .. });
+        let is_conjunctive = !flow.actions.is_empty() && flow.actions.iter().all(counts);
+        let encoded = EncodedFlow::new(flow)?;
+        Ok(CompiledFlow {
+            encoded,
+            meter,
+            translates,
+            announces,
+            is_conjunctive,
+        })
+    }
+
+    /// Identifies the flow in a switch.
+    #[must_use]
+    pub fn key(&self) -> &EncodedKey {
+        self.encoded.key()
+    }
+
+    /// A complete OFPT_FLOW_MOD that adds or replaces the flow, with transaction ID 0.
+    #[must_use]
+    pub fn add(&self) -> &Bytes {
+        self.encoded.add()
+    }
+
+    /// Number of the meter that the flow uses. `None` if it uses none.
+    #[must_use]
+    pub fn meter(&self) -> Option<u32> {
+        self.meter.map(NonZeroU32::get)
+    }
+
+    /// Returns whether the flow can create connections in connection tracking. These keep their
+    /// translation until they end.
+    #[must_use]
+    pub fn translates(&self) -> bool {
+        self.translates
+    }
+
+    /// Returns whether the flow is in [`table::ANNOUNCE`], without decoding it.
+    pub(crate) fn announces(&self) -> bool {
+        self.announces
+    }
+
+    /// Returns whether the flow has only `conjunction` actions: it is a part of conjunctive
+    /// matches.
+    #[must_use]
+    pub fn is_conjunctive(&self) -> bool {
+        self.is_conjunctive
+    }
+
+    /// Returns whether the flow may be in a layer. Each node combines its own conjunctive flows,
+    /// and finds the generation of ACLs and the meters of QoS in its own flows.
+    pub(crate) fn is_shareable(&self) -> bool {
+        let fits = BundleAdd::check_length(self.add()).is_ok();
+        fits && !self.is_conjunctive && !generation::counts(self) && self.qos_meter().is_none()
+    }
+
+    /// Returns the meter of QoS that the flow uses and defines.
+    pub(crate) fn qos_meter(&self) -> Option<Meter> {
+        let id = self.meter().filter(|id| *id > meter::BANDWIDTHS)?;
+        Some(meter::Bandwidth::of(&self.flow().actions)?.meter(id))
+    }
+
+    /// Decodes the flow, in the same canonical form as the flows of a dump.
+    #[must_use]
+    pub fn flow(&self) -> Flow {
+        self.encoded.flow()
+    }
+}
+
+/// An encoded group. It contains little else, because a group that floods has a bucket for every
+/// other node.
+#[derive(PartialEq, Eq, Debug)]
+pub struct CompiledGroup {
+    /// Number of the group.
+    pub id: u32,
+    add: Bytes,
+    uses_groups: bool,
+    /// Connections that have to end when their endpoint leaves the group's buckets. `None` if
+    /// connections may outlive their endpoint.
+    pub connections: Option<Box<CtFlush>>,
+}
+
+impl CompiledGroup {
+    /// Encodes a group.
+    ///
+    /// # Errors
+    /// Those of [`Group::add`].
+    pub fn new(group: Group) -> Result<CompiledGroup, EncodeError> {
+        let group = group.canonical();
+        let mut actions = group.buckets.iter().flat_map(|bucket| &bucket.actions);
+        Ok(CompiledGroup {
+            id: group.id,
+            uses_groups: actions.any(|action| matches!(action, Action::Group(_))),
+            // Copied, because the encoder's buffer has spare capacity.
+            add: Bytes::copy_from_slice(&group.add()?),
+            connections: None,
+        })
+    }
+
+    /// Sets the connections that have to end with their endpoint.
+    #[must_use]
+    pub fn with_connections(self, connections: Option<CtFlush>) -> CompiledGroup {
+        CompiledGroup {
+            connections: connections.map(Box::new),
+            ..self
+        }
+    }
+
+    /// A complete OFPT_GROUP_MOD that adds the group, with transaction ID 0.
+    #[must_use]
+    pub fn add(&self) -> &Bytes {
+        &self.add
+    }
+
+    /// Returns a complete OFPT_GROUP_MOD that replaces a group of the same number, with transaction
+    /// ID 0.
+    ///
+    /// # Errors
+    /// None in practice: the message is as long as the one that adds the group.
+    pub fn modify(&self) -> Result<Bytes, EncodeError> {
+        self.group().modify()
+    }
+
+    /// Returns whether the group may be in a layer, which is sent in no particular order.
+    pub(crate) fn is_shareable(&self) -> bool {
+        !self.uses_groups && BundleAdd::check_length(&self.add).is_ok()
+    }
+
+    /// Decodes the group, in the same canonical form as the groups of a dump.
+    #[must_use]
+    pub fn group(&self) -> Group {
+        match Message::decode(&self.add) {
+            Ok((_, Message::GroupMod(message))) => message.group.canonical(),
+            other => unreachable!("the bytes are an encoded group, not {other:?}"),
+        }
+    }
+}
+
+/// An encoded meter.
+#[derive(PartialEq, Eq, Debug)]
+pub struct CompiledMeter {
+    /// The meter, in the same canonical form as the meters of a dump.
+    pub meter: Meter,
+    /// A complete OFPT_METER_MOD that adds the meter, with transaction ID 0.
+    pub add: Bytes,
+    /// A complete OFPT_METER_MOD that replaces a meter of the same number, with transaction ID 0.
+    pub modify: Bytes,
+}
+
+impl CompiledMeter {
+    /// Encodes the meter with this number (see [`crate::pipeline::meter`]). Returns `None` if there
+    /// is none.
+    #[must_use]
+    pub fn numbered(id: u32) -> Option<CompiledMeter> {
+        CompiledMeter::new(meter::meter(id)?)
+    }
+
+    pub(crate) fn new(meter: Meter) -> Option<CompiledMeter> {
+        let message = |command| {
+            let meter = meter.clone();
+            Message::MeterMod(MeterMod { command, meter })
+                .encode(0)
+                .ok()
+        };
+        Some(CompiledMeter {
+            add: message(MeterCommand::Add)?,
+            modify: message(MeterCommand::Modify)?,
+            meter,
+        })
+    }
+}
+
+/// A change to one flow of a node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum FlowChange {
+    /// The flow is new, or its actions or cookie have changed.
+    Put(Arc<CompiledFlow>),
+    /// The flow with this key is removed.
+    Remove(EncodedKey),
+}
+
+/// A change to one group of a node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum GroupChange {
+    /// The group is new, or its buckets have changed.
+    Put(Arc<CompiledGroup>),
+    /// The group with this number is removed.
+    Remove(u32),
+}
+
+/// A change to one meter of a node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum MeterChange {
+    /// The meter is new, or its rate has changed.
+    Put(Arc<CompiledMeter>),
+    /// The meter with this number is removed.
+    Remove(u32),
+}
+
+/// Changes to what a node should have.
+///
+/// Flows and groups are applied in one bundle: new groups before the flows, removed groups after
+/// them. Bundles cannot contain meters, so new meters are added before the bundle, and unused ones
+/// are removed after it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct NodeDelta {
+    /// Flows, sorted by key.
+    pub flows: Vec<FlowChange>,
+    /// Groups, sorted by number.
+    pub groups: Vec<GroupChange>,
+    /// Meters, sorted by number.
+    pub meters: Vec<MeterChange>,
+}
+
+impl NodeDelta {
+    /// Returns whether nothing has changed.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.flows.is_empty() && self.groups.is_empty() && self.meters.is_empty()
+    }
+}
+
+/// The amount of work in a compilation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Statistics {
+    /// Units that were compiled.
+    pub units_compiled: usize,
+    /// OpenFlow flows that were encoded.
+    pub flows_encoded: usize,
+    /// Values of any kind that were computed.
+    pub cells_computed: usize,
+}
+
+/// The result of one call of [`Compiler::compile`](crate::Compiler::compile).
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Compilation {
+    /// Nodes with changes. Removed nodes are not included.
+    pub changed: BTreeMap<NodeName, NodeDelta>,
+    /// New problems.
+    pub diagnostics_added: Vec<Diagnostic>,
+    /// Resolved problems.
+    pub diagnostics_removed: Vec<Diagnostic>,
+    /// The amount of work.
+    pub statistics: Statistics,
+}

@@ -1,0 +1,187 @@
+//! Updates the [`NodeState`] of each node after a unit has changed.
+//!
+//! A *unit* is a piece of the network with flows that are compiled together, such as a port. Once
+//! it is *placed*, its flows and groups are divided into *parts*, each with a list of nodes. This
+//! file compares the old parts with the new ones, and adds and removes entries on those nodes.
+//! Flows that many nodes share are in layers instead, which `layers.rs` updates.
+//!
+//! Must not: remove and add all flows of a changed unit. Each would have to be compared again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use openflow_rs::EncodedKey;
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::change::NodeChange;
+use super::layers::Layers;
+use super::node_state::Contributor;
+use super::unit::{Part, PlacedUnit, Unit};
+use super::{CompiledFlow, CompiledGroup, NodeState};
+use crate::network::node::NodeName;
+
+/// The states of nodes, and which of them have changed since the last compilation.
+#[derive(Default, Debug)]
+pub(super) struct States {
+    all: FxHashMap<NodeName, NodeState>,
+    changed: FxHashSet<NodeName>,
+}
+
+impl States {
+    pub(super) fn get(&self, node: &NodeName) -> Option<&NodeState> {
+        self.all.get(node)
+    }
+
+    /// Marks a node as changed, and returns its state.
+    pub(super) fn change(&mut self, node: &NodeName) -> Option<&mut NodeState> {
+        let state = self.all.get_mut(node)?;
+        if !self.changed.contains(node) {
+            self.changed.insert(node.clone());
+        }
+        Some(state)
+    }
+
+    pub(super) fn insert(&mut self, node: NodeName, state: NodeState) {
+        self.changed.insert(node.clone());
+        self.all.insert(node, state);
+    }
+
+    pub(super) fn remove(&mut self, node: &NodeName) {
+        self.all.remove(node);
+    }
+
+    pub(super) fn append(&mut self, other: States) {
+        self.all.extend(other.all);
+        self.changed.extend(other.changed);
+    }
+
+    /// Passes the changes since the last call to `take`, node by node.
+    pub(super) fn take_changes(
+        &mut self,
+        layers: &Layers,
+        mut take: impl FnMut(NodeName, NodeChange),
+    ) {
+        for node in std::mem::take(&mut self.changed) {
+            if let Some(state) = self.all.get_mut(&node) {
+                let change = state.take_change(&node, layers);
+                take(node, change);
+            }
+        }
+    }
+}
+
+/// The flows and groups of a unit on one node.
+#[derive(Default)]
+struct Share<'a> {
+    flows: Vec<&'a Arc<CompiledFlow>>,
+    groups: BTreeMap<u32, &'a Arc<CompiledGroup>>,
+}
+
+/// Applies a change of a placed unit to the nodes.
+pub(super) fn replace(
+    unit: Unit,
+    old: Option<&PlacedUnit>,
+    new: Option<&PlacedUnit>,
+    states: &mut States,
+) {
+    let empty = PlacedUnit::default();
+    let (old, new) = (old.unwrap_or(&empty), new.unwrap_or(&empty));
+    match old.parts.is_empty() {
+        // Most changed units are new.
+        true => fill(&unit, new, states),
+        false => carry_over(&Contributor::own(unit), old, new, states),
+    }
+}
+
+/// Adds a unit's flows and groups to nodes that have none of them yet.
+pub(super) fn fill(unit: &Unit, placed: &PlacedUnit, states: &mut States) {
+    let mut contributor = None;
+    for part in &placed.parts {
+        for node in &part.nodes {
+            let Some(state) = states.change(node) else {
+                continue;
+            };
+            let contributor = contributor.get_or_insert_with(|| Contributor::own(unit.clone()));
+            let flows = part.flows.iter();
+            flows.for_each(|flow| state.put(contributor, flow));
+            part.groups.iter().for_each(|group| state.put_group(group));
+        }
+    }
+}
+
+/// Applies the differences between two versions of a unit.
+fn carry_over(contributor: &Contributor, old: &PlacedUnit, new: &PlacedUnit, states: &mut States) {
+    let moved = moved_nodes(old, new);
+    let is_affected = |node: &NodeName| moved.as_ref().is_none_or(|it| it.contains(node));
+    let (old, new) = (by_node(old, is_affected), by_node(new, is_affected));
+    let mut touched: BTreeSet<&NodeName> = old.keys().copied().collect();
+    touched.extend(new.keys().copied());
+    let nothing = Share::default();
+    for node in touched {
+        let Some(state) = states.change(node) else {
+            continue;
+        };
+        let address = |flow: &&Arc<CompiledFlow>| Arc::as_ptr(flow) as usize;
+        let (old, new) = (
+            old.get(node).unwrap_or(&nothing),
+            new.get(node).unwrap_or(&nothing),
+        );
+        let (before, after) = (&old.flows, &new.flows);
+        let kept: FxHashSet<usize> = after.iter().map(address).collect();
+        let known: FxHashSet<usize> = before.iter().map(address).collect();
+        let mut removed: FxHashSet<&EncodedKey> = FxHashSet::default();
+        for flow in before.iter().filter(|flow| !kept.contains(&address(flow))) {
+            state.remove(contributor, flow);
+            removed.insert(flow.key());
+        }
+        // A unit may contain two equal flows. Removing one of them removes both, so the other is
+        // added again.
+        let is_to_put = |flow: &&&Arc<CompiledFlow>| {
+            !known.contains(&address(flow)) || removed.contains(flow.key())
+        };
+        for flow in after.iter().filter(is_to_put) {
+            state.put(contributor, flow);
+        }
+        let gone = old
+            .groups
+            .values()
+            .filter(|it| !new.groups.contains_key(&it.id));
+        gone.for_each(|group| state.remove_group(group));
+        for (id, group) in &new.groups {
+            let known = old.groups.get(id);
+            if known.is_none_or(|known| !Arc::ptr_eq(known, group)) {
+                state.put_group(group);
+            }
+        }
+    }
+}
+
+/// Returns the nodes that have joined or left a part, as when a switch gets its first port on a
+/// node. `None` if the flows or groups of a part have changed too.
+fn moved_nodes<'a>(old: &'a PlacedUnit, new: &'a PlacedUnit) -> Option<BTreeSet<&'a NodeName>> {
+    let pairs = || old.parts.iter().zip(&new.parts);
+    let is_same =
+        old.parts.len() == new.parts.len() && pairs().all(|(old, new)| old.has_entries_of(new));
+    let differing = |(old, new): (&'a Part, &'a Part)| {
+        let [old, new] = [old, new].map(|part| BTreeSet::from_iter(&part.nodes));
+        Vec::from_iter(old.symmetric_difference(&new).copied())
+    };
+    is_same.then(|| pairs().flat_map(differing).collect())
+}
+
+/// The flows and groups of a unit on some nodes.
+fn by_node(
+    placed: &PlacedUnit,
+    is_wanted: impl Fn(&NodeName) -> bool,
+) -> BTreeMap<&NodeName, Share<'_>> {
+    let mut by_node: BTreeMap<&NodeName, Share<'_>> = BTreeMap::new();
+    for part in &placed.parts {
+        for node in part.nodes.iter().filter(|node| is_wanted(node)) {
+            let share = by_node.entry(node).or_default();
+            share.flows.extend(&part.flows);
+            let groups = part.groups.iter().map(|group| (group.id, group));
+            share.groups.extend(groups);
+        }
+    }
+    by_node
+}

@@ -1,0 +1,293 @@
+//! The desired flows, groups and meters of one node, and their changes since the last compilation.
+//!
+//! A node has its own flows and groups, and *layers* of them that it shares with other nodes.
+//!
+//! A switch holds one flow for each *key*: table, priority and match. But several *units* (pieces
+//! of the network that are compiled separately) may contribute flows with the same key, and one
+//! unit may contribute several. The key's *slot* keeps all contributions, and determines the
+//! *effective* flows that the switch gets:
+//!
+//! - If all contributions have only `conjunction` actions, one flow combines these. If they are too
+//!   many for one flow, they are *divided* among several flows with keys of their own.
+//! - Otherwise rows contradict each other. Among the flows with other actions, that of the unit
+//!   that sorts first is effective.
+//!
+//! Invariant: the effective flows depend only on the set of contributions, and not on their order.
+
+mod overlay;
+mod parts;
+mod slots;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
+
+use openflow_rs::EncodedKey;
+use rustc_hash::FxHashMap;
+
+use super::change::{NodeChange, Versions};
+use super::generation::Generation;
+use super::layer::{Layer, LayerId, NodeLayers};
+use super::layers::Layers;
+use super::unit::Unit;
+use super::{
+    CompiledFlow, CompiledGroup, CompiledMeter, FlowChange, GroupChange, MeterChange, NodeDelta,
+};
+use crate::network::node::NodeName;
+
+pub(crate) use parts::MAX_PARTS;
+pub(super) use slots::Contributor;
+use slots::{Slot, Slots};
+
+/// The flows and groups that a node should have.
+#[derive(Default, Debug)]
+pub struct NodeState {
+    /// The layers that the node is in, including empty ones.
+    layer_ids: BTreeSet<LayerId>,
+    /// True if `layer_ids` has changed in this compilation.
+    has_moved: bool,
+    /// As of the last compilation.
+    layers: Arc<NodeLayers>,
+    /// Flows of layers that were copied into `flows`, because the node hides their keys in its
+    /// layers (`overlay.rs`).
+    borrowed: FxHashMap<EncodedKey, (Contributor, Arc<CompiledFlow>)>,
+    /// The node's own flows.
+    flows: Slots,
+    /// For each divided flow with a key of its own, the key of its slot. As of the last
+    /// compilation.
+    divided: FxHashMap<EncodedKey, EncodedKey>,
+    /// The node's own groups. A group has one unit and one scope, so no layer has their numbers.
+    groups: BTreeMap<u32, Arc<CompiledGroup>>,
+    /// The same with those of layers. Built when it is first needed.
+    all_groups: OnceLock<BTreeMap<u32, Arc<CompiledGroup>>>,
+    /// Meters in use, and the number of their users: own flows, and all layers as one.
+    meters: BTreeMap<u32, (Arc<CompiledMeter>, usize)>,
+    /// Meters that the layers use, even if only in hidden flows.
+    layer_meters: BTreeSet<u32>,
+    /// Effective flows before this compilation, for the keys that it has touched.
+    touched_flows: TouchedFlows,
+    /// False until the node's first compilation ends. All its keys count as touched until then, and
+    /// are not listed: at a start, the lists of all nodes would take more memory than the flows.
+    is_compiled: bool,
+    touched_groups: BTreeMap<u32, Option<Arc<CompiledGroup>>>,
+    /// As of the last compilation.
+    generation: Generation,
+}
+
+/// Effective flows at an earlier time, by the key of their slot.
+type TouchedFlows = FxHashMap<EncodedKey, Vec<Arc<CompiledFlow>>>;
+
+impl NodeState {
+    /// Returns every flow, in no particular order.
+    pub fn flows(&self) -> impl Iterator<Item = &Arc<CompiledFlow>> {
+        let shared = self.layers.flows.iter().flat_map(Layer::visible);
+        self.own_flows().chain(shared)
+    }
+
+    /// The flow with this key, as of the last compilation.
+    #[must_use]
+    pub fn flow(&self, key: &EncodedKey) -> Option<&Arc<CompiledFlow>> {
+        match self.slot(key) {
+            Some(slot) => slot.effective().iter().find(|flow| flow.key() == key),
+            None => self.layers.flows.iter().find_map(|layer| layer.get(key)),
+        }
+    }
+
+    /// Returns the unit of the node's own effective flow with this key.
+    pub(super) fn contributor(&self, key: &EncodedKey) -> Option<&Unit> {
+        self.slot(key)?.contributor()
+    }
+
+    /// Number of flows.
+    #[must_use]
+    pub fn flow_count(&self) -> usize {
+        let shared = self.layers.flows.iter().map(Layer::visible_count);
+        self.own_flows().count() + shared.sum::<usize>()
+    }
+
+    /// Every group, by number.
+    #[must_use]
+    pub fn groups(&self) -> &BTreeMap<u32, Arc<CompiledGroup>> {
+        self.all_groups.get_or_init(|| {
+            let shared = self.layers.groups.iter().flat_map(Layer::visible);
+            let all = shared.chain(self.groups.values());
+            all.map(|group| (group.id, Arc::clone(group))).collect()
+        })
+    }
+
+    /// Every meter, by number.
+    pub fn meters(&self) -> impl Iterator<Item = &Arc<CompiledMeter>> {
+        self.meters.values().map(|(meter, _)| meter)
+    }
+
+    /// Returns the node's layers.
+    pub(crate) fn layers(&self) -> &Arc<NodeLayers> {
+        &self.layers
+    }
+
+    /// Returns the node's own flows and groups and all its meters, as changes of an empty switch.
+    pub(crate) fn own(&self) -> NodeDelta {
+        NodeDelta {
+            flows: self.own_flows().cloned().map(FlowChange::Put).collect(),
+            groups: (self.groups.values().cloned().map(GroupChange::Put)).collect(),
+            meters: self.meters().cloned().map(MeterChange::Put).collect(),
+        }
+    }
+
+    fn own_flows(&self) -> impl Iterator<Item = &Arc<CompiledFlow>> {
+        self.flows.iter().flat_map(Slot::effective)
+    }
+
+    pub(super) fn put(&mut self, contributor: &Contributor, flow: &Arc<CompiledFlow>) {
+        self.touch(flow.key());
+        self.flows.put(contributor, flow);
+    }
+
+    pub(super) fn remove(&mut self, contributor: &Contributor, flow: &CompiledFlow) {
+        self.touch(flow.key());
+        self.flows.remove(contributor, flow);
+    }
+
+    pub(super) fn put_group(&mut self, group: &Arc<CompiledGroup>) {
+        let id = group.id;
+        let old = self.groups.insert(id, Arc::clone(group));
+        self.touched_groups.entry(id).or_insert(old);
+    }
+
+    /// Removes a group, unless another unit has taken its number over in this compilation.
+    pub(super) fn remove_group(&mut self, group: &Arc<CompiledGroup>) {
+        let id = group.id;
+        if self
+            .groups
+            .get(&id)
+            .is_some_and(|it| Arc::ptr_eq(it, group))
+        {
+            let old = self.groups.remove(&id);
+            self.touched_groups.entry(id).or_insert(old);
+        }
+    }
+
+    /// Returns the changes since the last call.
+    pub(super) fn take_change(&mut self, node: &NodeName, layers: &Layers) -> NodeChange {
+        let before = Arc::clone(&self.layers);
+        if !std::mem::replace(&mut self.is_compiled, true) {
+            self.touched_flows.reserve(self.flows.len());
+            let keys = self.flows.iter().map(|slot| slot.key().clone());
+            self.touched_flows.extend(keys.map(|key| (key, Vec::new())));
+        }
+        self.update_generation();
+        self.follow(node, layers);
+        self.all_groups.take();
+        let touched = std::mem::take(&mut self.touched_flows);
+        let meters = self.count_meters(&touched, layers);
+        let mut flows = Versions::default();
+        flows.reserve(touched.len());
+        for (key, old) in touched {
+            self.compare(&key, old, &mut flows);
+        }
+        let groups = std::mem::take(&mut self.touched_groups).into_iter();
+        let groups = groups.map(|(id, old)| (id, [old, self.groups.get(&id).cloned()]));
+        NodeChange {
+            flows,
+            groups: groups.collect(),
+            meters,
+            layers: [before, Arc::clone(&self.layers)],
+        }
+    }
+
+    /// Replaces the flows of the generation, if ACLs have changed.
+    fn update_generation(&mut self) {
+        let mut generation = self.generation;
+        for (key, old) in &self.touched_flows {
+            generation.replace(old, self.flows.effective(key));
+        }
+        let before = std::mem::replace(&mut self.generation, generation);
+        if before != generation {
+            let common = Contributor::own(Unit::Common);
+            before
+                .flows()
+                .iter()
+                .for_each(|it| self.remove(&common, it));
+            generation
+                .flows()
+                .iter()
+                .for_each(|it| self.put(&common, it));
+        }
+    }
+
+    /// Updates the meters after changes to these flows, and returns the meters that are new,
+    /// changed or no longer used.
+    fn count_meters(&mut self, touched: &TouchedFlows, layers: &Layers) -> Vec<MeterChange> {
+        let mut shifts: BTreeMap<u32, isize> = BTreeMap::new();
+        let of_layers = self.layer_ids.iter().flat_map(|id| layers.meters(*id));
+        let before = std::mem::replace(&mut self.layer_meters, of_layers.collect());
+        shifts.extend(before.difference(&self.layer_meters).map(|it| (*it, -1)));
+        shifts.extend(self.layer_meters.difference(&before).map(|it| (*it, 1)));
+        let mut defined = BTreeMap::new();
+        for (key, old) in touched {
+            for meter in old.iter().filter_map(|flow| flow.meter()) {
+                *shifts.entry(meter).or_default() -= 1;
+            }
+            for flow in self.flows.effective(key) {
+                let Some(meter) = flow.meter() else { continue };
+                *shifts.entry(meter).or_default() += 1;
+                defined.extend(flow.qos_meter().map(|it| (meter, it)));
+            }
+        }
+        let mut changes = Vec::new();
+        for (id, shift) in shifts {
+            let (known, users) = self.meters.remove(&id).unzip();
+            let users = users.unwrap_or(0).saturating_add_signed(shift);
+            if users == 0 {
+                changes.extend(known.map(|_| MeterChange::Remove(id)));
+                continue;
+            }
+            let new = match (defined.remove(&id), &known) {
+                (Some(meter), Some(known)) if known.meter == meter => None,
+                (Some(meter), _) => CompiledMeter::new(meter).map(Arc::new),
+                (None, Some(_)) => None,
+                (None, None) => CompiledMeter::numbered(id).map(Arc::new),
+            };
+            changes.extend(new.clone().map(MeterChange::Put));
+            self.meters
+                .extend(new.or(known).map(|it| (id, (it, users))));
+        }
+        changes
+    }
+
+    fn touch(&mut self, key: &EncodedKey) {
+        if self.is_compiled {
+            let old = || self.flows.effective(key).to_vec();
+            self.touched_flows.entry(key.clone()).or_insert_with(old);
+        }
+    }
+
+    /// Returns the slot with a flow of this key.
+    fn slot(&self, key: &EncodedKey) -> Option<&Slot> {
+        let known = self.flows.get(key);
+        known.or_else(|| self.flows.get(self.divided.get(key)?))
+    }
+
+    /// Adds the flows of a slot, before and after this compilation.
+    fn compare(
+        &mut self,
+        slot: &EncodedKey,
+        old: Vec<Arc<CompiledFlow>>,
+        versions: &mut Versions<EncodedKey, CompiledFlow>,
+    ) {
+        for flow in old {
+            self.divided.remove(flow.key());
+            let [before, _] = versions.entry(flow.key().clone()).or_default();
+            *before = Some(flow);
+        }
+        for flow in self.flows.effective(slot) {
+            if flow.key() != slot {
+                self.divided.insert(flow.key().clone(), slot.clone());
+            }
+            let [_, after] = versions.entry(flow.key().clone()).or_default();
+            *after = Some(Arc::clone(flow));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

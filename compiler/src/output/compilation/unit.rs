@@ -1,0 +1,214 @@
+//! Units, and the two results that the compiler computes for each.
+//!
+//! A *unit* is a piece of the network with flows that are compiled together, such as a port. In its
+//! [`CompiledUnit`], each flow has a *scope* that describes its nodes, such as "the nodes with a
+//! port of this switch". Its [`PlacedUnit`] resolves the scopes. Each becomes a [`Part`] with a
+//! list of nodes, or a [`SharedPart`] for a *layer*, which stores flows once for many nodes.
+
+use std::sync::Arc;
+
+use ipnet::IpNet;
+use uuid::Uuid;
+
+use super::{CompiledFlow, CompiledGroup};
+use crate::network::node::NodeName;
+use crate::output::logical_flow::{LogicalFlow, NodeSet, Scope};
+use crate::output::lowering::Conjunction;
+use crate::policy::acl::model::AddressSet;
+
+/// A piece of the network. Its flows are compiled together.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub(crate) enum Unit {
+    /// Flows that every topology has.
+    Common,
+    /// A node: the flows of other nodes for packets from its tunnel, and its direct path.
+    Node(NodeName),
+    /// A router port, and the port of the switch or router it is joined to.
+    RouterPort(Uuid),
+    /// A network of a router port, and the port's address in it. With the UUID of a router, a
+    /// gateway of host routes that its ports share.
+    Gateway(Uuid, IpNet),
+    /// The flows that bring the packets of a split router to its holder.
+    Redirect(Uuid),
+    /// The flows of a `BFD` row.
+    NextHop(Uuid),
+    /// A static route.
+    Route(Uuid),
+    /// The location prefixes of a node in a router's domain.
+    Location(Uuid, NodeName),
+    /// The multicast groups of a switch on a node. With an empty name, those that its nodes share.
+    Groups(Uuid, NodeName),
+    /// A switch port.
+    Port(Uuid),
+    /// A switch port that connects a physical network.
+    Localnet(Uuid),
+    /// The interface of a localport on a node.
+    Localport(Uuid, NodeName),
+    /// The flows of a switch that carries frames with a VLAN tag.
+    TaggedSwitch(Uuid),
+    /// The flows that accept such frames from one of its ports.
+    TaggedPort(Uuid),
+    /// Flows that mark packets of a switch with its set of load balancers.
+    BalancedSwitch(Uuid),
+    /// Flows that the load balancers of a set share.
+    BalancerSet(Uuid),
+    /// A load balancer.
+    Balancer(Uuid),
+    /// Flows that the load balancers of a router share.
+    BalancedRouter(Uuid),
+    /// A load balancer, on a router that has it.
+    RouterBalancer(Uuid, Uuid),
+    /// A translation of a router.
+    Nat(Uuid),
+    /// An ACL.
+    Acl(Uuid),
+    /// The flows that apply ACLs to one switch port.
+    PolicedPort(Uuid),
+    /// One of the 256 parts of an address set that ACLs name.
+    AddressSet(AddressSet, u8),
+    /// A next hop's MAC that is configured (`Static_MAC_Binding`).
+    MacBinding(Uuid),
+    /// A group of candidates for addresses, on a node that has to know their holder.
+    Holder(Uuid, NodeName),
+    /// The watch of the first node for the second, which is a gateway.
+    Watch(NodeName, NodeName),
+    /// A policy of a router.
+    RouterPolicy(Uuid),
+    /// Flows that the rerouted ports of a router share.
+    Rerouting(Uuid),
+    /// The flows that send the packets of a switch port to the holder of its egress address.
+    Rerouted(Uuid),
+    /// A QoS rule.
+    Qos(Uuid),
+    /// The limit for the rate of a switch port.
+    PortRate(Uuid),
+    /// The flows that copy the packets of a switch port for its mirrors.
+    Mirrored(Uuid),
+    /// The flow by which a switch port receives the copies of mirrors.
+    MirrorSink(Uuid),
+    /// A forwarding group.
+    ForwardingGroup(Uuid),
+    /// The flows that send the DHCP requests of a switch port to the controller.
+    Dhcp(Uuid),
+    /// The DNS records of a switch.
+    DnsRecords(Uuid),
+    /// The flow that sends the DNS queries of a switch port to the controller.
+    DnsQueries(Uuid),
+    /// The flow that copies the router solicitations of a switch port to the controller.
+    Solicitations(Uuid),
+}
+
+impl Unit {
+    /// Returns the unit of the groups that all nodes of a switch share.
+    pub(crate) fn shared_groups(switch: Uuid) -> Unit {
+        Unit::Groups(switch, NodeName::from(""))
+    }
+}
+
+/// The hash under which the [index of traces](crate::trace::index) lists a logical flow's unit.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct TraceKey(pub(crate) u64);
+
+/// The flows and groups of a unit.
+#[derive(Default, Debug)]
+pub(crate) struct CompiledUnit {
+    /// Empty unless [`Options::keeps_logical_flows`](crate::Options::keeps_logical_flows).
+    pub(crate) logical: Vec<LogicalFlow>,
+    /// The keys of its logical flows, sorted.
+    pub(crate) trace_keys: Box<[TraceKey]>,
+    /// Flows with an equal scope share it, because a scope takes eight words.
+    pub(crate) flows: Vec<(Arc<Scope>, Arc<CompiledFlow>)>,
+    /// Flows that belong to a conjunctive match: the index in `flows`, and the match.
+    pub(crate) conjunctions: Vec<(usize, Conjunction)>,
+    pub(crate) groups: Vec<(Scope, Arc<CompiledGroup>)>,
+}
+
+impl PartialEq for CompiledUnit {
+    /// Compares flows and groups by address in memory, which is cheap. Unchanged ones keep their
+    /// address.
+    fn eq(&self, other: &CompiledUnit) -> bool {
+        self.logical == other.logical
+            && self.trace_keys == other.trace_keys
+            && self.conjunctions == other.conjunctions
+            && self.flows.len() == other.flows.len()
+            && self.groups.len() == other.groups.len()
+            && self
+                .flows
+                .iter()
+                .zip(&other.flows)
+                .all(|(one, two)| one.0 == two.0 && Arc::ptr_eq(&one.1, &two.1))
+            && self
+                .groups
+                .iter()
+                .zip(&other.groups)
+                .all(|(one, two)| one.0 == two.0 && Arc::ptr_eq(&one.1, &two.1))
+    }
+}
+
+/// A unit's flows by node.
+#[derive(Default, Debug)]
+pub(crate) struct PlacedUnit {
+    /// One part for each set of nodes.
+    pub(crate) parts: Vec<Part>,
+    /// One part for each scope with a layer.
+    pub(crate) shared: Box<[SharedPart]>,
+}
+
+impl PartialEq for PlacedUnit {
+    fn eq(&self, other: &PlacedUnit) -> bool {
+        self.shared == other.shared
+            && self.parts.len() == other.parts.len()
+            && self
+                .parts
+                .iter()
+                .zip(&other.parts)
+                .all(|(one, two)| one.nodes == two.nodes && one.has_entries_of(two))
+    }
+}
+
+/// Compares by address in memory.
+fn same<T>(one: &[Arc<T>], two: &[Arc<T>]) -> bool {
+    one.len() == two.len() && one.iter().zip(two).all(|(one, two)| Arc::ptr_eq(one, two))
+}
+
+/// Flows and groups that go to the nodes of a layer.
+#[derive(Debug)]
+pub(crate) struct SharedPart {
+    pub(crate) layer: Arc<NodeSet>,
+    /// A node of the layer that does not get them. Only for a part without groups.
+    pub(crate) except: Option<NodeName>,
+    pub(crate) flows: Box<[Arc<CompiledFlow>]>,
+    pub(crate) groups: Box<[Arc<CompiledGroup>]>,
+}
+
+impl PartialEq for SharedPart {
+    fn eq(&self, other: &SharedPart) -> bool {
+        self.layer == other.layer
+            && self.except == other.except
+            && same(&self.flows, &other.flows)
+            && same(&self.groups, &other.groups)
+    }
+}
+
+/// A set of nodes, and the flows and groups that go to each of them.
+#[derive(Default, Debug)]
+pub(crate) struct Part {
+    /// Sorted.
+    pub(crate) nodes: Box<[NodeName]>,
+    pub(crate) flows: Vec<Arc<CompiledFlow>>,
+    pub(crate) groups: Vec<Arc<CompiledGroup>>,
+}
+
+impl Part {
+    /// Returns whether both parts have the same flows and groups, by address in memory.
+    pub(crate) fn has_entries_of(&self, other: &Part) -> bool {
+        same(&self.flows, &other.flows) && same(&self.groups, &other.groups)
+    }
+
+    /// Releases spare capacity, because there are very many parts.
+    pub(crate) fn shrunk(mut self) -> Part {
+        self.flows.shrink_to_fit();
+        self.groups.shrink_to_fit();
+        self
+    }
+}

@@ -1,0 +1,80 @@
+//! Derives from the ports of each port group what ACLs need to know about the group.
+//!
+//! - Its nodes and switches, which get the flows of the group's ACLs.
+//! - The *identities* of its ports. An identity is a number that pods with the same labels share,
+//!   and that their packets carry. One flow can match it instead of all their addresses.
+//! - The members of the address sets `$GROUP_ip4` and `$GROUP_ip6`. A set is hashed into 256
+//!   *parts*, so that a new member recompiles only one part.
+//!
+//! Each function handles one port. With `reader.put` it adds facts about the port to sets that the
+//! engine keeps for each group, and with `reader.demand` it has further values computed. The engine
+//! withdraws both when the port changes. So a new port costs the same in a group of ten ports as in
+//! a group of ten thousand.
+//!
+//! Must not: fill an address set that no ACL names.
+
+use ipnet::IpNet;
+use uuid::Uuid;
+
+use crate::cells::cell::{self, Reader};
+use crate::network::topology::localport::places;
+use crate::output::compilation::unit::Unit;
+use crate::policy::acl::model::{AddressSet, Recognition};
+use crate::policy::identity;
+use crate::policy::identity::model::Identity;
+
+/// Adds the switch, the node and the identity of a port to each of its groups. If the port is on a
+/// node, this also requests its ACL flows.
+pub(crate) fn grouped_port(reader: &mut Reader<'_>, port: Uuid) {
+    let Some(switch) = reader.first(cell::SwitchesOf(port)) else {
+        return;
+    };
+    let places = places(reader, port);
+    let identity = reader.read(cell::Identified(port)).map(|it| it.identity);
+    reader.demand(cell::SetMember(port));
+    for group in reader.members(cell::GroupsOfPort(port)) {
+        // This includes a port without a node, such as that of a router: the ACLs of a group hold
+        // on every switch with one of its ports.
+        reader.put(cell::SwitchesOfGroup(group), switch);
+        match identity {
+            Some(identity) => reader.put(cell::PortsOfGroupWith(group, identity), port),
+            None => reader.put(cell::UnidentifiedOf(group), switch),
+        }
+        for place in &places {
+            reader.put(cell::NodesOfGroup(group), place.node.clone());
+            reader.demand(cell::PlacedUnit(Unit::PolicedPort(port)));
+        }
+    }
+}
+
+/// Returns true if at least one port of a group is on a node.
+pub(crate) fn is_placed(reader: &mut Reader<'_>, group: Uuid) -> bool {
+    !reader.is_empty(cell::NodesOfGroup(group))
+}
+
+/// Adds the addresses of a port to the address sets of its groups, and requests the flows of these
+/// sets. Some ACLs recognize members by address and others by identity, so a set is filled once for
+/// each way that is in use.
+pub(crate) fn set_member(reader: &mut Reader<'_>, port: Uuid) {
+    for group in reader.members(cell::GroupsOfPort(port)) {
+        for recognition in reader.members(cell::UsesOf(group)) {
+            let Some(switch_port) = reader.read(cell::SwitchPort(port)).cloned() else {
+                return;
+            };
+            for (_, ip) in switch_port.ips() {
+                let (address, is_ipv4) = (IpNet::from(ip), ip.is_ipv4());
+                let set = AddressSet::Group { group, is_ipv4 };
+                let mut part = AddressSet::part(address);
+                match recognition {
+                    Recognition::Address => reader.put(cell::AddressesIn(set, part), address),
+                    Recognition::Identity => {
+                        let sender = identity::row::sender(reader, group, port, ip);
+                        part = sender.identity.map_or(part, Identity::part);
+                        reader.put(cell::SendersIn(set, part), sender);
+                    }
+                }
+                reader.demand(cell::PlacedUnit(Unit::AddressSet(set, part)));
+            }
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! The flow that lets one port reach one address of its domain names.
+//!
+//! ```text
+//!   cookie=TAG|35, metadata=7, reg14=3, ip, nw_dst=203.0.113.5   conjunction(ID, 3/3)
+//! ```
+//!
+//! The session writes and deletes these flows. They have no timeout, so they stay while no
+//! controller runs. The cookie holds the lifetime, so that the next controller can take them over.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use openflow_rs::{Action, Field, Flow};
+
+use super::rule::{Clause, SendingPort};
+use crate::pipeline::{Stage, register};
+use crate::punts::packet::{IP4, IP6};
+
+/// See the [module](self).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AddressFlow {
+    /// The port that has resolved the address.
+    pub port: SendingPort,
+    /// The destination.
+    pub address: IpAddr,
+    /// The priority of the flow, and of all its clauses.
+    pub priority: u16,
+    /// The clauses that the address meets.
+    pub clauses: Vec<Clause>,
+    /// Seconds for which an answer keeps the address open.
+    pub lifetime: u32,
+}
+
+impl AddressFlow {
+    /// Returns the flow.
+    #[must_use]
+    pub fn flow(&self) -> Flow {
+        let (family, field, bits) = match self.address {
+            IpAddr::V4(it) => (IP4, Field::Ipv4Dst, it.to_bits().into()),
+            IpAddr::V6(it) => (IP6, Field::Ipv6Dst, it.to_bits()),
+        };
+        let part = |&Clause { id, n, .. }: &Clause| Action::Conjunction { id, clause: n, n };
+        Flow {
+            table: Stage::LsInAclAfterLb.table().get(),
+            priority: self.priority,
+            cookie: TAG | u64::from(self.lifetime),
+            matches: self
+                .port
+                .sent()
+                .exact(Field::EthType, family)
+                .exact(field, bits),
+            actions: self.clauses.iter().map(part).collect(),
+        }
+    }
+
+    /// Reverses [`AddressFlow::flow`]. `None` for any flow that it cannot have returned.
+    #[must_use]
+    pub fn of(flow: &Flow) -> Option<AddressFlow> {
+        let (matches, priority) =
+            is_address_flow(flow).then_some((&flow.matches, flow.priority))?;
+        let address = match matches.exact_value(Field::Ipv4Dst) {
+            Some(bits) => Ipv4Addr::from_bits(bits.try_into().ok()?).into(),
+            None => Ipv6Addr::from_bits(matches.exact_value(Field::Ipv6Dst)?).into(),
+        };
+        let clauses = flow.actions.iter().filter_map(|action| match *action {
+            Action::Conjunction { id, n, .. } => Some(Clause { priority, id, n }),
+            _ => None,
+        });
+        let read = AddressFlow {
+            port: SendingPort::of(matches, register::INPORT)?,
+            address,
+            priority,
+            clauses: clauses.collect(),
+            lifetime: (flow.cookie ^ TAG).try_into().ok()?,
+        };
+        (read.flow() == *flow).then_some(read)
+    }
+}
+
+/// Returns whether a flow has the table and the cookie of an [`AddressFlow`].
+#[must_use]
+pub fn is_address_flow(flow: &Flow) -> bool {
+    flow.table == Stage::LsInAclAfterLb.table().get() && flow.cookie >> 32 == TAG >> 32
+}
+
+/// The upper half of the cookie. Must not change: installed flows outlive an upgrade.
+const TAG: u64 = u64::from_be_bytes(*b"name\0\0\0\0");

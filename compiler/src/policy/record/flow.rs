@@ -1,0 +1,194 @@
+//! The constant flows of the [record](crate::policy::record). They find the first packets of
+//! connections, and pass them through table `seen` with their [`Point`] in `flags`.
+//!
+//! | point | where | how |
+//! | --- | --- | --- |
+//! | delivered | table `deliver` | its flows call [`count_delivery`] |
+//! | balanced | `ls_in_lb_snat` | a detour: a flow above all others counts, and repeats the stage |
+//! | denied | `ls_in_stateful`, `ls_out_stateful` | a detour just above the flow that drops |
+//!
+//! These flows have no logical form, because they do not change a packet's way.
+//!
+//! Must not: track a packet. Ports without ACLs would lose 6 % of their UDP exchanges.
+
+use openflow_rs::{Action, Controller, Field, Match, PortNo};
+
+use super::entry::NEW;
+use super::model::{Point, Transport};
+use crate::cells::cell::{self, Reader};
+use crate::network::unit::draft::{Draft, physical_flow};
+use crate::output::logical_flow::{NodeSet, Scope};
+use crate::output::lowering::resubmit;
+use crate::pipeline::register::{FLAGS, OPENS, POINT};
+use crate::pipeline::{Stage, TableId, priority, table};
+use crate::policy::acl::step::Step;
+use crate::punts::packet::kind::Kind;
+use crate::punts::packet::{IP4, IP6};
+
+/// Adds the flows that all nodes have, and those of nodes with ACLs.
+pub(crate) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
+    if reader.is(cell::RecordIsOff) {
+        return;
+    }
+    everywhere(&mut |table, priority, matches, actions| {
+        let flow = physical_flow(table, priority, matches, actions);
+        draft.physical(&Scope::Everywhere, flow);
+    });
+    let policed = Scope::On {
+        nodes: NodeSet::Policed,
+        except: None,
+    };
+    with_acls(&mut |table, priority, matches, actions| {
+        draft.physical(&policed, physical_flow(table, priority, matches, actions));
+    });
+}
+
+/// Returns the actions that count a packet before it leaves by the port in `reg13`. Empty if the
+/// record is off.
+pub(crate) fn count_delivery(reader: &mut Reader<'_>) -> Vec<Action> {
+    match reader.is(cell::RecordIsOff) {
+        true => Vec::new(),
+        false => delivery().into(),
+    }
+}
+
+/// Like [`count_delivery`], for flows that cannot depend on rows. If the record is off, the table
+/// that they call is empty.
+pub(crate) fn delivery() -> [Action; 2] {
+    [
+        set_flags(Point::Delivered.flags(), POINT),
+        resubmit(table::OPENING),
+    ]
+}
+
+fn everywhere(add: &mut impl FnMut(TableId, u16, Match, Vec<Action>)) {
+    let mut ignore = |priority, matches| add(table::OPENING, priority, matches, Vec::new());
+    let of_controller = Match::new().exact(Field::InPort, PortNo::CONTROLLER.0);
+    ignore(priority::NOT_RECORDED, of_controller);
+    let multicast = Match::new().masked(Field::EthDst, MULTICAST, MULTICAST);
+    ignore(priority::NOT_RECORDED, multicast);
+    let known = Match::new().masked(Field::CtState, ESTABLISHED, ESTABLISHED);
+    ignore(priority::KNOWN_DATAGRAM, known);
+
+    let mut count = |priority, matches| {
+        add(
+            table::OPENING,
+            priority,
+            matches,
+            vec![resubmit(table::SEEN)],
+        );
+    };
+    for (is_ipv6, echo) in [
+        (false, (Field::IcmpType, 8u8)),
+        (true, (Field::Icmpv6Type, 128)),
+    ] {
+        let syn = of(Transport::Tcp, is_ipv6).masked(Field::TcpFlags, SYN, SYN | ACK);
+        count(priority::OPENS, syn);
+        let ping = of(Transport::Icmp, is_ipv6).exact(echo.0, echo.1);
+        count(priority::OPENS, ping);
+    }
+    for (datagram, port) in datagrams() {
+        count(
+            priority::TO_SERVER_PORT,
+            datagram.masked(port, 0u8, CLIENT_PORT),
+        );
+    }
+
+    let stage = Stage::LsInLbSnat.table();
+    let translated = Match::new()
+        .masked(Field::CtState, NEW | DNAT, NEW | DNAT)
+        .masked(Field::Reg(FLAGS), 0u8, POINT);
+    add(
+        stage,
+        priority::COUNT_BALANCED,
+        translated,
+        detour(Point::Balanced, stage),
+    );
+
+    let report = Action::Controller(Controller {
+        max_len: REPORTED_BYTES,
+        userdata: Kind::Connection.userdata(&[]),
+        meter: Kind::Connection.meter(),
+        ..Controller::default()
+    });
+    add(table::SEEN, priority::DEFAULT, Match::new(), vec![report]);
+}
+
+fn with_acls(add: &mut impl FnMut(TableId, u16, Match, Vec<Action>)) {
+    for (point, stage) in [
+        (Point::DeniedAtSender, Stage::LsInStateful.table()),
+        (Point::DeniedAtReceiver, Stage::LsOutStateful.table()),
+    ] {
+        // Both points of denial have this bit.
+        let is_counted = Point::DeniedAtSender.flags();
+        let denied = Step::Denied.limit(Match::new().masked(Field::Reg(FLAGS), 0u8, is_counted));
+        // A denied datagram is no reply, whatever its port.
+        let actions = [vec![set_flags(OPENS, OPENS)], detour(point, stage)].concat();
+        add(stage, priority::COUNT_DENIED, denied, actions);
+    }
+    // A commit clears the state of the connection, so a flag has to keep it until the delivery.
+    let stage = Stage::LsOutStateful.table();
+    let new = Match::new()
+        .masked(Field::CtState, NEW, NEW)
+        .masked(Field::Reg(FLAGS), 0u8, OPENS);
+    let actions = vec![set_flags(OPENS, OPENS), resubmit(stage)];
+    add(stage, priority::NOTE_NEW, new, actions);
+    for (datagram, _) in datagrams() {
+        let opens = datagram.masked(Field::Reg(FLAGS), OPENS, OPENS);
+        add(
+            table::OPENING,
+            priority::OPENS,
+            opens,
+            vec![resubmit(table::SEEN)],
+        );
+    }
+}
+
+/// Returns the actions that count a packet, and then repeat a table.
+fn detour(point: Point, table: TableId) -> Vec<Action> {
+    vec![
+        set_flags(point.flags(), POINT),
+        resubmit(table::OPENING),
+        resubmit(table),
+    ]
+}
+
+/// Returns a match for each kind of datagram, with the field of its destination port. Later
+/// fragments do not match.
+fn datagrams() -> impl Iterator<Item = (Match, Field)> {
+    let kinds = [Transport::Udp, Transport::Sctp].into_iter();
+    let kinds = kinds.flat_map(|protocol| [(protocol, false), (protocol, true)]);
+    kinds.filter_map(|(protocol, is_ipv6)| {
+        let first = of(protocol, is_ipv6).masked(Field::IpFrag, 0u8, LATER);
+        Some((first, protocol.port_field()?))
+    })
+}
+
+fn of(protocol: Transport, is_ipv6: bool) -> Match {
+    Match::new()
+        .exact(Field::EthType, if is_ipv6 { IP6 } else { IP4 })
+        .exact(Field::IpProto, protocol.number(is_ipv6))
+}
+
+fn set_flags(value: u32, mask: u32) -> Action {
+    Action::SetField {
+        field: Field::Reg(FLAGS),
+        value: value.into(),
+        mask: mask.into(),
+    }
+}
+
+/// Bytes of a packet in its report: enough for its headers.
+const REPORTED_BYTES: u16 = 256;
+/// The bit of a MAC that multicast addresses have.
+const MULTICAST: u64 = 1 << 40;
+/// The bit of a port number that Linux gives clients (`net.ipv4.ip_local_port_range`).
+const CLIENT_PORT: u16 = 1 << 15;
+/// The bit of `ip_frag` for all fragments but the first.
+const LATER: u8 = 1 << 1;
+/// Bits of `tcp_flags`.
+const SYN: u16 = 1 << 1;
+const ACK: u16 = 1 << 4;
+/// Bits of `ct_state`: a tracked connection that has had a reply, and a translated destination.
+const ESTABLISHED: u32 = 1 << 5 | 1 << 1;
+const DNAT: u32 = 1 << 7;

@@ -1,0 +1,176 @@
+//! Detects that an IP address has passed from one port to another, and flushes the tracked
+//! connections of its previous owner.
+//!
+//! ACLs let the replies of an allowed connection pass without evaluating them. Suppose that pod A
+//! has connected to pod B, B ends, and pod C gets B's address. C could now reach A by posing as the
+//! reply direction of the old connection. The compiler does not know which ports had such
+//! connections, so all nodes with ACLs in the domain (the connected switches and routers) flush the
+//! address.
+//!
+//! Each flush makes Open vSwitch search all its connections. So it is done when the address is used
+//! again, and not whenever a port is removed. The new port's row exists before its interface does.
+//!
+//! The record of connections deletes its entries with such an address. Entries match the sender's
+//! identity, so nodes without ACLs are only woken for a port that has none.
+//!
+//! Must not: influence a flow. This module depends on history, and flows do not.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::BuildHasher;
+use std::net::IpAddr;
+
+use openflow_rs::{CtFlush, CtTuple};
+use rustc_hash::{FxBuildHasher, FxHashMap};
+use uuid::Uuid;
+use weft_schema::keys;
+
+use crate::cells::cell::{self, Engine};
+use crate::network::node::NodeName;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct Reuse {
+    /// The ports with changed rows, each with its state at the last compilation.
+    changed: BTreeMap<Uuid, Option<Holder>>,
+    /// The previous owner of each free address, by `Holder::network` and address.
+    released: FxHashMap<(Uuid, IpAddr), u64>,
+    /// Flushes that the last compilation has found.
+    flushes: BTreeMap<NodeName, Vec<CtFlush>>,
+    /// The reused addresses of the last compilation, by the nodes whose record must drop them.
+    addresses: BTreeMap<NodeName, Vec<IpAddr>>,
+}
+
+/// A port with its addresses.
+#[derive(Debug, PartialEq, Eq)]
+struct Holder {
+    switch: Uuid,
+    /// The switch's router, or the switch if it has none. Addresses are unique within it.
+    network: Uuid,
+    /// Hash of the port's name and its pod's UID, so that a new pod with the same name differs.
+    owner: u64,
+    addresses: Vec<IpAddr>,
+}
+
+impl Reuse {
+    /// Remembers a port before its row changes.
+    pub(crate) fn observe(&mut self, engine: &Engine, port: Uuid) {
+        let before = self.changed.entry(port);
+        before.or_insert_with(|| Holder::of(engine, port));
+    }
+
+    /// Compares the observed ports with their new state, and computes the flushes. Call this after
+    /// the engine has run.
+    pub(crate) fn compare(&mut self, engine: &Engine) {
+        self.flushes.clear();
+        self.addresses.clear();
+        let mut arrived = Vec::new();
+        for (port, before) in std::mem::take(&mut self.changed) {
+            let now = Holder::of(engine, port);
+            if before != now {
+                before.into_iter().for_each(|it| self.release(it));
+                arrived.extend(now.map(|holder| (port, holder)));
+            }
+        }
+        for (port, holder) in arrived {
+            for address in &holder.addresses {
+                let last = self.released.remove(&(holder.network, *address));
+                if last.is_some_and(|last| last != holder.owner) {
+                    self.flush(engine, (port, holder.switch), *address);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn take_flushes(&mut self) -> BTreeMap<NodeName, Vec<CtFlush>> {
+        std::mem::take(&mut self.flushes)
+    }
+
+    pub(crate) fn take_addresses(&mut self) -> BTreeMap<NodeName, Vec<IpAddr>> {
+        std::mem::take(&mut self.addresses)
+    }
+
+    fn release(&mut self, holder: Holder) {
+        if self.released.len() >= RELEASED_MAX {
+            self.released.clear();
+        }
+        for address in holder.addresses {
+            self.released
+                .insert((holder.network, address), holder.owner);
+        }
+    }
+
+    fn flush(&mut self, engine: &Engine, (port, switch): (Uuid, Uuid), address: IpAddr) {
+        let Some(domain) = engine.get(cell::Component(switch)).copied() else {
+            return;
+        };
+        let from = || CtTuple {
+            source: Some(address),
+            ..CtTuple::default()
+        };
+        let is_anonymous = engine.get(cell::Identified(port)).is_none();
+        for node in engine.all(cell::NodesOfDomain(domain)) {
+            let zones = zones(engine, node, domain);
+            if is_anonymous || !zones.is_empty() {
+                self.addresses
+                    .entry(node.clone())
+                    .or_default()
+                    .push(address);
+            }
+            for zone in zones {
+                let all = || CtFlush {
+                    zone,
+                    ..CtFlush::default()
+                };
+                // Flush the address as the source in either direction. Matching the reply direction
+                // also finds connections that a load balancer has translated to the address.
+                let (original, reply) = (from(), from());
+                let flushes = self.flushes.entry(node.clone()).or_default();
+                flushes.extend([CtFlush { original, ..all() }, CtFlush { reply, ..all() }]);
+            }
+        }
+    }
+}
+
+impl Holder {
+    fn of(engine: &Engine, uuid: Uuid) -> Option<Holder> {
+        let row = engine.get(cell::SwitchPortRow(uuid))?;
+        let port = engine.get(cell::SwitchPort(uuid))?;
+        let routers = engine.all(cell::RouterPortsOn(port.switch));
+        let routers = routers.filter_map(|it| Some(engine.get(cell::RouterPort(*it))?.router));
+        Some(Holder {
+            switch: port.switch,
+            network: routers.min().unwrap_or(port.switch),
+            owner: FxBuildHasher.hash_one((&row.name, row.options.get(keys::IFACE_ID_VER))),
+            addresses: port.ips().map(|(_, ip)| ip).collect(),
+        })
+    }
+}
+
+/// Returns the conntrack zones to flush on a node: those of its ports with ACLs in `domain`.
+///
+/// A single `None` stands for all zones, and needs only one search. It is not used if the address
+/// could also belong to a port of another domain, as the address of a tenant can.
+fn zones(engine: &Engine, node: &NodeName, domain: Uuid) -> BTreeSet<Option<u16>> {
+    let is_in_domain = |port: &&Uuid| {
+        let port = engine.get(cell::SwitchPort(**port));
+        port.and_then(|port| engine.get(cell::Component(port.switch))) == Some(&domain)
+    };
+    let policed = || engine.all(cell::PolicedAt(node.clone()));
+    let is_alone = match engine.all(cell::HostsAt(node.clone())).next() {
+        Some(host) => is_in_domain(&host),
+        None => policed().all(|port| is_in_domain(&port)),
+    };
+    let ports = policed().filter(is_in_domain);
+    let mut zones = ports.filter_map(|port| {
+        let mut places = engine.get(cell::Place(*port))?.with_target();
+        Some(places.find(|it| it.node == *node)?.ofport.get())
+    });
+    match is_alone {
+        true => zones.next().map(|_| None).into_iter().collect(),
+        false => zones.map(Some).collect(),
+    }
+}
+
+/// Maximum number of released addresses that are remembered. The default pod networks have half
+/// as many.
+const RELEASED_MAX: usize = 1 << 20;

@@ -1,0 +1,6 @@
+//! Packets that switches send to the controller, and those that it sends back.
+
+pub mod host_probe;
+pub(crate) mod packet;
+pub mod punt;
+pub mod tap;

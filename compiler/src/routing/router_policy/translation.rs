@@ -1,0 +1,180 @@
+//! The flows of an egress address on its candidates. They replace the source of rerouted packets,
+//! and restore the destination of replies.
+//!
+//! ```text
+//!   a port here, or tunnel_in ─▶ group ─▶ holder ─┬─ this node: ct(commit, nat) ─▶ translated ─▶ weft0
+//!                                                 └─ a preferred candidate: tunnel
+//!   weft0 ─▶ switch of the hosts ─▶ lr_in_unsnat: ct(nat) ─▶ translated ─▶ the router, to the port
+//! ```
+//!
+//! A packet on its way to the holder names its egress address by a *tag* in its destination MAC.
+//!
+//! A new holder does not know the existing connections. It creates each one again from the port's
+//! next packet, with the same source port if that is free. Until then it must stay silent, so the
+//! table `translated` has no flow for invalid packets, and none for replies of unknown connections.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use openflow_rs::{Action as OfAction, EncodedKey, Field, Match, PortNo};
+use uuid::Uuid;
+use weft_expr::{Action, Mac, NatSide, outport};
+
+use crate::cells::cell::{self, Reader};
+use crate::edge::holder::flow::{Purpose, forget_ingress_port, group_id};
+use crate::network::node::NodeName;
+use crate::network::unit::draft::{Draft, datapath_key, physical_flow, tunnel_address};
+use crate::network::unit::fragments;
+use crate::network::unit::location::sent_from;
+use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
+use crate::output::lowering::{self, resubmit};
+use crate::pipeline::register::OFPORT;
+use crate::pipeline::{DatapathKey, GroupId, Stage, TUNNEL_OFPORT, TableId, priority, table, zone};
+use crate::policy::record::flow::count_delivery;
+use crate::punts::packet::{IP4, IP6};
+use crate::tunnel::vxlan::tunnel_with_purpose;
+
+/// The port of a node's host.
+pub(super) struct Host {
+    pub(super) name: Arc<str>,
+    pub(super) switch: Uuid,
+    pub(super) ofport: u16,
+    mac: Mac,
+}
+
+impl Host {
+    /// Returns the host of a node, if it is attached.
+    pub(super) fn of(reader: &mut Reader<'_>, node: &NodeName) -> Option<Host> {
+        let uuid = reader.first(cell::HostsAt(node.clone()))?;
+        let ofport = reader.read(cell::Place(uuid))?.ofport.get();
+        let port = reader.read(cell::SwitchPort(uuid))?;
+        Some(Host {
+            name: Arc::clone(&port.name),
+            switch: port.switch,
+            ofport,
+            mac: port.ips().next()?.0,
+        })
+    }
+
+    pub(super) const fn datapath(&self) -> Datapath {
+        Datapath::One(DatapathRef::switch(self.switch))
+    }
+}
+
+/// Writes the flows of an egress address of a router.
+pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, address: IpAddr) {
+    let Some(row) = reader.first(cell::HolderClaims(address)) else {
+        return;
+    };
+    let resolved = reader.read(cell::HolderGroup(row)).cloned();
+    let keys = datapath_key(reader, router).zip(group_id(reader, row));
+    let Some((resolved, (router, group))) = resolved.zip(keys) else {
+        return;
+    };
+    let (tunnel, count) = (tunnel_with_purpose(reader), count_delivery(reader));
+    for node in &resolved.candidates {
+        let Some((host, own)) = Host::of(reader, node).zip(tunnel_address(reader, node)) else {
+            continue;
+        };
+        let here = Scope::At(node.clone());
+        let mut add = |table: TableId, priority: u16, matches: Match, actions: Vec<OfAction>| {
+            draft.physical(&here, physical_flow(table, priority, matches, actions));
+        };
+        send_out(&mut add, (address, group), (&host, &count), (own, &tunnel));
+        restore_replies(&mut add, address, router);
+        // The packet does not pass the egress pipeline of the host's port.
+        let leaving = outport(Arc::clone(&host.name)) & sent_from(address.into());
+        let place = (host.datapath(), Stage::LsOutUnsnat, priority::FROM_EGRESS);
+        draft.stand_in(&here, place, leaving, vec![Action::Output]);
+    }
+}
+
+/// Returns whether the flow with this key is in the table that translates to egress addresses.
+#[must_use]
+pub fn may_translate_egress(key: &EncodedKey) -> bool {
+    key.table() == table::HOLDER.get()
+}
+
+/// Returns the tag of an egress address: a local unicast MAC with 40 bits of a hash.
+///
+/// Must not: change, because nodes of two versions exchange it.
+pub(super) fn tag(address: IpAddr) -> u64 {
+    let (_, hash) = Uuid::new_v5(&Uuid::nil(), address.to_string().as_bytes()).as_u64_pair();
+    0x0200_0000_0000 | hash & 0xff_ffff_ffff
+}
+
+/// Narrows a match to tracked replies, and to errors that are sent in their direction.
+pub(super) fn is_reply(matches: Match) -> Match {
+    matches.masked(Field::CtState, TRACKED | REPLY, TRACKED | REPLY | INVALID)
+}
+
+/// Adds the flows for packets to the outside. `own` is the tunnel address of this node, and
+/// `tunnel` sends a packet to another one. `count` counts it for the record of connections.
+fn send_out(
+    add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>),
+    (address, group): (IpAddr, GroupId),
+    (host, count): (&Host, &[OfAction]),
+    (own, tunnel): (IpAddr, &[OfAction]),
+) {
+    let family = if address.is_ipv4() { IP4 } else { IP6 };
+    let rerouted = || Purpose::Egress.matches().exact(Field::EthType, family);
+    let tagged = || rerouted().exact(Field::EthDst, tag(address));
+    let choose = vec![OfAction::Group(group.get())];
+    add(table::TUNNEL_IN, priority::NO_DATAPATH, tagged(), choose);
+
+    // While a new order of candidates is installed, two of them may prefer each other. The TTL ends
+    // that loop.
+    let mut pass = vec![OfAction::DecTtl, forget_ingress_port()];
+    pass.extend_from_slice(tunnel);
+    let misdirected = rerouted().exact(Field::InPort, TUNNEL_OFPORT);
+    add(table::HOLDER, priority::PASSED_ON, misdirected, pass);
+
+    let held = match own {
+        IpAddr::V4(own) => tagged().exact(Field::TunDst, own.to_bits()),
+        IpAddr::V6(own) => tagged().exact(Field::TunIpv6Dst, own.to_bits()),
+    };
+    // The record needs the pod's address, so it counts the packet before the translation.
+    let to_host = OfAction::set(Field::Reg(OFPORT), host.ofport);
+    let mut commit = Vec::from_iter((!count.is_empty()).then_some(to_host));
+    commit.extend_from_slice(count);
+    commit.push(track(address, Some(address)));
+    add(table::HOLDER, priority::TRANSLATED_HERE, held, commit);
+
+    let translated = fragments::from(address)
+        .exact(Field::Metadata, 0u8)
+        .exact(Field::EthDst, tag(address))
+        .masked(Field::CtState, TRACKED, TRACKED | INVALID);
+    let to_host = vec![
+        OfAction::set(Field::EthSrc, tag(address)),
+        OfAction::set(Field::EthDst, host.mac.to_bits()),
+        OfAction::Output(PortNo::from_u16(host.ofport)),
+    ];
+    add(table::TRANSLATED, priority::ENTRY, translated, to_host);
+}
+
+fn restore_replies(
+    add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>),
+    address: IpAddr,
+    router: DatapathKey,
+) {
+    let in_router = |matches: Match| matches.exact(Field::Metadata, router.get());
+    let (replies, table) = (in_router(fragments::to(address)), Stage::LrInUnsnat.table());
+    let look_up = vec![track(address, None)];
+    add(table, priority::TO_EGRESS, replies, look_up);
+    // Later stages would take the state for that of a load balancer.
+    let onwards = vec![OfAction::CtClear, resubmit(Stage::LrInDefrag.table())];
+    let known = is_reply(in_router(Match::new()));
+    add(table::TRANSLATED, priority::ENTRY, known, onwards);
+}
+
+/// Translates the known connections of an egress address. With `source`, also commits new ones.
+/// Without a range of ports, both datapaths keep the source port if they can.
+fn track(address: IpAddr, source: Option<IpAddr>) -> OfAction {
+    let zone = zone::of_egress(tag(address));
+    lowering::nat(NatSide::Source, (source, None), zone, table::TRANSLATED)
+}
+
+/// Bits of `ct_state`.
+const REPLY: u32 = 1 << 3;
+const INVALID: u32 = 1 << 4;
+const TRACKED: u32 = 1 << 5;

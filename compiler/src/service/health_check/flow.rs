@@ -1,0 +1,174 @@
+//! The flows of a health check: they send the endpoint's answers to the controller, through the
+//! session of the endpoint's node only.
+//!
+//! ```text
+//!   classify       in_port, endpoint → source, port → 49152…49407    controller(userdata = HealthCheck)
+//!   ls_in_arp_rsp  inport, ARP or ND for the source                  MAC of the probes, if no port has the address
+//! ```
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use openflow_rs::{Action as OfAction, Field, Match};
+use uuid::Uuid;
+use weft_expr::{inport, reply};
+use weft_schema::health_check::{CheckedEndpoint, Pace, Protocol};
+
+use super::{HealthCheck, MAC, SOURCE_PORTS, SOURCE_PORTS_MASK};
+use crate::cells::cell::{self, Reader};
+use crate::network::model::{Place, SwitchPort};
+use crate::network::unit::draft::{
+    Draft, NewFlow, VLAN_MASK, VLAN_PRESENT, datapath_key, physical_flow, port_key,
+};
+use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
+use crate::pipeline::{Stage, priority, register, table};
+use crate::punts::packet::kind::Kind;
+
+/// Adds the flows of health checks, for endpoints that are on a node. Returns the names of ports
+/// that do not exist.
+pub(crate) fn add_flows(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    endpoints: &[(CheckedEndpoint, Pace)],
+) -> BTreeSet<String> {
+    let mut missing = BTreeSet::new();
+    let mut resolved = BTreeSet::new();
+    for (checked, pace) in endpoints {
+        let name = &checked.endpoint.port;
+        let Some(port) = reader.first(cell::SwitchPortsNamed(name.as_str().into())) else {
+            missing.insert(name.clone());
+            continue;
+        };
+        let switch_port = reader.read(cell::SwitchPort(port)).cloned();
+        let place = reader.read(cell::Place(port)).cloned();
+        let (Some(switch_port), Some(place)) = (switch_port, place) else {
+            continue;
+        };
+        let check = health_check(reader, checked, *pace, (port, &switch_port, &place));
+        if let Some(check) = check {
+            punt_answers(draft, &check, &switch_port, &place);
+        }
+        if resolved.insert((port, checked.source)) {
+            resolve_source(reader, draft, checked.source, &switch_port, &place);
+        }
+    }
+    missing
+}
+
+/// `None` if the port has no MAC or no key.
+fn health_check(
+    reader: &mut Reader<'_>,
+    checked: &CheckedEndpoint,
+    pace: Pace,
+    (port, switch_port, place): (Uuid, &SwitchPort, &Place),
+) -> Option<HealthCheck> {
+    let address = checked.endpoint.address.ip();
+    let mut ips = switch_port.ips();
+    let own = ips.find(|(_, ip)| *ip == address).map(|(mac, _)| mac);
+    // A port without addresses still has a MAC.
+    let first = switch_port.addresses.first().map(|(mac, _)| *mac);
+    Some(HealthCheck {
+        pace,
+        mac: own.or(first)?,
+        datapath: datapath_key(reader, switch_port.switch)?,
+        port: port_key(reader, switch_port.switch, port)?,
+        ofport: place.ofport,
+        source: checked.source,
+        endpoint: checked.endpoint.clone(),
+    })
+}
+
+/// Sends the endpoint's answers to the controller, before any other flow matches them.
+fn punt_answers(draft: &mut Draft, check: &HealthCheck, port: &SwitchPort, place: &Place) {
+    let tag = port.nest.as_ref().map(|nest| nest.tag);
+    let vlan = match tag {
+        None => (0, VLAN_PRESENT),
+        Some(tag) => (VLAN_PRESENT | tag, VLAN_MASK),
+    };
+    let matches = between(check.endpoint.address.ip(), check.source)
+        .exact(Field::InPort, place.ofport.get())
+        .masked(Field::VlanTci, vlan.0, vlan.1);
+    let mut add = |matches: Match, userdata: Vec<u8>| {
+        let mut actions: Vec<OfAction> = tag.map(|_| OfAction::PopVlan).into_iter().collect();
+        // The packet names the port, because two ports may have the same address.
+        actions.extend([
+            OfAction::set(Field::Metadata, check.datapath.get()),
+            OfAction::set(Field::Reg(register::INPORT), check.port.get()),
+            Kind::HealthCheck.action(userdata),
+        ]);
+        let flow = physical_flow(table::CLASSIFY, priority::CHECK_REPLY, matches, actions);
+        draft.physical(&Scope::At(place.node.clone()), flow);
+    };
+    let (number, from, to) = match check.endpoint.protocol {
+        Protocol::Tcp => (6u8, Field::TcpSrc, Field::TcpDst),
+        Protocol::Udp => (17, Field::UdpSrc, Field::UdpDst),
+    };
+    let answers = matches
+        .clone()
+        .exact(Field::IpProto, number)
+        .exact(from, check.endpoint.address.port())
+        .masked(to, SOURCE_PORTS, SOURCE_PORTS_MASK);
+    add(answers, check.encode().to_vec());
+    if check.endpoint.protocol == Protocol::Udp {
+        // Port unreachable. The packet quotes the probe.
+        let (number, kind, code) = match check.source {
+            IpAddr::V4(_) => (1u8, (Field::IcmpType, 3u8), (Field::IcmpCode, 3u8)),
+            IpAddr::V6(_) => (58, (Field::Icmpv6Type, 1), (Field::Icmpv6Code, 4)),
+        };
+        let refusals = matches
+            .exact(Field::IpProto, number)
+            .exact(kind.0, kind.1)
+            .exact(code.0, code.1);
+        add(refusals, HealthCheck::icmp_userdata());
+    }
+}
+
+fn between(source: IpAddr, destination: IpAddr) -> Match {
+    match (source, destination) {
+        (IpAddr::V4(source), IpAddr::V4(destination)) => Match::new()
+            .exact(Field::EthType, 0x800u16)
+            .exact(Field::Ipv4Src, source.to_bits())
+            .exact(Field::Ipv4Dst, destination.to_bits()),
+        (source, destination) => {
+            let bits = |address| match address {
+                IpAddr::V4(address) => std::net::Ipv4Addr::to_ipv6_mapped(&address).to_bits(),
+                IpAddr::V6(address) => address.to_bits(),
+            };
+            Match::new()
+                .exact(Field::EthType, 0x86ddu16)
+                .exact(Field::Ipv6Src, bits(source))
+                .exact(Field::Ipv6Dst, bits(destination))
+        }
+    }
+}
+
+/// Answers ARP and neighbour discovery for the source of the probes, if no port has that address.
+/// Without a MAC for it, the endpoint could not reply.
+fn resolve_source(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    source: IpAddr,
+    port: &SwitchPort,
+    place: &Place,
+) {
+    if !reader.is_empty(cell::AddressClaims(port.switch, source)) {
+        return;
+    }
+    let stage = Stage::LsInArpRsp;
+    let (request, answer) = match source {
+        IpAddr::V4(source) => (reply::arp_request(source), reply::arp_answer(MAC, source)),
+        IpAddr::V6(source) => {
+            let (pipeline, number) = (stage.pipeline(), stage.number());
+            let turn = reply::nd_turn(MAC, reply::ND_HOST, pipeline, number);
+            (reply::nd_solicitation(source), turn)
+        }
+    };
+    draft.add(NewFlow {
+        datapath: Datapath::One(DatapathRef::switch(port.switch)),
+        stage,
+        priority: priority::ANSWER,
+        matches: inport(port.name.clone()) & request,
+        actions: answer,
+        scope: &Scope::At(place.node.clone()),
+    });
+}

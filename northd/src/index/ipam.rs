@@ -1,0 +1,7 @@
+//! Address management: which interface has which address, also after a restart.
+
+pub(super) mod addresses;
+pub(super) mod addressing;
+pub(super) mod choice;
+pub(super) mod record;
+pub(super) mod span;

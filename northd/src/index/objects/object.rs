@@ -1,0 +1,239 @@
+//! Objects that the index accepts. They are Kubernetes' own types, except for pods.
+//!
+//! A cluster has very many pods, and a complete one takes 2.6 kB, mostly for fields without a
+//! value. So a pod is reduced to the fields that weft uses.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::api::discovery::v1 as discovery;
+use k8s_openapi::api::networking::v1 as networking;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::Deserialize;
+use weft_schema::internal::WORKLOAD;
+
+use super::annotations::{NETWORK_STATUS, NETWORKS, PREFIX};
+use super::foreign::ForeignPolicy;
+use super::id::{PodId, PolicyKind};
+use super::protocol::port_number;
+use crate::diagnostic::ObjectRef;
+use crate::legacy::Protocol;
+
+/// An object that the index accepts.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Object {
+    /// A namespace: a switch.
+    Namespace(Box<core::Namespace>),
+    /// A pod: a port.
+    Pod(Box<Pod>),
+    /// A node: a place for pods, and its `spec.podCIDRs`.
+    Node(Box<core::Node>),
+    /// A Service: load balancers.
+    Service(Box<core::Service>),
+    /// Endpoints of a Service.
+    EndpointSlice(Box<discovery::EndpointSlice>),
+    /// A NetworkPolicy: port groups and ACLs.
+    NetworkPolicy(Box<networking::NetworkPolicy>),
+    /// A policy of an administrator, for all namespaces.
+    ClusterPolicy(Box<ClusterPolicy>),
+    /// A NetworkAttachmentDefinition: a switch for secondary interfaces of pods.
+    Network(Box<NetworkDefinition>),
+    /// A policy of another network, which weft only reports.
+    Foreign(Box<ForeignPolicy>),
+}
+
+/// A policy that an administrator writes for all namespaces.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ClusterPolicy {
+    /// Its kind.
+    pub kind: PolicyKind,
+    /// Name and other metadata.
+    pub metadata: ObjectMeta,
+    /// `spec`, which depends on the kind.
+    pub spec: serde_json::Value,
+}
+
+/// A NetworkAttachmentDefinition (`k8s.cni.cncf.io/v1`).
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+pub struct NetworkDefinition {
+    /// Name, namespace and other metadata.
+    #[serde(default)]
+    pub metadata: ObjectMeta,
+    /// The network.
+    #[serde(default)]
+    pub spec: NetworkConfig,
+}
+
+/// The specification of a NetworkAttachmentDefinition.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct NetworkConfig {
+    /// Configuration of a CNI plugin, in JSON.
+    #[serde(default)]
+    pub config: String,
+}
+
+impl NetworkDefinition {
+    /// Its kind and name.
+    #[must_use]
+    pub fn reference(&self) -> ObjectRef {
+        let namespace = namespace_of(&self.metadata);
+        let name = self.metadata.name.as_deref().unwrap_or_default();
+        ObjectRef::network(namespace, name)
+    }
+}
+
+/// The fields of a pod that weft uses.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Pod {
+    /// Its namespace, `default` if it names none.
+    pub namespace: Arc<str>,
+    /// Its name, empty if it has none.
+    pub name: Arc<str>,
+    /// Its UID.
+    pub uid: Option<Arc<str>>,
+    /// UID that the pod has on its node, if the API server has another one. This is so for static
+    /// pods, which a kubelet reads from a file.
+    pub mirrored: Option<Arc<str>>,
+    /// The node that it is bound to.
+    pub node: Option<Arc<str>>,
+    /// Its labels.
+    pub labels: BTreeMap<String, String>,
+    /// Those of its annotations that weft reads. `weft-workload` is derived from its owner.
+    pub annotations: BTreeMap<String, String>,
+    /// Ports that its containers declare, those of sidecars last.
+    pub ports: Vec<ContainerPort>,
+    /// Addresses in its status.
+    pub addresses: Vec<IpAddr>,
+    /// True if it uses the host's network.
+    pub is_on_host: bool,
+    /// True if all its containers have ended.
+    pub has_ended: bool,
+    /// True if it is ready. Without a kubelet there is no such condition, and a pod counts as
+    /// ready.
+    pub is_ready: bool,
+    /// True if it is being deleted.
+    pub is_terminating: bool,
+}
+
+/// A port that a container declares.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ContainerPort {
+    /// The name by which Services refer to it.
+    pub name: Option<String>,
+    /// Its protocol.
+    pub protocol: Protocol,
+    /// Its number, from 1.
+    pub number: u16,
+}
+
+impl Object {
+    /// The object's name and kind.
+    #[must_use]
+    pub fn reference(&self) -> ObjectRef {
+        let name = |metadata: &ObjectMeta| metadata.name.clone().unwrap_or_default();
+        match self {
+            Self::Namespace(namespace) => ObjectRef::namespace(&name(&namespace.metadata)),
+            Self::Pod(pod) => ObjectRef::pod(&pod.namespace, &pod.name),
+            Self::Node(node) => ObjectRef::node(&name(&node.metadata)),
+            Self::Service(object) => {
+                let namespace = namespace_of(&object.metadata);
+                ObjectRef::service(namespace, &name(&object.metadata))
+            }
+            Self::EndpointSlice(object) => {
+                let namespace = namespace_of(&object.metadata);
+                ObjectRef::endpoint_slice(namespace, &name(&object.metadata))
+            }
+            Self::NetworkPolicy(object) => {
+                let namespace = namespace_of(&object.metadata);
+                ObjectRef::network_policy(namespace, &name(&object.metadata))
+            }
+            Self::ClusterPolicy(object) => {
+                ObjectRef::cluster_policy(object.kind.name(), &name(&object.metadata))
+            }
+            Self::Network(object) => object.reference(),
+            Self::Foreign(object) => object.reference(),
+        }
+    }
+}
+
+impl From<core::Pod> for Object {
+    fn from(pod: core::Pod) -> Self {
+        Self::Pod(Box::new(pod.into()))
+    }
+}
+
+// A field that is read here must also be in `kubernetes/pod.rs`.
+impl From<core::Pod> for Pod {
+    fn from(pod: core::Pod) -> Self {
+        let metadata = pod.metadata;
+        let namespace = namespace_of(&metadata).into();
+        let workload = crate::index::workloads::workload::of(&metadata);
+        let of_launcher = crate::index::workloads::kubevirt::describe(&metadata);
+        let spec = pod.spec.unwrap_or_default();
+        let status = pod.status.unwrap_or_default();
+        // An init container that is always restarted is a sidecar, and may serve clients.
+        let sidecars = spec.init_containers.into_iter().flatten();
+        let sidecars = sidecars.filter(|init| init.restart_policy.as_deref() == Some("Always"));
+        let containers = spec.containers.into_iter().chain(sidecars);
+        let ports = containers.flat_map(|container| container.ports.unwrap_or_default());
+        let mut conditions = status.conditions.into_iter().flatten();
+        let ready = conditions.find(|condition| condition.type_ == "Ready");
+        let mut annotations = metadata.annotations.unwrap_or_default();
+        let mirrored = annotations.remove(MIRRORED).map(Arc::from);
+        annotations
+            .retain(|key, _| key.starts_with(PREFIX) || key == NETWORKS || key == NETWORK_STATUS);
+        annotations.extend(workload.map(|it| (WORKLOAD.to_owned(), it)));
+        annotations.extend(of_launcher);
+        let addresses = status.pod_ips.into_iter().flatten();
+        Self {
+            namespace,
+            name: metadata.name.unwrap_or_default().into(),
+            uid: metadata.uid.map(Arc::from),
+            mirrored,
+            node: spec
+                .node_name
+                .filter(|node| !node.is_empty())
+                .map(Arc::from),
+            labels: metadata.labels.unwrap_or_default(),
+            annotations,
+            ports: ports.filter_map(read_port).collect(),
+            addresses: addresses.filter_map(|ip| ip.ip.parse().ok()).collect(),
+            is_on_host: spec.host_network == Some(true),
+            has_ended: matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")),
+            is_ready: ready.is_none_or(|ready| ready.status == "True"),
+            is_terminating: metadata.deletion_timestamp.is_some(),
+        }
+    }
+}
+
+impl Pod {
+    /// Its workload, such as `Deployment/web`. `None` without an owner.
+    pub(crate) fn workload(&self) -> Option<&str> {
+        self.annotations.get(WORKLOAD).map(String::as_str)
+    }
+
+    pub(crate) fn id(&self) -> PodId {
+        PodId {
+            namespace: Arc::clone(&self.namespace),
+            name: Arc::clone(&self.name),
+        }
+    }
+}
+
+/// The namespace of an object; `default` if it names none.
+pub(crate) fn namespace_of(metadata: &ObjectMeta) -> &str {
+    metadata.namespace.as_deref().unwrap_or("default")
+}
+
+fn read_port(port: core::ContainerPort) -> Option<ContainerPort> {
+    Some(ContainerPort {
+        protocol: Protocol::read(port.protocol.as_deref())?,
+        number: port_number(port.container_port)?,
+        name: port.name,
+    })
+}
+
+/// Annotation of a static pod in the API server: the UID that the pod has on its node.
+const MIRRORED: &str = "kubernetes.io/config.mirror";

@@ -1,0 +1,283 @@
+//! Rows of hosts: a switch with a port for each, and routes to them.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ipnet::IpNet;
+use uuid::Uuid;
+use weft_schema::internal::settings::Encapsulation;
+use weft_schema::internal::{direct, vxlan};
+use weft_schema::nb::{
+    LoadBalancer, LogicalRouterPort, LogicalRouterStaticRoute, LogicalSwitch, LogicalSwitchPort,
+};
+use weft_schema::service::NODE_PORTS;
+use weft_schema::{RowId, keys};
+
+use super::{Hosts, ROUTER, health};
+use crate::index::ipam::addressing::mac;
+use crate::index::ipam::choice::address_at;
+use crate::index::row::{Row, owned, router_mac, switch_side_id};
+
+impl Hosts {
+    /// Returns whether the hosts' switch exists: it does if there is a host.
+    pub(crate) fn has_switch(&self) -> bool {
+        !self.numbers.is_empty()
+    }
+
+    /// The rows of hosts that changed, and those that hosts share; `None` for rows that are gone.
+    /// `groups` are the load balancer groups of the hosts' switch.
+    pub(crate) fn take_rows(&mut self, groups: Vec<Uuid>) -> Vec<(Uuid, Option<Row>)> {
+        let touched = std::mem::take(&mut self.touched);
+        let mut rows = Vec::new();
+        if touched.is_empty() {
+            return rows;
+        }
+        for node in &touched {
+            rows.push((port_id(node), self.port(node).map(Row::from)));
+            for is_ipv4 in [true, false] {
+                let route = self.route(node, is_ipv4);
+                rows.push((route_id(node, is_ipv4), route.map(Row::from)));
+            }
+        }
+        let pair = self.has_switch().then(|| self.router_pair());
+        let (switch_side, router_side) = pair.unzip();
+        rows.push((switch_side_id(JOIN), switch_side.map(Row::from)));
+        rows.push((router_port_id(), router_side.map(Row::from)));
+        for cidr in &self.settings.cluster_cidrs {
+            let row = self.has_switch().then(|| discard(cidr));
+            rows.push((discard_id(cidr), row.map(Row::from)));
+        }
+        let unserved = self.has_switch().then(unserved_node_ports);
+        rows.push((unserved_id(), unserved.map(Row::from)));
+        rows.push((health::row_id(), self.health_row().map(Row::from)));
+        rows.push((switch_id(), self.switch(groups)));
+        rows
+    }
+
+    /// The hosts' switch, if it exists.
+    pub(crate) fn switch(&self, groups: Vec<Uuid>) -> Option<Row> {
+        if !self.has_switch() {
+            return None;
+        }
+        let mut ports: Vec<Uuid> = self.numbers.keys().map(|node| port_id(node)).collect();
+        ports.push(switch_side_id(JOIN));
+        ports.sort_unstable();
+        let mut load_balancer = vec![unserved_id()];
+        load_balancer.extend(self.health_row().map(|row| row.uuid));
+        load_balancer.sort_unstable();
+        let row = LogicalSwitch {
+            uuid: switch_id(),
+            name: JOIN.to_owned(),
+            ports,
+            load_balancer,
+            load_balancer_group: groups,
+            // The switch is on every node, and each node has the MACs of all hosts.
+            external_ids: owned([(weft_schema::internal::MULTICAST, "false")]),
+            ..LogicalSwitch::default()
+        };
+        Some(row.into())
+    }
+
+    /// Static routes of the cluster's router: to each node's host, and those that discard.
+    pub(crate) fn routes(&self) -> Vec<Uuid> {
+        let nodes = self.numbers.keys();
+        let mut routes: Vec<Uuid> = nodes
+            .flat_map(|node| {
+                let families = self.settings.join_cidrs.iter();
+                families.map(move |network| route_id(node, network.addr().is_ipv4()))
+            })
+            .collect();
+        if self.has_switch() {
+            routes.extend(self.settings.cluster_cidrs.iter().map(discard_id));
+        }
+        routes.sort_unstable();
+        routes
+    }
+
+    fn port(&self, node: &Arc<str>) -> Option<LogicalSwitchPort> {
+        let number = *self.numbers.get(node)?;
+        let list = |number: u64, show: &dyn Fn(IpAddr) -> String| {
+            let addresses: Vec<String> = self.addresses_at(number).map(show).collect();
+            addresses.join(" ")
+        };
+        let own = list(number, &|address| address.to_string());
+        let prefixed = list(number, &|address| IpNet::from(address).to_string());
+        let gateways = list(ROUTER, &|address| address.to_string());
+        let mac = self.mac(number);
+        let mut external_ids = owned([
+            (keys::NODE, &**node),
+            (keys::ADDRESSES, &prefixed),
+            (keys::GATEWAYS, &gateways),
+        ]);
+        let zone = self.nodes.get(node).and_then(|node| node.zone.clone());
+        external_ids.extend(zone.map(|zone| (keys::ZONE.to_owned(), zone.to_string())));
+        Some(LogicalSwitchPort {
+            uuid: port_id(node),
+            name: port_name(node),
+            options: BTreeMap::from([
+                (keys::REQUESTED_CHASSIS.to_owned(), node.to_string()),
+                (keys::HOST.to_owned(), "true".to_owned()),
+                (keys::HOST_PROBES.to_owned(), self.probes()),
+            ]),
+            addresses: [format!("{mac} {own}")].into(),
+            // Packets from outside the cluster arrive here too, with any source address.
+            port_security: [mac].into(),
+            external_ids,
+            ..LogicalSwitchPort::default()
+        })
+    }
+
+    /// The value of [`keys::HOST_PROBES`]. The last address of a network belongs to no pod, because
+    /// the last address of a block is not allocated.
+    fn probes(&self) -> String {
+        let ports = &self.settings.node_ports;
+        let mut words = vec![format!("{}-{}", ports.start(), ports.end())];
+        for is_ipv4 in [true, false] {
+            let mut networks = self.settings.cluster_cidrs.iter();
+            let network = networks.find(|network| network.addr().is_ipv4() == is_ipv4);
+            words.extend(network.map(|network| network.broadcast().to_string()));
+        }
+        words.join(" ")
+    }
+
+    fn mac(&self, number: u64) -> String {
+        let low = match self.addresses_at(number).next() {
+            Some(IpAddr::V4(address)) => address.to_bits(),
+            Some(IpAddr::V6(address)) => {
+                u32::from_be_bytes(address.octets().last_chunk().copied().unwrap_or_default())
+            }
+            None => 0,
+        };
+        mac(low)
+    }
+
+    /// The default route of a node's pods, through their host.
+    fn route(&self, node: &Arc<str>, is_ipv4: bool) -> Option<LogicalRouterStaticRoute> {
+        let number = *self.numbers.get(node)?;
+        let mut addresses = self.addresses_at(number);
+        let address = addresses.find(|address| address.is_ipv4() == is_ipv4)?;
+        Some(LogicalRouterStaticRoute {
+            uuid: route_id(node, is_ipv4),
+            ip_prefix: if is_ipv4 { "0.0.0.0/0" } else { "::/0" }.to_owned(),
+            nexthop: address.to_string(),
+            output_port: Some(self.router_port_name()),
+            options: [(keys::NODE.to_owned(), node.to_string())].into(),
+            external_ids: owned([(keys::NODE, &**node)]),
+            ..LogicalRouterStaticRoute::default()
+        })
+    }
+
+    fn router_pair(&self) -> (LogicalSwitchPort, LogicalRouterPort) {
+        let name = self.router_port_name();
+        let uuid = router_port_id();
+        let networks = self.settings.join_cidrs.iter();
+        let networks = networks
+            .map(|network| format!("{}/{}", address_at(network, ROUTER), network.prefix_len()));
+        let switch_side = LogicalSwitchPort {
+            uuid: switch_side_id(JOIN),
+            name: format!("{JOIN}_to_{}", self.settings.router),
+            kind: "router".into(),
+            addresses: ["router".to_owned()].into(),
+            options: [(keys::ROUTER_PORT.to_owned(), name.clone())].into(),
+            external_ids: owned([]),
+            ..LogicalSwitchPort::default()
+        };
+        let router_side = LogicalRouterPort {
+            uuid,
+            name,
+            mac: router_mac(uuid),
+            networks: networks.collect(),
+            options: self.encapsulation().into_iter().collect(),
+            external_ids: owned([]),
+            ..LogicalRouterPort::default()
+        };
+        (switch_side, router_side)
+    }
+
+    /// Returns the option for the setting `encapsulation`. Geneve needs none.
+    fn encapsulation(&self) -> Option<(String, String)> {
+        let networks = Vec::from_iter(self.settings.cluster_cidrs.iter().map(IpNet::to_string));
+        match self.settings.features.encapsulation {
+            Encapsulation::Geneve => None,
+            Encapsulation::Vxlan => Some((vxlan::OPTION.to_owned(), "true".to_owned())),
+            Encapsulation::None => Some((direct::NETWORKS.to_owned(), networks.join(" "))),
+        }
+    }
+
+    fn router_port_name(&self) -> String {
+        format!("{}_to_{JOIN}", self.settings.router)
+    }
+}
+
+/// Reads the node and the first address of a host from its port.
+pub(crate) fn record_of(port: &LogicalSwitchPort) -> Option<(Arc<str>, IpAddr)> {
+    let node = port.external_ids.get(keys::NODE)?;
+    let first = port.external_ids.get(keys::ADDRESSES)?.split('/').next()?;
+    Some((node.as_str().into(), first.parse().ok()?))
+}
+
+/// Discards packets for addresses of the cluster that no pod has. The default route would send them
+/// to the host, and the host would send them back. This route also saves flows: other nodes reach
+/// all pods of a node by one prefix, because any node may discard packets for its unused addresses.
+fn discard(cidr: &IpNet) -> LogicalRouterStaticRoute {
+    LogicalRouterStaticRoute {
+        uuid: discard_id(cidr),
+        ip_prefix: cidr.to_string(),
+        nexthop: "discard".to_owned(),
+        external_ids: owned([]),
+        ..LogicalRouterStaticRoute::default()
+    }
+}
+
+/// Rejects connections to node ports that no Service has. Hosts send all node ports into the pod
+/// network, and without an answer clients would wait.
+fn unserved_node_ports() -> LoadBalancer {
+    let addresses = [IpAddr::from(NODE_PORTS.0), NODE_PORTS.1.into()];
+    let vips = addresses.map(|address| (address.to_string(), String::new()));
+    LoadBalancer {
+        uuid: unserved_id(),
+        name: UNSERVED.to_owned(),
+        vips: vips.into(),
+        options: [("reject".to_owned(), "true".to_owned())].into(),
+        external_ids: owned([]),
+        ..LoadBalancer::default()
+    }
+}
+
+/// UUID of the hosts' switch.
+pub(crate) fn switch_id() -> Uuid {
+    RowId::<LogicalSwitch>::derived(JOIN).uuid()
+}
+
+/// UUID of the router's port on the hosts' switch.
+pub(crate) fn router_port_id() -> Uuid {
+    RowId::<LogicalRouterPort>::derived(JOIN).uuid()
+}
+
+fn port_name(node: &str) -> String {
+    format!("{JOIN}_{node}")
+}
+
+fn port_id(node: &str) -> Uuid {
+    RowId::<LogicalSwitchPort>::derived(&port_name(node)).uuid()
+}
+
+fn route_id(node: &str, is_ipv4: bool) -> Uuid {
+    let family = if is_ipv4 { "ipv4" } else { "ipv6" };
+    RowId::<LogicalRouterStaticRoute>::derived(&format!("{JOIN}_{node} {family}")).uuid()
+}
+
+fn unserved_id() -> Uuid {
+    RowId::<LoadBalancer>::derived(UNSERVED).uuid()
+}
+
+fn discard_id(cidr: &IpNet) -> Uuid {
+    RowId::<LogicalRouterStaticRoute>::derived(&format!("{JOIN} discard {cidr}")).uuid()
+}
+
+/// Name of the hosts' switch. Names of namespaces and of pods' ports cannot begin with an
+/// underscore.
+const JOIN: &str = "_join";
+/// Name of the load balancer of node ports that no Service has. No row of a Service has this name.
+const UNSERVED: &str = "_node-ports";

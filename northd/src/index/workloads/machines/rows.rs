@@ -1,0 +1,82 @@
+//! The parts of rows that only machines have: the launchers of a port, and its DHCP options.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+use uuid::Uuid;
+use weft_schema::internal::live_migration::{ACTIVATION_STRATEGY, IFACE_IDS};
+use weft_schema::nb::{DhcpOptions, LogicalSwitchPort};
+use weft_schema::{RowId, keys};
+
+use super::launcher::{Attached, PREFIX};
+use crate::index::objects::id::{InterfaceId, PortId};
+
+/// Reserves a port of a machine for its launchers.
+pub(in crate::index) fn reserve(row: &mut LogicalSwitchPort, port: &PortId, by: &[Attached]) {
+    let options = &mut row.options;
+    // The launchers have different UIDs, and names that are not used again.
+    options.remove(keys::IFACE_ID_VER);
+    let nodes = Vec::from_iter(by.iter().map(|it| &*it.node));
+    options.insert(keys::REQUESTED_CHASSIS.to_owned(), nodes.join(","));
+    if by.len() > 1 {
+        // The kernel of the target pod sends ARP and neighbour discovery itself, but no RARP.
+        options.insert(ACTIVATION_STRATEGY.to_owned(), "rarp".to_owned());
+    }
+    // The plugin finds secondary interfaces by the names of their ports.
+    if port.interface.name.is_none() {
+        let ids = by
+            .iter()
+            .map(|it| InterfaceId::first(it.pod.clone()).port_name());
+        options.insert(IFACE_IDS.to_owned(), Vec::from_iter(ids).join(" "));
+    }
+}
+
+/// UUID of the DHCP options of a port.
+pub(in crate::index) fn dhcp_id(port: &PortId) -> Uuid {
+    RowId::<DhcpOptions>::derived(&port.interface.port_name()).uuid()
+}
+
+/// Returns the DHCP options of a machine's port, from its row. `None` without an IPv4 address.
+pub(in crate::index) fn dhcp(
+    row: &LogicalSwitchPort,
+    port: &PortId,
+    (router_mac, dns, domain): (String, &[IpAddr], &str),
+) -> Option<DhcpOptions> {
+    let first = |key| row.external_ids.get(key)?.split(' ').next();
+    let network = first(keys::ADDRESSES)?.parse::<IpNet>().ok()?.trunc();
+    let gateway = first(keys::GATEWAYS)?.parse::<IpAddr>().ok();
+    let gateway = gateway.filter(IpAddr::is_ipv4)?;
+    let mut options = BTreeMap::from([
+        ("server_id", gateway.to_string()),
+        ("server_mac", router_mac),
+        ("router", gateway.to_string()),
+        ("lease_time", LEASE.to_string()),
+    ]);
+    if !network.contains(&gateway) {
+        let routes = format!("{{{gateway}/32,0.0.0.0, 0.0.0.0/0,{gateway}}}");
+        options.insert("classless_static_route", routes);
+    }
+    let servers = dns.iter().filter(|it| it.is_ipv4());
+    let servers = Vec::from_iter(servers.map(ToString::to_string));
+    if !servers.is_empty() {
+        options.insert("dns_server", format!("{{{}}}", servers.join(",")));
+    }
+    let namespace = &port.interface.pod.namespace;
+    let search = format!("\"{namespace}.svc.{domain},svc.{domain},{domain}\"");
+    options.insert("domain_search_list", search);
+    let name = port.interface.pod.name.strip_prefix(PREFIX)?;
+    options.insert("hostname", format!("{name:?}"));
+    let options = options.into_iter().map(|(key, it)| (key.to_owned(), it));
+    let owner = (keys::OWNER.to_owned(), keys::OWNER_NORTHD.to_owned());
+    Some(DhcpOptions {
+        uuid: dhcp_id(port),
+        cidr: network.to_string(),
+        options: options.collect(),
+        external_ids: [owner].into(),
+    })
+}
+
+/// Time of a lease, in seconds. Clients renew it after half of that, so it outlasts an outage of
+/// the controller.
+const LEASE: u32 = 86_400;
