@@ -1,5 +1,5 @@
-//! Rules about Rust files: a header, a size, the width of comments, and a target that compiles
-//! them.
+//! Rules about Rust files: a header, a size, the width of comments, a target that compiles them,
+//! and the number of modules in the folders that only group others.
 //!
 //! The rule finds compiled files as rustc does, by following `mod` lines from each target's root
 //! file.
@@ -18,6 +18,10 @@ use super::{Finding, packages};
 const LINES_MAX: usize = 800;
 /// Limit for the characters of a line with a comment. rustfmt has the same for code.
 const WIDTH_MAX: usize = 100;
+/// Folders that gain a module with most features. It belongs in one of their groups.
+const GROUPED: [&str; 2] = ["compiler/src/", "northd/src/index/"];
+/// Limit for the modules directly in such a folder.
+const MODULES_MAX: usize = 20;
 
 pub(super) fn check(
     root: &Path,
@@ -40,7 +44,16 @@ pub(super) fn check(
             ));
         }
     }
+    findings.extend(GROUPED.iter().filter_map(|it| check_folder(it, files)));
     Ok(findings)
+}
+
+fn check_folder(folder: &str, files: &BTreeSet<String>) -> Option<Finding> {
+    let below = files.iter().filter_map(|it| it.strip_prefix(folder));
+    let names = below.filter_map(|it| it.split(['/', '.']).next());
+    let count = BTreeSet::from_iter(names.filter(|it| !["lib", "tests"].contains(it))).len();
+    let message = format!("has {count} modules, more than {MODULES_MAX}: move some into a group");
+    (count > MODULES_MAX).then(|| Finding::new(folder, message))
 }
 
 fn check_text(file: &str, text: &str) -> Vec<Finding> {
@@ -159,6 +172,16 @@ fn follow(file: &Path, owns_folder: bool, compiled: &mut BTreeSet<PathBuf>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_module_with_a_folder_counts_once_against_the_limit() {
+        let files = |modules| {
+            let both = |it| [format!("a/m{it}.rs"), format!("a/m{it}/part.rs")];
+            BTreeSet::from_iter((0..modules).flat_map(both).chain(["a/lib.rs".to_owned()]))
+        };
+        assert_eq!(check_folder("a/", &files(MODULES_MAX)), None);
+        assert!(check_folder("a/", &files(MODULES_MAX + 1)).is_some());
+    }
 
     fn messages(file: &str, text: &str) -> Vec<String> {
         check_text(file, text)
