@@ -10,8 +10,8 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, from_value, json};
 use tokio::process::Command;
 use weft_inspect::document::Layout;
-use weft_northd::index::{Config, HostConfig, Object};
-use weft_northd::internal::{Input, read_manifests};
+use weft_northd::index::{Config, HostConfig};
+use weft_northd::internal::{Resource, read_manifests};
 use weft_preview::internal::{Change, Cluster, Guard, Origin, Preview, Record};
 use weft_schema::internal::settings::{Features, networks};
 
@@ -37,7 +37,7 @@ pub(crate) async fn measure(weft: &Path, nodes: u16, report: &mut Report) -> Res
     ensure!(problems.is_empty(), "{problems:?}");
     for number in 0..nodes * APPLICATIONS * REPLICAS {
         let pod = from_value::<k8s_openapi::api::core::v1::Pod>(pod(number, nodes))?;
-        inventory.objects.push(Input::Typed(Object::from(pod)));
+        inventory.objects.push(Resource::pod(pod));
     }
     let config = Config {
         cluster_cidrs: networks(PODS).map_err(anyhow::Error::msg)?,

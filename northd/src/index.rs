@@ -45,6 +45,7 @@ mod ipam;
 pub(crate) mod objects;
 mod policies;
 mod problems;
+pub(crate) mod resource;
 pub(crate) mod row;
 mod rows;
 mod services;
@@ -68,7 +69,7 @@ use self::edge::egress::Egress;
 use self::edge::holders::Holders;
 use self::edge::pools::Pools;
 use self::ipam::addresses::Addresses;
-use self::objects::id::{NetworkId, PodId, PolicyId, PortId, ServiceId};
+use self::objects::id::{NetworkId, PodId, PortId};
 use self::objects::object::namespace_of;
 use self::policies::Policies;
 use self::problems::{Problems, Subject};
@@ -85,7 +86,7 @@ use self::workloads::machines::{Machines, launcher};
 use self::workloads::pods::Pods;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
-pub use crate::legacy::{NbRow, Protocol, RowDelta};
+pub use crate::legacy::{NbRow, Object, Protocol, RowDelta};
 pub use config::{Config, ConfigError, HostConfig, Records};
 pub(crate) use edge::bgp::ADVERTISE;
 pub use ipam::record::{Note, Record};
@@ -95,11 +96,9 @@ pub use objects::annotations::{
 pub(crate) use objects::annotations::{HEALTH_CHECKS, MULTICAST, NETWORK_STATUS};
 pub use objects::foreign::{ForeignKind, ForeignPolicy};
 pub use objects::id::PolicyKind;
-pub(crate) use objects::input::Input;
 pub use objects::names::{is_label, is_subdomain};
-pub use objects::object::{
-    ClusterPolicy, ContainerPort, NetworkConfig, NetworkDefinition, Object, Pod,
-};
+pub use objects::object::{ClusterPolicy, ContainerPort, NetworkConfig, NetworkDefinition, Pod};
+pub(crate) use resource::Resource;
 pub(crate) use row::{Delta, Row};
 pub use services::{INGRESS, LOAD_BALANCER_CLASS};
 pub use services::{Listener, Unserved};
@@ -192,119 +191,11 @@ impl Index {
         namespace.clone_into(&mut self.own_namespace);
     }
 
-    /// Adds an object, or replaces the one of the same name.
-    pub fn apply(&mut self, object: Object) {
-        match object {
-            Object::Namespace(namespace) => self.apply_namespace(&namespace),
-            Object::Pod(pod) => self.apply_pod_or_launcher(*pod),
-            Object::Node(node) => {
-                self.hosts.apply(&node);
-                self.holders.observe_node(&node);
-                let pods = self.migration.apply_node(&node);
-                pods.into_iter().for_each(|pod| self.apply_pod(pod));
-            }
-            Object::Service(service) => self.services.apply(&service, &mut self.labels),
-            Object::EndpointSlice(slice) => self.services.apply_slice(&slice),
-            Object::NetworkPolicy(policy) => self.policies.apply(&policy, &mut self.labels),
-            Object::ClusterPolicy(policy) => {
-                self.policies.apply_of_cluster(&policy, &mut self.labels);
-            }
-            Object::Network(definition) => self.apply_network(&definition),
-            Object::Foreign(policy) => {
-                let subject = Subject::Foreign(policy.reference());
-                self.problems.set(subject, vec![policy.problem()]);
-            }
-        }
-    }
-
-    /// Like [`Index::apply`], for any kind in the table. A kind that has no variant of [`Object`]
-    /// gets an arm here, and one in [`Index::delete`] and in `references`.
-    pub(crate) fn apply_input(&mut self, input: Input) {
-        if let Input::Untyped(object) = &input
-            && (Pools::reads(object.kind.name) || Bgp::reads(object.kind.name))
-        {
-            let (reference, own) = (input.reference(), &self.own_namespace);
-            let refusal = edge::metallb::refusal(&self.settings, own, &reference.namespace);
-            return match Pools::reads(object.kind.name) {
-                true => self.pools.apply(reference, object, refusal),
-                false => self.bgp.apply(reference, object, refusal),
-            };
-        }
-        if let Input::Untyped(object) = &input
-            && object.kind.name == edge::egress::KIND
-        {
-            return self.egress.apply(object, &mut self.labels);
-        }
-        if let Input::Untyped(object) = &input
-            && object.kind.name == workloads::guests::KIND
-        {
-            return self.set_guest(&input.reference(), Some(object));
-        }
-        if let Some(object) = input.into_object() {
-            self.apply(object);
-        }
-    }
-
-    /// Removes an object. Does nothing if it does not exist.
-    pub fn delete(&mut self, object: &ObjectRef) {
-        if !object.api_version.is_empty() {
-            let subject = Subject::Foreign(object.clone());
-            return self.problems.set(subject, Vec::new());
-        }
-        let (namespace, name) = (object.namespace.as_str(), object.name.as_str());
-        match object.kind.as_str() {
-            "Namespace" => self.delete_namespace(&name.into()),
-            "Pod" => {
-                let pod = PodId::new(namespace, name);
-                self.guests.forget(&pod);
-                match self.machines.remove(&pod, None) {
-                    Some(machine) => self.apply_machine(&machine),
-                    None => self.delete_pod(&pod),
-                }
-            }
-            "Node" => {
-                self.hosts.remove(name);
-                self.holders.forget_node(name);
-                let pods = self.migration.remove_node(name);
-                pods.into_iter().for_each(|pod| self.apply_pod(pod));
-            }
-            "Service" => {
-                let service = ServiceId::new(namespace, name);
-                let (labels, problems) = (&mut self.labels, &mut self.problems);
-                self.services.remove(&service, labels, problems);
-            }
-            "EndpointSlice" => self.services.remove_slice(namespace, name),
-            "NetworkAttachmentDefinition" => {
-                if let Some(network) = NetworkId::attachment(namespace, name) {
-                    self.networks.withdraw(&network);
-                }
-            }
-            workloads::guests::KIND => self.set_guest(object, None),
-            edge::egress::KIND => self
-                .egress
-                .remove(name, &mut self.labels, &mut self.problems),
-            kind if Pools::reads(kind) => self.pools.remove(object, &mut self.problems),
-            kind if Bgp::reads(kind) => self.bgp.remove(object, &mut self.problems),
-            kind => {
-                if let Some(kind) = PolicyKind::from_name(kind) {
-                    let policy = PolicyId::new(kind, namespace, name);
-                    let (labels, problems) = (&mut self.labels, &mut self.problems);
-                    self.policies.remove(&policy, labels, problems);
-                }
-            }
-        }
-    }
-
     /// Replaces all objects; those that did not change are not affected. Without a Node among the
     /// objects, the nodes stay. `records` are the addresses that pods had before a restart. They
     /// count for pods that have none.
-    pub fn reset(&mut self, objects: Vec<Object>, records: Vec<Record>) {
-        self.reset_inputs(objects.into_iter().map(Input::Typed).collect(), records);
-    }
-
-    /// Like [`Index::reset`], for any kind in the table.
-    pub(crate) fn reset_inputs(&mut self, objects: Vec<Input>, records: Vec<Record>) {
-        let keep: BTreeSet<ObjectRef> = objects.iter().map(Input::reference).collect();
+    pub(crate) fn reset_resources(&mut self, objects: Vec<Resource>, records: Vec<Record>) {
+        let keep: BTreeSet<ObjectRef> = objects.iter().map(Resource::reference).collect();
         let has_nodes = keep.iter().any(|it| it.kind == "Node");
         for reference in self.references() {
             if !keep.contains(&reference) && (has_nodes || reference.kind != "Node") {
@@ -315,9 +206,9 @@ impl Index {
         // The interfaces of pods follow from their namespaces.
         let (namespaces, others): (Vec<_>, Vec<_>) = objects
             .into_iter()
-            .partition(|object| matches!(object, Input::Typed(Object::Namespace(_))));
+            .partition(|object| matches!(object, Resource::Namespace(_)));
         for object in namespaces.into_iter().chain(others) {
-            self.apply_input(object);
+            self.apply_resource(object);
         }
     }
 
@@ -502,12 +393,6 @@ impl Index {
         }
     }
 
-    fn set_guest(&mut self, instance: &ObjectRef, object: Option<&objects::input::Untyped>) {
-        for launcher in self.guests.set(instance, object, &mut self.problems) {
-            self.apply_pod_or_launcher(launcher);
-        }
-    }
-
     /// Applies a pod. A launcher only changes the pod that stands for its machine.
     fn apply_pod_or_launcher(&mut self, mut pod: Pod) {
         self.guests.complete(&mut pod);
@@ -578,33 +463,6 @@ impl Index {
             self.addresses.remove(&port);
             self.problems.set(Subject::Port(port), Vec::new());
         }
-    }
-
-    /// All objects.
-    fn references(&self) -> Vec<ObjectRef> {
-        let networks = self.networks.declared();
-        let networks = networks.filter(|it| !matches!(it, NetworkId::Tenant(_)));
-        let pods = self.labels.pods();
-        let pods = pods.filter(|it| self.machines.attached(it).is_none());
-        let pods = pods.chain(self.machines.launchers().cloned());
-        let pods = pods.map(|it| ObjectRef::pod(&it.namespace, &it.name));
-        let services = self.services.names();
-        let services = services.map(|it| ObjectRef::service(&it.namespace, &it.name));
-        let slices = self.services.slice_names();
-        let slices = slices.map(|(namespace, name)| ObjectRef::endpoint_slice(namespace, name));
-        let policies = self.policies.names().map(PolicyId::reference);
-        let nodes = self.hosts.nodes().keys().map(|node| ObjectRef::node(node));
-        pods.chain(networks.map(NetworkId::source))
-            .chain(services)
-            .chain(slices)
-            .chain(policies)
-            .chain(nodes)
-            .chain(self.pools.references().cloned())
-            .chain(self.bgp.references().cloned())
-            .chain(self.egress.references())
-            .chain(self.guests.references().cloned())
-            .chain(self.problems.foreign().cloned())
-            .collect()
     }
 }
 

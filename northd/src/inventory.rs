@@ -6,13 +6,13 @@
 pub(crate) mod workload;
 
 use self::workload::Workload;
-use crate::index::Input;
+use crate::index::Resource;
 
 /// See the [module](self).
 #[derive(Clone, Debug, Default)]
 pub struct Inventory {
     /// The objects of the kinds that configure the network.
-    pub objects: Vec<Input>,
+    pub objects: Vec<Resource>,
     /// The objects that create pods.
     pub workloads: Vec<Workload>,
 }

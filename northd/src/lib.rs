@@ -38,7 +38,7 @@ pub mod standalone;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::index::edge::bgp::{Origin, RouteTable, Session};
-    pub use crate::index::objects::input::{Input, Untyped};
+    pub use crate::index::resource::{Custom, Resource};
     pub use crate::index::row::Row;
     pub use crate::index::trial::Trial;
     pub use crate::inventory::Inventory;

@@ -6,8 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::{IpNet, Ipv4Subnets, Ipv6Subnets};
 use serde_json::Value;
-use weft_northd::index::Object;
-use weft_northd::internal::Input;
+use weft_northd::internal::Resource;
 use weft_schema::service::NODE_PORTS;
 
 use crate::change::Edits;
@@ -113,10 +112,10 @@ fn after(network: &IpNet) -> Option<IpAddr> {
     })
 }
 
-fn add_networks(object: &Input, networks: &mut Vec<IpNet>) {
+fn add_networks(object: &Resource, networks: &mut Vec<IpNet>) {
     let mut add = |text: &String| networks.extend(text.trim().parse::<IpNet>());
     match object {
-        Input::Typed(Object::NetworkPolicy(policy)) => {
+        Resource::NetworkPolicy(policy) => {
             let Some(spec) = &policy.spec else { return };
             let senders = spec.ingress.iter().flatten().map(|it| &it.from);
             let peers = senders.chain(spec.egress.iter().flatten().map(|it| &it.to));
@@ -125,12 +124,12 @@ fn add_networks(object: &Input, networks: &mut Vec<IpNet>) {
                 block.except.iter().flatten().for_each(&mut add);
             }
         }
-        Input::Typed(Object::Service(service)) => {
+        Resource::Service(service) => {
             let specs = service.spec.iter();
             let ranges = specs.flat_map(|it| &it.load_balancer_source_ranges);
             ranges.flatten().for_each(add);
         }
-        Input::Untyped(object) if object.kind.name.ends_with("Policy") => {
+        Resource::ClusterPolicy(object) => {
             each_text(&object.spec, &mut add);
         }
         _ => {}

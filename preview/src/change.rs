@@ -10,8 +10,8 @@ use k8s_openapi::api::core::v1::{Service, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
 use weft_northd::ObjectRef;
-use weft_northd::index::{Object, Pod};
-use weft_northd::internal::{Input, Inventory, Workload};
+use weft_northd::index::Pod;
+use weft_northd::internal::{Inventory, Resource, Workload};
 
 use crate::cluster::{Cluster, Origin, WorkloadId};
 
@@ -29,7 +29,7 @@ pub struct Change {
 /// The objects that differ after a change. `None` stands for a deleted one.
 #[derive(Debug, Default)]
 pub(crate) struct Edits {
-    pub(crate) objects: BTreeMap<ObjectRef, Option<Input>>,
+    pub(crate) objects: BTreeMap<ObjectRef, Option<Resource>>,
     /// By namespace and name.
     pub(crate) pods: BTreeMap<(Arc<str>, Arc<str>), Option<Pod>>,
     pub(crate) workloads: BTreeMap<WorkloadId, Option<Workload>>,
@@ -90,8 +90,8 @@ impl Edits {
         matches!(self.objects.get(&ObjectRef::node(node)), Some(None))
     }
 
-    fn apply(&mut self, cluster: &Cluster, mut object: Input) {
-        if let Input::Typed(Object::Pod(mut pod)) = object {
+    fn apply(&mut self, cluster: &Cluster, mut object: Resource) {
+        if let Resource::Pod(mut pod) = object {
             let name = (Arc::clone(&pod.namespace), Arc::clone(&pod.name));
             let old = cluster.pod(&name.0, &name.1);
             if let Some(old) = old {
@@ -132,7 +132,7 @@ impl Edits {
 
 fn references(inventory: &Inventory) -> BTreeSet<ObjectRef> {
     let workloads = inventory.workloads.iter().map(|it| it.reference.clone());
-    let objects = inventory.objects.iter().map(Input::reference);
+    let objects = inventory.objects.iter().map(Resource::reference);
     objects.chain(workloads).collect()
 }
 
@@ -159,7 +159,7 @@ fn keep_of_pod(old: &Pod, new: &mut Pod, origin: Origin) {
 }
 
 /// Copies the fields that the new version of an object leaves to Kubernetes.
-fn keep(mut old: Input, new: &mut Input, origin: Origin) {
+fn keep(mut old: Resource, new: &mut Resource, origin: Origin) {
     if let Some((old, new)) = old.metadata_mut().zip(new.metadata_mut()) {
         new.uid = old.uid.take();
         new.creation_timestamp = old.creation_timestamp.take();
@@ -168,11 +168,11 @@ fn keep(mut old: Input, new: &mut Input, origin: Origin) {
         }
     }
     match (old, new) {
-        (Input::Typed(Object::Node(old)), Input::Typed(Object::Node(new))) => {
+        (Resource::Node(old), Resource::Node(new)) => {
             new.spec = new.spec.take().or(old.spec);
             new.status = new.status.take().or(old.status);
         }
-        (Input::Typed(Object::Service(old)), Input::Typed(Object::Service(new))) => {
+        (Resource::Service(old), Resource::Service(new)) => {
             keep_of_service(*old, new);
         }
         _ => {}

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Node;
 use weft_northd::ObjectRef;
-use weft_northd::index::{Config, Object, Pod, Protocol};
-use weft_northd::internal::{Input, Inventory, Workload, workload_of};
+use weft_northd::index::{Config, Pod, Protocol};
+use weft_northd::internal::{Inventory, Resource, Workload, workload_of};
 use weft_schema::internal::settings::Features;
 
 /// See the [module](self).
@@ -18,7 +18,7 @@ pub struct Cluster {
     pub(crate) features: Features,
     pub(crate) origin: Origin,
     /// All objects except pods and workloads.
-    pub(crate) objects: BTreeMap<ObjectRef, Input>,
+    pub(crate) objects: BTreeMap<ObjectRef, Resource>,
     pub(crate) groups: BTreeMap<WorkloadId, Group>,
 }
 
@@ -54,8 +54,8 @@ impl Cluster {
         let (mut objects, mut groups) = (BTreeMap::new(), BTreeMap::<_, Group>::new());
         for object in inventory.objects {
             match object {
-                Input::Typed(Object::Pod(pod)) if pod.has_ended => {}
-                Input::Typed(Object::Pod(pod)) => {
+                Resource::Pod(pod) if pod.has_ended => {}
+                Resource::Pod(pod) => {
                     let group = groups.entry(WorkloadId::of_pod(&pod)).or_default();
                     group.pods.push(*pod);
                 }
@@ -91,7 +91,7 @@ impl Cluster {
     /// Returns each node with the addresses of its machine.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = (&str, Vec<IpAddr>)> {
         self.objects.iter().filter_map(|(id, object)| match object {
-            Input::Typed(Object::Node(node)) => Some((id.name.as_str(), addresses_of(node))),
+            Resource::Node(node) => Some((id.name.as_str(), addresses_of(node))),
             _ => None,
         })
     }

@@ -14,8 +14,8 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::{Namespace, Node};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use weft_northd::index::{ConfigError, Object, Pod};
-use weft_northd::internal::{Input, Row, Trial, Workload};
+use weft_northd::index::{ConfigError, Pod};
+use weft_northd::internal::{Resource, Row, Trial, Workload};
 use weft_northd::{Diagnostic, ObjectRef};
 
 use self::stand_ins::{Labels, Population};
@@ -163,13 +163,13 @@ impl Sampling<'_> {
                 .filter_map(|it| Some((it.0, it.1.as_ref()?)))
         };
         for (id, object) in cluster.objects.iter().chain(applied()) {
-            if let Input::Typed(Object::Namespace(it)) = object {
+            if let Resource::Namespace(it) = object {
                 let labels = it.metadata.labels.clone().unwrap_or_default();
                 known.namespaces.insert(id.name.clone(), labels);
             }
         }
         for (id, object) in applied() {
-            if let Input::Typed(Object::NetworkPolicy(policy)) = object {
+            if let Resource::NetworkPolicy(policy) = object {
                 known.complete(&id.namespace, policy);
             }
         }
@@ -276,23 +276,23 @@ impl Sampling<'_> {
         };
         for node in nodes {
             if !cluster.objects.contains_key(&ObjectRef::node(node)) {
-                trial.apply(Input::Typed(Object::Node(Box::new(Node {
+                trial.apply(Resource::Node(Box::new(Node {
                     metadata: named(node),
                     ..Node::default()
-                }))));
+                })));
             }
         }
         let objects = cluster.objects.keys().chain(self.edits.objects.keys());
         let of_pods = self.classes.iter().map(|it| &*it.workload.namespace);
         for name in BTreeSet::from_iter(objects.map(|it| &*it.namespace).chain(of_pods)) {
             if !name.is_empty() && !cluster.objects.contains_key(&ObjectRef::namespace(name)) {
-                trial.apply(Input::Typed(Object::Namespace(Box::new(Namespace {
+                trial.apply(Resource::Namespace(Box::new(Namespace {
                     metadata: ObjectMeta {
                         labels: self.invented.get(name).cloned(),
                         ..named(name)
                     },
                     ..Namespace::default()
-                }))));
+                })));
             }
         }
         let is_needed = |id: &ObjectRef| {
@@ -348,14 +348,14 @@ fn rolled_out(pod: &Pod, before: Option<&Workload>, after: &Workload) -> Pod {
 
 /// Makes a Service independent of the nodes that its pods are on, because the sample lacks most
 /// pods. `None` for an EndpointSlice that lists the pods of a selector.
-fn adapted(mut object: Input) -> Option<Input> {
+fn adapted(mut object: Resource) -> Option<Resource> {
     match &mut object {
-        Input::Typed(Object::Service(service)) => {
+        Resource::Service(service) => {
             if let Some(spec) = &mut service.spec {
                 (spec.internal_traffic_policy, spec.traffic_distribution) = (None, None);
             }
         }
-        Input::Typed(Object::EndpointSlice(slice)) => {
+        Resource::EndpointSlice(slice) => {
             let mut labels = slice.metadata.labels.iter().flatten();
             if labels.any(|it| it.1 == "endpointslice-controller.k8s.io") {
                 return None;
@@ -366,8 +366,8 @@ fn adapted(mut object: Input) -> Option<Input> {
     Some(object)
 }
 
-fn input(pod: Pod) -> Input {
-    Input::Typed(Object::Pod(Box::new(pod)))
+fn input(pod: Pod) -> Resource {
+    Resource::Pod(Box::new(pod))
 }
 
 /// The kind of a stand-in's workload.

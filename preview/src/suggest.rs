@@ -17,7 +17,7 @@ use weft_inspect::internal::connections::{
 };
 use weft_inspect::internal::list;
 use weft_inspect::internal::policy::{Peer, Policy, Rule, Selector, comment};
-use weft_northd::{ObjectRef, index::Object, internal::Input};
+use weft_northd::{ObjectRef, internal::Resource};
 
 use self::sweeps::Sweeps;
 use crate::cluster::{Cluster, WorkloadId};
@@ -270,7 +270,7 @@ fn dns_selector(cluster: &Cluster) -> Selector {
 fn dns_service(cluster: &Cluster) -> Option<&ServiceSpec> {
     let (namespace, name) = &cluster.features.dns_service;
     match cluster.objects.get(&ObjectRef::service(namespace, name))? {
-        Input::Typed(Object::Service(service)) => service.spec.as_ref(),
+        Resource::Service(service) => service.spec.as_ref(),
         _ => None,
     }
 }

@@ -74,16 +74,16 @@ fn kinds() -> String {
             Vec::from_iter(api.versions.iter().map(version)).join(", "),
             if api.is_optional { "yes" } else { "no" }.to_owned(),
             match role {
-                Role::Enforced if api.needs_announce => "applies them, unless `announce` is `none`",
-                Role::Enforced => "applies them",
+                Role::Enforced(_) if api.needs_announce => {
+                    "applies them, unless `announce` is `none`"
+                }
+                Role::Enforced(_) => "applies them",
                 Role::Reported(_) => "reports them",
             }
             .to_owned(),
         ]
     };
-    let groups = KINDS.chunk_by(|a, b| {
-        a.api == b.api && (a.role == Role::Enforced) == (b.role == Role::Enforced)
-    });
+    let groups = KINDS.chunk_by(|a, b| a.api == b.api && a.id().is_some() == b.id().is_some());
     table(["kinds", "API", "optional", "weft"], groups.map(row))
 }
 

@@ -1,9 +1,9 @@
 //! Kubernetes objects as the index receives them, and the names and values that all kinds share.
 
 pub(super) mod annotations;
+pub(super) mod document;
 pub(super) mod foreign;
 pub(super) mod id;
-pub(crate) mod input;
 pub(super) mod names;
 pub(super) mod object;
 pub(super) mod protocol;

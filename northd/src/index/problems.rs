@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::objects::annotations::{self, NETWORKS};
+use super::objects::document::Problem;
 use super::objects::id::{
     InterfaceId, NetworkId, PodId, PolicyId, PortId, ServiceId, TENANT_INTERFACE, Way,
 };
-use super::objects::input::Problem;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
 /// The part of the index that a problem belongs to. Several may report on one object.

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use weft_schema::internal::settings::Features;
 
 use super::Index;
+use super::Resource;
 use super::config::{Config, ConfigError, Records};
-use super::objects::input::Input;
 use super::row::Row;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 
@@ -32,8 +32,8 @@ impl Trial {
     }
 
     /// Adds or replaces an object.
-    pub fn apply(&mut self, object: Input) {
-        self.0.apply_input(object);
+    pub fn apply(&mut self, object: Resource) {
+        self.0.apply_resource(object);
     }
 
     /// Removes an object, if it exists.

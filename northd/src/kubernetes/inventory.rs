@@ -12,12 +12,12 @@ use kube::api::ListParams;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use weft_schema::internal::kinds::Kind;
+use weft_schema::internal::kinds::{BuiltInKind, Kind, KindId};
 use weft_schema::internal::settings::Features;
 
 use super::pod::SparsePod;
 use super::watch::PODS;
-use crate::index::{Input, Object};
+use crate::index::Resource;
 use crate::inventory::Inventory;
 use crate::inventory::workload::{self, Written};
 
@@ -42,29 +42,39 @@ pub async fn list_cluster(client: &Client, features: &Features) -> Result<Invent
 }
 
 /// Lists the objects of a kind, in the first of its versions that the API server has.
-async fn objects(client: &Client, kind: &'static Kind) -> Result<Vec<Input>, String> {
+async fn objects(client: &Client, kind: &'static Kind) -> Result<Vec<Resource>, String> {
     for version in kind.api.versions {
         let path = &match kind.api.group {
             "" => format!("/api/{version}/{}", kind.plural),
             group => format!("/apis/{group}/{version}/{}", kind.plural),
         };
-        let (all, typed) = (ListParams::default(), Input::Typed);
-        let listed = match kind.name {
-            "Namespace" => list(client, path, all, |it| typed(Object::Namespace(it))).await,
-            "Node" => list(client, path, all, |it| typed(Object::Node(it))).await,
-            "Pod" => {
-                let pod = |it: SparsePod| typed(it.0.into());
-                list(client, path, all.fields(PODS), pod).await
-            }
-            "Service" => list(client, path, all, |it| typed(Object::Service(it))).await,
-            "EndpointSlice" => {
-                let slice = |it| typed(Object::EndpointSlice(it));
-                list(client, path, all.labels(NOT_DERIVED), slice).await
-            }
-            "NetworkPolicy" => list(client, path, all, |it| typed(Object::NetworkPolicy(it))).await,
-            _ => {
-                let untyped = |it: Body| Input::untyped(kind, it.metadata, it.spec);
-                list(client, path, all, untyped).await
+        let all = ListParams::default();
+        let listed = match kind.id() {
+            None => break,
+            Some(KindId::BuiltIn(kind)) => match kind {
+                BuiltInKind::Namespace => list(client, path, all, Resource::Namespace).await,
+                BuiltInKind::Node => list(client, path, all, Resource::Node).await,
+                BuiltInKind::Pod => {
+                    let pod = |it: SparsePod| Resource::pod(it.0);
+                    list(client, path, all.fields(PODS), pod).await
+                }
+                BuiltInKind::Service => list(client, path, all, Resource::Service).await,
+                BuiltInKind::EndpointSlice => {
+                    list(
+                        client,
+                        path,
+                        all.labels(NOT_DERIVED),
+                        Resource::EndpointSlice,
+                    )
+                    .await
+                }
+                BuiltInKind::NetworkPolicy => {
+                    list(client, path, all, Resource::NetworkPolicy).await
+                }
+            },
+            Some(KindId::Custom(kind)) => {
+                let custom = |it: Body| Resource::custom(kind, it.metadata, it.spec);
+                list(client, path, all, custom).await
             }
         };
         match listed? {
@@ -170,7 +180,7 @@ mod tests {
             .await
             .unwrap();
         let workloads = all.workloads.into_iter().map(|it| it.reference);
-        let names = all.objects.iter().map(Input::reference).chain(workloads);
+        let names = all.objects.iter().map(Resource::reference).chain(workloads);
         assert_eq!(
             Vec::from_iter(names.map(|it| it.to_string())),
             [

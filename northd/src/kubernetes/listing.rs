@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnostic::ObjectRef;
-use crate::index::{Index, Input, Object};
+use crate::index::{Index, Resource};
 
 /// An event of a watch, for one kind of objects. The kind is its [`ObjectRef::full_kind`].
 #[derive(Clone, Debug, PartialEq)]
@@ -14,11 +14,11 @@ pub(super) enum Change {
     /// A list starts.
     Listing(&'static str),
     /// An object of the list.
-    Listed(Input),
+    Listed(Resource),
     /// The list is complete.
     Complete(&'static str),
     /// An object was created or changed.
-    Applied(Input),
+    Applied(Resource),
     /// An object was deleted.
     Deleted(ObjectRef),
 }
@@ -31,7 +31,7 @@ impl Change {
     pub(super) fn is_of_pod(&self) -> bool {
         match self {
             Self::Listed(object) | Self::Applied(object) => {
-                matches!(object, Input::Typed(Object::Pod(_)))
+                matches!(object, Resource::Pod(_))
             }
             Self::Deleted(object) => object.kind == "Pod",
             Self::Listing(_) | Self::Complete(_) => false,
@@ -77,7 +77,7 @@ impl Listing {
                 if let Some(seen) = self.seen.get_mut(&*reference.full_kind()) {
                     seen.insert(reference);
                 }
-                index.apply_input(object);
+                index.apply_resource(object);
             }
             Change::Complete(kind) => {
                 if let Some(seen) = self.seen.remove(kind) {
@@ -85,7 +85,7 @@ impl Listing {
                     self.unknown.remove(kind);
                 }
             }
-            Change::Applied(object) => index.apply_input(object),
+            Change::Applied(object) => index.apply_resource(object),
             Change::Deleted(object) => index.delete(&object),
         }
     }

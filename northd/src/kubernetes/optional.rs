@@ -85,7 +85,7 @@ impl Optional {
             _ if !self.0.api.is_optional => self.0.api.versions.first().copied(),
             // While an API server starts, its catalog may lack the kind. If weft then took the
             // policies for deleted, it would allow the traffic that they deny.
-            Role::Enforced => self.served(client).await,
+            Role::Enforced(_) => self.served(client).await,
             Role::Reported(_) => self.version_in(&catalog.borrow()),
         }
     }

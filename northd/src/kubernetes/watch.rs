@@ -14,10 +14,10 @@ use k8s_openapi::serde::de::DeserializeOwned;
 use kube::core::{ApiResource, DynamicObject, PartialObjectMeta};
 use kube::runtime::WatchStreamExt as _;
 use kube::runtime::watcher::{self, Event, watcher};
-use kube::{Api, Client, Resource};
+use kube::{Api, Client};
 use tokio::sync::watch;
 use tracing::{debug, warn};
-use weft_schema::internal::kinds::{KINDS, Kind};
+use weft_schema::internal::kinds::{BuiltInKind, CustomKind, KINDS, Kind, KindId};
 use weft_schema::internal::settings::Features;
 use weft_stream::internal::note_retry;
 
@@ -26,7 +26,7 @@ use super::listing::{Change, Revised};
 use super::optional::{Optional, until_removed};
 use super::pod::SparsePod;
 use super::revision;
-use crate::index::{ForeignKind, ForeignPolicy, Input, Object};
+use crate::index::{ForeignKind, ForeignPolicy, Resource};
 
 /// All changes of the kinds that these features need. Never ends.
 pub(super) fn changes(
@@ -57,26 +57,36 @@ fn follow(
             let api = Api::<PartialObjectMeta>::all_with(client, &resource);
             changes_of(until_removed(watcher(api, all())), name, move |it| {
                 let policy = ForeignPolicy::new(foreign, it.metadata);
-                Input::Typed(Object::Foreign(Box::new(policy)))
+                Resource::Foreign(Box::new(policy))
             })
         });
     }
-    match kind.name {
-        "Namespace" => typed::<Namespace>(client, all(), Object::Namespace),
-        "Node" => typed::<Node>(client, all(), Object::Node),
-        "Pod" => typed::<SparsePod>(client, all().fields(PODS), |it| it.0.into()),
-        "Service" => typed::<Service>(client, all(), Object::Service),
-        "EndpointSlice" => typed::<EndpointSlice>(client, all(), Object::EndpointSlice),
-        "NetworkPolicy" => typed::<NetworkPolicy>(client, all(), Object::NetworkPolicy),
-        name => Optional(kind).changes(client, catalog, name, move |client, resource| {
-            untyped(client, kind, &resource)
-        }),
+    match kind.id() {
+        None => stream::empty().boxed(),
+        Some(KindId::BuiltIn(kind)) => built_in(client, kind),
+        Some(KindId::Custom(id)) => {
+            Optional(kind).changes(client, catalog, kind.name, move |client, resource| {
+                custom(client, (kind, id), &resource)
+            })
+        }
     }
 }
 
-fn untyped(
+fn built_in(client: &Client, kind: BuiltInKind) -> BoxStream<'static, Revised> {
+    let all = watcher::Config::default();
+    match kind {
+        BuiltInKind::Namespace => typed::<Namespace>(client, all, Resource::Namespace),
+        BuiltInKind::Node => typed::<Node>(client, all, Resource::Node),
+        BuiltInKind::Pod => typed::<SparsePod>(client, all.fields(PODS), |it| Resource::pod(it.0)),
+        BuiltInKind::Service => typed::<Service>(client, all, Resource::Service),
+        BuiltInKind::EndpointSlice => typed::<EndpointSlice>(client, all, Resource::EndpointSlice),
+        BuiltInKind::NetworkPolicy => typed::<NetworkPolicy>(client, all, Resource::NetworkPolicy),
+    }
+}
+
+fn custom(
     client: Client,
-    kind: &'static Kind,
+    (kind, id): (&'static Kind, CustomKind),
     resource: &ApiResource,
 ) -> BoxStream<'static, Revised> {
     let api = Api::<DynamicObject>::all_with(client, resource);
@@ -94,7 +104,7 @@ fn untyped(
     });
     changes_of(events, kind.name, move |it| {
         let spec = it.data.get("spec").cloned().unwrap_or_default();
-        Input::untyped(kind, it.metadata, spec)
+        Resource::custom(id, it.metadata, spec)
     })
 }
 
@@ -105,15 +115,15 @@ fn is_forbidden<T>(event: &watcher::Result<T>) -> bool {
 fn typed<K>(
     client: &Client,
     config: watcher::Config,
-    object: fn(Box<K>) -> Object,
+    object: fn(Box<K>) -> Resource,
 ) -> BoxStream<'static, Revised>
 where
-    K: Resource<DynamicType = ()> + k8s_openapi::Resource,
+    K: kube::Resource<DynamicType = ()> + k8s_openapi::Resource,
     K: Clone + Debug + DeserializeOwned + Send + 'static,
 {
     let kind = <K as k8s_openapi::Resource>::KIND;
     let events = watcher(Api::<K>::all(client.clone()), config);
-    changes_of(events, kind, move |it| Input::Typed(object(Box::new(it))))
+    changes_of(events, kind, move |it| object(Box::new(it)))
 }
 
 /// The changes that a watch reports. `kind` is the name of its lists. After a failure, the watch
@@ -121,10 +131,10 @@ where
 fn changes_of<K>(
     events: impl Stream<Item = watcher::Result<Event<K>>> + Send + 'static,
     kind: &'static str,
-    object: impl Fn(K) -> Input + Send + 'static,
+    object: impl Fn(K) -> Resource + Send + 'static,
 ) -> BoxStream<'static, Revised>
 where
-    K: Resource + Send + 'static,
+    K: kube::Resource + Send + 'static,
 {
     // All watches keep kube's back-off, which has the delays of client-go (0.8 to 30 s). API
     // servers are sized for clients that retry at this pace.

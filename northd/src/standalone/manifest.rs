@@ -15,14 +15,14 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use weft_files::Writers;
-use weft_schema::internal::kinds::{Kind, Scope};
+use weft_schema::internal::kinds::{CustomKind, Kind, Scope};
 
 use self::parse::{Repository, parse};
 use super::files::{self, Files, FilesError};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::{
-    ADDRESSES, HEALTH_CHECKS, Input, LOAD_BALANCER_IP, MAC, MULTICAST, Object, PREFIX, Pod, ROUTER,
-    SUBNETS, is_label, is_subdomain,
+    ADDRESSES, HEALTH_CHECKS, LOAD_BALANCER_IP, MAC, MULTICAST, Object, PREFIX, Pod, ROUTER,
+    Resource, SUBNETS, is_label, is_subdomain,
 };
 
 /// A value with the file that it came from.
@@ -81,7 +81,7 @@ struct Parsed {
 
 #[derive(Clone, Debug)]
 enum Manifest {
-    Object(Input),
+    Object(Resource),
     Deployment(Box<Deployment>),
 }
 
@@ -151,7 +151,7 @@ impl Manifests {
     }
 
     /// Like [`Manifests::objects`], for any kind in the table.
-    pub(crate) fn inputs(&self) -> (Vec<Sourced<Input>>, Vec<Diagnostic>) {
+    pub(crate) fn inputs(&self) -> (Vec<Sourced<Resource>>, Vec<Diagnostic>) {
         let mut collected = Collected::default();
         for (file, parsed) in &self.files {
             collected.problems.extend(parsed.problems.iter().cloned());
@@ -177,7 +177,7 @@ impl Manifests {
 
 #[derive(Default)]
 struct Collected {
-    objects: Vec<Sourced<Input>>,
+    objects: Vec<Sourced<Resource>>,
     problems: Vec<Diagnostic>,
     seen: BTreeMap<ObjectRef, Arc<Path>>,
     ignored_kinds: BTreeSet<String>,
@@ -195,32 +195,27 @@ impl Collected {
     /// `weft.dev/router` would put a tenant's pods on the cluster's router.
     fn check_annotations<'a>(&mut self, file: &Arc<Path>, manifest: &'a Manifest) {
         let (kind, annotations, field, known): (_, _, _, &[&str]) = match manifest {
-            Manifest::Object(Input::Untyped(object)) => {
-                let annotations = object.metadata.annotations.as_ref();
-                let known: &[&str] = match object.kind.name {
-                    "BGPAdvertisement" => &[crate::index::ADVERTISE],
-                    _ => &[],
-                };
-                let kind = object.kind.name.to_owned();
-                (kind, annotations, "metadata.annotations", known)
-            }
-            Manifest::Object(Input::Typed(object)) => {
+            Manifest::Object(object) => {
                 let of = |metadata: &'a ObjectMeta| metadata.annotations.as_ref();
                 let (annotations, known): (_, &[&str]) = match object {
-                    Object::Namespace(object) => {
+                    Resource::Namespace(object) => {
                         (of(&object.metadata), &[SUBNETS, ROUTER, MULTICAST])
                     }
-                    Object::Pod(pod) if pod.is_on_host => {
+                    Resource::Pod(pod) if pod.is_on_host => {
                         (Some(&pod.annotations), &[HEALTH_CHECKS])
                     }
-                    Object::Pod(object) => (Some(&object.annotations), &[ADDRESSES, MAC]),
-                    Object::Service(object) => (of(&object.metadata), &[LOAD_BALANCER_IP]),
-                    Object::Node(object) => (of(&object.metadata), &[]),
-                    Object::EndpointSlice(object) => (of(&object.metadata), &[]),
-                    Object::NetworkPolicy(object) => (of(&object.metadata), &[]),
-                    Object::ClusterPolicy(object) => (of(&object.metadata), &[]),
-                    Object::Network(object) => (of(&object.metadata), &[]),
-                    Object::Foreign(_) => (None, &[]),
+                    Resource::Pod(object) => (Some(&object.annotations), &[ADDRESSES, MAC]),
+                    Resource::Service(object) => (of(&object.metadata), &[LOAD_BALANCER_IP]),
+                    Resource::Node(object) => (of(&object.metadata), &[]),
+                    Resource::EndpointSlice(object) => (of(&object.metadata), &[]),
+                    Resource::NetworkPolicy(object) => (of(&object.metadata), &[]),
+                    Resource::ClusterPolicy(object) => (of(&object.metadata), &[]),
+                    Resource::Network(object) => (of(&object.metadata), &[]),
+                    Resource::Foreign(_) => (None, &[]),
+                    Resource::Custom(object) if object.kind == CustomKind::BGPAdvertisement => {
+                        (of(&object.metadata), &[crate::index::ADVERTISE])
+                    }
+                    Resource::Custom(object) => (of(&object.metadata), &[]),
                 };
                 let kind = object.reference().kind;
                 (kind, annotations, "metadata.annotations", known)
@@ -255,7 +250,7 @@ impl Collected {
     }
 
     /// Adds an object, unless its name is invalid or already in use.
-    fn add(&mut self, file: &Arc<Path>, object: Input) {
+    fn add(&mut self, file: &Arc<Path>, object: Resource) {
         let reference = object.reference();
         if !self.has_good_name(file, &reference) || !self.is_first(file, &reference) {
             return;
@@ -303,7 +298,7 @@ impl Collected {
                 name: format!("{name}-{number}").into(),
                 ..template.clone()
             };
-            self.add(file, Input::Typed(Object::Pod(Box::new(pod))));
+            self.add(file, Resource::Pod(Box::new(pod)));
         }
     }
 

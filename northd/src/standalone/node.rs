@@ -10,18 +10,18 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::Sourced;
 use crate::diagnostic::Diagnostic;
-use crate::index::{Input, Object};
+use crate::index::Resource;
 
 /// Removes Nodes that are not in the nodes file. Returns a Node for each entry of the file without
 /// a manifest, and the problems.
 pub(super) fn settle(
-    objects: &mut Vec<Sourced<Input>>,
+    objects: &mut Vec<Sourced<Resource>>,
     nodes: &BTreeSet<Arc<str>>,
-) -> (Vec<Input>, Vec<Diagnostic>) {
+) -> (Vec<Resource>, Vec<Diagnostic>) {
     let mut missing = nodes.clone();
     let mut problems = Vec::new();
     objects.retain(|object| {
-        let Input::Typed(Object::Node(node)) = &object.value else {
+        let Resource::Node(node) = &object.value else {
             return true;
         };
         let name = node.metadata.name.as_deref().unwrap_or_default();
@@ -38,7 +38,7 @@ pub(super) fn settle(
         is_known
     });
     let bare = missing.iter().map(|name| {
-        Object::Node(Box::new(Node {
+        Resource::Node(Box::new(Node {
             metadata: ObjectMeta {
                 name: Some(name.to_string()),
                 ..ObjectMeta::default()
@@ -46,5 +46,5 @@ pub(super) fn settle(
             ..Node::default()
         }))
     });
-    (bare.map(Input::Typed).collect(), problems)
+    (bare.collect(), problems)
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::index::{Object, Pod, Record};
+use crate::index::{Pod, Record};
 
 /// The nodes that were chosen for pods.
 #[derive(Debug, Default)]
@@ -31,9 +31,9 @@ impl Placement {
     }
 
     /// Gives every pod a node, if there is one, and a UID. Forgets pods that no longer exist.
-    pub fn place<'a>(
+    pub(crate) fn place_pods<'a>(
         &mut self,
-        objects: impl IntoIterator<Item = &'a mut Object>,
+        pods: impl IntoIterator<Item = &'a mut Pod>,
         nodes: &BTreeSet<Arc<str>>,
     ) {
         let mut loads: BTreeMap<Arc<str>, Load> = nodes
@@ -42,10 +42,7 @@ impl Placement {
             .collect();
         let mut unplaced = BTreeMap::new();
         let mut present = BTreeSet::new();
-        for object in objects {
-            let Object::Pod(pod) = object else {
-                continue;
-            };
+        for pod in pods {
             let name = (Arc::clone(&pod.namespace), Arc::clone(&pod.name));
             present.insert(name.clone());
             let fixed = pod.node.clone();

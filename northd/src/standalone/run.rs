@@ -23,7 +23,7 @@ use super::files::{self, FilesError};
 use super::{Manifests, Placement, Sourced, node};
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::edge::bgp::RouteTable;
-use crate::index::{self, ConfigError, Index, Input};
+use crate::index::{self, ConfigError, Index, Resource};
 use crate::inquiry::{self, Inquiries};
 use crate::keeper::{DatabaseError, Keeper};
 use crate::problem_log::{held_back, log, publish};
@@ -223,11 +223,11 @@ impl Task {
             .map(|node| Arc::from(node.as_str()))
             .collect();
         let (mut sourced, mut problems) = self.manifests.inputs();
-        let typed = sourced.iter_mut().filter_map(|it| match &mut it.value {
-            Input::Typed(object) => Some(object),
-            Input::Untyped(_) => None,
+        let pods = sourced.iter_mut().filter_map(|it| match &mut it.value {
+            Resource::Pod(pod) => Some(&mut **pod),
+            _ => None,
         });
-        self.placement.place(typed, &nodes);
+        self.placement.place_pods(pods, &nodes);
         let (mut objects, unknown) = node::settle(&mut sourced, &nodes);
         problems.extend(unknown);
         let mut files: BTreeMap<ObjectRef, Arc<Path>> = BTreeMap::new();
@@ -236,7 +236,7 @@ impl Task {
             objects.push(value);
         }
         self.index.set_nodes(nodes.iter().map(|node| &**node));
-        self.index.reset_inputs(objects, records);
+        self.index.reset_resources(objects, records);
         let translation = self.index.step();
         if !translation.changes.is_empty() {
             info!(

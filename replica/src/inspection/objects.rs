@@ -10,10 +10,11 @@ use weft_inspect::Snapshot;
 use weft_inspect::internal::add_remedy;
 use weft_inspect::query::{Receiver, Unresolved};
 use weft_inspect::snapshot::{Problem, ProblemKind};
-use weft_northd::index::{Index, Unserved};
+use weft_northd::index::{Index, PolicyKind, Unserved};
 use weft_northd::inquiry::Inquiry;
 use weft_northd::internal::{labels_of_pod, migration_progress, node_with};
 use weft_northd::{Diagnostic, ObjectRef};
+use weft_schema::internal::kinds::{BuiltInKind, KindId};
 
 pub(super) async fn add(northd: &mpsc::Sender<Inquiry>, snapshot: &mut Snapshot) {
     if snapshot.subjects.as_ref().is_some_and(|it| it.is_empty()) {
@@ -113,15 +114,24 @@ fn complete(snapshot: &mut Snapshot, index: &Index, problems: &[Diagnostic]) {
         let is_wanted = snapshot.subjects.as_ref().is_none_or(|subjects| {
             object.is_some_and(|object| subjects.iter().any(|it| concerns(object, it)))
         });
-        let kind = match object.map_or("", |object| &object.kind) {
-            "Pod" => ProblemKind::Pod,
-            "Service" | "EndpointSlice" => ProblemKind::Service,
-            kind if kind.contains("Policy") => ProblemKind::Policy,
-            _ => ProblemKind::Other,
-        };
+        let kind = object.map_or(ProblemKind::Other, kind_of);
         if is_wanted {
             snapshot.add_problem(kind, || problem(diagnostic));
         }
+    }
+}
+
+fn kind_of(object: &ObjectRef) -> ProblemKind {
+    // All kinds of other networks are policies.
+    if !object.api_version.is_empty() || PolicyKind::from_name(&object.kind).is_some() {
+        return ProblemKind::Policy;
+    }
+    match KindId::named(&object.kind) {
+        Some(KindId::BuiltIn(BuiltInKind::Pod)) => ProblemKind::Pod,
+        Some(KindId::BuiltIn(BuiltInKind::Service | BuiltInKind::EndpointSlice)) => {
+            ProblemKind::Service
+        }
+        _ => ProblemKind::Other,
     }
 }
 

@@ -54,16 +54,42 @@ pub enum Scope {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// They configure the network. northd translates nothing before it has listed all such kinds.
-    Enforced,
+    Enforced(KindId),
     /// They are policies of another network. weft reads only their names, and reports each with
     /// this message.
     Reported(&'static str),
 }
 
+/// An enforced kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KindId {
+    /// Every cluster has it, and a library has its Rust type.
+    BuiltIn(BuiltInKind),
+    /// A CustomResourceDefinition adds it, and northd parses its `spec`.
+    Custom(CustomKind),
+}
+
+impl KindId {
+    /// Returns the enforced kind with this name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        Kind::named(name)?.id()
+    }
+}
+
 impl Kind {
+    /// `None` unless the kind is enforced.
+    #[must_use]
+    pub const fn id(&self) -> Option<KindId> {
+        match self.role {
+            Role::Enforced(id) => Some(id),
+            Role::Reported(_) => None,
+        }
+    }
+
     /// Returns the kinds that configure the network.
     pub fn enforced() -> impl Iterator<Item = &'static Self> {
-        KINDS.iter().filter(|kind| kind.role == Role::Enforced)
+        KINDS.iter().filter(|kind| kind.id().is_some())
     }
 
     /// Returns whether northd watches the kind if it has these features.
@@ -80,82 +106,125 @@ impl Kind {
 }
 
 macro_rules! kinds {
-    ($($api:expr => { $($name:ident $plural:literal $scope:ident $role:expr;)* })*) => {{
-        use Role::{Enforced, Reported};
-        &[$($(Kind {
-            api: $api,
-            name: stringify!($name),
-            plural: $plural,
-            scope: Scope::$scope,
-            role: $role,
-        },)*)*]
-    }};
+    (
+        $(enum $enum:ident in $id:ident {
+            $($api:expr => { $($name:ident $plural:literal $scope:ident;)* })*
+        })*
+        reported {
+            $($other_api:expr => { $($other:ident $others:literal $at:ident $message:expr;)* })*
+        }
+    ) => {
+        $(
+            #[doc = concat!("The kinds of [`KindId::", stringify!($id), "`].")]
+            #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+            pub enum $enum {
+                $($( #[doc = concat!("The resource `", $plural, "`.")] $name, )*)*
+            }
+
+            impl $enum {
+                /// Returns the field `kind` of its objects.
+                #[must_use]
+                pub const fn name(self) -> &'static str {
+                    match self { $($( Self::$name => stringify!($name), )*)* }
+                }
+
+                /// Returns the place of its objects.
+                #[must_use]
+                pub const fn scope(self) -> Scope {
+                    match self { $($( Self::$name => Scope::$scope, )*)* }
+                }
+            }
+        )*
+
+        /// All kinds, by API.
+        pub const KINDS: &[Kind] = &[
+            $($($(Kind {
+                api: $api,
+                name: stringify!($name),
+                plural: $plural,
+                scope: Scope::$scope,
+                role: Role::Enforced(KindId::$id($enum::$name)),
+            },)*)*)*
+            $($(Kind {
+                api: $other_api,
+                name: stringify!($other),
+                plural: $others,
+                scope: Scope::$at,
+                role: Role::Reported($message),
+            },)*)*
+        ];
+    };
 }
 
-/// All kinds, by API.
-pub const KINDS: &[Kind] = kinds! {
-    built_in("", &["v1"]) => {
-        Namespace "namespaces" Cluster Enforced;
-        Node "nodes" Cluster Enforced;
-        Pod "pods" Namespaced Enforced;
-        Service "services" Namespaced Enforced;
+kinds! {
+    enum BuiltInKind in BuiltIn {
+        built_in("", &["v1"]) => {
+            Namespace "namespaces" Cluster;
+            Node "nodes" Cluster;
+            Pod "pods" Namespaced;
+            Service "services" Namespaced;
+        }
+        built_in("discovery.k8s.io", &["v1"]) => {
+            EndpointSlice "endpointslices" Namespaced;
+        }
+        built_in("networking.k8s.io", &["v1"]) => {
+            NetworkPolicy "networkpolicies" Namespaced;
+        }
     }
-    built_in("discovery.k8s.io", &["v1"]) => {
-        EndpointSlice "endpointslices" Namespaced Enforced;
+    enum CustomKind in Custom {
+        optional("policy.networking.k8s.io", &["v1beta1", "v1alpha2"]) => {
+            ClusterNetworkPolicy "clusternetworkpolicies" Cluster;
+        }
+        optional("policy.networking.k8s.io", &["v1alpha1"]) => {
+            AdminNetworkPolicy "adminnetworkpolicies" Cluster;
+            BaselineAdminNetworkPolicy "baselineadminnetworkpolicies" Cluster;
+        }
+        optional("k8s.cni.cncf.io", &["v1"]) => {
+            NetworkAttachmentDefinition "network-attachment-definitions" Namespaced;
+        }
+        Api { needs_announce: true, ..optional("metallb.io", &["v1beta1"]) } => {
+            IPAddressPool "ipaddresspools" Namespaced;
+            L2Advertisement "l2advertisements" Namespaced;
+            BGPAdvertisement "bgpadvertisements" Namespaced;
+            BFDProfile "bfdprofiles" Namespaced;
+            Community "communities" Namespaced;
+        }
+        Api { needs_announce: true, ..optional("metallb.io", &["v1beta2"]) } => {
+            BGPPeer "bgppeers" Namespaced;
+        }
+        Api { needs_announce: true, ..optional("k8s.ovn.org", &["v1"]) } => {
+            EgressIP "egressips" Cluster;
+        }
+        Api { is_dispensable: true, ..optional("kubevirt.io", &["v1"]) } => {
+            VirtualMachineInstance "virtualmachineinstances" Namespaced;
+        }
     }
-    built_in("networking.k8s.io", &["v1"]) => {
-        NetworkPolicy "networkpolicies" Namespaced Enforced;
+    reported {
+        optional("cilium.io", &["v2"]) => {
+            CiliumNetworkPolicy "ciliumnetworkpolicies" Namespaced LOCAL;
+            CiliumClusterwideNetworkPolicy "ciliumclusterwidenetworkpolicies" Cluster GLOBAL;
+        }
+        optional("crd.projectcalico.org", &["v1"]) => {
+            NetworkPolicy "networkpolicies" Namespaced LOCAL;
+            GlobalNetworkPolicy "globalnetworkpolicies" Cluster GLOBAL;
+            StagedNetworkPolicy "stagednetworkpolicies" Namespaced STAGED;
+            StagedGlobalNetworkPolicy "stagedglobalnetworkpolicies" Cluster STAGED;
+            StagedKubernetesNetworkPolicy "stagedkubernetesnetworkpolicies" Namespaced STAGED;
+        }
+        // Calico's own API server shows the objects of the group above here, and copies of
+        // Kubernetes' policies. Newer clusters have only this group.
+        Api { original: "crd.projectcalico.org/v1", ..optional("projectcalico.org", &["v3"]) } => {
+            NetworkPolicy "networkpolicies" Namespaced LOCAL;
+            GlobalNetworkPolicy "globalnetworkpolicies" Cluster GLOBAL;
+            StagedNetworkPolicy "stagednetworkpolicies" Namespaced STAGED;
+            StagedGlobalNetworkPolicy "stagedglobalnetworkpolicies" Cluster STAGED;
+            StagedKubernetesNetworkPolicy "stagedkubernetesnetworkpolicies" Namespaced STAGED;
+        }
+        optional("k8s.ovn.org", &["v1"]) => {
+            EgressFirewall "egressfirewalls" Namespaced EGRESS;
+        }
     }
-    optional("policy.networking.k8s.io", &["v1beta1", "v1alpha2"]) => {
-        ClusterNetworkPolicy "clusternetworkpolicies" Cluster Enforced;
-    }
-    optional("policy.networking.k8s.io", &["v1alpha1"]) => {
-        AdminNetworkPolicy "adminnetworkpolicies" Cluster Enforced;
-        BaselineAdminNetworkPolicy "baselineadminnetworkpolicies" Cluster Enforced;
-    }
-    optional("k8s.cni.cncf.io", &["v1"]) => {
-        NetworkAttachmentDefinition "network-attachment-definitions" Namespaced Enforced;
-    }
-    Api { needs_announce: true, ..optional("metallb.io", &["v1beta1"]) } => {
-        IPAddressPool "ipaddresspools" Namespaced Enforced;
-        L2Advertisement "l2advertisements" Namespaced Enforced;
-        BGPAdvertisement "bgpadvertisements" Namespaced Enforced;
-        BFDProfile "bfdprofiles" Namespaced Enforced;
-        Community "communities" Namespaced Enforced;
-    }
-    Api { needs_announce: true, ..optional("metallb.io", &["v1beta2"]) } => {
-        BGPPeer "bgppeers" Namespaced Enforced;
-    }
-    Api { needs_announce: true, ..optional("k8s.ovn.org", &["v1"]) } => {
-        EgressIP "egressips" Cluster Enforced;
-    }
-    Api { is_dispensable: true, ..optional("kubevirt.io", &["v1"]) } => {
-        VirtualMachineInstance "virtualmachineinstances" Namespaced Enforced;
-    }
-    optional("cilium.io", &["v2"]) => {
-        CiliumNetworkPolicy "ciliumnetworkpolicies" Namespaced Reported(LOCAL);
-        CiliumClusterwideNetworkPolicy "ciliumclusterwidenetworkpolicies" Cluster Reported(GLOBAL);
-    }
-    optional("crd.projectcalico.org", &["v1"]) => {
-        NetworkPolicy "networkpolicies" Namespaced Reported(LOCAL);
-        GlobalNetworkPolicy "globalnetworkpolicies" Cluster Reported(GLOBAL);
-        StagedNetworkPolicy "stagednetworkpolicies" Namespaced Reported(STAGED);
-        StagedGlobalNetworkPolicy "stagedglobalnetworkpolicies" Cluster Reported(STAGED);
-        StagedKubernetesNetworkPolicy "stagedkubernetesnetworkpolicies" Namespaced Reported(STAGED);
-    }
-    // Calico's own API server shows the objects of the group above here, and copies of Kubernetes'
-    // policies. Newer clusters have only this group.
-    Api { original: "crd.projectcalico.org/v1", ..optional("projectcalico.org", &["v3"]) } => {
-        NetworkPolicy "networkpolicies" Namespaced Reported(LOCAL);
-        GlobalNetworkPolicy "globalnetworkpolicies" Cluster Reported(GLOBAL);
-        StagedNetworkPolicy "stagednetworkpolicies" Namespaced Reported(STAGED);
-        StagedGlobalNetworkPolicy "stagedglobalnetworkpolicies" Cluster Reported(STAGED);
-        StagedKubernetesNetworkPolicy "stagedkubernetesnetworkpolicies" Namespaced Reported(STAGED);
-    }
-    optional("k8s.ovn.org", &["v1"]) => {
-        EgressFirewall "egressfirewalls" Namespaced Reported(EGRESS);
-    }
-};
+}
 
 const fn built_in(group: &'static str, versions: &'static [&'static str]) -> Api {
     Api {

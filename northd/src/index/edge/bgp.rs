@@ -19,7 +19,7 @@
 //! Must not: put a password into a row or a message.
 
 mod plan;
-mod spec;
+pub(crate) mod spec;
 mod table;
 
 use std::collections::BTreeSet;
@@ -29,9 +29,8 @@ use ipnet::IpNet;
 
 use self::plan::Plan;
 use self::spec::Content;
-use super::metallb::Objects;
+use super::metallb::{Objects, Written};
 use crate::diagnostic::{Diagnostic, ObjectRef};
-use crate::index::objects::input::Untyped;
 use crate::index::problems::{Problems, Subject};
 use crate::index::settings::Settings;
 use crate::index::topology::hosts::{ASSIGNABLE, Hosts};
@@ -55,19 +54,9 @@ pub(crate) struct Bgp {
 pub(crate) type Blocks = Vec<(IpNet, Option<Arc<str>>)>;
 
 impl Bgp {
-    /// Returns whether objects of this kind belong here.
-    pub(crate) fn reads(kind: &str) -> bool {
-        spec::KINDS.contains(&kind)
-    }
-
-    /// Adds or replaces an object. With a `refusal`, it has no effect.
-    pub(crate) fn apply(
-        &mut self,
-        reference: ObjectRef,
-        object: &Untyped,
-        refusal: Option<String>,
-    ) {
-        self.objects.apply(reference, object, refusal);
+    /// Adds or replaces an object.
+    pub(crate) fn apply(&mut self, reference: &ObjectRef, written: Written<spec::Content>) {
+        self.objects.apply(reference, written);
     }
 
     pub(crate) fn remove(&mut self, reference: &ObjectRef, problems: &mut Problems) {

@@ -17,7 +17,7 @@
 //! addresses of their nodes.
 
 mod rows;
-mod spec;
+pub(crate) mod spec;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -26,6 +26,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_schema::internal::holder::EGRESS_IP;
+use weft_schema::internal::kinds::CustomKind;
 
 use self::spec::Written;
 use super::holders::Holders;
@@ -33,7 +34,6 @@ use super::pools::Pools;
 use crate::diagnostic::ObjectRef;
 use crate::index::cluster::Cluster;
 use crate::index::objects::id::{PodId, PortId, Way};
-use crate::index::objects::input::Untyped;
 use crate::index::problems::{Problems, Subject};
 use crate::index::row::Row;
 use crate::index::rows::EgressLists;
@@ -42,7 +42,7 @@ use crate::index::topology::hosts::{ASSIGNABLE, Hosts};
 use crate::index::workloads::labels::{Labels, SelectorId};
 
 /// Name of the kind.
-pub(crate) const KIND: &str = "EgressIP";
+const KIND: &str = CustomKind::EgressIP.name();
 
 /// All EgressIP objects, and what follows from them.
 #[derive(Debug, Default)]
@@ -81,9 +81,8 @@ struct Entry {
 
 impl Egress {
     /// Adds or replaces an object.
-    pub(crate) fn apply(&mut self, object: &Untyped, labels: &mut Labels) {
-        let name: Arc<str> = object.metadata.name.as_deref().unwrap_or_default().into();
-        let written = Written::read(object);
+    pub(crate) fn apply(&mut self, name: &str, written: Written, labels: &mut Labels) {
+        let name: Arc<str> = name.into();
         if self
             .objects
             .get(&name)

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::jiff::Timestamp;
 
 use crate::diagnostic::ObjectRef;
-use crate::index::objects::input::{Problem, Untyped, WrittenSelector};
+use crate::index::objects::document::{Document, Problem, WrittenSelector};
 use crate::index::settings::Settings;
 use crate::index::workloads::labels::{LabelSelector, LabelSet};
 
@@ -20,18 +20,16 @@ pub(crate) struct Objects<C> {
 }
 
 /// A parsed object.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Written<C> {
     pub(crate) created: Option<Timestamp>,
     pub(crate) content: C,
     pub(crate) problems: Vec<Problem>,
 }
 
-/// The meaning of an object. The default value is that of an object without effect.
-pub(crate) trait Parse: Default + PartialEq {
-    /// Parses an object. An error makes weft ignore all of it; lesser faults go into `problems`.
-    fn parse(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Self, Problem>;
-}
+/// Parses an object. An error makes weft ignore all of it; lesser faults go into the list. The
+/// default value of `C` is that of an object without effect.
+pub(crate) type Parser<C> = fn(&Document, &mut Vec<Problem>) -> Result<C, Problem>;
 
 /// Label selectors, of which one has to match. An empty list matches every object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,18 +49,12 @@ pub(crate) struct Advertisement {
     pub(crate) services: Selectors,
 }
 
-impl<C: Parse> Objects<C> {
-    /// Adds or replaces an object. With a `refusal`, it has no effect.
-    pub(crate) fn apply(
-        &mut self,
-        reference: ObjectRef,
-        object: &Untyped,
-        refusal: Option<String>,
-    ) {
-        let written = refusal.map_or_else(|| Written::read(object), Written::ignored);
-        if self.all.get(&reference) != Some(&written) {
+impl<C: PartialEq> Objects<C> {
+    /// Adds or replaces an object.
+    pub(crate) fn apply(&mut self, reference: &ObjectRef, written: Written<C>) {
+        if self.all.get(reference) != Some(&written) {
             self.is_dirty = true;
-            self.all.insert(reference, written);
+            self.all.insert(reference.clone(), written);
         }
     }
 
@@ -71,10 +63,10 @@ impl<C: Parse> Objects<C> {
     }
 }
 
-impl<C: Parse> Written<C> {
-    fn read(object: &Untyped) -> Self {
+impl<C: Default> Written<C> {
+    pub(crate) fn read(object: &Document, parse: Parser<C>) -> Self {
         let mut problems = Vec::new();
-        let content = C::parse(object, &mut problems).unwrap_or_else(|(field, message)| {
+        let content = parse(object, &mut problems).unwrap_or_else(|(field, message)| {
             problems.push((field, format!("{message}; the whole object is ignored")));
             C::default()
         });
@@ -85,13 +77,13 @@ impl<C: Parse> Written<C> {
         }
     }
 
-    /// Returns an object without effect, for this reason.
-    fn ignored(message: String) -> Self {
-        Self {
+    /// With a `refusal`, returns an object without effect that has it as its problem.
+    pub(crate) fn unless(self, refusal: Option<String>) -> Self {
+        refusal.map_or(self, |message| Self {
             created: None,
             content: C::default(),
             problems: vec![(String::new(), message)],
-        }
+        })
     }
 }
 
@@ -153,13 +145,13 @@ impl Advertisement {
     }
 }
 
-/// Returns the reason why objects in a namespace have no effect, if they have none. `own` is the
+/// Returns the reason why an object has no effect, if it has none. `own` is the
 /// namespace that weft runs in. Only administrators may write to the namespaces that count.
-pub(crate) fn refusal(settings: &Settings, own: &str, namespace: &str) -> Option<String> {
+pub(crate) fn refusal(settings: &Settings, own: &str, object: &ObjectRef) -> Option<String> {
     if !settings.features.announces() {
         return Some("is ignored, because announce (--announce) is none".to_owned());
     }
-    (![NAMESPACE, own].contains(&namespace))
+    (![NAMESPACE, own].contains(&object.namespace.as_str()))
         .then(|| format!("is ignored in this namespace; move it to {NAMESPACE} or {own}"))
 }
 

@@ -14,7 +14,7 @@
 //!
 //! Pools are few and change seldom, so every change computes all of them again.
 
-mod metallb;
+pub(crate) mod metallb;
 mod pool;
 
 use std::collections::BTreeSet;
@@ -25,9 +25,9 @@ use weft_schema::internal::AddressRange;
 
 use self::metallb::{Content, WrittenPool};
 use super::bgp::{RoutedPools, Rule};
-use super::metallb::{Advertisement, Objects};
+use super::metallb::{Advertisement, Objects, Written};
 use crate::diagnostic::ObjectRef;
-use crate::index::objects::input::{Problem, Untyped};
+use crate::index::objects::document::Problem;
 use crate::index::problems::{Problems, Subject};
 use crate::index::settings::Settings;
 use crate::index::topology::hosts::Hosts;
@@ -66,19 +66,9 @@ impl Pools {
         }
     }
 
-    /// Returns whether objects of this kind belong here.
-    pub(crate) fn reads(kind: &str) -> bool {
-        [metallb::POOL, metallb::ADVERTISEMENT].contains(&kind)
-    }
-
-    /// Adds or replaces an object. With a `refusal`, it has no effect.
-    pub(crate) fn apply(
-        &mut self,
-        reference: ObjectRef,
-        object: &Untyped,
-        refusal: Option<String>,
-    ) {
-        self.objects.apply(reference, object, refusal);
+    /// Adds or replaces an object.
+    pub(crate) fn apply(&mut self, reference: &ObjectRef, written: Written<metallb::Content>) {
+        self.objects.apply(reference, written);
     }
 
     pub(crate) fn remove(&mut self, reference: &ObjectRef, problems: &mut Problems) {

@@ -84,7 +84,7 @@ impl ForeignPolicy {
 /// The public view of the reported kinds of the table.
 static FOREIGN_KINDS: LazyLock<Vec<ForeignKind>> = LazyLock::new(|| {
     let view = |kind: &Kind| match kind.role {
-        Role::Enforced => None,
+        Role::Enforced(_) => None,
         Role::Reported(message) => Some(ForeignKind {
             group: kind.api.group,
             version: kind.api.versions.first()?,

@@ -1,4 +1,5 @@
-//! Objects that the index accepts. They are Kubernetes' own types, except for pods.
+//! The objects for which the index does not use Kubernetes' own types: pods, policies of
+//! administrators, and definitions of networks.
 //!
 //! A cluster has very many pods, and a complete one takes 2.6 kB, mostly for fields without a
 //! value. So a pod is reduced to the fields that weft uses.
@@ -8,41 +9,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use k8s_openapi::api::core::v1 as core;
-use k8s_openapi::api::discovery::v1 as discovery;
-use k8s_openapi::api::networking::v1 as networking;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 use weft_schema::internal::WORKLOAD;
 
 use super::annotations::{NETWORK_STATUS, NETWORKS, PREFIX};
-use super::foreign::ForeignPolicy;
 use super::id::{PodId, PolicyKind};
 use super::protocol::port_number;
 use crate::diagnostic::ObjectRef;
 use crate::legacy::Protocol;
-
-/// An object that the index accepts.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Object {
-    /// A namespace: a switch.
-    Namespace(Box<core::Namespace>),
-    /// A pod: a port.
-    Pod(Box<Pod>),
-    /// A node: a place for pods, and its `spec.podCIDRs`.
-    Node(Box<core::Node>),
-    /// A Service: load balancers.
-    Service(Box<core::Service>),
-    /// Endpoints of a Service.
-    EndpointSlice(Box<discovery::EndpointSlice>),
-    /// A NetworkPolicy: port groups and ACLs.
-    NetworkPolicy(Box<networking::NetworkPolicy>),
-    /// A policy of an administrator, for all namespaces.
-    ClusterPolicy(Box<ClusterPolicy>),
-    /// A NetworkAttachmentDefinition: a switch for secondary interfaces of pods.
-    Network(Box<NetworkDefinition>),
-    /// A policy of another network, which weft only reports.
-    Foreign(Box<ForeignPolicy>),
-}
 
 /// A policy that an administrator writes for all namespaces.
 #[derive(Clone, Debug, PartialEq)]
@@ -126,42 +101,6 @@ pub struct ContainerPort {
     pub protocol: Protocol,
     /// Its number, from 1.
     pub number: u16,
-}
-
-impl Object {
-    /// The object's name and kind.
-    #[must_use]
-    pub fn reference(&self) -> ObjectRef {
-        let name = |metadata: &ObjectMeta| metadata.name.clone().unwrap_or_default();
-        match self {
-            Self::Namespace(namespace) => ObjectRef::namespace(&name(&namespace.metadata)),
-            Self::Pod(pod) => ObjectRef::pod(&pod.namespace, &pod.name),
-            Self::Node(node) => ObjectRef::node(&name(&node.metadata)),
-            Self::Service(object) => {
-                let namespace = namespace_of(&object.metadata);
-                ObjectRef::service(namespace, &name(&object.metadata))
-            }
-            Self::EndpointSlice(object) => {
-                let namespace = namespace_of(&object.metadata);
-                ObjectRef::endpoint_slice(namespace, &name(&object.metadata))
-            }
-            Self::NetworkPolicy(object) => {
-                let namespace = namespace_of(&object.metadata);
-                ObjectRef::network_policy(namespace, &name(&object.metadata))
-            }
-            Self::ClusterPolicy(object) => {
-                ObjectRef::cluster_policy(object.kind.name(), &name(&object.metadata))
-            }
-            Self::Network(object) => object.reference(),
-            Self::Foreign(object) => object.reference(),
-        }
-    }
-}
-
-impl From<core::Pod> for Object {
-    fn from(pod: core::Pod) -> Self {
-        Self::Pod(Box::new(pod.into()))
-    }
 }
 
 // A field that is read here must also be in `kubernetes/pod.rs`.

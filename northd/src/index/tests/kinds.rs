@@ -24,7 +24,7 @@ fn the_index_keeps_and_deletes_an_object_of_every_enforced_kind() {
         assert_eq!(reference.namespace.is_empty(), kind.scope == Scope::Cluster);
 
         let mut index = Index::new(Config::default()).unwrap();
-        index.apply_input(input);
+        index.apply_resource(input);
         index.translate();
         assert_eq!(index.references(), std::slice::from_ref(&reference));
         index.delete(&reference);

@@ -8,19 +8,23 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use weft_schema::internal::kinds::CustomKind;
 
 use super::kubevirt::DOMAIN;
 use crate::diagnostic::{Diagnostic, ObjectRef};
 use crate::index::objects::annotations::{self, MAC};
+use crate::index::objects::document::{Document, Problem};
 use crate::index::objects::id::PodId;
-use crate::index::objects::input::{Problem, Untyped};
 use crate::index::objects::object::Pod;
 use crate::index::problems::{Problems, Subject};
+
+/// The MAC address of an instance. `None` if the pod network does not see one of the guest's own.
+pub(crate) type GuestMac = Result<Option<String>, Problem>;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Guests {
-    /// By instance. `None` if the pod network does not see a MAC address of the guest's own.
+    /// The valid value of each instance.
     macs: BTreeMap<ObjectRef, Option<String>>,
     /// The launchers as they were received, because their instance may arrive later.
     launchers: BTreeMap<PodId, Pod>,
@@ -31,16 +35,16 @@ impl Guests {
     pub(crate) fn set(
         &mut self,
         instance: &ObjectRef,
-        object: Option<&Untyped>,
+        read: Option<GuestMac>,
         problems: &mut Problems,
     ) -> Vec<Pod> {
-        let read = object.map_or(Ok(None), read_mac);
+        let (exists, read) = (read.is_some(), read.unwrap_or(Ok(None)));
         let problem = read.clone().err();
         let problem = problem.map(|(field, text)| Diagnostic::new(instance.clone(), field, text));
         problems.set(Subject::Guest(instance.clone()), Vec::from_iter(problem));
         let mac = read.unwrap_or_default();
         let is_same = self.macs.remove(instance).flatten() == mac;
-        self.macs.extend(object.map(|_| (instance.clone(), mac)));
+        self.macs.extend(exists.then(|| (instance.clone(), mac)));
         if is_same {
             return Vec::new();
         }
@@ -71,7 +75,7 @@ impl Guests {
 }
 
 /// Returns the `macAddress` of the interface that is bridged to the pod network.
-fn read_mac(object: &Untyped) -> Result<Option<String>, Problem> {
+pub(crate) fn read_mac(object: &Document) -> GuestMac {
     let spec: Spec = object.spec()?;
     let network = spec.networks.iter().flatten().find(|it| it.pod.is_some());
     let interfaces = spec.domain.and_then(|it| it.devices?.interfaces);
@@ -142,6 +146,6 @@ struct Network {
     pod: Option<IgnoredAny>,
 }
 
-pub(crate) const KIND: &str = "VirtualMachineInstance";
+const KIND: &str = CustomKind::VirtualMachineInstance.name();
 /// The bindings that hide a guest behind its pod.
 const TRANSLATING: [&str; 4] = ["masquerade", "passt", "passtBinding", "slirp"];

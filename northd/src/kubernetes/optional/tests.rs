@@ -264,7 +264,7 @@ async fn a_removed_kind_takes_its_objects_along_and_is_not_watched_any_more() {
 
 #[test]
 fn events_find_the_plural_of_each_foreign_kind() {
-    for kind in KINDS.iter().filter(|kind| kind.role != Role::Enforced) {
+    for kind in KINDS.iter().filter(|kind| kind.id().is_none()) {
         let guessed = GroupVersionKind::gvk(kind.api.group, kind.api.versions[0], kind.name);
         assert_eq!(ApiResource::from_gvk(&guessed).plural, kind.plural);
     }

@@ -10,12 +10,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
-use weft_schema::internal::kinds::Kind;
+use weft_schema::internal::kinds::{CustomKind, Kind, KindId};
 
 use super::policy::{self, Written};
 use super::{Manifest, Parsed};
 use crate::diagnostic::{Diagnostic, ObjectRef};
-use crate::index::{ForeignKind, Input, Object, PolicyKind};
+use crate::index::{ForeignKind, PolicyKind, Resource};
 use crate::inventory::workload::{self, Workload};
 use crate::standalone::yaml::{self, Fault, Json};
 
@@ -146,11 +146,11 @@ fn add_object(
             parsed.ignored.push(reference);
             return Ok(());
         }
-        "Namespace" => Object::Namespace(read(path, at, json)?),
-        "Pod" => read::<core::Pod>(path, at, json)?.into(),
-        "Node" => Object::Node(read(path, at, json)?),
-        "Service" => Object::Service(read(path, at, json)?),
-        "EndpointSlice" => Object::EndpointSlice(read(path, at, json)?),
+        "Namespace" => Resource::Namespace(read(path, at, json)?),
+        "Pod" => Resource::pod(read::<core::Pod>(path, at, json)?),
+        "Node" => Resource::Node(read(path, at, json)?),
+        "Service" => Resource::Service(read(path, at, json)?),
+        "EndpointSlice" => Resource::EndpointSlice(read(path, at, json)?),
         "NetworkPolicy" => {
             let written = Written::read(json).map_err(|fault| diagnostic(path, at, fault))?;
             if let Err(fault) = written.check_metadata(json) {
@@ -158,12 +158,12 @@ fn add_object(
             }
             let read = written.check_places(json, "it allows nothing");
             let read = read.and_then(|()| policy::complete(json.read()?, &written.spec));
-            Object::NetworkPolicy(Box::new(read.unwrap_or_else(|fault| {
+            Resource::NetworkPolicy(Box::new(read.unwrap_or_else(|fault| {
                 parsed.problems.push(*diagnostic(path, at, fault));
                 policy::closed(written.metadata, &written.spec)
             })))
         }
-        "NetworkAttachmentDefinition" => Object::Network(read(path, at, json)?),
+        "NetworkAttachmentDefinition" => Resource::Network(read(path, at, json)?),
         DEPLOYMENT => {
             let deployment = read(path, at, json)?;
             parsed.manifests.push(Manifest::Deployment(deployment));
@@ -180,8 +180,8 @@ fn add_object(
             }));
         }
         kind => {
-            if let Some(kind) = Kind::named(kind) {
-                let input = read_untyped(path, at, json, kind, parsed)?;
+            if let Some(KindId::Custom(kind)) = KindId::named(kind) {
+                let input = read_custom(path, at, json, kind, parsed)?;
                 parsed.manifests.push(Manifest::Object(input));
                 return Ok(());
             }
@@ -198,30 +198,28 @@ fn add_object(
             return Err(diagnostic(path, at, fault));
         }
     };
-    parsed
-        .manifests
-        .push(Manifest::Object(Input::Typed(object)));
+    parsed.manifests.push(Manifest::Object(object));
     Ok(())
 }
 
-/// Reads an object of a kind that has no Rust type of its own.
-fn read_untyped(
+/// Reads an object of a custom resource.
+fn read_custom(
     path: &Path,
     at: Option<&ObjectRef>,
     json: &Json,
-    kind: &'static Kind,
+    kind: CustomKind,
     parsed: &mut Parsed,
-) -> Result<Input, Box<Diagnostic>> {
-    if PolicyKind::from_name(kind.name).is_none() {
+) -> Result<Resource, Box<Diagnostic>> {
+    if PolicyKind::from_name(kind.name()).is_none() {
         let Body { metadata, spec } = read(path, at, json)?;
-        return Ok(Input::untyped(kind, metadata, spec));
+        return Ok(Resource::custom(kind, metadata, spec));
     }
     let mut written = Written::read(json).map_err(|fault| diagnostic(path, at, fault))?;
     if let Err(fault) = written.check_places(json, "only its rules with Deny apply") {
         parsed.problems.push(*diagnostic(path, at, fault));
         policy::keep_denials(&mut written.spec);
     }
-    Ok(Input::untyped(kind, written.metadata, written.spec))
+    Ok(Resource::custom(kind, written.metadata, written.spec))
 }
 
 /// Reads a document as one kind of object.

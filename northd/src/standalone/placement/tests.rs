@@ -1,6 +1,7 @@
 //! Placement: even, stable and deterministic.
 
 use super::*;
+use crate::index::Object;
 
 fn pods(names: &[&str]) -> Vec<Object> {
     names

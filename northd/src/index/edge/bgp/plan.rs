@@ -14,7 +14,7 @@ use super::spec::{Community, Content, Origin, WrittenAdvertisement, WrittenPeer,
 use crate::diagnostic::ObjectRef;
 use crate::index::edge::holders::Audience;
 use crate::index::edge::metallb::{Advertisement, Selectors, Written};
-use crate::index::objects::input::Problem;
+use crate::index::objects::document::Problem;
 use crate::index::workloads::labels::LabelSet;
 
 /// All sessions and rules.

@@ -15,13 +15,13 @@ use serde::Deserialize;
 use serde_json::Value;
 use weft_bgp::internal::{Bfd, Password, Peer, PeerAsn};
 
-use crate::index::edge::metallb::{Advertisement, Parse, Selectors, WrittenSelectors};
+use crate::index::edge::metallb::{Advertisement, Selectors, WrittenSelectors};
 use crate::index::objects::annotations;
-use crate::index::objects::input::{Problem, Unknown, Untyped, check_unknown};
+use crate::index::objects::document::{Document, Problem, Unknown, check_unknown};
 
-/// The meaning of an object of any of the [`KINDS`].
-#[derive(Debug, Default, PartialEq)]
-pub(super) enum Content {
+/// The meaning of an object of any of the kinds for BGP.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) enum Content {
     Peer(Box<WrittenPeer>),
     Advertisement(Box<WrittenAdvertisement>),
     Profile(Bfd),
@@ -33,8 +33,8 @@ pub(super) enum Content {
 }
 
 /// A BGPPeer, before its profile is looked up.
-#[derive(Debug, PartialEq)]
-pub(super) struct WrittenPeer {
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct WrittenPeer {
     pub(super) peer: Peer,
     /// Name of the Secret with the password.
     pub(super) secret: Option<String>,
@@ -47,7 +47,7 @@ pub(super) struct WrittenPeer {
 
 /// A BGPAdvertisement, before its peers and communities are looked up.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct WrittenAdvertisement {
+pub(crate) struct WrittenAdvertisement {
     pub(super) selection: Advertisement,
     pub(super) origins: BTreeSet<Origin>,
     /// Lengths of the prefixes that addresses of pools are rounded to: for IPv4, and for IPv6.
@@ -71,20 +71,9 @@ pub enum Origin {
 
 /// A community (RFC 1997), or a large one (RFC 8092).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Community {
+pub(crate) enum Community {
     Standard(u32),
     Large([u32; 3]),
-}
-
-impl Parse for Content {
-    fn parse(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Self, Problem> {
-        match object.kind.name {
-            PEER => read_peer(object, problems),
-            ADVERTISEMENT => read_advertisement(object, problems),
-            PROFILE => read_profile(object, problems),
-            _ => read_aliases(object, problems),
-        }
-    }
 }
 
 impl Community {
@@ -105,7 +94,10 @@ impl Community {
     }
 }
 
-fn read_peer(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Content, Problem> {
+pub(crate) fn read_peer(
+    object: &Document,
+    problems: &mut Vec<Problem>,
+) -> Result<Content, Problem> {
     let spec: PeerSpec = object.spec()?;
     check_unknown("spec", &spec.unknown, &["nodeSelectors"], problems)?;
     if given(spec.vrf).is_some() {
@@ -181,7 +173,10 @@ fn peer_asn(number: Option<u32>, dynamic: Option<String>) -> Result<PeerAsn, Pro
     }
 }
 
-fn read_advertisement(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Content, Problem> {
+pub(crate) fn read_advertisement(
+    object: &Document,
+    problems: &mut Vec<Problem>,
+) -> Result<Content, Problem> {
     let spec: AdvertisementSpec = object.spec()?;
     check_unknown(
         "spec",
@@ -225,7 +220,10 @@ fn read_advertisement(object: &Untyped, problems: &mut Vec<Problem>) -> Result<C
     })))
 }
 
-fn read_profile(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Content, Problem> {
+pub(crate) fn read_profile(
+    object: &Document,
+    problems: &mut Vec<Problem>,
+) -> Result<Content, Problem> {
     let spec: ProfileSpec = object.spec()?;
     check_unknown("spec", &spec.unknown, &[], problems)?;
     if spec.echo_mode == Some(true) {
@@ -246,7 +244,10 @@ fn read_profile(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Content
     }))
 }
 
-fn read_aliases(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Content, Problem> {
+pub(crate) fn read_aliases(
+    object: &Document,
+    problems: &mut Vec<Problem>,
+) -> Result<Content, Problem> {
     let spec: AliasesSpec = object.spec()?;
     check_unknown("spec", &spec.unknown, &[], problems)?;
     let mut aliases = BTreeMap::new();
@@ -390,12 +391,6 @@ struct Alias {
 
 /// Annotation of a BGPAdvertisement: the [origins](Origin) of the routes that it announces.
 pub(crate) const ADVERTISE: &str = "weft.dev/advertise";
-
-/// Names of the kinds.
-pub(super) const KINDS: [&str; 4] = [PEER, ADVERTISEMENT, PROFILE, "Community"];
-const PEER: &str = "BGPPeer";
-const ADVERTISEMENT: &str = "BGPAdvertisement";
-const PROFILE: &str = "BFDProfile";
 
 const PORT: u16 = 179;
 const HOLD_TIME: Duration = Duration::from_secs(90);

@@ -8,15 +8,15 @@ use std::net::IpAddr;
 use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 
-use crate::index::objects::input::{Problem, Unknown, Untyped, WrittenSelector, check_unknown};
+use crate::index::objects::document::{Document, Problem, Unknown, WrittenSelector, check_unknown};
 use crate::index::workloads::labels::PodSelector;
 
 /// The field with the addresses.
 pub(super) const ADDRESSES: &str = "spec.egressIPs";
 
 /// An EgressIP, before its addresses are compared with others.
-#[derive(Debug, Default, PartialEq)]
-pub(super) struct Written {
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Written {
     pub(super) created: Option<Timestamp>,
     /// The valid addresses, each once and with its field. Empty if the object is ignored.
     pub(super) addresses: Vec<(String, IpAddr)>,
@@ -37,7 +37,7 @@ struct Spec {
 }
 
 impl Written {
-    pub(super) fn read(object: &Untyped) -> Self {
+    pub(crate) fn read(object: &Document) -> Self {
         let mut written = Self {
             created: object.metadata.creation_timestamp.as_ref().map(|it| it.0),
             ..Self::default()

@@ -2,12 +2,11 @@
 
 use k8s_openapi::api::core::v1 as core;
 use serde_json::{Value, json};
-use weft_schema::internal::kinds::Kind;
 use weft_schema::internal::settings::Features;
 use weft_schema::keys;
 
 use super::*;
-use crate::index::{Config, HostConfig, Index, Input, Object};
+use crate::index::{Config, HostConfig, Index, Object, Resource};
 
 fn typed<T: serde::de::DeserializeOwned>(value: Value) -> T {
     serde_json::from_value(value).expect("a valid object")
@@ -35,10 +34,10 @@ fn namespace(team: &str) -> Object {
 }
 
 /// Returns an object that was created in this year.
-fn object(name: &str, year: u16, spec: Value) -> Input {
+fn object(name: &str, year: u16, spec: Value) -> Resource {
     let created = format!("{year}-01-01T00:00:00Z");
     let metadata = typed(json!({"name": name, "creationTimestamp": created}));
-    Input::untyped(Kind::named(KIND).expect("a kind"), metadata, spec)
+    Resource::custom(CustomKind::EgressIP, metadata, spec)
 }
 
 fn for_app(app: &str, addresses: &[&str]) -> Value {
@@ -68,7 +67,7 @@ fn cluster_with(features: Features) -> Index {
         index.apply(object);
     }
     index.step();
-    index.apply_input(object("fixed", 2020, for_app("web", &ADDRESSES)));
+    index.apply_resource(object("fixed", 2020, for_app("web", &ADDRESSES)));
     index.step();
     index
 }
@@ -173,7 +172,7 @@ fn exceptions_for_a_whole_family_are_reported() {
 fn a_misspelt_selector_is_reported_and_selects_no_pod() {
     let mut index = cluster();
     let spec = json!({"egressIPs": ADDRESSES, "namespaceSelector": {}, "podSelectors": {}});
-    index.apply_input(object("fixed", 2020, spec));
+    index.apply_resource(object("fixed", 2020, spec));
     index.step();
     check(&index, &[], &["spec.podSelectors", "write podSelector"]);
     assert_eq!(rows(&index), [""; 0]);
@@ -208,7 +207,7 @@ fn the_older_object_keeps_an_address_and_a_pod_until_it_is_deleted() {
         ("web", "192.0.2.78", "pod shop/web, because EgressIP fixed"),
     ] {
         let mut index = cluster();
-        index.apply_input(object("a-newer", 2021, for_app(app, &[address])));
+        index.apply_resource(object("a-newer", 2021, for_app(app, &[address])));
         index.step();
         check(&index, &["fixed: shop_web"], &["a-newer", message]);
         assert!(!rows(&index).contains(&format!("a-newer: shop_{app}")));
@@ -235,7 +234,7 @@ fn a_bad_address_is_reported_and_the_others_of_its_object_stay() {
     ] {
         let mut index = cluster();
         let spec = for_app("db", &["192.0.2.78", address]);
-        index.apply_input(object("second", 2021, spec));
+        index.apply_resource(object("second", 2021, spec));
         index.step();
         let lines = ["second: shop_db", r#"reroute {"192.0.2.78"}"#];
         check(&index, &lines, &["spec.egressIPs[1]", address, reason]);
@@ -255,7 +254,7 @@ fn an_object_with_a_bad_selector_selects_nothing() {
         let before = rows(&index);
         let mut spec = for_app("db", &["192.0.2.78"]);
         spec[field] = value;
-        index.apply_input(object("second", 2019, spec));
+        index.apply_resource(object("second", 2019, spec));
         index.step();
         assert_eq!(rows(&index), before);
         check(&index, &[], &[field, "the whole object is ignored"]);

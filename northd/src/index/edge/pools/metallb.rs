@@ -7,13 +7,13 @@ use serde::Deserialize;
 use weft_schema::internal::AddressRange;
 
 use super::pool::{Reservation, Terms};
-use crate::index::edge::metallb::{Advertisement, Parse, Selectors, WrittenSelectors};
-use crate::index::objects::input::{Problem, Unknown, Untyped, check_unknown};
+use crate::index::edge::metallb::{Advertisement, Selectors, WrittenSelectors};
+use crate::index::objects::document::{Document, Problem, Unknown, check_unknown};
 use crate::index::workloads::labels::{LabelSelector, LabelSet, NAME_LABEL};
 
 /// The meaning of an object of either kind.
-#[derive(Debug, Default, PartialEq)]
-pub(super) enum Content {
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) enum Content {
     Pool(WrittenPool),
     Advertisement(Advertisement),
     /// The object has no effect.
@@ -22,24 +22,18 @@ pub(super) enum Content {
 }
 
 /// An IPAddressPool, before its ranges are compared with other networks.
-#[derive(Debug, PartialEq)]
-pub(super) struct WrittenPool {
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct WrittenPool {
     pub(super) labels: LabelSet,
     /// The valid ranges, each with its field.
     pub(super) ranges: Vec<(String, AddressRange)>,
     pub(super) terms: Terms,
 }
 
-impl Parse for Content {
-    fn parse(object: &Untyped, problems: &mut Vec<Problem>) -> Result<Self, Problem> {
-        match object.kind.name {
-            POOL => read_pool(object, problems).map(Self::Pool),
-            _ => read_advertisement(object, problems).map(Self::Advertisement),
-        }
-    }
-}
-
-fn read_pool(object: &Untyped, problems: &mut Vec<Problem>) -> Result<WrittenPool, Problem> {
+pub(crate) fn read_pool(
+    object: &Document,
+    problems: &mut Vec<Problem>,
+) -> Result<Content, Problem> {
     let spec: PoolSpec = object.spec()?;
     check_unknown("spec", &spec.unknown, &["serviceAllocation"], problems)?;
     let addresses = spec.addresses.unwrap_or_default();
@@ -57,7 +51,7 @@ fn read_pool(object: &Untyped, problems: &mut Vec<Problem>) -> Result<WrittenPoo
     }
     let reservation = spec.service_allocation;
     let reservation = reservation.map(|it| read_reservation(it, problems));
-    Ok(WrittenPool {
+    Ok(Content::Pool(WrittenPool {
         labels: object.metadata.labels.clone().unwrap_or_default(),
         ranges,
         terms: Terms {
@@ -65,7 +59,7 @@ fn read_pool(object: &Untyped, problems: &mut Vec<Problem>) -> Result<WrittenPoo
             avoids_ends: spec.avoid_buggy_ips == Some(true),
             reservation: reservation.transpose()?,
         },
-    })
+    }))
 }
 
 fn read_reservation(
@@ -94,10 +88,10 @@ fn read_reservation(
     })
 }
 
-fn read_advertisement(
-    object: &Untyped,
+pub(crate) fn read_advertisement(
+    object: &Document,
     problems: &mut Vec<Problem>,
-) -> Result<Advertisement, Problem> {
+) -> Result<Content, Problem> {
     let spec: AdvertisementSpec = object.spec()?;
     check_unknown("spec", &spec.unknown, &Advertisement::FIELDS, problems)?;
     if spec.interfaces.is_some_and(|it| !it.is_empty()) {
@@ -110,6 +104,7 @@ fn read_advertisement(
         spec.node_selectors,
         spec.service_selectors,
     )
+    .map(Content::Advertisement)
 }
 
 #[derive(Default, Deserialize)]
@@ -146,7 +141,3 @@ struct AdvertisementSpec {
     #[serde(flatten)]
     unknown: Unknown,
 }
-
-/// Names of the kinds.
-pub(super) const POOL: &str = "IPAddressPool";
-pub(super) const ADVERTISEMENT: &str = "L2Advertisement";

@@ -9,11 +9,11 @@ mod source_ranges;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use weft_schema::internal::kinds::Kind;
+use weft_schema::internal::kinds::KindId;
 use weft_schema::internal::settings::{Features, Setting, Values};
 
 use super::*;
-use crate::index::{Input, Note};
+use crate::index::{Note, Resource};
 
 const POOL: &str = "203.0.113.0/28";
 const EXTERNAL: &str = "198.51.100.0/24";
@@ -64,18 +64,21 @@ fn announcing(pools: &str) -> Index {
 }
 
 /// An object of MetalLB's in its namespace, unless `metadata` names another.
-fn metallb(kind: &str, metadata: Value, spec: Value) -> Input {
+fn metallb(kind: &str, metadata: Value, spec: Value) -> Resource {
     let mut all = json!({"namespace": "metallb-system"});
     merge(&mut all, metadata);
     let metadata = serde_json::from_value(all).unwrap();
-    Input::untyped(Kind::named(kind).unwrap(), metadata, spec)
+    let Some(KindId::Custom(kind)) = KindId::named(kind) else {
+        panic!("{kind} is no custom resource");
+    };
+    Resource::custom(kind, metadata, spec)
 }
 
-fn pool(name: &str, spec: Value) -> Input {
+fn pool(name: &str, spec: Value) -> Resource {
     metallb("IPAddressPool", json!({"name": name}), spec)
 }
 
-fn advertisement(name: &str, spec: Value) -> Input {
+fn advertisement(name: &str, spec: Value) -> Resource {
     metallb("L2Advertisement", json!({"name": name}), spec)
 }
 

@@ -1,12 +1,12 @@
 //! The port of a machine while its launchers come and go.
 
 use serde_json::{from_value, json};
-use weft_schema::internal::kinds::Kind;
+use weft_schema::internal::kinds::CustomKind;
 use weft_schema::nb::LogicalSwitchPort;
 
 use super::*;
 use crate::diagnostic::ObjectRef;
-use crate::index::{Config, Index, Input, Object, Row};
+use crate::index::{Config, Index, Object, Resource, Row};
 
 fn index(records: Records, subnets: Option<&str>) -> Index {
     let config = Config {
@@ -88,13 +88,13 @@ fn the_port_has_the_mac_of_a_bridged_guest_whichever_object_comes_first() {
             "networks": [{"name": "other", "multus": {}}, {"name": "main", "pod": {}}],
         });
         let metadata = from_value(json!({"namespace": "shop", "name": "db"})).unwrap();
-        let kind = Kind::named("VirtualMachineInstance").unwrap();
-        let instance = Input::untyped(kind, metadata, spec);
-        let pod = Input::Typed(Object::Pod(Box::new(launcher("a", "n1", 1))));
+        let kind = CustomKind::VirtualMachineInstance;
+        let instance = Resource::custom(kind, metadata, spec);
+        let pod = Resource::Pod(Box::new(launcher("a", "n1", 1)));
         for inputs in [[&instance, &pod], [&pod, &instance]] {
             let mut index = index(Records::Annotations, Some(SUBNET));
             for input in inputs {
-                index.apply_input(input.clone());
+                index.apply_resource(input.clone());
             }
             settle(&mut index);
             let allowed = port(&index).unwrap().port_security.first().unwrap();

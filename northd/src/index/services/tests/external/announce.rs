@@ -190,7 +190,7 @@ fn with_the_policy_local_a_candidate_has_endpoints_of_all_services_that_any_node
 fn the_advertisements_of_a_pool_select_its_nodes() {
     let mut index = announcing("");
     let metadata = json!({"name": "lan", "labels": {"site": "east"}});
-    index.apply_input(metallb(
+    index.apply_resource(metallb(
         "IPAddressPool",
         metadata,
         json!({"addresses": [POOL]}),
@@ -215,7 +215,7 @@ fn the_advertisements_of_a_pool_select_its_nodes() {
         ),
         ("d", json!({}), "n1 n2 n3"),
     ] {
-        index.apply_input(advertisement(name, spec));
+        index.apply_resource(advertisement(name, spec));
         assert_eq!(candidates(&mut index, []), expected, "{name}");
     }
 }

@@ -19,9 +19,9 @@ struct Routers {
 }
 
 impl Routers {
-    fn with(objects: impl IntoIterator<Item = Input>) -> Self {
+    fn with(objects: impl IntoIterator<Item = Resource>) -> Self {
         let mut index = announcing("");
-        index.apply_input(pool("lan", json!({"addresses": ["198.18.0.0/28"]})));
+        index.apply_resource(pool("lan", json!({"addresses": ["198.18.0.0/28"]})));
         let namespace = json!({"kind": "Namespace", "metadata": {"name": "shop"}});
         index.apply(object(namespace));
         let fixed = json!({"loadBalancerIP": "198.18.0.1"});
@@ -37,9 +37,9 @@ impl Routers {
     }
 
     /// Returns the number of routes that were announced or withdrawn. All candidates are alive.
-    fn apply(&mut self, objects: impl IntoIterator<Item = Input>) -> usize {
+    fn apply(&mut self, objects: impl IntoIterator<Item = Resource>) -> usize {
         for object in objects {
-            self.index.apply_input(object);
+            self.index.apply_resource(object);
         }
         self.index.translate();
         self.index.update_routes(&mut self.table);
@@ -102,17 +102,17 @@ fn endpoints(service: &str, is_ready: bool) -> Object {
     )
 }
 
-fn peer(name: &str, more: Value) -> Input {
+fn peer(name: &str, more: Value) -> Resource {
     let mut spec = json!({"myASN": 64512, "peerASN": 64513, "peerAddress": "192.0.2.254"});
     merge(&mut spec, more);
     metallb("BGPPeer", json!({"name": name}), spec)
 }
 
-fn rule(name: &str, spec: Value) -> Input {
+fn rule(name: &str, spec: Value) -> Resource {
     metallb("BGPAdvertisement", json!({"name": name}), spec)
 }
 
-fn rule_for(what: &str) -> Input {
+fn rule_for(what: &str) -> Resource {
     let metadata = json!({"name": "more", "annotations": {"weft.dev/advertise": what}});
     metallb("BGPAdvertisement", metadata, Value::Null)
 }
@@ -149,7 +149,7 @@ fn an_address_has_at_most_eight_next_hops_among_the_nodes_that_its_peers_select(
     let mut routers = Routers::with([peer("core", json!({})), rule("all", Value::Null)]);
     let more = (4..40).map(|it| {
         let zone = if it < 38 { "a" } else { "edge" };
-        Input::Typed(node(&format!("n{it}"), zone, &format!("192.0.2.{it}")))
+        Resource::from_object(node(&format!("n{it}"), zone, &format!("192.0.2.{it}")))
     });
     routers.apply(more);
     assert_eq!(routers.routes["core 198.18.0.1/32"].split(' ').count(), 8);
@@ -170,7 +170,7 @@ fn each_peer_gets_the_prefixes_and_attributes_of_its_advertisements() {
         // It cannot be shorter than the pool.
         rule("whole", json!({"aggregationLength": 24})),
     ]);
-    routers.apply([Input::Typed(node("n3", "a", "192.0.2.33"))]);
+    routers.apply([Resource::from_object(node("n3", "a", "192.0.2.33"))]);
     routers.check(&[
         "core 198.18.0.0/28 192.0.2.1 192.0.2.2 192.0.2.33",
         "core 198.18.0.1/32 192.0.2.1 192.0.2.2 192.0.2.33 pref=200 0xffffff01 [1, 2, 3]",
@@ -185,7 +185,7 @@ fn each_peer_gets_the_prefixes_and_attributes_of_its_advertisements() {
 
 #[test]
 fn blocks_of_pods_and_egress_addresses_are_announced_only_on_request() {
-    let pod = |name: &str, node| Input::Typed(pod(name, node, json!({})));
+    let pod = |name: &str, node| Resource::from_object(pod(name, node, json!({})));
     let mut routers = Routers::with([pod("a", "n1"), rule("all", Value::Null)]);
     routers.apply([peer("core", json!({}))]);
     let egress = "203.0.113.9/32".parse().unwrap();
@@ -216,7 +216,11 @@ fn a_node_without_an_address_of_a_family_is_no_next_hop_in_it_and_is_reported() 
     let both =
         json!({"kind": "Node", "metadata": {"name": "n1"}, "status": {"addresses": addresses}});
     let pods = [pod("a", "n1", json!({})), pod("b", "n2", json!({}))];
-    let mut routers = Routers::with(pods.into_iter().chain([object(both)]).map(Input::Typed));
+    let mut routers = Routers::with(
+        pods.into_iter()
+            .chain([object(both)])
+            .map(Resource::from_object),
+    );
     let dual = json!({"dualStackAddressFamily": true});
     routers.apply([
         peer("core", dual),
@@ -241,7 +245,7 @@ fn a_node_for_egress_addresses_that_no_peer_selects_is_reported() {
     let labels = json!({"k8s.ovn.org/egress-assignable": ""});
     let gateway = json!({"kind": "Node", "metadata": {"name": "n1", "labels": labels},
         "status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.1"}]}});
-    let gateway = Input::Typed(object(gateway));
+    let gateway = Resource::from_object(object(gateway));
     let mut routers = Routers::with([
         gateway,
         peer("core", in_zone("a")),
@@ -261,8 +265,8 @@ fn peers_of_single_nodes_share_one_session_with_their_router() {
         peer(zone, spec)
     };
     let routers = Routers::with([
-        Input::Typed(node("n2", "b", "192.0.2.2")),
-        Input::Typed(node("n3", "c", "192.0.2.3")),
+        Resource::from_object(node("n2", "b", "192.0.2.2")),
+        Resource::from_object(node("n3", "c", "192.0.2.3")),
         of_zone("a", "192.0.2.1"),
         of_zone("b", "192.0.2.2"),
         rule("all", Value::Null),

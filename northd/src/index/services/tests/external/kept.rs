@@ -5,8 +5,8 @@ use super::*;
 #[test]
 fn a_service_with_a_status_gets_a_second_family_when_its_pool_has_one() {
     let mut index = announcing("");
-    index.apply_input(advertisement("all", Value::Null));
-    index.apply_input(pool("lan", json!({"addresses": [POOL]})));
+    index.apply_resource(advertisement("all", Value::Null));
+    index.apply_resource(pool("lan", json!({"addresses": [POOL]})));
     let mut web = balancer("web", 2001, json!({}));
     settle(&mut index, &mut web);
     let first = shown(&web)[0].to_owned();
@@ -19,7 +19,7 @@ fn a_service_with_a_status_gets_a_second_family_when_its_pool_has_one() {
             .concat()
             .contains("no IPv6 address: the pool lan")
     );
-    index.apply_input(pool("lan", json!({"addresses": [POOL, "2001:db8::7/128"]})));
+    index.apply_resource(pool("lan", json!({"addresses": [POOL, "2001:db8::7/128"]})));
     settle(&mut index, &mut web);
     assert_eq!(shown(&web), [&first, "2001:db8::7"]);
     assert_eq!(messages(&index), [""; 0]);
@@ -94,10 +94,10 @@ fn a_pool_or_service_that_is_unreadable_at_a_restart_gets_its_addresses_back() {
     };
     let lan = vec![pool("lan", json!({"addresses": ["203.0.113.0/29"]}))];
     let web = |number| simple(&format!("web-{number}"), json!({"type": "LoadBalancer"}));
-    let services = Vec::from_iter((1..=6).rev().map(web).map(Input::Typed));
+    let services = Vec::from_iter((1..=6).rev().map(web).map(Resource::from_object));
     let mut old = start();
     for input in lan.iter().chain(&services) {
-        old.apply_input(input.clone());
+        old.apply_resource(input.clone());
         old.translate();
     }
     assert_eq!(format!("{:?}", vips(&old)).matches("203.0.113.").count(), 6);
@@ -105,7 +105,7 @@ fn a_pool_or_service_that_is_unreadable_at_a_restart_gets_its_addresses_back() {
         let mut new = start();
         new.restore_services(balancers(&old).values().collect());
         for file in files {
-            file.iter().for_each(|it| new.apply_input(it.clone()));
+            file.iter().for_each(|it| new.apply_resource(it.clone()));
             new.translate();
         }
         assert_eq!(vips(&new), vips(&old));

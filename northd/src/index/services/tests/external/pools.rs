@@ -4,15 +4,15 @@
 use super::*;
 
 /// A cluster with these pools, and an advertisement for all of them.
-fn with_pools(pools: impl IntoIterator<Item = Input>) -> Index {
+fn with_pools(pools: impl IntoIterator<Item = Resource>) -> Index {
     let mut index = announcing("");
-    index.apply_input(advertisement("all", Value::Null));
-    pools.into_iter().for_each(|it| index.apply_input(it));
+    index.apply_resource(advertisement("all", Value::Null));
+    pools.into_iter().for_each(|it| index.apply_resource(it));
     index.translate();
     index
 }
 
-fn single(name: &str, address: &str, more: Value) -> Input {
+fn single(name: &str, address: &str, more: Value) -> Resource {
     let mut spec = json!({"addresses": [format!("{address}/32")]});
     merge(&mut spec, more);
     pool(name, spec)
@@ -60,7 +60,7 @@ fn a_misspelt_selector_is_reported_and_selects_nothing() {
         ),
     ] {
         let mut index = announcing("");
-        index.apply_input(advertisement("some", spec));
+        index.apply_resource(advertisement("some", spec));
         index.translate();
         check_message(&index, &parts);
         check_message(&index, &["object is ignored"]);
@@ -98,7 +98,7 @@ fn every_kind_is_ignored_with_a_misspelt_field_that_would_narrow_it() {
         let field = misspelt.split('.').fold(&mut spec, |it, key| &mut it[key]);
         *field = json!([]);
         let mut index = announcing("");
-        index.apply_input(metallb(kind, json!({"name": "some"}), spec));
+        index.apply_resource(metallb(kind, json!({"name": "some"}), spec));
         index.translate();
         let remedy = format!("write {}", path.rsplit('.').next().unwrap());
         check_message(&index, &[kind, misspelt, &remedy, "object is ignored"]);
@@ -218,7 +218,7 @@ fn a_service_follows_pools_and_namespace_labels_that_change_after_it() {
         "198.18.0.1",
         json!({"serviceAllocation": allocation}),
     );
-    index.apply_input(lan.clone());
+    index.apply_resource(lan.clone());
     index.translate();
     check_message(&index, &["every pool is reserved for other Services"]);
     index.apply(object(
@@ -303,7 +303,7 @@ fn a_service_keeps_the_address_that_metallb_gave_it_and_can_change_it_later() {
 #[test]
 fn without_announcements_the_objects_and_annotations_of_metallb_have_no_effect() {
     let mut index = cluster(&[POOL], &[EXTERNAL]);
-    index.apply_input(pool("lan", json!({"addresses": [EXTERNAL]})));
+    index.apply_resource(pool("lan", json!({"addresses": [EXTERNAL]})));
     let annotations = json!({"metallb.io/loadBalancerIPs": "198.51.100.7"});
     let mut web = with_annotations(balancer("web", 2010, json!({})), annotations);
     settle(&mut index, &mut web);
@@ -319,7 +319,7 @@ fn only_the_namespaces_of_metallb_and_of_weft_have_pools() {
         index.set_own_namespace("network");
         let metadata = json!({"name": "lan", "namespace": namespace});
         let spec = json!({"addresses": ["198.18.0.0/24"]});
-        index.apply_input(metallb("IPAddressPool", metadata, spec));
+        index.apply_resource(metallb("IPAddressPool", metadata, spec));
         index.translate();
         assert_eq!(routed(&index).is_empty(), !is_used, "{namespace}");
         if !is_used {
@@ -342,7 +342,7 @@ fn a_bad_range_is_reported_and_reaches_no_node_and_the_others_stay() {
         ("192.0.2.9", "neither a network nor a range"),
     ] {
         let mut index = announcing(POOL);
-        index.apply_input(advertisement("all", json!({})));
+        index.apply_resource(advertisement("all", json!({})));
         for (name, year, addresses) in [
             ("new", 2020, json!(["192.0.2.240/28", range])),
             ("old", 2010, json!(["198.18.0.0/24"])),
@@ -350,7 +350,7 @@ fn a_bad_range_is_reported_and_reaches_no_node_and_the_others_stay() {
             let created = format!("{year}-01-01T00:00:00Z");
             let metadata = json!({"name": name, "creationTimestamp": created});
             let spec = json!({"addresses": addresses});
-            index.apply_input(metallb("IPAddressPool", metadata, spec));
+            index.apply_resource(metallb("IPAddressPool", metadata, spec));
         }
         index.translate();
         check_message(&index, &["metallb-system/new: spec.addresses[1]", expected]);
@@ -383,7 +383,7 @@ fn one_node_takes_only_its_own_address_out_of_a_range() {
 fn an_advertisement_for_an_unknown_pool_is_reported_until_the_pool_exists() {
     let mut index = with_pools([advertisement("lan", json!({"ipAddressPools": ["lan"]}))]);
     check_message(&index, &["spec.ipAddressPools", "no IPAddressPool \"lan\""]);
-    index.apply_input(single("lan", "198.18.0.1", json!({})));
+    index.apply_resource(single("lan", "198.18.0.1", json!({})));
     index.translate();
     assert_eq!(messages(&index), [""; 0]);
 }
@@ -458,7 +458,7 @@ metadata: {name: lan, namespace: metallb-system}
     let (inputs, problems) = manifests.inputs();
     assert_eq!(problems, []);
     let mut index = announcing("");
-    index.reset_inputs(inputs.into_iter().map(|it| it.value).collect(), Vec::new());
+    index.reset_resources(inputs.into_iter().map(|it| it.value).collect(), Vec::new());
     assert_eq!(exhaust(&mut index), ["198.18.1.1"]);
     check_message(&index, &["is used up"]);
 }

@@ -26,7 +26,11 @@ fn each_router_gets_next_hops_of_its_own_rack_whichever_object_selects_them() {
             .flat_map(|it| (1..=it).map(move |at| (it, at)))
         {
             let (name, address) = (format!("n{rack}-{place}"), format!("172.16.{rack}.{place}"));
-            routers.apply([Input::Typed(node(&name, &format!("r{rack}"), &address))]);
+            routers.apply([Resource::from_object(node(
+                &name,
+                &format!("r{rack}"),
+                &address,
+            ))]);
             let hops = &routers.routes[&format!("r{rack} 198.18.0.1/32")];
             assert_eq!(
                 hops.matches(&format!("172.16.{rack}.")).count(),
@@ -44,9 +48,9 @@ fn each_router_gets_next_hops_of_its_own_rack_whichever_object_selects_them() {
 #[test]
 fn a_service_without_endpoints_has_no_route() {
     let mut routers = Routers::with([peer("core", json!({})), rule("all", Value::Null)]);
-    routers.apply([Input::Typed(endpoints("web", false))]);
+    routers.apply([Resource::from_object(endpoints("web", false))]);
     routers.check(&[]);
-    routers.apply([Input::Typed(endpoints("web", true))]);
+    routers.apply([Resource::from_object(endpoints("web", true))]);
     routers.check(&[THROUGH_ALL]);
 }
 
@@ -70,7 +74,7 @@ fn advertisements_apply_only_to_the_services_that_they_select() {
     ] {
         let mut web = balancer("web", 2001, json!({"loadBalancerIP": "198.18.0.1"}));
         web["metadata"]["labels"] = json!({"tier": tier});
-        routers.apply([Input::Typed(object(web))]);
+        routers.apply([Resource::from_object(object(web))]);
         routers.check(route.as_slice());
         let mut rows = routers.index.desired().values();
         assert_eq!(

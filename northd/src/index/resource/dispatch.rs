@@ -1,0 +1,215 @@
+//! The parser and the sub-index of each kind.
+//!
+//! Invariant: no `match` here has a default arm, so a kind without a place does not compile.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::Value;
+use weft_schema::internal::kinds::{BuiltInKind, CustomKind, KindId};
+
+use super::{Custom, Resource};
+use crate::diagnostic::ObjectRef;
+use crate::index::Index;
+use crate::index::edge::metallb::{self, Written};
+use crate::index::edge::{bgp, egress, pools};
+use crate::index::objects::document::Document;
+use crate::index::objects::id::{NetworkId, PodId, PolicyId, PolicyKind, ServiceId};
+use crate::index::objects::object::{ClusterPolicy, NetworkDefinition};
+use crate::index::problems::Subject;
+use crate::index::workloads::guests::{self, GuestMac};
+
+/// The meaning of a [`Custom`] object, for the sub-index that takes it.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Content {
+    Pool(Written<pools::metallb::Content>),
+    Bgp(Written<bgp::spec::Content>),
+    Egress(egress::spec::Written),
+    Guest(GuestMac),
+}
+
+impl Resource {
+    /// Parses an object of a custom resource.
+    pub(crate) fn custom(kind: CustomKind, metadata: ObjectMeta, spec: Value) -> Self {
+        let document = Document { metadata, spec };
+        let policy = |kind, Document { metadata, spec }| {
+            Self::ClusterPolicy(Box::new(ClusterPolicy {
+                kind,
+                metadata,
+                spec,
+            }))
+        };
+        let pool = |parse| Content::Pool(Written::read(&document, parse));
+        let bgp = |parse| Content::Bgp(Written::read(&document, parse));
+        let content = match kind {
+            CustomKind::ClusterNetworkPolicy => return policy(PolicyKind::Cluster, document),
+            CustomKind::AdminNetworkPolicy => return policy(PolicyKind::Admin, document),
+            CustomKind::BaselineAdminNetworkPolicy => {
+                return policy(PolicyKind::Baseline, document);
+            }
+            CustomKind::NetworkAttachmentDefinition => {
+                return Self::Network(Box::new(NetworkDefinition {
+                    metadata: document.metadata,
+                    spec: serde_json::from_value(document.spec).unwrap_or_default(),
+                }));
+            }
+            CustomKind::IPAddressPool => pool(pools::metallb::read_pool),
+            CustomKind::L2Advertisement => pool(pools::metallb::read_advertisement),
+            CustomKind::BGPAdvertisement => bgp(bgp::spec::read_advertisement),
+            CustomKind::BFDProfile => bgp(bgp::spec::read_profile),
+            CustomKind::Community => bgp(bgp::spec::read_aliases),
+            CustomKind::BGPPeer => bgp(bgp::spec::read_peer),
+            CustomKind::EgressIP => Content::Egress(egress::spec::Written::read(&document)),
+            CustomKind::VirtualMachineInstance => Content::Guest(guests::read_mac(&document)),
+        };
+        Self::Custom(Box::new(Custom {
+            kind,
+            metadata: document.metadata,
+            content,
+        }))
+    }
+}
+
+impl Index {
+    /// Adds an object, or replaces the one of the same name.
+    pub(crate) fn apply_resource(&mut self, resource: Resource) {
+        match resource {
+            Resource::Namespace(namespace) => self.apply_namespace(&namespace),
+            Resource::Pod(pod) => self.apply_pod_or_launcher(*pod),
+            Resource::Node(node) => {
+                self.hosts.apply(&node);
+                self.holders.observe_node(&node);
+                let pods = self.migration.apply_node(&node);
+                pods.into_iter().for_each(|pod| self.apply_pod(pod));
+            }
+            Resource::Service(service) => self.services.apply(&service, &mut self.labels),
+            Resource::EndpointSlice(slice) => self.services.apply_slice(&slice),
+            Resource::NetworkPolicy(policy) => self.policies.apply(&policy, &mut self.labels),
+            Resource::ClusterPolicy(policy) => {
+                self.policies.apply_of_cluster(&policy, &mut self.labels);
+            }
+            Resource::Network(definition) => self.apply_network(&definition),
+            Resource::Foreign(policy) => {
+                let subject = Subject::Foreign(policy.reference());
+                self.problems.set(subject, vec![policy.problem()]);
+            }
+            Resource::Custom(object) => self.apply_custom(*object),
+        }
+    }
+
+    fn apply_custom(&mut self, object: Custom) {
+        let reference = object.reference();
+        let refusal = || metallb::refusal(&self.settings, &self.own_namespace, &reference);
+        match object.content {
+            Content::Pool(written) => self.pools.apply(&reference, written.unless(refusal())),
+            Content::Bgp(written) => self.bgp.apply(&reference, written.unless(refusal())),
+            Content::Egress(written) => {
+                (self.egress).apply(&reference.name, written, &mut self.labels);
+            }
+            Content::Guest(mac) => self.set_guest(&reference, Some(mac)),
+        }
+    }
+
+    /// Removes an object. Does nothing if it does not exist.
+    pub fn delete(&mut self, object: &ObjectRef) {
+        if !object.api_version.is_empty() {
+            let subject = Subject::Foreign(object.clone());
+            return self.problems.set(subject, Vec::new());
+        }
+        match KindId::named(&object.kind) {
+            Some(KindId::BuiltIn(kind)) => self.delete_built_in(kind, object),
+            Some(KindId::Custom(kind)) => self.delete_custom(kind, object),
+            None => {}
+        }
+    }
+
+    fn delete_built_in(&mut self, kind: BuiltInKind, object: &ObjectRef) {
+        let (namespace, name) = (object.namespace.as_str(), object.name.as_str());
+        match kind {
+            BuiltInKind::Namespace => self.delete_namespace(&name.into()),
+            BuiltInKind::Pod => {
+                let pod = PodId::new(namespace, name);
+                self.guests.forget(&pod);
+                match self.machines.remove(&pod, None) {
+                    Some(machine) => self.apply_machine(&machine),
+                    None => self.delete_pod(&pod),
+                }
+            }
+            BuiltInKind::Node => {
+                self.hosts.remove(name);
+                self.holders.forget_node(name);
+                let pods = self.migration.remove_node(name);
+                pods.into_iter().for_each(|pod| self.apply_pod(pod));
+            }
+            BuiltInKind::Service => {
+                let service = ServiceId::new(namespace, name);
+                let (labels, problems) = (&mut self.labels, &mut self.problems);
+                self.services.remove(&service, labels, problems);
+            }
+            BuiltInKind::EndpointSlice => self.services.remove_slice(namespace, name),
+            BuiltInKind::NetworkPolicy => self.delete_policy(PolicyKind::Network, object),
+        }
+    }
+
+    fn delete_custom(&mut self, kind: CustomKind, object: &ObjectRef) {
+        match kind {
+            CustomKind::ClusterNetworkPolicy => self.delete_policy(PolicyKind::Cluster, object),
+            CustomKind::AdminNetworkPolicy => self.delete_policy(PolicyKind::Admin, object),
+            CustomKind::BaselineAdminNetworkPolicy => {
+                self.delete_policy(PolicyKind::Baseline, object);
+            }
+            CustomKind::NetworkAttachmentDefinition => {
+                if let Some(network) = NetworkId::attachment(&object.namespace, &object.name) {
+                    self.networks.withdraw(&network);
+                }
+            }
+            CustomKind::IPAddressPool | CustomKind::L2Advertisement => {
+                self.pools.remove(object, &mut self.problems);
+            }
+            CustomKind::BGPAdvertisement
+            | CustomKind::BFDProfile
+            | CustomKind::Community
+            | CustomKind::BGPPeer => self.bgp.remove(object, &mut self.problems),
+            CustomKind::EgressIP => {
+                (self.egress).remove(&object.name, &mut self.labels, &mut self.problems);
+            }
+            CustomKind::VirtualMachineInstance => self.set_guest(object, None),
+        }
+    }
+
+    fn delete_policy(&mut self, kind: PolicyKind, object: &ObjectRef) {
+        let policy = PolicyId::new(kind, &object.namespace, &object.name);
+        (self.policies).remove(&policy, &mut self.labels, &mut self.problems);
+    }
+
+    fn set_guest(&mut self, instance: &ObjectRef, mac: Option<GuestMac>) {
+        for launcher in self.guests.set(instance, mac, &mut self.problems) {
+            self.apply_pod_or_launcher(launcher);
+        }
+    }
+
+    /// All objects.
+    pub(crate) fn references(&self) -> Vec<ObjectRef> {
+        let networks = self.networks.declared();
+        let networks = networks.filter(|it| !matches!(it, NetworkId::Tenant(_)));
+        let pods = self.labels.pods();
+        let pods = pods.filter(|it| self.machines.attached(it).is_none());
+        let pods = pods.chain(self.machines.launchers().cloned());
+        let pods = pods.map(|it| ObjectRef::pod(&it.namespace, &it.name));
+        let services = self.services.names();
+        let services = services.map(|it| ObjectRef::service(&it.namespace, &it.name));
+        let slices = self.services.slice_names();
+        let slices = slices.map(|(namespace, name)| ObjectRef::endpoint_slice(namespace, name));
+        let policies = self.policies.names().map(PolicyId::reference);
+        let nodes = self.hosts.nodes().keys().map(|node| ObjectRef::node(node));
+        pods.chain(networks.map(NetworkId::source))
+            .chain(services)
+            .chain(slices)
+            .chain(policies)
+            .chain(nodes)
+            .chain(self.pools.references().cloned())
+            .chain(self.bgp.references().cloned())
+            .chain(self.egress.references())
+            .chain(self.guests.references().cloned())
+            .chain(self.problems.foreign().cloned())
+            .collect()
+    }
+}
