@@ -9,12 +9,12 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Result, bail};
-use weft_compiler::internal::{ExtraInput, apply_extra};
-use weft_compiler::{Compilation, Compiler, Input, Options};
-use weft_inspect::internal::with_nodes;
+use weft_compiler::internal::{Update, apply_update};
+use weft_compiler::{Compilation, Compiler, Options};
+use weft_inspect::internal::{begin_compilation, with_nodes};
 use weft_inspect::{Observer, Query, Snapshot};
 use weft_ovsdb::{Connection, RowChange};
-use weft_schema::{internal::ExtraChange, nb::Change};
+use weft_schema::internal::RowUpdate;
 
 use crate::{
     arguments::{Database, LflowList},
@@ -24,8 +24,8 @@ use crate::{
 
 /// `weft lflow-list`.
 pub(crate) async fn list_logical_flows(arguments: LflowList) -> Result<()> {
-    let (inputs, extra) = inputs(&arguments.database, None).await?;
-    let (compiler, _) = compile(inputs, extra);
+    let inputs = inputs(&arguments.database, None).await?;
+    let (compiler, _) = compile(inputs);
     let view = compiler.view();
     let datapath = match &arguments.only {
         None => None,
@@ -47,10 +47,10 @@ pub(crate) async fn list_logical_flows(arguments: LflowList) -> Result<()> {
 
 /// Answers a query from the rows alone.
 pub(crate) async fn answer(database: &Database, query: &Query) -> Result<Snapshot> {
-    let (inputs, extra) = inputs(database, Some(UNNAMED_NODE)).await?;
+    let inputs = inputs(database, Some(UNNAMED_NODE)).await?;
     let mut observer = Observer::default();
-    observer.compiling(&inputs, 0);
-    let (mut compiler, compilation) = compile(inputs, extra);
+    begin_compilation(&mut observer, &inputs, 0);
+    let (mut compiler, compilation) = compile(inputs);
     observer.compiled(&compilation, Duration::ZERO);
     Ok(Snapshot {
         is_offline: true,
@@ -58,11 +58,10 @@ pub(crate) async fn answer(database: &Database, query: &Query) -> Result<Snapsho
     })
 }
 
-fn compile(inputs: Vec<Input>, extra: Vec<ExtraInput>) -> (Compiler, Compilation) {
+fn compile(inputs: Vec<Update>) -> (Compiler, Compilation) {
     let mut compiler = Compiler::new(Options::default());
-    inputs.into_iter().for_each(|input| compiler.apply(input));
-    for input in extra {
-        apply_extra(&mut compiler, input);
+    for input in inputs {
+        apply_update(&mut compiler, input);
     }
     let compilation = compiler.compile();
     for diagnostic in compiler.diagnostics() {
@@ -73,30 +72,25 @@ fn compile(inputs: Vec<Input>, extra: Vec<ExtraInput>) -> (Compiler, Compilation
 
 /// Reads all rows of the database, and places their ports. Those that request no node are on
 /// `default_node`.
-async fn inputs(
-    database: &Database,
-    default_node: Option<&str>,
-) -> Result<(Vec<Input>, Vec<ExtraInput>)> {
+async fn inputs(database: &Database, default_node: Option<&str>) -> Result<Vec<Update>> {
     let connection = nb::connect_now(database)?;
-    let (changes, extra) = with_hint(&database.db, rows(&connection).await)?;
-    Ok(with_nodes(changes, extra, default_node))
+    let changes = with_hint(&database.db, rows(&connection).await)?;
+    Ok(with_nodes(changes, default_node))
 }
 
-async fn rows(connection: &Connection) -> Result<(Vec<Change>, Vec<ExtraInput>)> {
-    let (mut changes, mut extra) = (Vec::new(), Vec::new());
+async fn rows(connection: &Connection) -> Result<Vec<RowUpdate>> {
+    let mut changes = Vec::new();
     let add = |table: &'static str, uuid, row| {
         let change = RowChange {
             table: table.into(),
             uuid,
             row: Some(Arc::new(row)),
         };
-        changes.extend(Change::from_row_change(&change).transpose()?);
-        let other = ExtraChange::from_row_change(&change).transpose()?;
-        extra.extend(other.map(ExtraInput::Nb));
+        changes.extend(RowUpdate::from_row_change(&change).transpose()?);
         Ok(())
     };
     tables::read(connection, &tables::compiled(connection).await?, add).await?;
-    Ok((changes, extra))
+    Ok(changes)
 }
 
 /// In a trace, the node of all ports that request none.

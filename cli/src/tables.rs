@@ -3,14 +3,13 @@
 use anyhow::{Result, bail};
 use uuid::Uuid;
 use weft_ovsdb::{Connection, Operation, OperationResult, Row};
-use weft_schema::internal::ExtraChange;
-use weft_schema::nb::Change;
+use weft_schema::internal::RowUpdate;
 
 /// Returns the tables that the compiler reads, without the optional ones that a database lacks.
 pub(crate) async fn compiled(connection: &Connection) -> Result<Vec<&'static str>> {
     let schema = connection.schema().await?;
-    let extra = ExtraChange::tables().filter(|name| schema.table(name).is_some());
-    Ok(Change::TABLES.iter().copied().chain(extra).collect())
+    let is_read = |it: &&str| RowUpdate::REQUIRED.contains(it) || schema.table(it).is_some();
+    Ok(RowUpdate::TABLES.iter().copied().filter(is_read).collect())
 }
 
 /// Passes each row to `add`, with its table. All are read in one transaction, so they are

@@ -1,4 +1,4 @@
-//! The public interface of the compiler. [`Compiler::apply`] records inputs, and
+//! The public interface of the compiler. [`apply_update`] records inputs, and
 //! [`Compiler::compile`] returns what has to change on each node because of them.
 
 use std::collections::BTreeMap;
@@ -7,18 +7,16 @@ use std::sync::Arc;
 
 use openflow_rs::{CtFlush, EncodedKey};
 use uuid::Uuid;
-use weft_schema::internal::ExtraChange;
-use weft_schema::internal::RECORD;
 use weft_schema::internal::encryption::Step;
 use weft_schema::internal::settings::Blocked;
-use weft_schema::nb::{self, support::Unserved};
+use weft_schema::internal::{RECORD, RowUpdate};
+use weft_schema::nb::support::Unserved;
 
 use crate::cells::cell::{
     self, Assignments, Context, Emission, Engine, HolderChanges, Holding, Value,
 };
 use crate::diagnostic::Diagnostic;
-use crate::input::extra::ExtraInput;
-use crate::input::{Input, Options};
+use crate::input::Options;
 use crate::network::node::NodeName;
 use crate::network::topology;
 use crate::output::compilation::change::NodeChange;
@@ -27,6 +25,7 @@ use crate::output::compilation::nodes::Nodes;
 use crate::output::compilation::unit::Unit;
 use crate::output::compilation::{Compilation, NodeDelta, NodeState, Statistics};
 use crate::policy::reuse::Reuse;
+use crate::update::Update;
 
 /// The incremental compiler. The same inputs give the same flows, in any order. There is one
 /// exception: if two rows claim the same value, such as an address, [`Options::is_first_come`] lets
@@ -55,63 +54,6 @@ impl Compiler {
     #[must_use]
     pub fn options(&self) -> Options {
         self.engine.program().options
-    }
-
-    /// Records an input. This is cheap, because all work is deferred to [`Compiler::compile`].
-    pub fn apply(&mut self, input: Input) {
-        match input {
-            Input::Nb(change) => {
-                if let nb::Change::NbGlobal(_, row) = &change {
-                    let is_set = row
-                        .as_deref()
-                        .is_some_and(topology::row::answers_bound_only);
-                    self.set(cell::AnswersBoundOnly, is_set.then_some(true), Vec::new());
-                    let option = row.as_ref().and_then(|row| row.options.get(RECORD));
-                    let is_off = option.is_some_and(|it| it == "off");
-                    self.set(cell::RecordIsOff, is_off.then_some(true), Vec::new());
-                }
-                if let nb::Change::LogicalSwitchPort(port, _) = &change {
-                    self.reuse.observe(&self.engine, *port);
-                }
-                self.set_unserved(change.uuid(), change.name(), change.unserved());
-                if let Some((key, value)) = topology::change_of(change) {
-                    self.engine.set_input(key, value, topology::difference);
-                }
-            }
-            Input::Node(name, node) => {
-                self.nodes.observe(&name);
-                let unit = Unit::Node(name.clone());
-                let emissions = vec![
-                    Emission::member(cell::Nodes, name.clone()),
-                    Emission::demand(cell::PlacedUnit(unit)),
-                ];
-                self.set(cell::Node(name), node, emissions);
-            }
-            Input::SystemId(node, id) => {
-                let key = cell::SystemId(node.clone()).into();
-                let emissions = |value: Option<&Value>| {
-                    let id = value.and_then(cell::SystemId::held).cloned();
-                    Vec::from_iter(
-                        id.map(|id| Emission::member(cell::NodesWithId(id), node.clone())),
-                    )
-                };
-                let id = id.map(cell::SystemId::hold);
-                self.engine
-                    .set_input(key, id, |old, new| (emissions(new), emissions(old)));
-            }
-            Input::Kept(name, is_kept) => {
-                self.nodes.observe(&name);
-                self.set(cell::IsRemote(name), (!is_kept).then_some(true), Vec::new());
-            }
-            Input::Binding(port, binding) => {
-                self.set(cell::Binding(port), binding, Vec::new());
-            }
-            Input::Plug(node, port, ofport) => {
-                let plugged = cell::PluggedNodes(Arc::clone(&port));
-                let emissions = vec![Emission::member(plugged, node.clone())];
-                self.set(cell::Plug(node, port), ofport, emissions);
-            }
-        }
     }
 
     /// Replaces the settings of a row that have no effect.
@@ -194,27 +136,69 @@ impl Compiler {
     }
 }
 
-/// Like [`Compiler::apply`].
-pub fn apply_extra(compiler: &mut Compiler, input: ExtraInput) {
-    match input {
-        ExtraInput::Nb(ExtraChange { uuid, row }) => {
-            match &row {
-                Some(row) => compiler.set_unserved(uuid, &row.name, row.unserved.clone()),
-                None => compiler.set_unserved(uuid, "", Vec::new()),
+/// Records an input. This is cheap, because all work is deferred to [`Compiler::compile`].
+pub fn apply_update(compiler: &mut Compiler, update: Update) {
+    match update {
+        Update::Nb(change) => {
+            if let RowUpdate::NbGlobal(_, row) = &change {
+                let is_set = row
+                    .as_deref()
+                    .is_some_and(topology::row::answers_bound_only);
+                compiler.set(cell::AnswersBoundOnly, is_set.then_some(true), Vec::new());
+                let option = row.as_ref().and_then(|row| row.options.get(RECORD));
+                let is_off = option.is_some_and(|it| it == "off");
+                compiler.set(cell::RecordIsOff, is_off.then_some(true), Vec::new());
             }
-            let (key, value) = (cell::ExtraRow(uuid).into(), row.map(cell::ExtraRow::hold));
+            if let RowUpdate::LogicalSwitchPort(port, _) = &change {
+                compiler.reuse.observe(&compiler.engine, *port);
+            }
+            let name = change.name().unwrap_or_default();
+            compiler.set_unserved(change.uuid(), name, change.unserved());
+            let (key, value) = topology::change_of(change);
             compiler.engine.set_input(key, value, topology::difference);
         }
-        ExtraInput::Target(port, binding) => {
+        Update::Node(name, node) => {
+            compiler.nodes.observe(&name);
+            let unit = Unit::Node(name.clone());
+            let emissions = vec![
+                Emission::member(cell::Nodes, name.clone()),
+                Emission::demand(cell::PlacedUnit(unit)),
+            ];
+            compiler.set(cell::Node(name), node, emissions);
+        }
+        Update::SystemId(node, id) => {
+            let key = cell::SystemId(node.clone()).into();
+            let emissions = |value: Option<&Value>| {
+                let id = value.and_then(cell::SystemId::held).cloned();
+                Vec::from_iter(id.map(|id| Emission::member(cell::NodesWithId(id), node.clone())))
+            };
+            let id = id.map(cell::SystemId::hold);
+            compiler
+                .engine
+                .set_input(key, id, |old, new| (emissions(new), emissions(old)));
+        }
+        Update::Kept(name, is_kept) => {
+            compiler.nodes.observe(&name);
+            compiler.set(cell::IsRemote(name), (!is_kept).then_some(true), Vec::new());
+        }
+        Update::Binding(port, binding) => {
+            compiler.set(cell::Binding(port), binding, Vec::new());
+        }
+        Update::Plug(node, port, ofport) => {
+            let plugged = cell::PluggedNodes(Arc::clone(&port));
+            let emissions = vec![Emission::member(plugged, node.clone())];
+            compiler.set(cell::Plug(node, port), ofport, emissions);
+        }
+        Update::Target(port, binding) => {
             compiler.set(cell::TargetBinding(port), binding, Vec::new());
         }
-        ExtraInput::TunnelMtu(mtu) => compiler.set(cell::TunnelMtu, mtu, Vec::new()),
-        ExtraInput::Encryption(step) => {
+        Update::TunnelMtu(mtu) => compiler.set(cell::TunnelMtu, mtu, Vec::new()),
+        Update::Encryption(step) => {
             compiler.set(cell::EncryptionStep, Some(step), Vec::new());
             let sends = (step >= Step::Sending).then_some(true);
             compiler.set(cell::SendsEncrypted, sends, Vec::new());
         }
-        ExtraInput::Uplinks(node, uplinks) => {
+        Update::Uplinks(node, uplinks) => {
             let emissions = |value: Option<&Value>| {
                 let Some(uplinks) = value.and_then(cell::Uplinks::held) else {
                     return Vec::new();

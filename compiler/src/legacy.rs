@@ -5,12 +5,17 @@
 
 use ipnet::IpNet;
 use openflow_rs::Action;
+use std::sync::Arc;
 use uuid::Uuid;
+use weft_schema::internal::RowUpdate;
+use weft_schema::nb;
 
-use crate::network::node::NodeName;
+use crate::compiler::{Compiler, apply_update};
+use crate::network::node::{Binding, Node, NodeName, Ofport};
 use crate::policy::acl::model::AddressSet;
 use crate::punts::packet::kind;
 use crate::service::health_check::{HealthCheck, Token};
+use crate::update::Update;
 
 /// The kinds of units that commit c228228 has. No function takes or returns one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -137,5 +142,63 @@ impl HealthCheck {
     #[must_use]
     pub fn way(&self) -> Vec<Action> {
         self.output_actions()
+    }
+}
+
+/// A change to one object.
+#[derive(Clone, Debug)]
+pub enum Input {
+    /// A northbound row was added, changed or removed.
+    Nb(nb::Change),
+    /// A node was added or changed. `None`: it was removed.
+    Node(NodeName, Option<Node>),
+    /// Whether this controller owns the node (`true`, the default) or another one does. Flows are
+    /// computed only for the nodes that it owns.
+    Kept(NodeName, bool),
+    /// The logical switch port with this name is bound to an interface on a node. `None`: it no
+    /// longer is.
+    Binding(Arc<str>, Option<Binding>),
+    /// On this node, the localnet port with this name reaches its physical network through this
+    /// OpenFlow port, or the port of type `localport` has this interface. `None`: it no longer
+    /// does.
+    Plug(NodeName, Arc<str>, Option<Ofport>),
+    /// The node has this `system-id`, by which routers and gateway ports may name it. `None`: it
+    /// has none.
+    SystemId(NodeName, Option<Arc<str>>),
+}
+
+impl Update {
+    /// Converts an input of the public API.
+    #[must_use]
+    pub fn from_input(input: Input) -> Update {
+        match input {
+            Input::Nb(change) => Update::Nb(RowUpdate::from_change(change)),
+            Input::Node(name, node) => Update::Node(name, node),
+            Input::Kept(node, is_kept) => Update::Kept(node, is_kept),
+            Input::Binding(port, binding) => Update::Binding(port, binding),
+            Input::Plug(node, port, ofport) => Update::Plug(node, port, ofport),
+            Input::SystemId(node, id) => Update::SystemId(node, id),
+        }
+    }
+
+    /// Returns the input of the public API. `None` if that has no variant for it.
+    #[must_use]
+    pub fn into_input(self) -> Option<Input> {
+        Some(match self {
+            Update::Nb(row) => Input::Nb(row.into_change()?),
+            Update::Node(name, node) => Input::Node(name, node),
+            Update::Kept(node, is_kept) => Input::Kept(node, is_kept),
+            Update::Binding(port, binding) => Input::Binding(port, binding),
+            Update::Plug(node, port, ofport) => Input::Plug(node, port, ofport),
+            Update::SystemId(node, id) => Input::SystemId(node, id),
+            _ => return None,
+        })
+    }
+}
+
+impl Compiler {
+    /// Records an input. This is cheap, because all work is deferred to [`Compiler::compile`].
+    pub fn apply(&mut self, input: Input) {
+        apply_update(self, Update::from_input(input));
     }
 }

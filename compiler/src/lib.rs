@@ -36,6 +36,7 @@ mod routing;
 mod service;
 mod trace;
 mod tunnel;
+mod update;
 
 pub use compiler::Compiler;
 pub use diagnostic::Diagnostic;
@@ -67,7 +68,7 @@ pub use trace::view::View;
 pub mod internal {
     pub use crate::cells::cell::{Assignments, HolderChanges};
     pub use crate::compiler::{
-        apply_extra, bandwidth_meter, compile_layered, host_blocks, is_bandwidth_meter, layered,
+        apply_update, bandwidth_meter, compile_layered, host_blocks, is_bandwidth_meter, layered,
         take_assignments, take_holder_changes, take_inherited, take_reused,
     };
     pub use crate::edge::gateway_port::takeover::Takeover;
@@ -80,7 +81,6 @@ pub mod internal {
     pub use crate::guest::dns::attendance::Attendance;
     pub use crate::guest::dns::model::DnsRecord;
     pub use crate::guest::dns::reply::{dns_reply, to_dns_client};
-    pub use crate::input::extra::ExtraInput;
     pub use crate::network::unit::responder::back_to_asker;
     pub use crate::network::unit::virtual_port::read_virtual_parent;
     pub use crate::output::compilation::layer::{
@@ -108,4 +108,5 @@ pub mod internal {
     pub use crate::tunnel::direct::flow::sends_directly;
     pub use crate::tunnel::encryption::{GUARD_OFPORT, encrypted, plain};
     pub use crate::tunnel::vxlan::tunnel_fault;
+    pub use crate::update::Update;
 }

@@ -23,16 +23,16 @@ use futures::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
-use weft_compiler::internal::{MirrorTunnels, NodeLayers, Watches, apply_extra};
-use weft_compiler::{Compilation, Compiler, Diagnostic, Input, NodeName};
+use weft_compiler::internal::{MirrorTunnels, NodeLayers, Update, Watches, apply_update};
+use weft_compiler::{Compilation, Compiler, Diagnostic, NodeName};
 use weft_inspect::Observer;
-use weft_inspect::internal::{NextHops, compiling_with};
+use weft_inspect::internal::{NextHops, begin_compilation};
 use weft_ovsdb::{Connection, Monitor};
 use weft_stream::Tls;
 use weft_untrusted::{ProblemQueue, ProblemReport};
 
 use crate::chassis::Configuration;
-use crate::cluster::{Attempt, Cluster, Effect, Event, Now};
+use crate::cluster::{Attempt, Cluster, ClusterEffect, ClusterEvent, Now};
 use crate::examination::Peers;
 use crate::inspector::{QUERIES, Request};
 use crate::node::{NodeReport, NodeTasks, SessionSettings, Shared};
@@ -43,7 +43,6 @@ use crate::southbound::Feed;
 use crate::status::{NodeStatus, Status};
 use crate::{Config, Error, northbound, status};
 
-mod encryption;
 mod exams;
 mod queries;
 mod record;
@@ -281,10 +280,10 @@ impl Main {
     ) -> Result<(), Error> {
         self.is_paused = *sources.paused.borrow_and_update();
         let first = sources.nodes.borrow_and_update().clone();
-        self.handle(Event::Nodes(first));
+        self.handle(ClusterEvent::Nodes(first));
         if let Some(others) = &mut sources.others {
             let first = *others.borrow_and_update();
-            self.handle(Event::Others(first));
+            self.handle(ClusterEvent::Others(first));
         }
         loop {
             match self.wake(&mut sources, cancel).await {
@@ -296,9 +295,9 @@ impl Main {
                     while let Some(event) = sources.monitor.told() {
                         self.take_northbound(event);
                     }
-                    self.handle(Event::Unhold);
+                    self.handle(ClusterEvent::Unhold);
                 }
-                Wake::Nodes(nodes) => self.handle(Event::Nodes(nodes)),
+                Wake::Nodes(nodes) => self.handle(ClusterEvent::Nodes(nodes)),
                 Wake::Node(report) => self.take_report(report),
                 Wake::Compiled(Ok(compiled)) => self.take_compilation(*compiled).await?,
                 Wake::Query(request) => self.answer(*request).await?,
@@ -307,9 +306,9 @@ impl Main {
                     self.writing = None;
                     self.written = Some(outcome);
                 }
-                Wake::Others(reached) => self.handle(Event::Others(reached)),
+                Wake::Others(reached) => self.handle(ClusterEvent::Others(reached)),
                 Wake::Paused(is_paused) => self.pause(is_paused, &mut sources.nodes),
-                Wake::Deadline => self.handle(Event::Tick),
+                Wake::Deadline => self.handle(ClusterEvent::Tick),
             }
             self.take_written(&mut sources.monitor);
             self.log_problems();
@@ -378,7 +377,7 @@ impl Main {
         if let Some(southbound) = &self.southbound {
             southbound.follow_up(&event);
         }
-        self.handle(Event::Northbound(event));
+        self.handle(ClusterEvent::Northbound(event));
     }
 
     /// Reports the result of a write-back, after all of its changes were handled. Otherwise the
@@ -388,7 +387,7 @@ impl Main {
             && let Some(outcome) = self.written.take()
         {
             match monitor.told() {
-                None => self.handle(Event::Written(outcome)),
+                None => self.handle(ClusterEvent::Written(outcome)),
                 Some(event) => {
                     self.written = Some(outcome);
                     self.take_northbound(event);
@@ -397,15 +396,15 @@ impl Main {
         }
     }
 
-    fn handle(&mut self, event: Event) {
+    fn handle(&mut self, event: ClusterEvent) {
         let now = now();
-        if let Event::Nodes(nodes) = &event {
+        if let ClusterEvent::Nodes(nodes) = &event {
             let nodes = nodes
                 .iter()
                 .map(|(name, spec)| (name.clone(), spec.charge.is_ours()));
             self.observer.set_nodes(nodes.collect(), now.epoch_ms);
         }
-        let effects = self.cluster.handle(event, now);
+        let effects = self.cluster.step(event, now);
         self.execute(effects);
     }
 
@@ -416,19 +415,16 @@ impl Main {
         }
         // Another controller may have taken nodes over during the pause.
         let nodes = nodes.borrow_and_update().clone();
-        self.handle(Event::Nodes(nodes));
+        self.handle(ClusterEvent::Nodes(nodes));
         self.is_paused = is_paused;
-        let effects = self.cluster.restart_own_sessions(Instant::now());
-        self.execute(effects);
-        self.handle(Event::Tick);
+        self.handle(ClusterEvent::Restart);
     }
 
-    fn execute(&mut self, effects: Vec<Effect>) {
-        self.assign_encryption();
+    fn execute(&mut self, effects: Vec<ClusterEffect>) {
         for effect in effects {
             match effect {
-                Effect::Start(node, spec) => self.start(node, &spec),
-                Effect::Stop(node) => {
+                ClusterEffect::Start(node, spec) => self.start(node, &spec),
+                ClusterEffect::Stop(node) => {
                     self.current.nodes.remove(node.as_str());
                     self.touched.insert(node.clone());
                     self.refusals.forget(&node);
@@ -436,8 +432,8 @@ impl Main {
                         self.leaving.spawn(tasks.stop());
                     }
                 }
-                Effect::Compile(inputs) => self.compile(inputs),
-                Effect::Deliver(node, delta, stale_zones, generation) => {
+                ClusterEffect::Compile(inputs) => self.compile(inputs),
+                ClusterEffect::Deliver(node, delta, stale_zones, generation) => {
                     if let Some(generation) = generation {
                         self.observer.sent(&node, generation);
                         if self.nodes.get(&node).is_some_and(|it| !it.has_watches) {
@@ -453,28 +449,28 @@ impl Main {
                         });
                     }
                 }
-                Effect::Answer(node, answers) => {
+                ClusterEffect::Answer(node, answers) => {
                     if let Some(tasks) = self.nodes.get(&node) {
                         tasks
                             .instructions
                             .leave(|instructions| instructions.answers.extend(answers));
                     }
                 }
-                Effect::Believe(node, is) => {
+                ClusterEffect::Believe(node, is) => {
                     if let Some(tasks) = self.nodes.get(&node) {
                         tasks
                             .instructions
                             .leave(|instructions| instructions.is_trusted = Some(is));
                     }
                 }
-                Effect::Localnets(node, localnets) => {
+                ClusterEffect::Localnets(node, localnets) => {
                     if let Some(tasks) = self.nodes.get(&node) {
                         tasks
                             .instructions
                             .leave(|instructions| instructions.localnets = Some(localnets));
                     }
                 }
-                Effect::Dial(node, bridge) => {
+                ClusterEffect::Dial(node, bridge) => {
                     if let Some(tasks) = self.nodes.get(&node) {
                         tasks.flows.leave(|delivery| {
                             delivery.dial = true;
@@ -482,7 +478,22 @@ impl Main {
                         });
                     }
                 }
-                Effect::Write(operations) => {
+                ClusterEffect::Peers(peers) => drop(self.peers.send_replace(Arc::new(peers))),
+                ClusterEffect::Duty(duty) => {
+                    if let Some(tasks) = self.nodes.get_mut(&duty.node) {
+                        if duty.step.is_some() && tasks.step != duty.step {
+                            tasks.step = duty.step;
+                            tasks.instructions.leave(|it| it.step = duty.step);
+                        }
+                        tasks.set_probing(duty.probes.then(|| self.peers.subscribe()));
+                    }
+                }
+                ClusterEffect::VirtualParents(parents) => {
+                    if let Some(southbound) = &self.southbound {
+                        southbound.set_virtual_parents(parents);
+                    }
+                }
+                ClusterEffect::Write(operations) => {
                     let northbound = self.northbound.clone();
                     let write = async move {
                         northbound
@@ -528,7 +539,7 @@ impl Main {
             },
         );
         self.nodes.insert(node.clone(), tasks);
-        self.cluster.note_attempt(&node, Attempt::Began);
+        self.handle(ClusterEvent::Attempt(node.clone(), Attempt::Began));
         let fresh = NodeStatus {
             is_kept: spec.charge.is_ours(),
             ..NodeStatus::default()
@@ -556,24 +567,22 @@ impl Main {
         }
     }
 
-    fn compile(&mut self, inputs: Vec<Input>) {
+    fn compile(&mut self, inputs: Vec<Update>) {
         let mut compiler = *self
             .compiler
             .take()
             .expect("there is one compilation at a time");
-        let extra = self.cluster.take_extra_inputs();
-        compiling_with(&mut self.observer, &inputs, &extra, now().epoch_ms);
+        begin_compilation(&mut self.observer, &inputs, now().epoch_ms);
         if let Some(southbound) = &mut self.southbound {
-            southbound.compiling(&inputs, &extra);
+            southbound.compiling(&inputs);
         }
         let span = tracing::Span::current();
         self.compiling = Some(tokio::task::spawn_blocking(move || {
             let _entered = span.entered();
             let started = Instant::now();
-            inputs.into_iter().for_each(|input| compiler.apply(input));
-            extra
-                .into_iter()
-                .for_each(|it| apply_extra(&mut compiler, it));
+            for input in inputs {
+                apply_update(&mut compiler, input);
+            }
             let (compilation, layers) = weft_compiler::internal::compile_layered(&mut compiler);
             Compiled {
                 compiler,
@@ -632,7 +641,7 @@ impl Main {
         // for them.
         self.seed();
         self.layers = layers;
-        self.handle(Event::Compiled(compilation.changed));
+        self.handle(ClusterEvent::Compiled(compilation.changed));
         self.layers.clear();
         for report in std::mem::take(&mut self.deferred) {
             self.take_report(report);
@@ -669,9 +678,7 @@ impl Main {
             others.send_if_modified(|last| std::mem::replace(last, own) != own);
         }
         let touched = std::mem::take(&mut self.touched);
-        let parents = self.cluster.take_virtual_parents();
         if let Some(southbound) = &mut self.southbound {
-            southbound.set_virtual_parents(parents);
             if let Some(holders) = weft_inspect::internal::take_router_holders(&mut self.observer) {
                 southbound.set_holders(holders);
             }

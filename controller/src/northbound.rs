@@ -2,7 +2,7 @@
 //! the columns that the controller writes.
 //!
 //! ```text
-//! monitor ──▶ rows (shared with the database) ──▶ nb::Change ──▶ compiler
+//! monitor ──▶ rows (shared with the database) ──▶ RowUpdate  ──▶ compiler
 //!                │                           ├──▶ terms of ports ──▶ ports.rs
 //!                │                           └──▶ addressing of ports ──▶ chassis/answer.rs
 //!                └──▶ nb_cfg
@@ -24,11 +24,11 @@ use weft_ovsdb::{Datum, Event, Operation, Row, RowChange};
 use weft_schema::column::Value;
 use weft_schema::health_check::Endpoint;
 use weft_schema::internal::live_migration::iface_ids;
-use weft_schema::internal::{ExtraChange, direct};
+use weft_schema::internal::{RowUpdate, direct};
 use weft_schema::nb::{
-    Change, Connection, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort, NbGlobal, Ssl,
+    Connection, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort, NbGlobal, Ssl,
 };
-use weft_schema::{ColumnError, Table, keys};
+use weft_schema::{Table, keys};
 use weft_untrusted::ProblemQueue;
 
 use crate::chassis::Localnets;
@@ -43,21 +43,22 @@ mod virtual_ports;
 
 pub(crate) use virtual_ports::ParentChanges;
 
+pub use crate::legacy::Update;
 pub use needs::{SchemaMismatch, monitored};
 
 /// The effects of one message of the monitor.
 #[derive(Debug, Default)]
-pub struct Update {
+pub(crate) struct Outcome {
     /// Changes for the compiler.
-    pub changes: Vec<Change>,
+    pub(crate) changes: Vec<RowUpdate>,
     /// Changed ports with their terms. `None`: interfaces may not claim the port.
-    pub terms: Vec<(Arc<str>, Option<Terms>)>,
+    pub(crate) terms: Vec<(Arc<str>, Option<Terms>)>,
     /// Changed ports with their parents. `None`: the port is not nested.
-    pub nested: Vec<(Arc<str>, Option<Arc<str>>)>,
+    pub(crate) nested: Vec<(Arc<str>, Option<Arc<str>>)>,
     /// Ports that may have another answer now.
-    pub answers: BTreeSet<Arc<str>>,
+    pub(crate) answers: BTreeSet<Arc<str>>,
     /// New problems with invalid rows.
-    pub complaints: Vec<String>,
+    pub(crate) complaints: Vec<String>,
 }
 
 /// Progress that the controller writes to the database.
@@ -111,7 +112,6 @@ pub struct Northbound {
     remembered: BTreeSet<RowKey>,
     health_checks: health_check::Results,
     virtual_ports: virtual_ports::VirtualPorts,
-    extra_changes: Vec<ExtraChange>,
 }
 
 /// A logical switch port.
@@ -127,8 +127,8 @@ struct Port {
 
 impl Northbound {
     /// Applies a message of the monitor.
-    pub fn apply(&mut self, event: Event) -> Update {
-        let mut update = Update::default();
+    pub(crate) fn apply_event(&mut self, event: Event) -> Outcome {
+        let mut update = Outcome::default();
         match event {
             Event::Changes(changes) => {
                 let is_written = has_network(changes.iter().map(|change| &change.table));
@@ -156,11 +156,6 @@ impl Northbound {
             Event::Disconnected { .. } => {}
         }
         update
-    }
-
-    /// Returns the changes since the last call that [`Update::changes`] has no variant for.
-    pub(crate) fn take_extra_changes(&mut self) -> Vec<ExtraChange> {
-        std::mem::take(&mut self.extra_changes)
     }
 
     /// Returns a message for each problem of the database's content.
@@ -199,7 +194,7 @@ impl Northbound {
             && (!self.remembered.is_empty() || !rows.iter().any(is_known))
     }
 
-    fn apply_rows(&mut self, rows: Vec<RowChange>, update: &mut Update) {
+    fn apply_rows(&mut self, rows: Vec<RowChange>, update: &mut Outcome) {
         for row in rows {
             let key = key_of(&row);
             self.remembered.remove(&key);
@@ -210,7 +205,7 @@ impl Northbound {
         }
     }
 
-    fn forget_rows(&mut self, gone: BTreeSet<RowKey>, update: &mut Update) {
+    fn forget_rows(&mut self, gone: BTreeSet<RowKey>, update: &mut Outcome) {
         for (table, uuid) in gone {
             let row = None;
             self.apply_row(RowChange { table, uuid, row }, update);
@@ -365,7 +360,7 @@ impl Northbound {
         operations
     }
 
-    fn apply_row(&mut self, change: RowChange, update: &mut Update) {
+    fn apply_row(&mut self, change: RowChange, update: &mut Outcome) {
         let key = key_of(&change);
         let old = match &change.row {
             Some(row) => self.known.insert(key, row.clone()),
@@ -380,18 +375,17 @@ impl Northbound {
         {
             return self.store_up(change.uuid, up);
         }
-        let Some(typed) = self.parse(&change, Change::from_row_change, update) else {
-            let extra = self.parse(&change, ExtraChange::from_row_change, update);
-            return self.extra_changes.extend(extra);
+        let Some(typed) = self.parse(&change, update) else {
+            return;
         };
         match &typed {
             // The deleted row was already replaced by another.
-            Change::NbGlobal(uuid, None)
+            RowUpdate::NbGlobal(uuid, None)
                 if self.global.as_ref().is_some_and(|row| row.uuid != *uuid) =>
             {
                 return;
             }
-            Change::NbGlobal(_, row) => {
+            RowUpdate::NbGlobal(_, row) => {
                 let same = match (&self.global, row) {
                     (Some(old), Some(new)) => without_progress(old) == without_progress(new),
                     (None, None) => true,
@@ -402,29 +396,25 @@ impl Northbound {
                     return;
                 }
             }
-            Change::LogicalSwitchPort(uuid, row) => self.apply_port(*uuid, row.as_ref(), update),
-            Change::LogicalRouterPort(uuid, row) => {
+            RowUpdate::LogicalSwitchPort(uuid, row) => self.apply_port(*uuid, row.as_ref(), update),
+            RowUpdate::LogicalRouterPort(uuid, row) => {
                 self.apply_router_port(*uuid, row.as_ref(), update)
             }
-            Change::LoadBalancer(uuid, row) => self.health_checks.set_balancer(*uuid, row.as_ref()),
-            Change::LoadBalancerHealthCheck(uuid, row) => {
+            RowUpdate::LoadBalancer(uuid, row) => {
+                self.health_checks.set_balancer(*uuid, row.as_ref())
+            }
+            RowUpdate::LoadBalancerHealthCheck(uuid, row) => {
                 self.health_checks.set_check(*uuid, row.as_ref())
             }
-            Change::LogicalSwitch(uuid, row) => self.apply_switch(*uuid, row.as_ref(), update),
+            RowUpdate::LogicalSwitch(uuid, row) => self.apply_switch(*uuid, row.as_ref(), update),
             _ => {}
         }
         update.changes.push(typed);
     }
 
-    /// Converts a row with `read`, and records whether it is invalid. `None` if `read` does not
-    /// know its table.
-    fn parse<T>(
-        &mut self,
-        change: &RowChange,
-        read: fn(&RowChange) -> Option<Result<T, ColumnError>>,
-        update: &mut Update,
-    ) -> Option<T> {
-        let text = match read(change)? {
+    /// Converts a row, and records whether it is invalid. `None` if its table is not served.
+    fn parse(&mut self, change: &RowChange, update: &mut Outcome) -> Option<RowUpdate> {
+        let text = match RowUpdate::from_row_change(change)? {
             Ok(typed) => {
                 if let Some(reason) = self.bad.remove(&change.uuid) {
                     self.complaints.resolve(&InvalidRow(change.uuid, reason));
@@ -445,14 +435,14 @@ impl Northbound {
             row: None,
             ..change.clone()
         };
-        read(&gone)?.ok()
+        RowUpdate::from_row_change(&gone)?.ok()
     }
 
     fn apply_port(
         &mut self,
         uuid: Uuid,
         row: Option<&Arc<LogicalSwitchPort>>,
-        update: &mut Update,
+        update: &mut Outcome,
     ) {
         let old = self.ports.remove(&uuid);
         let mut up = old.as_ref().and_then(|old| old.up);
@@ -554,7 +544,7 @@ impl Northbound {
         &mut self,
         uuid: Uuid,
         row: Option<&Arc<LogicalRouterPort>>,
-        update: &mut Update,
+        update: &mut Outcome,
     ) {
         self.direct.remove(&uuid);
         let networks = row.and_then(|row| direct::networks(row));
@@ -579,7 +569,7 @@ impl Northbound {
         }
     }
 
-    fn apply_switch(&mut self, uuid: Uuid, row: Option<&Arc<LogicalSwitch>>, update: &mut Update) {
+    fn apply_switch(&mut self, uuid: Uuid, row: Option<&Arc<LogicalSwitch>>, update: &mut Outcome) {
         let old = match row {
             Some(row) => self.switches.insert(uuid, row.clone()),
             None => self.switches.remove(&uuid),
@@ -613,14 +603,14 @@ impl Northbound {
         listings.next().map(|(_, switch)| switch)
     }
 
-    fn answers_of_switch_of(&self, port: Uuid, update: &mut Update) {
+    fn answers_of_switch_of(&self, port: Uuid, update: &mut Outcome) {
         if let Some(switch) = self.switch_of(port) {
             self.answers_of_switch(*switch, update);
         }
     }
 
     /// Marks the ports of a switch that get their networks from its router ports.
-    fn answers_of_switch(&self, switch: Uuid, update: &mut Update) {
+    fn answers_of_switch(&self, switch: Uuid, update: &mut Outcome) {
         let ports = self
             .switches
             .get(&switch)
@@ -629,7 +619,7 @@ impl Northbound {
         self.answers_of_ports(ports, update);
     }
 
-    fn answers_of_ports<'a>(&self, ports: impl Iterator<Item = &'a Uuid>, update: &mut Update) {
+    fn answers_of_ports<'a>(&self, ports: impl Iterator<Item = &'a Uuid>, update: &mut Outcome) {
         let derived = ports.filter_map(|port| self.port(port)).filter(|port| {
             port.kind.is_empty() && !port.external_ids.contains_key(keys::ADDRESSES)
         });

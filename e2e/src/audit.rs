@@ -30,7 +30,7 @@ use openflow_rs::{
 };
 use tokio::time::{Instant, interval};
 use weft_cni::link::Links;
-use weft_compiler::internal::{ExtraInput, Uplinks, apply_extra};
+use weft_compiler::internal::{Update, Uplinks, apply_update};
 use weft_compiler::{
     Binding, Compiler, Input, NodeName, NodeState, Ofport, Options,
     pipeline::{OPTION_CLASS, OPTION_LENGTH, OPTION_TYPE, TUNNEL_OFPORT},
@@ -41,7 +41,7 @@ use weft_fabric::{
     patience, switch,
 };
 use weft_ovsdb::{Connection, Event, MonitorTable};
-use weft_schema::internal::ExtraChange;
+use weft_schema::internal::RowUpdate;
 use weft_schema::internal::encryption::{STEP, Step};
 use weft_schema::internal::holder::{CURRENT_ADDRESSES, UPLINKS};
 use weft_schema::internal::mirror::plug_of;
@@ -417,27 +417,25 @@ pub async fn recompute(fabric: &Fabric, nb: &Connection) -> anyhow::Result<Compi
     let mut localports = BTreeSet::new();
     let mut bindings = Bindings::default();
     for row in &rows {
-        if let Some(change) = nb::Change::from_row_change(row) {
+        if let Some(change) = RowUpdate::from_row_change(row) {
             let change = change?;
-            is_encrypted |= matches!(&change, nb::Change::NbGlobal(_, Some(row)) if row.ipsec);
-            if let nb::Change::LogicalSwitchPort(_, Some(row)) = &change
+            is_encrypted |= matches!(&change, RowUpdate::NbGlobal(_, Some(row)) if row.ipsec);
+            if let RowUpdate::LogicalSwitchPort(_, Some(row)) = &change
                 && row.kind == "localport"
             {
                 localports.insert(row.name.clone());
             }
             bindings.note_row(&change);
-            compiler.apply(Input::Nb(change));
-        } else if let Some(change) = ExtraChange::from_row_change(row) {
-            apply_extra(&mut compiler, ExtraInput::Nb(change?));
+            apply_update(&mut compiler, Update::Nb(change));
         }
     }
-    apply_extra(&mut compiler, ExtraInput::TunnelMtu(tunnel_mtu(fabric)));
+    apply_update(&mut compiler, Update::TunnelMtu(tunnel_mtu(fabric)));
     if let Some(node) = fabric.nodes().first().filter(|_| is_encrypted) {
         let key = format!("external_ids:{STEP}");
         let step = ["--if-exists", "get", "open_vswitch", ".", &key];
         // A node without the key has not got the first step yet.
         let step = Step::of(node.vsctl(&step).await?.trim()).max(Step::Preparing);
-        apply_extra(&mut compiler, ExtraInput::Encryption(step));
+        apply_update(&mut compiler, Update::Encryption(step));
     }
     for node in fabric.nodes() {
         let name = NodeName::from(node.name());
@@ -458,7 +456,7 @@ pub async fn recompute(fabric: &Fabric, nb: &Connection) -> anyhow::Result<Compi
         };
         compiler.apply(Input::SystemId(name.clone(), Some(id.trim().into())));
         let uplinks = Uplinks::parse(uplinks).map(|it| it.with_current(addresses));
-        apply_extra(&mut compiler, ExtraInput::Uplinks(name.clone(), uplinks));
+        apply_update(&mut compiler, Update::Uplinks(name.clone(), uplinks));
         for input in interfaces(node, &name).await? {
             match input {
                 Input::Binding(port, Some(it)) if localports.contains(&*port) => {

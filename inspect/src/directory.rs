@@ -17,12 +17,13 @@ use std::sync::Arc;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use uuid::Uuid;
-use weft_compiler::{Binding, Input};
+use weft_compiler::Binding;
+use weft_compiler::internal::Update;
 use weft_expr::Mac;
-use weft_schema::internal::SERVICE_NETWORKS;
 use weft_schema::internal::holder::EGRESS_IP;
+use weft_schema::internal::{RowUpdate, SERVICE_NETWORKS};
 use weft_schema::keys;
-use weft_schema::nb::{self, Change, LoadBalancer, LogicalSwitchPort};
+use weft_schema::nb::{self, LoadBalancer, LogicalSwitchPort};
 
 use crate::gateways::NextHop;
 use crate::snapshot::ChangeKind;
@@ -63,11 +64,11 @@ pub(crate) struct Directory {
 impl Directory {
     /// Applies an input, and describes it. `None` if it only follows from another change, as a
     /// switch's list of ports does.
-    pub(crate) fn apply(&mut self, input: &Input) -> Option<(ChangeKind, String)> {
+    pub(crate) fn apply(&mut self, input: &Update) -> Option<(ChangeKind, String)> {
         self.of_nodes.apply(input);
         match input {
-            Input::Nb(change) => self.apply_row(change),
-            Input::Binding(port, Some(binding)) => {
+            Update::Nb(change) => self.apply_row(change),
+            Update::Binding(port, Some(binding)) => {
                 let before = self.bindings.insert(Arc::clone(port), binding.clone());
                 let is_new = before.is_none_or(|before| before.node != binding.node);
                 let title = title_of(self.port(port).filter(|_| is_new)?);
@@ -76,12 +77,12 @@ impl Directory {
                     format!("{title} attached on {}", binding.node),
                 ))
             }
-            Input::Binding(port, None) => {
+            Update::Binding(port, None) => {
                 let node = self.bindings.remove(port)?.node;
                 let title = title_of(self.port(port)?);
                 Some((ChangeKind::Pod, format!("{title} detached from {node}")))
             }
-            Input::Node(name, node) => {
+            Update::Node(name, node) => {
                 match node {
                     Some(node) => self.node_addresses.insert(name.to_string(), node.encap_ip),
                     None => self.node_addresses.remove(name.as_str()),
@@ -93,21 +94,21 @@ impl Directory {
         }
     }
 
-    fn apply_row(&mut self, change: &Change) -> Option<(ChangeKind, String)> {
+    fn apply_row(&mut self, change: &RowUpdate) -> Option<(ChangeKind, String)> {
         let has_new_settings = self.has_new_settings(change);
         let network = |noun: &str, name: &str, verb: &str| {
             (verb != CHANGED || has_new_settings)
                 .then(|| (ChangeKind::Network, format!("{noun} {name} {verb}")))
         };
         match change {
-            Change::LogicalSwitchPort(uuid, row) => self.apply_port(*uuid, row.as_ref()),
+            RowUpdate::LogicalSwitchPort(uuid, row) => self.apply_port(*uuid, row.as_ref()),
             // The endpoints of this row are not those of its Service.
-            Change::LoadBalancer(_, Some(row)) if row.name.ends_with("@health") => None,
+            RowUpdate::LoadBalancer(_, Some(row)) if row.name.ends_with("@health") => None,
             // This row has no virtual address, and only makes the flows of Services fewer.
-            Change::LoadBalancer(_, Some(row)) if row.options.contains_key(SERVICE_NETWORKS) => {
+            RowUpdate::LoadBalancer(_, Some(row)) if row.options.contains_key(SERVICE_NETWORKS) => {
                 None
             }
-            Change::LoadBalancer(uuid, new) => {
+            RowUpdate::LoadBalancer(uuid, new) => {
                 let (row, verb) = replace(&mut self.balancers, *uuid, new.as_ref())?;
                 let mut text = format!("{} {verb}", balancer_title(&row));
                 if new.is_some() {
@@ -116,31 +117,31 @@ impl Directory {
                 }
                 Some((ChangeKind::Service, text))
             }
-            Change::Acl(uuid, row) => {
+            RowUpdate::Acl(uuid, row) => {
                 let (row, verb) = replace(&mut self.acls, *uuid, row.as_ref())?;
                 Some((
                     ChangeKind::Policy,
                     format!("{}: rules {verb}", policy_of(&row)),
                 ))
             }
-            Change::LogicalSwitch(uuid, row) => {
+            RowUpdate::LogicalSwitch(uuid, row) => {
                 let (row, verb) = replace(&mut self.switches, *uuid, row.as_ref())?;
                 network("switch", &row.name, verb)
             }
-            Change::LogicalRouter(uuid, row) => {
+            RowUpdate::LogicalRouter(uuid, row) => {
                 let (row, verb) = replace(&mut self.routers, *uuid, row.as_ref())?;
                 network("router", &row.name, verb)
             }
-            Change::LogicalRouterPort(uuid, row) => {
+            RowUpdate::LogicalRouterPort(uuid, row) => {
                 let (row, verb) = replace(&mut self.router_ports, *uuid, row.as_ref())?;
                 network("router port", &row.name, verb)
             }
-            Change::PortGroup(uuid, row) => self.apply_group(*uuid, row.as_ref()),
-            Change::Nat(uuid, row) => {
+            RowUpdate::PortGroup(uuid, row) => self.apply_group(*uuid, row.as_ref()),
+            RowUpdate::Nat(uuid, row) => {
                 replace(&mut self.nats, *uuid, row.as_ref());
                 self.apply_other(change)
             }
-            Change::LoadBalancerGroup(uuid, row) => {
+            RowUpdate::LoadBalancerGroup(uuid, row) => {
                 replace(&mut self.balancer_groups, *uuid, row.as_ref());
                 self.apply_other(change)
             }

@@ -26,6 +26,7 @@ pub mod exam;
 mod fabric;
 mod gateways;
 mod holders;
+mod legacy;
 mod live_migration;
 pub mod metrics;
 mod observer;
@@ -45,8 +46,8 @@ pub mod internal {
     use std::sync::Arc;
 
     use uuid::Uuid;
-    use weft_compiler::internal::{ExtraInput, HolderGroup};
-    use weft_compiler::{Input, NodeName};
+    use weft_compiler::NodeName;
+    use weft_compiler::internal::{HolderGroup, Update};
 
     pub use crate::answer::report::Report;
     pub use crate::bgp::BgpSession;
@@ -80,14 +81,9 @@ pub mod internal {
     /// The [trouble](crate::snapshot::Node::trouble) of a node that only waits for the controller.
     pub const PENDING: &str = "The controller has not read its switch yet.";
 
-    /// Like [`Observer::compiling`], with the compiler's further inputs.
-    pub fn compiling_with(
-        observer: &mut Observer,
-        inputs: &[Input],
-        extra: &[ExtraInput],
-        now_ms: u64,
-    ) {
-        observer.compiling_with(inputs, extra, now_ms);
+    /// Notes the start of a compilation.
+    pub fn begin_compilation(observer: &mut Observer, inputs: &[Update], now_ms: u64) {
+        observer.begin_compilation(inputs, now_ms);
     }
 
     /// Records the entries of a node's table of connections and their limit. `None`: not known.

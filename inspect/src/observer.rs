@@ -13,8 +13,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use uuid::Uuid;
-use weft_compiler::internal::{ExtraInput, HolderGroup};
-use weft_compiler::{Compilation, Compiler, Diagnostic, Input, NodeName};
+use weft_compiler::internal::{HolderGroup, Update};
+use weft_compiler::{Compilation, Compiler, Diagnostic, NodeName};
+use weft_schema::internal::RowUpdate;
 
 use crate::directory::{Directory, name_of};
 use crate::exam::{Exam, Step};
@@ -150,17 +151,11 @@ impl Observer {
     }
 
     /// Notes the start of a compilation.
-    pub fn compiling(&mut self, inputs: &[Input], now_ms: u64) {
-        self.compiling_with(inputs, &[], now_ms);
-    }
-
-    pub(crate) fn compiling_with(&mut self, inputs: &[Input], extra: &[ExtraInput], now_ms: u64) {
+    pub(crate) fn begin_compilation(&mut self, inputs: &[Update], now_ms: u64) {
         self.record.apply(inputs, &self.directory, now_ms);
-        let of_extra = extra.iter().filter_map(|it| self.directory.apply_extra(it));
-        let of_extra = Vec::from_iter(of_extra);
         // A binding is repeated when its details change, which attaches nothing.
         let attached = inputs.iter().filter_map(|input| match input {
-            Input::Binding(port, Some(binding)) => {
+            Update::Binding(port, Some(binding)) => {
                 let before = self.directory.bindings.get(port);
                 let is_new = before
                     .is_none_or(|it| (&it.node, it.ofport) != (&binding.node, binding.ofport));
@@ -170,19 +165,17 @@ impl Observer {
         });
         let attached = BTreeMap::from_iter(attached).into_values();
         // Port groups come last, because their descriptions name ports and ACLs.
-        let is_group =
-            |input: &&Input| matches!(input, Input::Nb(weft_schema::nb::Change::PortGroup(..)));
+        let is_group = |input: &&Update| matches!(input, Update::Nb(RowUpdate::PortGroup(..)));
         let others = inputs.iter().filter(|input| !is_group(input));
         let described = others
             .chain(inputs.iter().filter(is_group))
-            .filter_map(|input| self.directory.apply(input))
-            .chain(of_extra);
+            .filter_map(|input| self.directory.apply(input));
         if self.has_started {
             self.journal.begin(described, attached, now_ms);
         } else {
             described.for_each(drop);
             self.journal.begin_first(now_ms);
-            self.has_started = inputs.iter().any(|input| matches!(input, Input::Node(..)));
+            self.has_started = inputs.iter().any(|input| matches!(input, Update::Node(..)));
         }
     }
 

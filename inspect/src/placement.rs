@@ -7,38 +7,30 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use weft_compiler::internal::{ExtraInput, Uplinks};
+use weft_compiler::internal::{Update, Uplinks};
 use weft_compiler::pipeline::TUNNEL_OFPORT;
-use weft_compiler::{Binding, Input, Node, NodeName, Ofport};
+use weft_compiler::{Binding, Node, NodeName, Ofport};
+use weft_schema::internal::RowUpdate;
 use weft_schema::internal::live_migration::requested_nodes;
 use weft_schema::keys;
-use weft_schema::nb::{Change, LogicalSwitchPort};
+use weft_schema::nb::LogicalSwitchPort;
 
 /// Returns the compiler's inputs for rows, with nodes for their ports. Ports that request no node
 /// are on `default_node`.
 #[must_use]
-pub fn with_nodes(
-    changes: Vec<Change>,
-    mut extra: Vec<ExtraInput>,
-    default_node: Option<&str>,
-) -> (Vec<Input>, Vec<ExtraInput>) {
+pub fn with_nodes(changes: Vec<RowUpdate>, default_node: Option<&str>) -> Vec<Update> {
     let mut ports = Vec::from_iter(changes.iter().filter_map(|change| match change {
-        Change::LogicalSwitchPort(_, row) => row.as_deref(),
+        RowUpdate::LogicalSwitchPort(_, row) => row.as_deref(),
         _ => None,
     }));
     ports.sort_by_key(|port| &port.name);
     let mut inputs = place(&ports, default_node);
-    // Only the nodes themselves know in which networks they can hold addresses.
-    extra.extend(inputs.iter().filter_map(|input| match input {
-        Input::Node(node, _) => Some(ExtraInput::Uplinks(node.clone(), Some(Uplinks::Unknown))),
-        _ => None,
-    }));
-    inputs.extend(changes.into_iter().map(Input::Nb));
-    (inputs, extra)
+    inputs.extend(changes.into_iter().map(Update::Nb));
+    inputs
 }
 
 /// Creates the nodes that ports request, and binds each port to its node.
-fn place(ports: &[&LogicalSwitchPort], default_node: Option<&str>) -> Vec<Input> {
+fn place(ports: &[&LogicalSwitchPort], default_node: Option<&str>) -> Vec<Update> {
     let mut inputs = Vec::new();
     let requested = Vec::from_iter(ports.iter().filter_map(|port| {
         let is_interface = port.kind.is_empty() && port.parent_name.is_none();
@@ -58,9 +50,12 @@ fn place(ports: &[&LogicalSwitchPort], default_node: Option<&str>) -> Vec<Input>
         let encap_ip = IpAddr::V4(Ipv4Addr::from_bits(
             FIRST_ADDRESS.to_bits().saturating_add(number),
         ));
+        // Only the nodes themselves know in which networks they can hold addresses.
+        let uplinks = Some(Uplinks::Unknown);
+        inputs.push(Update::Uplinks(NodeName::from(*node), uplinks));
         // No OpenFlow is needed for any node.
-        inputs.push(Input::Kept(NodeName::from(*node), false));
-        inputs.push(Input::Node(
+        inputs.push(Update::Kept(NodeName::from(*node), false));
+        inputs.push(Update::Node(
             NodeName::from(*node),
             Some(Node {
                 encap_ip,
@@ -73,11 +68,11 @@ fn place(ports: &[&LogicalSwitchPort], default_node: Option<&str>) -> Vec<Input>
     let is_local = |kind: &str| matches!(kind, "localnet" | "localport");
     let localnets = ports.iter().filter(|port| is_local(&port.kind));
     let plug = Ofport::new(PLUG_OFPORT).expect("in the range of OpenFlow ports");
-    let plugs: Vec<Input> = localnets
+    let plugs: Vec<Update> = localnets
         .flat_map(|port| {
             let name: Arc<str> = Arc::from(port.name.as_str());
             let plug = move |node: &&str| {
-                Input::Plug(NodeName::from(*node), Arc::clone(&name), Some(plug))
+                Update::Plug(NodeName::from(*node), Arc::clone(&name), Some(plug))
             };
             nodes.iter().map(plug).collect::<Vec<_>>()
         })
@@ -94,7 +89,7 @@ fn place(ports: &[&LogicalSwitchPort], default_node: Option<&str>) -> Vec<Input>
             ofport,
             enforced_mtu: None,
         });
-        inputs.push(Input::Binding(Arc::from(port), binding));
+        inputs.push(Update::Binding(Arc::from(port), binding));
     }
     inputs
 }

@@ -24,8 +24,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use weft_compiler::internal::{Pattern, Point};
-use weft_compiler::{Input, NodeName, Ofport};
+use weft_compiler::internal::{Pattern, Point, Update};
+use weft_compiler::{NodeName, Ofport};
 
 use crate::connections::{Coverage, EndKind, Verdict};
 use crate::directory::Directory;
@@ -88,12 +88,12 @@ struct Session {
 
 impl Record {
     /// Takes the inputs of a compilation, before the directory does.
-    pub(crate) fn apply(&mut self, inputs: &[Input], directory: &Directory, now_ms: u64) {
+    pub(crate) fn apply(&mut self, inputs: &[Update], directory: &Directory, now_ms: u64) {
         for row in self.peers.expire(directory, now_ms) {
             self.realms.forget(row);
         }
         for input in inputs {
-            if let Input::Nb(change) = input {
+            if let Update::Nb(change) = input {
                 self.peers.apply_row(change, now_ms);
                 self.realms.apply(change);
                 self.services.apply(change);

@@ -8,12 +8,10 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashSet;
 use uuid::Uuid;
-use weft_compiler::internal::ExtraInput;
 use weft_inspect::internal::{Fate, Opening, trace_all};
 use weft_northd::internal::Row;
-use weft_schema::internal::ExtraChange;
+use weft_schema::internal::RowUpdate;
 use weft_schema::keys;
-use weft_schema::nb::Change;
 
 use crate::rules::Rules;
 use crate::services::service_of;
@@ -57,14 +55,9 @@ impl<'a> Excerpt<'a> {
             return Vec::new();
         }
         self.add_networks(&world.rows);
-        let (mut changes, mut extra) = (Vec::new(), Vec::new());
-        for row in world.rows.iter().filter_map(|it| self.reduced(it, rules)) {
-            let change = row.to_change();
-            changes.extend(Change::from_row_change(&change).into_iter().flatten());
-            let other = ExtraChange::from_row_change(&change).into_iter().flatten();
-            extra.extend(other.map(ExtraInput::Nb));
-        }
-        trace_all(changes, extra, &self.openings)
+        let rows = world.rows.iter().filter_map(|it| self.reduced(it, rules));
+        let rows = rows.filter_map(|it| RowUpdate::from_row_change(&it.to_change())?.ok());
+        trace_all(rows.collect(), &self.openings)
     }
 
     /// Adds the rows that connect the ports.

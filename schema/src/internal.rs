@@ -6,7 +6,6 @@ mod address_range;
 pub mod direct;
 pub mod domain_name;
 pub mod encryption;
-mod extra_row;
 pub mod holder;
 pub mod kinds;
 pub mod live_migration;
@@ -14,6 +13,7 @@ pub mod migration;
 pub mod mirror;
 pub mod node;
 mod protocol;
+mod row_update;
 pub mod settings;
 pub mod southbound;
 pub mod vxlan;
@@ -21,8 +21,8 @@ pub mod vxlan;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub use address_range::AddressRange;
-pub use extra_row::{ExtraChange, ExtraRow};
 pub use protocol::Protocol;
+pub use row_update::RowUpdate;
 
 /// Start of the keys of `Open_vSwitch.external_ids` in which a node reports its own problems. A
 /// topic follows. The value is a sentence with the remedy.

@@ -38,6 +38,7 @@ pub mod host_ports;
 #[doc(hidden)]
 pub mod internal;
 pub mod keys;
+mod legacy;
 pub mod nb;
 pub mod node_health;
 mod row_id;

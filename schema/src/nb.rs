@@ -1,16 +1,14 @@
 //! `OVN_Northbound`: all tables of OVN's northbound schema, with a file for each.
 //!
 //! [`database_schema`] returns the schema that weft's database serves. It is generated from these
-//! types. [`Change`] is the input of the compiler. [`support`] says what weft does with each
-//! column. The schema has the version of OVN 26.03 ([`VERSION`]). It also works with older clients,
-//! such as the `ovn-nbctl` of OVN 23.03.
+//! types. [`support`] says what weft does with each column. The schema has the version of OVN 26.03
+//! ([`VERSION`]). It also works with older clients, such as the `ovn-nbctl` of OVN 23.03.
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use uuid::Uuid;
-use weft_ovsdb::{DatabaseSchema, Row, RowChange};
+use weft_ovsdb::DatabaseSchema;
 
-use crate::{ColumnError, Table, table::Fields as _};
+use crate::Table;
 
 mod acl;
 mod address_set;
@@ -54,6 +52,7 @@ mod ssl;
 mod static_mac_binding;
 pub mod support;
 
+pub use crate::legacy::Change;
 pub use acl::Acl;
 pub use address_set::AddressSet;
 pub use bfd::Bfd;
@@ -118,22 +117,6 @@ macro_rules! tables {
             $( schema.tables.insert(Arc::from($name::NAME), $name::schema()); )*
             schema
         }
-
-        /// Checks the types of a row's columns. Returns its name, which may be empty, and its
-        /// settings without effect. `None` if there is no such table.
-        pub(crate) fn check(
-            table: &str,
-            uuid: Uuid,
-            row: &Row,
-        ) -> Option<Result<(String, Vec<support::Unserved>), ColumnError>> {
-            match table {
-                $( $name::NAME => Some($name::from_row(uuid, row).map(|row| {
-                    let name = row.field::<String>("name").cloned();
-                    (name.unwrap_or_default(), support::unserved(table, &row))
-                })), )*
-                _ => None,
-            }
-        }
     };
 }
 
@@ -176,113 +159,6 @@ tables! {
     SampleCollector,
     SamplingApp,
     Ssl,
-    StaticMacBinding,
-}
-
-macro_rules! changes {
-    ($( $name:ident, )*) => {
-        /// A row that was inserted, changed or deleted (`None`), in one of the tables that every
-        /// database must have.
-        #[derive(Clone, Debug, PartialEq)]
-        pub enum Change {
-            $(
-                #[doc = concat!("A row of [`", stringify!($name), "`].")]
-                $name(Uuid, Option<Arc<$name>>),
-            )*
-        }
-
-        impl Change {
-            /// Names of the tables that have a variant.
-            pub const TABLES: &'static [&'static str] = &[$( $name::NAME, )*];
-
-            /// Returns the typed change, or `None` if the table has no variant.
-            ///
-            /// # Errors
-            /// If a column holds a datum that its type does not allow. The message names row and
-            /// column.
-            #[must_use]
-            pub fn from_row_change(change: &RowChange) -> Option<Result<Self, ColumnError>> {
-                match &*change.table {
-                    $( $name::NAME => Some(
-                        change
-                            .row
-                            .as_ref()
-                            .map(|row| $name::from_row(change.uuid, row).map(crate::shared::adopt))
-                            .transpose()
-                            .map(|row| Self::$name(change.uuid, row)),
-                    ), )*
-                    _ => None,
-                }
-            }
-
-            /// Returns the UUID of the row.
-            #[must_use]
-            pub fn uuid(&self) -> Uuid {
-                match self {
-                    $( Self::$name(uuid, _) => *uuid, )*
-                }
-            }
-
-            /// Returns the name of the row. Empty if it has none, or is deleted.
-            #[must_use]
-            pub fn name(&self) -> &str {
-                let name = match self {
-                    $( Self::$name(_, row) => {
-                        row.as_deref().and_then(|row| row.field::<String>("name"))
-                    } )*
-                };
-                name.map_or("", String::as_str)
-            }
-
-            /// Returns the settings of the row that have no effect; see [`support`].
-            #[must_use]
-            pub fn unserved(&self) -> Vec<support::Unserved> {
-                let unserved = match self {
-                    $( Self::$name(_, row) => {
-                        row.as_deref().map(|row| support::unserved($name::NAME, row))
-                    } )*
-                };
-                unserved.unwrap_or_default()
-            }
-
-            /// Returns the name of the table.
-            #[must_use]
-            pub fn table(&self) -> &'static str {
-                match self {
-                    $( Self::$name(..) => $name::NAME, )*
-                }
-            }
-        }
-
-        $(
-            impl From<$name> for Change {
-                fn from(row: $name) -> Self {
-                    Self::$name(row.uuid, Some(Arc::new(row)))
-                }
-            }
-        )*
-    };
-}
-
-changes! {
-    NbGlobal,
-    Acl,
-    AddressSet,
-    GatewayChassis,
-    HaChassis,
-    HaChassisGroup,
-    LoadBalancer,
-    LoadBalancerGroup,
-    LoadBalancerHealthCheck,
-    LogicalSwitch,
-    LogicalSwitchPort,
-    LogicalRouter,
-    LogicalRouterPort,
-    LogicalRouterStaticRoute,
-    Meter,
-    MeterBand,
-    Nat,
-    PortGroup,
     StaticMacBinding,
 }
 

@@ -125,8 +125,28 @@ macro_rules! table {
     input MeterRow(meter: Uuid) -> Arc<nb::Meter>;
     /// The rate of a meter.
     input MeterBandRow(band: Uuid) -> Arc<nb::MeterBand>;
-    /// A row of any other table that weft serves. `typed` converts it.
-    input ExtraRow(row: Uuid) -> Arc<weft_schema::internal::ExtraRow>;
+    /// A watched next hop.
+    input BfdRow(row: Uuid) -> Arc<nb::Bfd>;
+    /// The options of DHCP leases.
+    input DhcpOptionsRow(row: Uuid) -> Arc<nb::DhcpOptions>;
+    /// DNS records of switches.
+    input DnsRow(row: Uuid) -> Arc<nb::Dns>;
+    /// A forwarding group.
+    input ForwardingGroupRow(row: Uuid) -> Arc<nb::ForwardingGroup>;
+    /// A policy of a router.
+    input RouterPolicyRow(row: Uuid) -> Arc<nb::LogicalRouterPolicy>;
+    /// A mirror.
+    input MirrorRow(row: Uuid) -> Arc<nb::Mirror>;
+    /// A rule of a mirror.
+    input MirrorRuleRow(row: Uuid) -> Arc<nb::MirrorRule>;
+    /// A QoS rule.
+    input QosRow(row: Uuid) -> Arc<nb::Qos>;
+    /// The samples that an ACL takes.
+    input SampleRow(row: Uuid) -> Arc<nb::Sample>;
+    /// A receiver of samples.
+    input SampleCollectorRow(row: Uuid) -> Arc<nb::SampleCollector>;
+    /// The number of a kind of samples.
+    input SamplingAppRow(row: Uuid) -> Arc<nb::SamplingApp>;
     /// True if packets that match no ACL are dropped, on switches that have ACLs.
     input DefaultDrop -> bool;
     /// True if ARP and ND are answered only for ports that are on a node.

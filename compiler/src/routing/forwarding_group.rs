@@ -28,8 +28,8 @@ use crate::policy::rule_match::on;
 
 /// Indexes a group by its address and its MAC.
 pub(crate) fn claim(reader: &mut Reader<'_>, uuid: Uuid) {
-    let row = reader.read(cell::ExtraRow(uuid)).and_then(|it| it.typed());
-    if let Some(Ok((address, mac))) = row.as_ref().map(addresses) {
+    let row = reader.read(cell::ForwardingGroupRow(uuid)).cloned();
+    if let Some(Ok((address, mac))) = row.as_deref().map(addresses) {
         for switch in reader.members(cell::SwitchesOfForwarding(uuid)) {
             reader.put(cell::ForwardingAt(switch, address.into()), uuid);
             reader.put(cell::ForwardingTo(switch, mac), uuid);
@@ -39,8 +39,7 @@ pub(crate) fn claim(reader: &mut Reader<'_>, uuid: Uuid) {
 
 /// Writes the flows of a group, on all switches that list it.
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
-    let row = reader.read(cell::ExtraRow(uuid));
-    let Some(row) = row.and_then(|it| it.typed::<nb::ForwardingGroup>()) else {
+    let Some(row) = reader.read(cell::ForwardingGroupRow(uuid)).cloned() else {
         return;
     };
     draft.own(nb::ForwardingGroup::NAME, uuid, &row.name);

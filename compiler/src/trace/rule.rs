@@ -15,7 +15,7 @@ pub(super) fn describe(engine: &Engine, Owner { table, uuid }: Owner) -> Option<
         return Some(format!("copied by mirror {}", mirror.name));
     }
     if table == nb::ForwardingGroup::NAME {
-        let row = engine.get(cell::ExtraRow(uuid))?;
+        let row = engine.get(cell::ForwardingGroupRow(uuid))?;
         return Some(format!("forwarding group {}", row.name));
     }
     if let Some(policy) = engine.get(cell::RouterPolicy(uuid)) {

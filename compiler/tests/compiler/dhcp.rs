@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use openflow_rs::Action;
 use uuid::Uuid;
-use weft_compiler::internal::{ExtraInput, apply_extra, dhcp_reply};
+use weft_compiler::internal::{Update, apply_update, dhcp_reply};
 use weft_compiler::interpret::frame::Frame;
 use weft_compiler::{Compiler, Options};
 use weft_expr::{Mac, Symbol};
 use weft_ovsdb::RowChange;
-use weft_schema::internal::ExtraChange;
+use weft_schema::internal::RowUpdate;
 use weft_schema::{Table as _, nb};
 
 use crate::network::{Network, dump, node_name, set};
@@ -56,8 +56,8 @@ pub(crate) fn write(compiler: &mut Compiler, uuid: Uuid, cidr: &str, options: &[
         uuid,
         row: Some(Arc::new(row.to_row())),
     };
-    let change = ExtraChange::from_row_change(&change).expect("it is served");
-    apply_extra(compiler, ExtraInput::Nb(change.expect("it is valid")));
+    let change = RowUpdate::from_row_change(&change).expect("it is served");
+    apply_update(compiler, Update::Nb(change.expect("it is valid")));
     compiler.compile();
 }
 

@@ -1,7 +1,7 @@
 //! The direct path: which packets leave the tunnels, what that costs, and bad rows.
 
 use weft_compiler::Compiler;
-use weft_compiler::internal::{ExtraInput, Uplinks, apply_extra, sends_directly};
+use weft_compiler::internal::{Update, Uplinks, apply_update, sends_directly};
 use weft_compiler::interpret::{Connections, Event, Outlet, Trace, interpret};
 use weft_expr::Action;
 use weft_schema::internal::direct::NETWORKS;
@@ -28,10 +28,10 @@ fn cluster() -> Network {
 
 fn compile(network: &Network, uplinks: [&str; 2]) -> Compiler {
     let mut compiler = network.compile();
-    apply_extra(&mut compiler, ExtraInput::TunnelMtu(Some(1438)));
+    apply_update(&mut compiler, Update::TunnelMtu(Some(1438)));
     for (node, text) in (1..).zip(uplinks) {
-        let uplinks = ExtraInput::Uplinks(node_name(node), Uplinks::parse(text));
-        apply_extra(&mut compiler, uplinks);
+        let uplinks = Update::Uplinks(node_name(node), Uplinks::parse(text));
+        apply_update(&mut compiler, uplinks);
     }
     compiler.compile();
     compiler
@@ -152,7 +152,7 @@ fn an_option_that_cannot_have_its_effect_is_reported() {
 #[test]
 fn with_encryption_no_packet_takes_the_direct_path() {
     let mut compiler = compile(&cluster(), [N1, N2]);
-    apply_extra(&mut compiler, ExtraInput::Encryption(Step::Enforcing));
+    apply_update(&mut compiler, Update::Encryption(Step::Enforcing));
     compiler.compile();
     let found = Vec::from_iter(compiler.diagnostics().map(ToString::to_string));
     assert!(

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_compiler::Compiler;
-use weft_compiler::internal::{DnsRecord, ExtraInput, apply_extra, dns_reply};
+use weft_compiler::internal::{DnsRecord, Update, apply_update, dns_reply};
 use weft_compiler::interpret::frame::Frame;
 use weft_expr::Symbol;
 use weft_ovsdb::RowChange;
-use weft_schema::internal::ExtraChange;
+use weft_schema::internal::RowUpdate;
 use weft_schema::{Table as _, nb};
 
 use crate::dhcp::messages;
@@ -45,8 +45,8 @@ fn write(compiler: &mut Compiler, number: u128, records: &[(&str, &str)]) -> usi
         uuid: row.uuid,
         row: Some(Arc::new(row.to_row())),
     };
-    let change = ExtraChange::from_row_change(&change).expect("it is served");
-    apply_extra(compiler, ExtraInput::Nb(change.expect("it is valid")));
+    let change = RowUpdate::from_row_change(&change).expect("it is served");
+    apply_update(compiler, Update::Nb(change.expect("it is valid")));
     let changed = compiler.compile().changed;
     changed.values().map(|delta| delta.flows.len()).sum()
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_compiler::internal::{ExtraInput, Uplinks, apply_extra, trace_with_holders};
+use weft_compiler::internal::{Update, Uplinks, apply_update, trace_with_holders};
 use weft_compiler::interpret::Connections;
 use weft_compiler::logical_flow::DatapathRef;
 use weft_compiler::{Compiler, Options};
 use weft_ovsdb::RowChange;
 use weft_schema::Table as _;
-use weft_schema::internal::ExtraChange;
+use weft_schema::internal::RowUpdate;
 use weft_schema::nb::LogicalRouterPolicy;
 
 use crate::balancers::{both_paths, packet, send, side};
@@ -90,12 +90,12 @@ impl Cluster {
                 uuid: policy.uuid,
                 row: Some(Arc::new(policy.to_row())),
             };
-            let change = ExtraChange::from_row_change(&change).expect("it is served");
-            apply_extra(&mut compiler, ExtraInput::Nb(change.expect("it is valid")));
+            let change = RowUpdate::from_row_change(&change).expect("it is served");
+            apply_update(&mut compiler, Update::Nb(change.expect("it is valid")));
         }
         for node in 1..=2 {
             let uplinks = Uplinks::parse(UPLINKS);
-            apply_extra(&mut compiler, ExtraInput::Uplinks(node_name(node), uplinks));
+            apply_update(&mut compiler, Update::Uplinks(node_name(node), uplinks));
         }
         compiler.compile();
         compiler

@@ -1,7 +1,7 @@
 //! The flows of each step of encryption.
 
 use weft_compiler::Compiler;
-use weft_compiler::internal::{ExtraInput, Uplinks, apply_extra};
+use weft_compiler::internal::{Update, Uplinks, apply_update};
 use weft_schema::internal::encryption::Step;
 use weft_schema::keys;
 
@@ -36,13 +36,13 @@ fn compiler() -> Compiler {
     let mut compiler = network().compile();
     for node in 1..=3 {
         let uplinks = Uplinks::parse("192.0.2.0/24 02:00:00:00:00:01 connected");
-        apply_extra(&mut compiler, ExtraInput::Uplinks(node_name(node), uplinks));
+        apply_update(&mut compiler, Update::Uplinks(node_name(node), uplinks));
     }
     compiler
 }
 
 fn take(compiler: &mut Compiler, step: Step) -> String {
-    apply_extra(compiler, ExtraInput::Encryption(step));
+    apply_update(compiler, Update::Encryption(step));
     compiler.compile();
     dump(compiler, &node_name(1))
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_compiler::internal::{ExtraInput, HeldAddress, Uplinks, apply_extra, take_holder_changes};
+use weft_compiler::internal::{HeldAddress, Update, Uplinks, apply_update, take_holder_changes};
 use weft_compiler::{Compiler, NodeName};
 use weft_schema::internal::holder::ROUTED_ADDRESSES;
 use weft_schema::nb::{HaChassis, HaChassisGroup};
@@ -64,7 +64,7 @@ fn compile(network: &Network) -> Compiler {
 }
 
 fn set_uplinks(compiler: &mut Compiler, node: usize, uplinks: Option<Uplinks>) {
-    apply_extra(compiler, ExtraInput::Uplinks(node_name(node), uplinks));
+    apply_update(compiler, Update::Uplinks(node_name(node), uplinks));
     compiler.compile();
 }
 

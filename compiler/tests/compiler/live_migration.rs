@@ -1,6 +1,6 @@
 //! A port that migrates from n1 to n2: who gets its packets, what that costs, and bad options.
 
-use weft_compiler::internal::{ExtraInput, apply_extra};
+use weft_compiler::internal::{Update, apply_update};
 use weft_compiler::interpret::{Event, Outlet, interpret};
 use weft_compiler::{Binding, Compiler, Ofport, Options};
 use weft_expr::{Mac, Packet, Symbol};
@@ -46,7 +46,7 @@ fn set_target(compiler: &mut Compiler, node: Option<usize>) {
         ofport: Ofport::new(9).expect("in range"),
         enforced_mtu: None,
     });
-    apply_extra(compiler, ExtraInput::Target("vm".into(), binding));
+    apply_update(compiler, Update::Target("vm".into(), binding));
     compiler.compile();
 }
 

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use uuid::Uuid;
-use weft_compiler::internal::{ExtraInput, apply_extra};
+use weft_compiler::internal::{Update, apply_update};
 use weft_compiler::interpret::{Outcome, Outlet, interpret};
 use weft_compiler::{Compilation, Compiler, Options};
 use weft_expr::Packet;
 use weft_ovsdb::{Row, RowChange};
 use weft_schema::Table;
-use weft_schema::internal::ExtraChange;
+use weft_schema::internal::RowUpdate;
 use weft_schema::nb::{LogicalSwitch, LogicalSwitchPort};
 
 use crate::balancers::{both_paths, packet, pods, side};
@@ -65,8 +65,8 @@ impl Rules {
                     uuid: *uuid,
                     row: self.rows.get(uuid).map(|(_, row)| Arc::clone(row)),
                 };
-                let change = ExtraChange::from_row_change(&change).expect("it is served");
-                apply_extra(compiler, ExtraInput::Nb(change.expect("it is valid")));
+                let change = RowUpdate::from_row_change(&change).expect("it is served");
+                apply_update(compiler, Update::Nb(change.expect("it is valid")));
             }
         }
         compiler.compile()

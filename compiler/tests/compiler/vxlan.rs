@@ -1,7 +1,7 @@
 //! VXLAN: which nodes are accepted, and the rows that need more than it carries.
 
 use weft_compiler::Compiler;
-use weft_compiler::internal::{ExtraInput, Uplinks, apply_extra};
+use weft_compiler::internal::{Update, Uplinks, apply_update};
 use weft_schema::internal::encryption::Step;
 use weft_schema::internal::vxlan::{ENTRY, OPTION};
 
@@ -17,7 +17,7 @@ fn with_vxlan(mut network: Network) -> Network {
 
 fn set_up(compiler: &mut Compiler, uplinks: [Option<Uplinks>; 2]) {
     for (node, uplinks) in (1..).zip(uplinks) {
-        apply_extra(compiler, ExtraInput::Uplinks(node_name(node), uplinks));
+        apply_update(compiler, Update::Uplinks(node_name(node), uplinks));
     }
     compiler.compile();
 }
@@ -99,7 +99,7 @@ fn rows_that_need_the_option_of_geneve_are_refused_with_a_reason() {
 fn with_encryption_no_packet_leaves_as_vxlan() {
     for (network, is_sent) in [(hosts(), true), (with_vxlan(hosts()), false)] {
         let mut compiler = network.compile();
-        apply_extra(&mut compiler, ExtraInput::Encryption(Step::Enforcing));
+        apply_update(&mut compiler, Update::Encryption(Step::Enforcing));
         compiler.compile();
         let flows = dump(&compiler, &node_name(1));
         assert_eq!(flows.contains("output:65000"), is_sent, "{flows}");

@@ -8,14 +8,15 @@ use std::collections::BTreeMap;
 use ipnet::IpNet;
 use uuid::Uuid;
 use weft_compiler::NodeName;
-use weft_compiler::internal::{ExtraInput, Uplinks};
+use weft_compiler::internal::{Update, Uplinks};
 use weft_schema::keys;
 
 use crate::chassis::{Answer, Facts};
 use crate::ports::Bound;
 
 use super::bound_ports::{BoundPort, Stage};
-use super::{Cluster, Effect};
+use super::tally::Tally;
+use super::{Cluster, ClusterEffect};
 
 /// The network between the nodes, as one node reports it. Sorts by MTU.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,21 +54,36 @@ impl DirectMtu {
     }
 }
 
+/// The MTUs of the cluster, in bytes.
+#[derive(Debug, Default)]
+pub(super) struct Mtus {
+    /// The `underlay` of all members.
+    pub(super) underlays: Tally<Underlay>,
+    /// Of the tunnels. 0 until it is known.
+    pub(super) tunnel: u16,
+    /// `None` unless a router uses the direct path.
+    direct: Option<DirectMtu>,
+}
+
 impl Cluster {
     pub(super) fn forget_answer(&mut self, bound: &Bound) {
         if let Some(member) = self.members.get_mut(&bound.node) {
             member.answers.remove(&bound.row);
-            self.retracted.push((bound.node.clone(), bound.row));
+            self.stale.retracted.push((bound.node.clone(), bound.row));
         }
     }
 
     /// Sets the MTU of all ports to the smallest MTU of the nodes, minus the overhead of tunnels,
     /// because any two pods may communicate. Ports on the direct path have no overhead.
     pub(super) fn set_mtu(&mut self) {
-        let Some(Underlay { mtu: underlay, .. }) = self.underlays.values().next() else {
+        let Some(Underlay { mtu: underlay, .. }) = self.mtus.underlays.values().next() else {
             return;
         };
-        let over_ipv6 = self.underlays.values().any(|underlay| underlay.is_ipv6);
+        let over_ipv6 = self
+            .mtus
+            .underlays
+            .values()
+            .any(|underlay| underlay.is_ipv6);
         let overhead = if over_ipv6 {
             keys::TUNNEL_OVERHEAD_IPV6
         } else {
@@ -81,11 +97,10 @@ impl Cluster {
             networks: networks.to_vec(),
             mtu: underlay,
         });
-        if mtu != self.mtu || direct != self.direct {
-            self.extra_inputs.push(ExtraInput::TunnelMtu(Some(mtu)));
-            self.recompile = true;
-            (self.mtu, self.direct) = (mtu, direct);
-            self.stale_answers.extend(self.bound.names().cloned());
+        if mtu != self.mtus.tunnel || direct != self.mtus.direct {
+            self.compilations.inputs.push(Update::TunnelMtu(Some(mtu)));
+            (self.mtus.tunnel, self.mtus.direct) = (mtu, direct);
+            self.stale.answers.extend(self.bound.names().cloned());
         }
     }
 
@@ -94,22 +109,22 @@ impl Cluster {
         let direct = || {
             let member = self.members.get(&self.bound.get(port)?.bound.node)?;
             let addresses = self.northbound.addressing(port)?.addresses;
-            (self.direct.as_ref()?).of(member.uplinks.as_ref(), &addresses)
+            (self.mtus.direct.as_ref()?).of(member.uplinks.as_ref(), &addresses)
         };
-        direct().unwrap_or(self.mtu)
+        direct().unwrap_or(self.mtus.tunnel)
     }
 
     /// Returns the MTU of the direct path, in bytes. `None` if no router uses that path.
     pub(crate) fn direct_mtu(&self) -> Option<u16> {
-        self.direct.as_ref().map(|it| it.mtu)
+        self.mtus.direct.as_ref().map(|it| it.mtu)
     }
 
-    pub(super) fn send_answers(&mut self, effects: &mut Vec<Effect>) {
+    pub(super) fn send_answers(&mut self, effects: &mut Vec<ClusterEffect>) {
         let mut batches: BTreeMap<NodeName, Vec<(Uuid, Option<Answer>)>> = BTreeMap::new();
-        for (node, row) in self.retracted.drain(..) {
+        for (node, row) in self.stale.retracted.drain(..) {
             batches.entry(node).or_default().push((row, None));
         }
-        let stale = std::mem::take(&mut self.stale_answers);
+        let stale = std::mem::take(&mut self.stale.answers);
         for ((node, row), claim) in stale.iter().flat_map(|port| self.ports.losers(port)) {
             let member = self.members.get(node);
             if member.is_some_and(|it| it.facts.is_some() && it.spec.charge.is_ours()) {
@@ -141,7 +156,7 @@ impl Cluster {
                 Stage::Installed(at) => Some(*at),
                 _ => None,
             };
-            let direct = self.direct.as_ref();
+            let direct = self.mtus.direct.as_ref();
             let mtu = direct.and_then(|it| it.of(member.uplinks.as_ref(), &addressing.addresses));
             // The interface may claim the port by an alias.
             let claim = self.ports.claim(&bound.node, &bound.row);
@@ -152,7 +167,7 @@ impl Cluster {
                 gateways: addressing.gateways,
                 further: addressing.further,
                 peers: addressing.peers,
-                mtu: mtu.unwrap_or(self.mtu),
+                mtu: mtu.unwrap_or(self.mtus.tunnel),
                 installed_ms,
             };
             let digest = answer.digest();
@@ -166,7 +181,7 @@ impl Cluster {
         effects.extend(
             batches
                 .into_iter()
-                .map(|(node, answers)| Effect::Answer(node, answers)),
+                .map(|(node, answers)| ClusterEffect::Answer(node, answers)),
         );
     }
 }

@@ -3,7 +3,8 @@
 
 use std::time::Instant;
 
-use weft_compiler::{Binding, Input, NodeName};
+use weft_compiler::internal::Update;
+use weft_compiler::{Binding, NodeName};
 
 use super::Cluster;
 use super::bound_ports::{BoundPort, Stage};
@@ -39,7 +40,7 @@ impl Cluster {
         let decisions = self.ports.settle();
         let installed = self.settle_targets(now);
         for refusal in decisions.refusals {
-            self.stale_answers.insert(refusal.port.clone());
+            self.stale.answers.insert(refusal.port.clone());
             let member = self.members.get_mut(&refusal.node);
             if member.is_none_or(|member| member.lines.take(1, now)) {
                 tracing::warn!(node = %refusal.node, lsp = %refusal.port, "{refusal}");
@@ -72,13 +73,14 @@ impl Cluster {
                         ofport: bound.ofport,
                         enforced_mtu: bound.enforced_mtu,
                     };
-                    self.inputs
-                        .push(Input::Binding(port.clone(), Some(binding)));
-                    self.stale_answers.insert(port.clone());
+                    self.compilations
+                        .inputs
+                        .push(Update::Binding(port.clone(), Some(binding)));
+                    self.stale.answers.insert(port.clone());
                     self.take_zone(&port, &bound);
                     let member = self.members.get(&bound.node);
                     if member.is_some_and(|member| !member.spec.charge.is_ours()) {
-                        self.reported.insert(port.clone());
+                        self.stale.of_others.insert(port.clone());
                     }
                     let stage = installed.stage_of(&port, &bound);
                     self.bound.insert(port, BoundPort { bound, stage });
@@ -92,7 +94,9 @@ impl Cluster {
                         let node = node.map(tracing::field::display);
                         tracing::info!(lsp = %port, node, "port released");
                     }
-                    self.inputs.push(Input::Binding(port.clone(), None));
+                    self.compilations
+                        .inputs
+                        .push(Update::Binding(port.clone(), None));
                     self.northbound.set_up(&port, false);
                 }
             }
@@ -106,7 +110,7 @@ impl Cluster {
                         Some(before) if before.bound == bound => before.stage,
                         _ => Stage::Bound,
                     };
-                    self.reported.insert(port.clone());
+                    self.stale.of_others.insert(port.clone());
                     self.bound.insert(port, BoundPort { bound, stage });
                 }
                 None if before.is_some() => self.northbound.set_up(&port, false),

@@ -18,8 +18,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use weft_compiler::internal::ExtraInput;
-use weft_compiler::{Input, NodeName};
+use weft_compiler::NodeName;
+use weft_compiler::internal::Update;
 use weft_inspect::Snapshot;
 use weft_inspect::internal::{
     ENCRYPTION_FAULT, EncryptionFacts, NodeEncryption, list, set_encryption,
@@ -29,7 +29,7 @@ use weft_schema::internal::encryption::{OVERHEAD, Step};
 use weft_schema::nb::NbGlobal;
 use weft_schema::{RowId, Table as _};
 
-use super::{Cluster, Link};
+use super::{Cluster, ClusterEffect, Duty, Link};
 use crate::chassis::Readiness;
 use crate::examination::{Hearing, Peers};
 
@@ -55,16 +55,6 @@ pub(super) struct Encryption {
     /// Nodes that may have another [`Duty`] now.
     touched: BTreeSet<NodeName>,
     has_new_peers: bool,
-}
-
-/// What the tasks of a node have to do for encryption.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Duty {
-    pub(crate) node: NodeName,
-    /// The step to record. `None` while the node lacks its flows.
-    pub(crate) step: Option<Step>,
-    /// True if the node sends encrypted probes.
-    pub(crate) probes: bool,
 }
 
 impl Encryption {
@@ -95,9 +85,9 @@ impl Encryption {
     }
 
     /// Notes the inputs of a compilation.
-    pub(super) fn compiles(&mut self, inputs: &[Input]) {
+    pub(super) fn compiles(&mut self, inputs: &[Update]) {
         self.has_new_peers |=
-            self.is_wanted && inputs.iter().any(|it| matches!(it, Input::Node(..)));
+            self.is_wanted && inputs.iter().any(|it| matches!(it, Update::Node(..)));
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -154,15 +144,15 @@ impl Encryption {
 }
 
 impl Cluster {
-    /// Takes what a node's database shows about encryption. It takes effect with the next event.
-    pub(crate) fn set_readiness(&mut self, node: &NodeName, readiness: Readiness) {
+    /// Takes what a node's database shows about encryption.
+    pub(super) fn set_readiness(&mut self, node: &NodeName, readiness: Readiness) {
         if self.members.get(node).is_some() {
             self.encryption.set_readiness(node, readiness);
         }
     }
 
     /// Takes the result of a node's probes.
-    pub(crate) fn set_hearing(&mut self, node: &NodeName, hearing: Hearing) {
+    pub(super) fn set_hearing(&mut self, node: &NodeName, hearing: Hearing) {
         if self.encryption.readiness(node).has_guard {
             self.encryption.hearings.insert(node.clone(), hearing);
             self.encryption.touch(node);
@@ -172,7 +162,7 @@ impl Cluster {
     /// Takes the next step if it is due, and passes it to the compiler.
     pub(super) fn step_encryption(&mut self, now: Instant) {
         let (nodes, state) = (self.members.len(), &mut self.encryption);
-        if !self.has_stopped_waiting || self.unreported.len() == nodes {
+        if !self.start.has_stopped_waiting || self.start.unreported.len() == nodes {
             return;
         }
         // Remembered, because no port counts as installed for a moment when the MTU changes.
@@ -183,7 +173,7 @@ impl Cluster {
             Some(_) => state.is_wanted,
         });
         let has_turned = std::mem::replace(&mut state.is_wanted, is_wanted) != is_wanted;
-        let is_compiled = state.is_compiling && self.generation >= state.since;
+        let is_compiled = state.is_compiling && self.compilations.generation >= state.since;
         if has_turned || is_compiled {
             state.is_compiling &= !is_compiled;
             state.has_new_peers = true;
@@ -205,10 +195,10 @@ impl Cluster {
         state.step = Some(step);
         if before != step {
             tracing::info!(is_wanted, "encryption of tunnels: {}", step.word());
-            state.since = self.generation + 1 + u64::from(self.compiling);
+            state.since =
+                self.compilations.generation + 1 + u64::from(self.compilations.is_running);
             state.is_compiling = true;
-            self.extra_inputs.push(ExtraInput::Encryption(step));
-            self.recompile = true;
+            self.compilations.inputs.push(Update::Encryption(step));
         }
     }
 
@@ -232,27 +222,29 @@ impl Cluster {
         if is_on { OVERHEAD } else { 0 }
     }
 
-    /// Returns the nodes to probe, if they have changed since the last call.
-    pub(crate) fn take_peers(&mut self) -> Option<Peers> {
-        std::mem::take(&mut self.encryption.has_new_peers).then(|| {
+    /// Returns the nodes to probe and the duties of this controller's nodes, as far as they may
+    /// have changed.
+    pub(super) fn assign_encryption(&mut self) -> Vec<ClusterEffect> {
+        let mut effects = Vec::new();
+        if std::mem::take(&mut self.encryption.has_new_peers) {
             let all = self.members.iter().filter(|_| self.encryption.is_wanted);
             let all =
                 all.filter_map(|(name, it)| Some((name.clone(), it.compiled.as_ref()?.encap_ip)));
-            Peers {
+            effects.push(ClusterEffect::Peers(Peers {
                 nodes: all.collect(),
                 is_urgent: self.encryption.step == Some(Step::Preparing),
-            }
-        })
-    }
-
-    /// Returns the duties of this controller's nodes that may have changed since the last call.
-    pub(crate) fn take_duties(&mut self) -> Vec<Duty> {
-        let touched = std::mem::take(&mut self.encryption.touched).into_iter();
-        let duties = Vec::from_iter(touched.filter_map(|node| self.duty_of(node)));
-        for duty in duties.iter().filter(|duty| !duty.probes) {
-            self.encryption.hearings.remove(&duty.node);
+            }));
         }
-        duties
+        for node in std::mem::take(&mut self.encryption.touched) {
+            let Some(duty) = self.duty_of(node) else {
+                continue;
+            };
+            if !duty.probes {
+                self.encryption.hearings.remove(&duty.node);
+            }
+            effects.push(ClusterEffect::Duty(duty));
+        }
+        effects
     }
 
     fn duty_of(&self, node: NodeName) -> Option<Duty> {
@@ -266,7 +258,8 @@ impl Cluster {
         let has_heard = probes && state.hearings.get(&node).is_some_and(|it| it.is_complete);
         // A step that was reverted before its compilation changes no flow.
         let needed = state.since.min(member.wanted).max(1);
-        let has_flows = self.generation >= state.since && member.acknowledged >= needed;
+        let has_flows =
+            self.compilations.generation >= state.since && member.acknowledged >= needed;
         let step = match state.step? {
             Step::Preparing if has_heard => Step::Prepared,
             step => step,

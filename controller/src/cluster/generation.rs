@@ -6,12 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use weft_compiler::internal::Update;
 use weft_compiler::{NodeDelta, NodeName};
 
-use crate::northbound::Stamp;
+use crate::northbound::{Progress, Stamp};
 
 use super::bound_ports::Stage;
-use super::{Cluster, Effect, Link, Now};
+use super::{Cluster, ClusterEffect, Link, Now};
 
 /// An `nb_cfg`, and the generation that each node still has to acknowledge for it.
 #[derive(Clone, Debug)]
@@ -20,28 +21,63 @@ pub(super) struct Goal {
     pub(super) wanted: BTreeMap<NodeName, u64>,
 }
 
+/// The inputs of the next compilation, and the nodes that lack the results of earlier ones.
+#[derive(Debug, Default)]
+pub(super) struct Compilations {
+    pub(super) inputs: Vec<Update>,
+    /// True if a compilation is needed even without inputs.
+    pub(super) is_due: bool,
+    pub(super) is_running: bool,
+    /// Number of compilations so far.
+    pub(super) generation: u64,
+    /// Nodes of this controller that have not acknowledged their last generation, or have got none.
+    pub(super) behind: BTreeSet<NodeName>,
+    /// Those of them that have got none. Each compilation looks at these, but not at the others,
+    /// which may be thousands while switches are filled.
+    pub(super) unserved: BTreeSet<NodeName>,
+}
+
+/// The values of `nb_cfg` on their way to `sb_cfg` and `hv_cfg`.
+#[derive(Debug, Default)]
+pub(super) struct Goals {
+    pub(super) progress: Progress,
+    /// The `nb_cfg` of the running compilation.
+    compiling: Option<i64>,
+    /// The `nb_cfg` that nodes are acknowledging.
+    pub(super) reaching: Option<Goal>,
+    /// The latest `nb_cfg`, which follows it.
+    pub(super) next: Option<Goal>,
+    /// True if this controller has taken over nodes since the last goal.
+    pub(super) is_due: bool,
+    /// The latest `nb_cfg` that all nodes of this controller have acknowledged.
+    pub(super) reached: Option<i64>,
+    /// The latest one that the nodes of all other controllers have acknowledged. `None` or
+    /// `i64::MAX` if there is no other controller.
+    pub(super) others: Option<i64>,
+}
+
 impl Cluster {
-    pub(super) fn start_compilation(&mut self, effects: &mut Vec<Effect>) {
+    pub(super) fn start_compilation(&mut self, effects: &mut Vec<ClusterEffect>) {
         let goal = self.northbound.nb_cfg();
         let is_goal_new = goal.is_some_and(|cfg| self.is_awaited(cfg));
-        if self.compiling
-            || !self.nb_known
-            || self.held
-            || (self.inputs.is_empty() && !self.recompile && !is_goal_new)
+        if self.compilations.is_running
+            || !self.start.is_read
+            || self.start.is_held
+            || (self.compilations.inputs.is_empty() && !self.compilations.is_due && !is_goal_new)
         {
             return;
         }
-        if !self.is_filled || !self.has_stopped_waiting && !self.members.is_empty() {
+        if !self.start.is_filled || !self.start.has_stopped_waiting && !self.members.is_empty() {
             return;
         }
-        self.compiling = true;
+        self.compilations.is_running = true;
         self.zones.begin();
-        self.recompile = false;
-        self.compiling_cfg = goal;
+        self.compilations.is_due = false;
+        self.goals.compiling = goal;
         // A node that is not released is unserved.
         let mut uncompiled = self.bound.take_uncompiled();
         uncompiled.append(&mut self.targets.take_uncompiled());
-        for name in uncompiled.union(&self.unserved) {
+        for name in uncompiled.union(&self.compilations.unserved) {
             let Some(member) = self.members.get_mut(name) else {
                 continue;
             };
@@ -54,23 +90,25 @@ impl Cluster {
                 self.targets.compile(name);
             }
         }
-        self.encryption.compiles(&self.inputs);
-        effects.push(Effect::Compile(std::mem::take(&mut self.inputs)));
+        self.encryption.compiles(&self.compilations.inputs);
+        effects.push(ClusterEffect::Compile(std::mem::take(
+            &mut self.compilations.inputs,
+        )));
     }
 
     pub(super) fn compiled(
         &mut self,
         mut deltas: BTreeMap<NodeName, NodeDelta>,
         now: Now,
-        effects: &mut Vec<Effect>,
+        effects: &mut Vec<ClusterEffect>,
     ) {
-        self.compiling = false;
-        self.generation += 1;
+        self.compilations.is_running = false;
+        self.compilations.generation += 1;
         let mut stale_zones = self.zones.take_stale();
         let affected = deltas
             .keys()
             .chain(stale_zones.keys())
-            .chain(&self.unserved);
+            .chain(&self.compilations.unserved);
         for name in &BTreeSet::from_iter(affected.cloned()) {
             let member = self.members.get_mut(name);
             let Some(member) = member.filter(|member| member.spec.charge.is_ours()) else {
@@ -83,12 +121,12 @@ impl Cluster {
                 continue;
             }
             if member.released {
-                member.wanted = self.generation;
-                self.behind.insert(name.clone());
-                self.unserved.remove(name);
+                member.wanted = self.compilations.generation;
+                self.compilations.behind.insert(name.clone());
+                self.compilations.unserved.remove(name);
             }
-            let generation = member.released.then_some(self.generation);
-            effects.push(Effect::Deliver(
+            let generation = member.released.then_some(self.compilations.generation);
+            effects.push(ClusterEffect::Deliver(
                 name.clone(),
                 delta.unwrap_or_default(),
                 stale_zones,
@@ -113,19 +151,19 @@ impl Cluster {
             self.install_ports(&node, now.epoch_ms);
         }
         self.compiled_targets(now.epoch_ms);
-        if let Some(cfg) = self.compiling_cfg.take()
+        if let Some(cfg) = self.goals.compiling.take()
             && self.is_awaited(cfg)
         {
-            self.is_goal_due = false;
-            self.progress.sb_cfg = Some(Stamp {
+            self.goals.is_due = false;
+            self.goals.progress.sb_cfg = Some(Stamp {
                 cfg,
                 at_ms: signed(now.epoch_ms),
             });
             let wanted = |name: &NodeName| Some((name.clone(), self.members.get(name)?.wanted));
-            let wanted = self.behind.iter().filter_map(wanted).collect();
+            let wanted = self.compilations.behind.iter().filter_map(wanted).collect();
             // The current goal is completed first. Otherwise a client that increments nb_cfg often
             // would delay all others.
-            self.next_goal = Some(Goal { cfg, wanted });
+            self.goals.next = Some(Goal { cfg, wanted });
         }
     }
 
@@ -135,14 +173,14 @@ impl Cluster {
         let member = member.filter(|member| member.spec.charge.is_ours());
         let lacks = |wanted: u64| member.is_some_and(|it| it.acknowledged < wanted.max(1));
         match member.is_some_and(|member| lacks(member.wanted)) {
-            true => self.behind.insert(name.clone()),
-            false => self.behind.remove(name),
+            true => self.compilations.behind.insert(name.clone()),
+            false => self.compilations.behind.remove(name),
         };
         match member.is_some_and(|member| member.wanted == 0) {
-            true => self.unserved.insert(name.clone()),
-            false => self.unserved.remove(name),
+            true => self.compilations.unserved.insert(name.clone()),
+            false => self.compilations.unserved.remove(name),
         };
-        for goal in [&mut self.reaching, &mut self.next_goal]
+        for goal in [&mut self.goals.reaching, &mut self.goals.next]
             .into_iter()
             .flatten()
         {
@@ -154,32 +192,36 @@ impl Cluster {
 
     /// Returns whether clients may wait until the nodes have this `nb_cfg`.
     fn is_awaited(&self, cfg: i64) -> bool {
-        let compiled = self.progress.sb_cfg;
-        self.is_goal_due || compiled.is_none_or(|stamp| stamp.cfg != cfg)
+        let compiled = self.goals.progress.sb_cfg;
+        self.goals.is_due || compiled.is_none_or(|stamp| stamp.cfg != cfg)
     }
 
     pub(super) fn reach_goal(&mut self, now: Now) {
         loop {
-            if self.reaching.is_none() {
-                self.reaching = self.next_goal.take();
+            if self.goals.reaching.is_none() {
+                self.goals.reaching = self.goals.next.take();
             }
-            let Some(goal) = &self.reaching else { return };
+            let Some(goal) = &self.goals.reaching else {
+                return;
+            };
             let mut members = goal.wanted.keys().filter_map(|name| self.members.get(name));
             let waiting =
                 members.any(|member| member.link == Link::Up || member.is_expected(now.instant));
             if waiting {
                 return;
             }
-            self.reached = Some(goal.cfg);
-            self.reaching = None;
+            self.goals.reached = Some(goal.cfg);
+            self.goals.reaching = None;
         }
     }
 
     /// Sets `hv_cfg` to the lowest value of all controllers.
     pub(super) fn follow_nodes(&mut self, now: Now) {
-        let Some(reached) = self.reached else { return };
-        let before = self.progress.hv_cfg.map(|stamp| stamp.cfg);
-        let cfg = match self.others {
+        let Some(reached) = self.goals.reached else {
+            return;
+        };
+        let before = self.goals.progress.hv_cfg.map(|stamp| stamp.cfg);
+        let cfg = match self.goals.others {
             None | Some(i64::MAX) => reached,
             // Never less than before: a controller that has just started reports a low value,
             // although its nodes have more.
@@ -187,7 +229,7 @@ impl Cluster {
         };
         if before != Some(cfg) {
             let at_ms = signed(now.epoch_ms);
-            self.progress.hv_cfg = Some(Stamp { cfg, at_ms });
+            self.goals.progress.hv_cfg = Some(Stamp { cfg, at_ms });
         }
     }
 }

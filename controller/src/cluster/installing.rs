@@ -24,14 +24,14 @@ impl Cluster {
             } else {
                 self.bound.set_stage(&port, Stage::Installed(epoch_ms));
                 self.northbound.set_up(&port, true);
-                self.stale_answers.insert(port);
+                self.stale.answers.insert(port);
             }
         }
     }
 
     /// Updates the ports of nodes that other controllers keep, from the rows of their interfaces.
     pub(super) fn install_others(&mut self, epoch_ms: u64) {
-        for port in std::mem::take(&mut self.reported) {
+        for port in std::mem::take(&mut self.stale.of_others) {
             let Some(BoundPort { bound, stage }) = self.bound.get(&port) else {
                 continue;
             };

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use weft_compiler::internal::ExtraInput;
+use weft_compiler::internal::Update;
 use weft_compiler::{Binding, NodeName};
 use weft_inspect::Snapshot;
 use weft_inspect::internal::{Migration, set_migrations};
@@ -49,12 +49,11 @@ impl Cluster {
                 ofport: it.ofport,
                 enforced_mtu: it.enforced_mtu,
             });
-            let input = ExtraInput::Target(Arc::clone(&port), binding);
-            self.extra_inputs.push(input);
-            self.recompile = true;
-            self.stale_answers.insert(Arc::clone(&port));
+            let input = Update::Target(Arc::clone(&port), binding);
+            self.compilations.inputs.push(input);
+            self.stale.answers.insert(Arc::clone(&port));
             // The new holder may be installed already.
-            self.unsettled.insert(Arc::clone(&port));
+            self.stale.up.insert(Arc::clone(&port));
             let Some(bound) = target else { continue };
             if self.is_binding_logged(&bound.node, now) {
                 tracing::info!(
@@ -92,7 +91,7 @@ impl Cluster {
         for port in self.targets.acknowledged(node, member.acknowledged) {
             if !member.refused.contains(&port) {
                 self.targets.set_stage(&port, Stage::Installed(epoch_ms));
-                self.stale_answers.insert(port);
+                self.stale.answers.insert(port);
             }
         }
     }

@@ -8,12 +8,21 @@
 //! A localnet port can be on many nodes, so it has no holder. A false report of a node affects only
 //! its own pods.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use weft_compiler::{NodeName, Ofport};
 
-use super::{Cluster, Effect};
+use super::{Cluster, ClusterEffect};
+use crate::chassis::Localnets;
+
+/// The list of localnet ports, as far as it was sent to the nodes.
+#[derive(Debug, Default)]
+pub(super) struct SentLocalnets {
+    last: Option<Arc<Localnets>>,
+    /// Nodes that have not got that list since their sessions started.
+    pub(super) lacking: BTreeSet<NodeName>,
+}
 
 impl Cluster {
     /// Passes changed patch ports of a node to the compiler.
@@ -33,15 +42,15 @@ impl Cluster {
 
     /// Sends the localnet ports to nodes that do not have the current list. Waits until the whole
     /// northbound database is read, so that no patch port is removed by mistake.
-    pub(super) fn send_localnets(&mut self, effects: &mut Vec<Effect>) {
-        if !self.nb_known || self.held || !self.is_filled {
+    pub(super) fn send_localnets(&mut self, effects: &mut Vec<ClusterEffect>) {
+        if !self.start.is_read || self.start.is_held || !self.start.is_filled {
             return;
         }
         let localnets = self.northbound.localnets();
-        if self.localnets.replace(localnets.clone()).as_ref() != Some(localnets) {
-            self.without_localnets.extend(self.members.keys().cloned());
+        if self.localnets.last.replace(localnets.clone()).as_ref() != Some(localnets) {
+            self.localnets.lacking.extend(self.members.keys().cloned());
         }
-        let nodes = std::mem::take(&mut self.without_localnets).into_iter();
-        effects.extend(nodes.map(|name| Effect::Localnets(name, localnets.clone())));
+        let nodes = std::mem::take(&mut self.localnets.lacking).into_iter();
+        effects.extend(nodes.map(|name| ClusterEffect::Localnets(name, localnets.clone())));
     }
 }

@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use weft_compiler::{Input, NodeName};
+use weft_compiler::NodeName;
+use weft_compiler::internal::Update;
 
 use super::Cluster;
 use crate::ports::Bound;
@@ -64,7 +65,8 @@ impl Cluster {
             Some(interfaces) => interfaces.get(node).map(|bound| bound.ofport),
             None => (self.members.get(node)).and_then(|it| it.plugs.get(port).copied()),
         };
-        self.inputs
-            .push(Input::Plug(node.clone(), port.clone(), ofport));
+        self.compilations
+            .inputs
+            .push(Update::Plug(node.clone(), port.clone(), ofport));
     }
 }

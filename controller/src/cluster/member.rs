@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use uuid::Uuid;
-use weft_compiler::internal::Uplinks;
-use weft_compiler::{Input, Node, NodeName, Ofport};
+use weft_compiler::internal::{Update, Uplinks};
+use weft_compiler::{Node, NodeName, Ofport};
 use weft_untrusted::Allowance;
 
 use crate::chassis::{Facts, Offer, Readiness};
@@ -15,7 +15,7 @@ use crate::ports::{Claim, ClaimChanges};
 
 use super::answers::Underlay;
 use super::identity::ReportedIdentity;
-use super::{Cluster, Effect, Link};
+use super::{Cluster, ClusterEffect, Link};
 
 #[derive(Debug)]
 pub(super) struct Member {
@@ -73,7 +73,12 @@ pub(super) struct Attempts {
 }
 
 impl Cluster {
-    pub(super) fn set_nodes(&mut self, nodes: Nodes, now: Instant, effects: &mut Vec<Effect>) {
+    pub(super) fn set_nodes(
+        &mut self,
+        nodes: Nodes,
+        now: Instant,
+        effects: &mut Vec<ClusterEffect>,
+    ) {
         let gone: Vec<NodeName> = self
             .members
             .keys()
@@ -87,23 +92,27 @@ impl Cluster {
             self.set_uplinks(&name, None);
             self.set_readiness(&name, Readiness::default());
             if let Some(mut member) = self.members.remove(&name) {
-                self.expected.set(&mut member.expected_by, None);
-                self.underlays.set(&mut member.underlay, None);
+                self.start.expected.set(&mut member.expected_by, None);
+                self.mtus.underlays.set(&mut member.underlay, None);
                 if !member.spec.charge.is_ours() {
                     // A later node of the same name may belong to this controller.
-                    self.inputs.push(Input::Kept(name.clone(), true));
+                    self.compilations
+                        .inputs
+                        .push(Update::Kept(name.clone(), true));
                 }
             }
             self.note_progress(&name);
-            self.unreported.remove(&name);
-            self.without_localnets.remove(&name);
+            self.start.unreported.remove(&name);
+            self.localnets.lacking.remove(&name);
             self.unclaimed.mark_dirty(&name);
             self.memory.mark_dirty(&name);
             self.identities.leave(&name);
             self.zones.forget(&name);
             self.ports.set_claims(&name, &BTreeMap::new());
-            self.inputs.push(Input::Node(name.clone(), None));
-            effects.push(Effect::Stop(name));
+            self.compilations
+                .inputs
+                .push(Update::Node(name.clone(), None));
+            effects.push(ClusterEffect::Stop(name));
         }
         for (name, spec) in nodes {
             self.identities.join(&name, spec.addresses());
@@ -124,12 +133,14 @@ impl Cluster {
                 None => {
                     tracing::info!(node = %name, ovsdb = %spec.ovsdb, "node joined");
                     if !spec.charge.is_ours() {
-                        self.inputs.push(Input::Kept(name.clone(), false));
+                        self.compilations
+                            .inputs
+                            .push(Update::Kept(name.clone(), false));
                     }
                     self.members.insert(name.clone(), Member::new(spec.clone()));
-                    self.unreported.insert(name.clone());
+                    self.start.unreported.insert(name.clone());
                     self.expect(&name, now);
-                    effects.push(Effect::Start(name, spec));
+                    effects.push(ClusterEffect::Start(name, spec));
                 }
             }
         }
@@ -137,19 +148,17 @@ impl Cluster {
     }
 
     /// Restarts the sessions with all nodes that this controller keeps. Their flows stay compiled.
-    pub(crate) fn restart_own_sessions(&mut self, now: Instant) -> Vec<Effect> {
+    pub(super) fn restart_own_sessions(&mut self, now: Instant, effects: &mut Vec<ClusterEffect>) {
         let own = self
             .members
             .iter()
             .filter(|(_, it)| it.spec.charge.is_ours());
         let own: Vec<NodeName> = own.map(|(name, _)| name.clone()).collect();
-        let mut effects = Vec::new();
         for name in own {
-            self.restart_sessions(&name, now, &mut effects);
+            self.restart_sessions(&name, now, effects);
             self.assume(&name);
         }
-        self.update_trust(None, now, &mut effects);
-        effects
+        self.update_trust(None, now, effects);
     }
 
     /// Handles a change of the controller that keeps a node.
@@ -158,18 +167,25 @@ impl Cluster {
             return;
         };
         let is_ours = member.spec.charge.is_ours();
-        self.inputs.push(Input::Kept(name.clone(), is_ours));
+        self.compilations
+            .inputs
+            .push(Update::Kept(name.clone(), is_ours));
         if is_ours {
             // The progress of all nodes must be determined again, since it includes this node now.
-            (self.reached, self.reaching, self.next_goal) = (None, None, None);
-            self.is_goal_due = true;
+            (self.goals.reached, self.goals.reaching, self.goals.next) = (None, None, None);
+            self.goals.is_due = true;
             self.take_zones_of(name);
         }
     }
 
     /// Restarts the sessions with a node. They read all flows of its switch, and compare them with
     /// the compiled ones.
-    fn restart_sessions(&mut self, name: &NodeName, now: Instant, effects: &mut Vec<Effect>) {
+    fn restart_sessions(
+        &mut self,
+        name: &NodeName,
+        now: Instant,
+        effects: &mut Vec<ClusterEffect>,
+    ) {
         let Some(member) = self.members.get_mut(name) else {
             return;
         };
@@ -183,10 +199,10 @@ impl Cluster {
         member.link = Link::Down;
         member.attempts = Attempts::default();
         member.answers.clear();
-        effects.push(Effect::Stop(name.clone()));
-        effects.push(Effect::Start(name.clone(), member.spec.clone()));
+        effects.push(ClusterEffect::Stop(name.clone()));
+        effects.push(ClusterEffect::Start(name.clone(), member.spec.clone()));
         let its = self.bound.on_node(name).chain(self.targets.on_node(name));
-        self.stale_answers.extend(its.map(|(port, _)| port.clone()));
+        self.stale.answers.extend(its.map(|(port, _)| port.clone()));
         self.accept_ports(name, &refused);
         self.expect(name, now);
     }
@@ -195,9 +211,9 @@ impl Cluster {
     fn expect(&mut self, name: &NodeName, now: Instant) {
         if let Some(member) = self.members.get_mut(name) {
             let by = now + FIRST_REPORT_TIMEOUT;
-            self.expected.set(&mut member.expected_by, Some(by));
+            self.start.expected.set(&mut member.expected_by, Some(by));
         }
-        self.without_localnets.insert(name.clone());
+        self.localnets.lacking.insert(name.clone());
         self.note_progress(name);
     }
 
@@ -214,7 +230,7 @@ impl Cluster {
                 *withheld = Some(all);
                 if !is_ours {
                     let ports = self.bound.on_node(name).map(|(port, _)| port.clone());
-                    self.reported.extend(ports);
+                    self.stale.of_others.extend(ports);
                 }
             }
             (ClaimChanges::Some(changes), Some(withheld)) => {
@@ -228,7 +244,7 @@ impl Cluster {
                     if let Some(Claim { iface_id, .. }) = claim.as_ref().filter(|_| !is_ours) {
                         let port = self.ports.port_of(iface_id);
                         let nested = self.nested.children(port);
-                        self.reported.extend(nested.chain([port]).cloned());
+                        self.stale.of_others.extend(nested.chain([port]).cloned());
                     }
                     self.ports.set_claim(name, row, claim);
                 }
@@ -241,7 +257,7 @@ impl Cluster {
         name: &NodeName,
         facts: Arc<Facts>,
         now: Instant,
-        effects: &mut Vec<Effect>,
+        effects: &mut Vec<ClusterEffect>,
     ) {
         let Some(member) = self.members.get_mut(name) else {
             return;
@@ -254,7 +270,7 @@ impl Cluster {
             self.memory.mark_dirty(name);
         }
         if member.facts.replace(facts).is_none() {
-            self.unreported.remove(name);
+            self.start.unreported.remove(name);
             self.unclaimed.mark_dirty(name);
         }
         member.has_reported = true;
@@ -267,7 +283,7 @@ impl Cluster {
         &mut self,
         reporter: Option<&NodeName>,
         now: Instant,
-        effects: &mut Vec<Effect>,
+        effects: &mut Vec<ClusterEffect>,
     ) {
         let are_all_evaluated = self.identities.needs_all();
         for (node, conflict) in self.identities.settle() {
@@ -293,18 +309,20 @@ impl Cluster {
     }
 
     /// Treats a node as absent, and writes nothing to it.
-    fn exclude(&mut self, name: &NodeName, effects: &mut Vec<Effect>) {
+    fn exclude(&mut self, name: &NodeName, effects: &mut Vec<ClusterEffect>) {
         let Some(member) = self.members.get_mut(name) else {
             return;
         };
-        self.underlays.set(&mut member.underlay, None);
+        self.mtus.underlays.set(&mut member.underlay, None);
         if std::mem::take(&mut member.is_trusted) {
-            effects.push(Effect::Believe(name.clone(), false));
+            effects.push(ClusterEffect::Believe(name.clone(), false));
         }
         let used = self.ports.take_claims(name);
         member.withheld.get_or_insert(used);
         if member.compiled.take().is_some() {
-            self.inputs.push(Input::Node(name.clone(), None));
+            self.compilations
+                .inputs
+                .push(Update::Node(name.clone(), None));
         }
         self.set_plugs(name, &BTreeMap::new());
         self.set_system_id(name, None);
@@ -315,12 +333,14 @@ impl Cluster {
             && member.system_id != id
         {
             member.system_id.clone_from(&id);
-            self.inputs.push(Input::SystemId(name.clone(), id));
+            self.compilations
+                .inputs
+                .push(Update::SystemId(name.clone(), id));
         }
     }
 
     /// Uses what a node reports.
-    fn accept(&mut self, name: &NodeName, now: Instant, effects: &mut Vec<Effect>) {
+    fn accept(&mut self, name: &NodeName, now: Instant, effects: &mut Vec<ClusterEffect>) {
         let Some(member) = self.members.get_mut(name) else {
             return;
         };
@@ -330,7 +350,7 @@ impl Cluster {
         if let Some(claims) = member.withheld.take() {
             self.ports.set_claims(name, &claims);
         }
-        (self.underlays).set(&mut member.underlay, Some(Underlay::of(&facts)));
+        (self.mtus.underlays).set(&mut member.underlay, Some(Underlay::of(&facts)));
         let node = match (facts.encap_ip, facts.tunnel) {
             (Some(encap_ip), Some(tunnel_ofport)) => Some(Node {
                 encap_ip,
@@ -350,22 +370,24 @@ impl Cluster {
             && member.bridge.as_ref() != Some(bridge)
             && is_ours
         {
-            effects.push(Effect::Dial(name.clone(), bridge.clone()));
+            effects.push(ClusterEffect::Dial(name.clone(), bridge.clone()));
         }
         member.bridge = bridge;
         // Not for the node of another controller, which writes to it.
         if !std::mem::replace(&mut member.is_trusted, true) && is_ours {
-            effects.push(Effect::Believe(name.clone(), true));
+            effects.push(ClusterEffect::Believe(name.clone(), true));
         }
         // The compiler has dropped the node's flows, but its session still has them.
         let returns = member.released && member.compiled.is_none() && node.is_some();
         if member.compiled != node {
             member.compiled.clone_from(&node);
-            self.inputs.push(Input::Node(name.clone(), node));
+            self.compilations
+                .inputs
+                .push(Update::Node(name.clone(), node));
         }
         // The first report may contain no input for the compiler, but a compilation is needed to
         // release the node.
-        self.recompile |= is_ours && !member.released && member.compiled.is_some();
+        self.compilations.is_due |= is_ours && !member.released && member.compiled.is_some();
         self.set_plugs(name, &facts.plugs);
         self.withdraw_assumed_id(name, facts.system_id.as_ref());
         self.set_system_id(name, facts.system_id.clone());

@@ -49,7 +49,7 @@ impl Memory {
 
 impl Cluster {
     /// Replaces what a node offers. The next event stores it.
-    pub(crate) fn set_offer(&mut self, node: &NodeName, offer: Offer) {
+    pub(super) fn set_offer(&mut self, node: &NodeName, offer: Offer) {
         if let Some(member) = self.members.get_mut(node) {
             member.offer = Some(offer);
             self.memory.mark_dirty(node);
@@ -66,7 +66,7 @@ impl Cluster {
         let stored = self
             .northbound
             .global_ids()
-            .filter(|_| self.has_stopped_waiting)?;
+            .filter(|_| self.start.has_stopped_waiting)?;
         if !std::mem::replace(&mut self.memory.is_swept, true) {
             let names = stored.keys().filter_map(|it| it.strip_prefix(NODE_RECORD));
             self.memory.dirty.extend(names.map(NodeName::from));

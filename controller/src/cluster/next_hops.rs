@@ -12,9 +12,7 @@ use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 use weft_compiler::NodeName;
-use weft_compiler::internal::bfd_row;
 use weft_ovsdb::Operation;
-use weft_schema::internal::ExtraChange;
 use weft_schema::{Table as _, nb};
 
 use super::Cluster;
@@ -34,14 +32,38 @@ pub(super) struct NextHops {
 }
 
 impl NextHops {
-    pub(super) fn set_row(&mut self, change: &ExtraChange) {
-        match change.row.as_ref().and_then(|it| it.typed()) {
-            Some(row) => {
-                self.rows.insert(change.uuid, row);
-                self.stale.insert(change.uuid);
-            }
-            None => drop(self.rows.remove(&change.uuid)),
+    pub(super) fn set_row(&mut self, uuid: Uuid, row: Option<&nb::Bfd>) {
+        self.rows.remove(&uuid);
+        if let Some(row) = row {
+            self.rows.insert(uuid, row.clone());
+            self.stale.insert(uuid);
         }
+    }
+
+    /// Takes the nodes of the rows that a compilation has changed.
+    pub(super) fn set_nodes(&mut self, changes: BTreeMap<Uuid, Option<Vec<NodeName>>>) {
+        for (row, nodes) in changes {
+            self.stale.insert(row);
+            match nodes {
+                Some(nodes) => self.nodes.insert(row, nodes),
+                None => self.nodes.remove(&row),
+            };
+        }
+    }
+
+    /// Notes that the session with a node's database has begun or ended.
+    pub(super) fn set_watching(&mut self, node: NodeName, is_connected: bool) {
+        self.touch(&node);
+        match is_connected {
+            true => drop(self.up.entry(node).or_default()),
+            false => drop(self.up.remove(&node)),
+        }
+    }
+
+    /// Replaces the rows whose sessions are up on a node.
+    pub(super) fn set_up(&mut self, node: NodeName, rows: BTreeSet<Uuid>) {
+        self.touch(&node);
+        self.up.insert(node, Some(rows));
     }
 
     /// Notes that the session with a node's switch has begun.
@@ -90,44 +112,6 @@ impl NextHops {
 }
 
 impl Cluster {
-    /// Takes the nodes of the rows that a compilation has changed.
-    pub(crate) fn set_next_hops(&mut self, changes: BTreeMap<Uuid, Option<Vec<NodeName>>>) {
-        for (row, nodes) in changes {
-            self.next_hops.stale.insert(row);
-            match nodes {
-                Some(nodes) => self.next_hops.nodes.insert(row, nodes),
-                None => self.next_hops.nodes.remove(&row),
-            };
-        }
-    }
-
-    /// Notes that the session with a node's database has begun or ended. Returns whether a row may
-    /// have to be written.
-    pub(crate) fn set_watching(&mut self, node: &NodeName, is_connected: bool) -> bool {
-        let all = &mut self.next_hops;
-        match is_connected {
-            true => drop(all.up.entry(node.clone()).or_default()),
-            false => drop(all.up.remove(node)),
-        }
-        all.touch(node);
-        !all.stale.is_empty()
-    }
-
-    /// Takes the verdicts about next hops out of those of a node. Returns whether a row may have to
-    /// be written.
-    pub(crate) fn take_next_hop_verdicts(
-        &mut self,
-        node: &NodeName,
-        verdicts: &mut BTreeMap<NodeName, bool>,
-    ) -> bool {
-        let own = verdicts.extract_if(.., |watched, _| bfd_row(watched).is_some());
-        let up = own.filter(|it| it.1).filter_map(|it| bfd_row(&it.0));
-        let all = &mut self.next_hops;
-        all.up.insert(node.clone(), Some(up.collect()));
-        all.touch(node);
-        !all.stale.is_empty()
-    }
-
     pub(super) fn write_next_hops(&mut self, now: Instant) -> Vec<Operation> {
         self.next_hops.recovering.retain(|_, end| *end > now);
         let is_pending = |node: &NodeName| self.members.get(node).is_some_and(|it| it.is_pending());

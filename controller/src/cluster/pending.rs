@@ -9,24 +9,12 @@
 
 use weft_compiler::NodeName;
 
-use super::Cluster;
 use super::member::Member;
-
-/// A change of the attempts to reach a node. [`Event::Link`](super::Event::Link) ends that of its
-/// switch.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Attempt {
-    /// The node's sessions have started.
-    Began,
-    /// Its database cannot be reached or read.
-    DatabaseFailed,
-    /// Its switch answers, and waits for its turn to be read.
-    SwitchQueued,
-}
+use super::{Attempt, Cluster};
 
 impl Cluster {
-    /// Notes a change of a node's attempts. It takes effect with the next event.
-    pub(crate) fn note_attempt(&mut self, node: &NodeName, attempt: Attempt) {
+    /// Notes a change of a node's attempts.
+    pub(super) fn note_attempt(&mut self, node: &NodeName, attempt: Attempt) {
         let Some(Member { attempts, .. }) = self.members.get_mut(node) else {
             return;
         };

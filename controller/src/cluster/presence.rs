@@ -43,7 +43,7 @@ impl Cluster {
             .northbound
             .hv_cfg()
             .into_iter()
-            .chain(self.progress.hv_cfg);
+            .chain(self.goals.progress.hv_cfg);
         stamps.find(|it| it.cfg == cfg).map(|it| it.at_ms)
     }
 
@@ -54,16 +54,20 @@ impl Cluster {
 
     /// Returns whether a node has yet to acknowledge its last generation.
     pub(crate) fn is_behind(&self, node: &NodeName) -> bool {
-        self.behind.contains(node)
+        self.compilations.behind.contains(node)
     }
 
     /// Returns whether the start is over: all nodes have reported or failed, and the rows are
     /// compiled unless they have no network.
     pub(crate) fn has_started(&self, now: Instant) -> bool {
-        if self.is_filled {
-            return self.generation > 0;
+        if self.start.is_filled {
+            return self.compilations.generation > 0;
         }
-        let mut silent = self.unreported.iter().filter_map(|it| self.members.get(it));
-        self.nb_known && !self.held && !silent.any(|member| member.is_expected(now))
+        let mut silent = self
+            .start
+            .unreported
+            .iter()
+            .filter_map(|it| self.members.get(it));
+        self.start.is_read && !self.start.is_held && !silent.any(|member| member.is_expected(now))
     }
 }

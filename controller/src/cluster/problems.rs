@@ -24,7 +24,7 @@ impl Cluster {
                 message: printable(refusal, MESSAGE_MAX),
             });
         }
-        let unwritten = self.write_error.iter();
+        let unwritten = self.writing.error.iter();
         let unwritten =
             unwritten.map(|error| format!("the controller cannot write to it: {error}"));
         for message in unwritten.chain(self.northbound.problems()) {

@@ -7,33 +7,56 @@
 //!
 //! Must not: assume anything about a node that has reported.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
 use uuid::Uuid;
-use weft_compiler::internal::Uplinks;
-use weft_compiler::{Input, Node, NodeName, Ofport, pipeline};
+use weft_compiler::internal::{Update, Uplinks};
+use weft_compiler::{Node, NodeName, Ofport, pipeline};
 
 use super::Cluster;
 use super::answers::Underlay;
 use super::memory::Record;
+use super::tally::Tally;
 use crate::chassis::SMALLEST_MTU;
 use crate::ports::{Claim, Requested};
+
+/// What the first compilation waits for.
+#[derive(Debug, Default)]
+pub(super) struct Start {
+    /// True once the northbound database was read.
+    pub(super) is_read: bool,
+    /// See [`Cluster::hold`].
+    pub(super) is_held: bool,
+    /// True once the northbound database has its contents: it has contained a network, a client has
+    /// set `nb_cfg`, or the hold has ended.
+    pub(super) is_filled: bool,
+    /// False while the first compilation waits for nodes that have not reported yet.
+    pub(super) has_stopped_waiting: bool,
+    /// Nodes that have never reported.
+    pub(super) unreported: BTreeSet<NodeName>,
+    /// The `expected_by` of all members.
+    pub(super) expected: Tally<Instant>,
+}
 
 impl Cluster {
     /// Ends the wait for the first reports, once all nodes have reported or failed.
     pub(super) fn stop_waiting(&mut self, now: Instant) {
-        let is_known = self.nb_known && self.is_filled && !self.held;
-        if self.has_stopped_waiting || !is_known || self.members.is_empty() {
+        let is_known = self.start.is_read && self.start.is_filled && !self.start.is_held;
+        if self.start.has_stopped_waiting || !is_known || self.members.is_empty() {
             return;
         }
-        let mut silent = self.unreported.iter().filter_map(|it| self.members.get(it));
+        let mut silent = self
+            .start
+            .unreported
+            .iter()
+            .filter_map(|it| self.members.get(it));
         if silent.any(|member| member.is_expected(now)) {
             return;
         }
-        self.has_stopped_waiting = true;
-        for (name, wanted) in self.ports.requested_by_each(&self.unreported) {
+        self.start.has_stopped_waiting = true;
+        for (name, wanted) in self.ports.requested_by_each(&self.start.unreported) {
             self.assume_ports(&name, wanted);
         }
     }
@@ -41,7 +64,7 @@ impl Cluster {
     /// Passes the assumed state of a node to the compiler, if the node has not reported and the
     /// wait is over.
     pub(super) fn assume(&mut self, name: &NodeName) {
-        if self.has_stopped_waiting && self.unreported.contains(name) {
+        if self.start.has_stopped_waiting && self.start.unreported.contains(name) {
             self.assume_ports(name, self.ports.requested_by(name));
         }
     }
@@ -97,7 +120,9 @@ impl Cluster {
             tunnel_ofport: ofport,
         };
         member.compiled = Some(node.clone());
-        self.inputs.push(Input::Node(name.clone(), Some(node)));
+        self.compilations
+            .inputs
+            .push(Update::Node(name.clone(), Some(node)));
         self.set_uplinks(name, Some(Uplinks::Unknown));
         if let Some(record) = record {
             self.assume_record(name, record, ofport);
@@ -120,7 +145,9 @@ impl Cluster {
                 mtu: record.underlay_mtu.max(SMALLEST_MTU),
                 is_ipv6: record.encap_ip.is_ipv6(),
             };
-            self.underlays.set(&mut member.underlay, Some(underlay));
+            self.mtus
+                .underlays
+                .set(&mut member.underlay, Some(underlay));
             member.offer.get_or_insert(record.offer);
         }
     }
@@ -132,9 +159,9 @@ impl Cluster {
                 .get(node)
                 .is_some_and(|it| it.system_id.as_ref() == id)
         };
-        if self.has_stopped_waiting
+        if self.start.has_stopped_waiting
             && !has_it(reporter)
-            && let Some(silent) = self.unreported.iter().find(|it| has_it(it)).cloned()
+            && let Some(silent) = self.start.unreported.iter().find(|it| has_it(it)).cloned()
         {
             self.set_system_id(&silent, None);
         }

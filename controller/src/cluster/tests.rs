@@ -1,16 +1,21 @@
 //! How nodes are treated while the database or other nodes are not known yet, and when controllers
 //! share them.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use weft_compiler::internal::Update;
+use weft_compiler::{NodeDelta, Ofport};
 use weft_ovsdb::{Datum, Remote, Row, RowChange};
 use weft_schema::Table;
+use weft_schema::internal::encryption::Step;
 use weft_schema::nb::{LogicalSwitch, LogicalSwitchPort, NbGlobal};
 
 use super::*;
-use crate::nodes::Keeper;
-use crate::ports::Claim;
+use crate::chassis::Facts;
+use crate::nodes::{Keeper, NodeSpec, Nodes};
+use crate::ports::{Claim, ClaimChanges};
 use crate::visits::VISITS;
 
 mod encryption;
@@ -19,6 +24,10 @@ mod encryption;
 struct Bench {
     cluster: Cluster,
     now: Now,
+    /// The step of encryption in the last compilation that had one.
+    step: Step,
+    /// The last duty of each node.
+    duties: BTreeMap<NodeName, Duty>,
 }
 
 impl Bench {
@@ -26,24 +35,37 @@ impl Bench {
     fn new(nodes: &[&str]) -> Bench {
         let mut bench = Bench {
             cluster: Cluster::default(),
+            step: Step::Plain,
+            duties: BTreeMap::new(),
             now: Now {
                 instant: Instant::now(),
                 epoch_ms: 1,
             },
         };
-        bench.handle(Event::Nodes(nodes_at(nodes, "192.0.2")));
+        bench.handle(ClusterEvent::Nodes(nodes_at(nodes, "192.0.2")));
         bench
     }
 
-    fn handle(&mut self, event: Event) -> Vec<Effect> {
-        self.cluster.handle(event, self.now)
+    fn handle(&mut self, event: ClusterEvent) -> Vec<ClusterEffect> {
+        let mut effects = self.cluster.step(event, self.now);
+        for effect in effects.extract_if(.., |it| matches!(it, ClusterEffect::Duty(_))) {
+            if let ClusterEffect::Duty(duty) = effect {
+                self.duties.insert(duty.node.clone(), duty);
+            }
+        }
+        for input in inputs(&effects).into_iter().flatten() {
+            if let Update::Encryption(step) = input {
+                self.step = *step;
+            }
+        }
+        effects
     }
 
-    fn rows(&mut self, rows: Vec<RowChange>) -> Vec<Effect> {
-        self.handle(Event::Northbound(weft_ovsdb::Event::Snapshot(rows)))
+    fn rows(&mut self, rows: Vec<RowChange>) -> Vec<ClusterEffect> {
+        self.handle(ClusterEvent::Northbound(weft_ovsdb::Event::Snapshot(rows)))
     }
 
-    fn reports(&mut self, node: &str, encap_ip: Option<&str>) -> Vec<Effect> {
+    fn reports(&mut self, node: &str, encap_ip: Option<&str>) -> Vec<ClusterEffect> {
         self.reports_ports(node, encap_ip, BTreeMap::new(), false)
     }
 
@@ -54,12 +76,11 @@ impl Bench {
         encap_ip: Option<&str>,
         mut claims: BTreeMap<Uuid, Claim>,
         is_installed: bool,
-    ) -> Vec<Effect> {
+    ) -> Vec<ClusterEffect> {
         for claim in claims.values_mut() {
             claim.is_installed = is_installed;
         }
         let facts = Facts {
-            claims,
             bridge: "br-int".to_owned(),
             bridge_ready: true,
             encap_ip: encap_ip.map(address),
@@ -67,15 +88,19 @@ impl Bench {
             underlay_mtu: 1500,
             ..Facts::default()
         };
-        self.handle(Event::Facts(node.into(), Arc::new(facts)))
+        self.handle(ClusterEvent::Facts(
+            node.into(),
+            Arc::new(facts),
+            ClaimChanges::All(claims),
+        ))
     }
 
     /// Ends the running compilation without changes. Returns the generation that is sent to each
     /// node.
     fn compiled(&mut self) -> BTreeMap<String, Option<u64>> {
-        let effects = self.handle(Event::Compiled(BTreeMap::new()));
+        let effects = self.handle(ClusterEvent::Compiled(BTreeMap::new()));
         let delivered = effects.into_iter().filter_map(|effect| match effect {
-            Effect::Deliver(node, _, _, generation) => Some((node.to_string(), generation)),
+            ClusterEffect::Deliver(node, _, _, generation) => Some((node.to_string(), generation)),
             _ => None,
         });
         delivered.collect()
@@ -121,9 +146,9 @@ fn network() -> Vec<RowChange> {
     ]
 }
 
-fn inputs(effects: &[Effect]) -> Option<&Vec<Input>> {
+fn inputs(effects: &[ClusterEffect]) -> Option<&Vec<Update>> {
     effects.iter().find_map(|effect| match effect {
-        Effect::Compile(inputs) => Some(inputs),
+        ClusterEffect::Compile(inputs) => Some(inputs),
         _ => None,
     })
 }
@@ -134,11 +159,11 @@ fn an_empty_database_removes_no_flow_from_a_node() {
     let mut effects = bench.rows(Vec::new());
     effects.extend(bench.reports("n1", Some("192.0.2.1")));
     bench.now.instant += Duration::from_secs(60);
-    effects.extend(bench.handle(Event::Tick));
-    let is_felt = |effect: &Effect| {
+    effects.extend(bench.handle(ClusterEvent::Tick));
+    let is_felt = |effect: &ClusterEffect| {
         matches!(
             effect,
-            Effect::Compile(_) | Effect::Deliver(..) | Effect::Localnets(..)
+            ClusterEffect::Compile(_) | ClusterEffect::Deliver(..) | ClusterEffect::Localnets(..)
         )
     };
     assert!(!effects.iter().any(is_felt), "{effects:?}");
@@ -147,7 +172,7 @@ fn an_empty_database_removes_no_flow_from_a_node() {
     assert!(
         effects
             .iter()
-            .any(|effect| matches!(effect, Effect::Localnets(..)))
+            .any(|effect| matches!(effect, ClusterEffect::Localnets(..)))
     );
 }
 
@@ -159,11 +184,11 @@ fn a_node_that_does_not_report_in_time_is_assumed_to_have_its_requested_ports() 
     assert!(inputs(&effects).is_none(), "the wait for n2 is not over");
     let until = bench.cluster.deadline(bench.now.instant);
     bench.now.instant = until.expect("a deadline for n2");
-    let effects = bench.handle(Event::Tick);
+    let effects = bench.handle(ClusterEvent::Tick);
     let inputs = inputs(&effects).expect("a compilation");
-    let is_there = |input: &Input| matches!(input, Input::Node(name, Some(node)) if name.as_str() == "n2" && node.encap_ip == address("192.0.2.2"));
+    let is_there = |input: &Update| matches!(input, Update::Node(name, Some(node)) if name.as_str() == "n2" && node.encap_ip == address("192.0.2.2"));
     assert!(inputs.iter().any(is_there), "{inputs:?}");
-    let has_port = |input: &Input| matches!(input, Input::Binding(port, Some(binding)) if &**port == "p2" && binding.node.as_str() == "n2");
+    let has_port = |input: &Update| matches!(input, Update::Binding(port, Some(binding)) if &**port == "p2" && binding.node.as_str() == "n2");
     assert!(inputs.iter().any(has_port), "{inputs:?}");
     // A generation is sent to the node that has reported, and not to the other one.
     let generations = bench.compiled();
@@ -177,7 +202,7 @@ fn nothing_is_assumed_or_acknowledged_for_a_node_that_waits_for_the_controller()
     let mut bench = Bench::new(&["n1", "n2"]);
     let [n1, n2] = ["n1", "n2"].map(NodeName::from);
     for node in [&n1, &n2] {
-        bench.cluster.note_attempt(node, Attempt::Began);
+        bench.handle(ClusterEvent::Attempt(node.clone(), Attempt::Began));
     }
     let mut rows = network();
     rows.push(row(NbGlobal::NAME, 3, Row::new().with("nb_cfg", 70)));
@@ -185,15 +210,15 @@ fn nothing_is_assumed_or_acknowledged_for_a_node_that_waits_for_the_controller()
     bench.now.instant += Duration::from_secs(600);
     let effects = bench.reports("n1", Some("192.0.2.1"));
     assert!(inputs(&effects).is_none(), "n2 was not dialled yet");
-    bench.cluster.note_attempt(&n2, Attempt::DatabaseFailed);
-    assert!(inputs(&bench.handle(Event::Tick)).is_some());
+    let failed = ClusterEvent::Attempt(n2.clone(), Attempt::DatabaseFailed);
+    assert!(inputs(&bench.handle(failed)).is_some());
     bench.compiled();
     assert!(bench.cluster.is_pending(&n1) && !bench.cluster.is_pending(&n2));
     assert_eq!(bench.cluster.progress()[1], None, "n1 has no flows");
-    bench.handle(Event::Link(n1.clone(), Link::Down));
+    bench.handle(ClusterEvent::Link(n1.clone(), Link::Down));
     assert_eq!(bench.cluster.progress()[1], Some(70));
     assert!(!bench.cluster.is_pending(&n1));
-    bench.cluster.note_attempt(&n1, Attempt::SwitchQueued);
+    bench.handle(ClusterEvent::Attempt(n1.clone(), Attempt::SwitchQueued));
     assert!(bench.cluster.is_pending(&n1));
     // Without an address its switch is never dialled.
     bench.reports("n1", None);
@@ -209,12 +234,12 @@ fn a_node_that_returns_during_a_compilation_does_not_get_an_empty_set_of_flows()
     // Its address disappears, and returns before the compilation without it has ended.
     assert!(inputs(&bench.reports("n1", None)).is_some());
     let effects = bench.reports("n1", Some("192.0.2.1"));
-    let starts = |effect: &Effect| matches!(effect, Effect::Start(..));
+    let starts = |effect: &ClusterEffect| matches!(effect, ClusterEffect::Start(..));
     assert!(effects.iter().any(starts), "{effects:?}");
     assert_eq!(bench.compiled().get("n1").copied().flatten(), None);
     // It reports again, and gets flows of its own.
     bench.reports("n1", Some("192.0.2.1"));
-    while bench.cluster.compiling {
+    while bench.cluster.compilations.is_running {
         if let Some(Some(generation)) = bench.compiled().get("n1") {
             assert!(*generation > 2);
             return;
@@ -229,23 +254,27 @@ fn another_switch_under_a_nodes_name_is_not_changed_before_it_reports() {
     bench.rows(network());
     bench.reports("n1", Some("192.0.2.1"));
     bench.compiled();
-    let changes_node =
-        |effect: &Effect| matches!(effect, Effect::Believe(_, true) | Effect::Dial(..));
-    let mut effects = bench.handle(Event::Nodes(nodes_at(&["n1"], "198.51.100")));
-    effects.extend(bench.handle(Event::Tick));
+    let changes_node = |effect: &ClusterEffect| {
+        matches!(
+            effect,
+            ClusterEffect::Believe(_, true) | ClusterEffect::Dial(..)
+        )
+    };
+    let mut effects = bench.handle(ClusterEvent::Nodes(nodes_at(&["n1"], "198.51.100")));
+    effects.extend(bench.handle(ClusterEvent::Tick));
     assert!(!effects.iter().any(changes_node), "{effects:?}");
     let effects = bench.reports("n1", Some("192.0.2.1"));
     assert!(effects.iter().any(changes_node), "{effects:?}");
 }
 
 /// Two nodes. The first is kept by this controller, the second by `second`.
-fn shared(second: Keeper) -> Event {
+fn shared(second: Keeper) -> ClusterEvent {
     let mut nodes = nodes_at(&["n1", "n2"], "192.0.2");
     for (node, keeper) in [("n1", Keeper::Since(3)), ("n2", second)] {
         let node = nodes.get_mut(&NodeName::from(node));
         node.expect("it was created above").charge = keeper;
     }
-    Event::Nodes(nodes)
+    ClusterEvent::Nodes(nodes)
 }
 
 #[test]
@@ -253,11 +282,11 @@ fn the_node_of_another_controller_is_only_read_until_this_one_takes_it_over() {
     let mut bench = Bench::new(&[]);
     bench.handle(shared(Keeper::Others));
     bench.rows(network());
-    let of_n2 = |effect: &&Effect| match effect {
-        Effect::Believe(node, _)
-        | Effect::Dial(node, _)
-        | Effect::Answer(node, _)
-        | Effect::Deliver(node, ..) => node.as_str() == "n2",
+    let of_n2 = |effect: &&ClusterEffect| match effect {
+        ClusterEffect::Believe(node, _)
+        | ClusterEffect::Dial(node, _)
+        | ClusterEffect::Answer(node, _)
+        | ClusterEffect::Deliver(node, ..) => node.as_str() == "n2",
         _ => false,
     };
     let claim = Claim {
@@ -269,27 +298,26 @@ fn the_node_of_another_controller_is_only_read_until_this_one_takes_it_over() {
         is_installed: false,
     };
     let claims = BTreeMap::from([(Uuid::from_u128(7), claim)]);
-    let is_up = |effect: &Effect| match effect {
-        Effect::Write(operations) => format!("{operations:?}").contains("\"up\": true"),
+    let is_up = |effect: &ClusterEffect| match effect {
+        ClusterEffect::Write(operations) => format!("{operations:?}").contains("\"up\": true"),
         _ => false,
     };
     let mut effects = bench.reports("n1", Some("192.0.2.1"));
     effects.extend(bench.reports_ports("n2", Some("192.0.2.2"), claims.clone(), false));
     assert!(!effects.iter().any(is_up), "{effects:?}");
-    let has_port = |input: &Input| matches!(input, Input::Binding(_, Some(binding)) if binding.node.as_str() == "n2");
+    let has_port = |input: &Update| matches!(input, Update::Binding(_, Some(binding)) if binding.node.as_str() == "n2");
     let compiled = inputs(&effects).expect("other nodes reach its ports");
     assert!(compiled.iter().any(has_port), "{compiled:?}");
-    effects.extend(bench.handle(Event::Compiled(BTreeMap::new())));
+    effects.extend(bench.handle(ClusterEvent::Compiled(BTreeMap::new())));
     effects.extend(bench.reports_ports("n2", Some("192.0.2.2"), claims.clone(), true));
     assert_eq!(effects.iter().find(of_n2).map(|it| format!("{it:?}")), None);
     assert!(effects.iter().any(is_up), "{effects:?}");
 
     let mut effects = bench.handle(shared(Keeper::Since(4)));
     effects.extend(bench.reports_ports("n2", Some("192.0.2.2"), claims, true));
-    let believes =
-        |effect: &Effect| matches!(effect, Effect::Believe(node, true) if node.as_str() == "n2");
+    let believes = |effect: &ClusterEffect| matches!(effect, ClusterEffect::Believe(node, true) if node.as_str() == "n2");
     assert!(effects.iter().any(believes), "{effects:?}");
-    while bench.cluster.compiling {
+    while bench.cluster.compilations.is_running {
         if let Some(Some(_)) = bench.compiled().get("n2") {
             return;
         }
@@ -300,7 +328,7 @@ fn the_node_of_another_controller_is_only_read_until_this_one_takes_it_over() {
 #[test]
 fn the_progress_of_all_nodes_is_that_of_the_slowest_controller() {
     let mut bench = Bench::new(&[]);
-    bench.handle(Event::Others(0));
+    bench.handle(ClusterEvent::Others(0));
     bench.handle(shared(Keeper::Others));
     let mut rows = network();
     let global = Row::new().with("nb_cfg", 70);
@@ -308,33 +336,33 @@ fn the_progress_of_all_nodes_is_that_of_the_slowest_controller() {
     bench.rows(rows);
     bench.reports("n1", Some("192.0.2.1"));
     bench.reports("n2", Some("192.0.2.2"));
-    while bench.cluster.compiling {
+    while bench.cluster.compilations.is_running {
         bench.compiled();
     }
-    bench.handle(Event::Link("n1".into(), Link::Up));
+    bench.handle(ClusterEvent::Link("n1".into(), Link::Up));
     assert_eq!(
         bench.cluster.progress()[1],
         None,
         "n1 has acknowledged nothing"
     );
     let generation = bench.cluster.generation();
-    bench.handle(Event::Acknowledged("n1".into(), generation));
+    bench.handle(ClusterEvent::Acknowledged("n1".into(), generation));
     // The value of the others, and the resulting one, which never decreases.
     for (others, all) in [(0, 0), (60, 60), (0, 60), (90, 70), (i64::MAX, 70)] {
-        bench.handle(Event::Others(others));
+        bench.handle(ClusterEvent::Others(others));
         let expected = [Some(70), Some(70), Some(all)];
         assert_eq!(bench.cluster.progress(), expected, "{others}");
     }
     // The other controller ends. Its node has acknowledged nothing to this one yet.
     bench.handle(shared(Keeper::Since(4)));
     bench.reports("n2", Some("192.0.2.2"));
-    while bench.cluster.compiling {
+    while bench.cluster.compilations.is_running {
         bench.compiled();
     }
     assert_eq!(bench.cluster.progress(), [Some(70), None, Some(70)]);
-    bench.handle(Event::Link("n2".into(), Link::Up));
+    bench.handle(ClusterEvent::Link("n2".into(), Link::Up));
     let generation = bench.cluster.generation();
-    bench.handle(Event::Acknowledged("n2".into(), generation));
+    bench.handle(ClusterEvent::Acknowledged("n2".into(), generation));
     assert_eq!(bench.cluster.progress()[1], Some(70));
 }
 
@@ -421,29 +449,41 @@ fn an_event_visits_only_the_ports_that_it_changes() {
         bench.reports("n2", Some("192.0.2.2"));
         bench.compiled();
         let generation = bench.cluster.generation();
-        bench.handle(Event::Acknowledged("n1".into(), generation));
+        bench.handle(ClusterEvent::Acknowledged("n1".into(), generation));
         let others = usize::from(others);
         assert_eq!(bench.cluster.port_counts(), (others, others));
 
         let mut visits = Vec::new();
-        let mut count = |bench: &mut Bench, event: Event| {
+        let mut count = |bench: &mut Bench, event: ClusterEvent| {
             let before = VISITS.get();
             bench.handle(event);
             visits.push(VISITS.get() - before);
         };
-        count(&mut bench, Event::Tick);
-        count(&mut bench, Event::Acknowledged("n1".into(), generation));
+        count(&mut bench, ClusterEvent::Tick);
+        count(
+            &mut bench,
+            ClusterEvent::Acknowledged("n1".into(), generation),
+        );
         // One more port is bound, compiled, acknowledged, refused and accepted.
         bench.reports_ports("n2", Some("192.0.2.2"), late_claim, false);
-        count(&mut bench, Event::Compiled(BTreeMap::new()));
+        count(&mut bench, ClusterEvent::Compiled(BTreeMap::new()));
         let generation = bench.cluster.generation();
-        count(&mut bench, Event::Acknowledged("n2".into(), generation));
+        count(
+            &mut bench,
+            ClusterEvent::Acknowledged("n2".into(), generation),
+        );
         assert_eq!(bench.cluster.port_counts(), (others + 1, others + 1));
         let refused = BTreeSet::from(["p1".into()]);
-        count(&mut bench, Event::Refused("n2".into(), refused));
-        count(&mut bench, Event::Acknowledged("n2".into(), generation + 1));
+        count(&mut bench, ClusterEvent::Refused("n2".into(), refused));
+        count(
+            &mut bench,
+            ClusterEvent::Acknowledged("n2".into(), generation + 1),
+        );
         assert_eq!(bench.cluster.port_counts(), (others + 1, others));
-        count(&mut bench, Event::Refused("n2".into(), BTreeSet::new()));
+        count(
+            &mut bench,
+            ClusterEvent::Refused("n2".into(), BTreeSet::new()),
+        );
         assert_eq!(bench.cluster.port_counts(), (others + 1, others + 1));
         visits
     };
@@ -464,7 +504,7 @@ fn a_new_pod_visits_no_other_node_and_no_other_port_of_its_node() {
         let node = NodeName::from("n1");
         nodes.get_mut(&node).expect("the first node").charge = charge;
         let mut bench = Bench::new(&[]);
-        bench.handle(Event::Nodes(nodes));
+        bench.handle(ClusterEvent::Nodes(nodes));
         let (mut rows, claims) = numbered(10..10 + u16::from(others));
         rows.extend(network());
         bench.rows(rows);
@@ -475,24 +515,24 @@ fn a_new_pod_visits_no_other_node_and_no_other_port_of_its_node() {
         bench.compiled();
         // The switches of the other nodes are still being filled.
         for name in names.iter().take(filled) {
-            bench.handle(Event::Acknowledged(name.as_str().into(), 1));
+            bench.handle(ClusterEvent::Acknowledged(name.as_str().into(), 1));
         }
         let member = bench.cluster.members.get(&node).expect("a member");
         let facts = member.facts.clone().expect("it has reported");
         let report = |bench: &mut Bench, claim| {
             let changes = ClaimChanges::Some(vec![(Uuid::from_u128(1), claim)]);
-            (bench.cluster).handle_report(&node, facts.clone(), changes, bench.now);
-            while bench.cluster.compiling {
+            bench.handle(ClusterEvent::Facts(node.clone(), facts.clone(), changes));
+            while bench.cluster.compilations.is_running {
                 bench.compiled();
             }
             let generation = bench.cluster.generation();
-            bench.handle(Event::Acknowledged(node.clone(), generation));
+            bench.handle(ClusterEvent::Acknowledged(node.clone(), generation));
             bench.cluster.port_counts().1 - usize::from(others)
         };
 
         let before = VISITS.get();
         let (row, claim) = numbered(1..2);
-        bench.handle(Event::Northbound(weft_ovsdb::Event::Changes(row)));
+        bench.handle(ClusterEvent::Northbound(weft_ovsdb::Event::Changes(row)));
         let mut claim = claim.into_values().next().expect("a claim");
         let is_ours = charge.is_ours();
         assert_eq!(
@@ -532,7 +572,7 @@ fn claims_that_change_while_their_node_is_not_trusted_are_used_afterwards() {
             system_id: Some(id.into()),
             ..Facts::default()
         });
-        (bench.cluster).handle_report(&"n1".into(), facts, claims, bench.now);
+        bench.handle(ClusterEvent::Facts("n1".into(), facts, claims));
         let bound = bench.cluster.ports.bindings().map(|(port, _)| &**port);
         assert_eq!(Vec::from_iter(bound), expected);
     }
@@ -549,7 +589,7 @@ fn invalid_rows_are_logged_once_each_at_a_limited_rate() {
         assert_eq!(count(), 100);
         while let Some(due) = bench.cluster.deadline(bench.now.instant) {
             bench.now.instant = due;
-            bench.handle(Event::Tick);
+            bench.handle(ClusterEvent::Tick);
         }
     });
     assert_eq!(count(), 250);
@@ -565,9 +605,10 @@ fn the_compiler_knows_a_system_id_only_while_its_node_is_trusted() {
             system_id: Some(id.into()),
             ..Facts::default()
         };
-        let effects = bench.handle(Event::Facts("n1".into(), Arc::new(facts)));
+        let claims = ClaimChanges::All(BTreeMap::new());
+        let effects = bench.handle(ClusterEvent::Facts("n1".into(), Arc::new(facts), claims));
         let is_it =
-            |input: &Input| matches!(input, Input::SystemId(_, id) if id.as_deref() == expected);
+            |input: &Update| matches!(input, Update::SystemId(_, id) if id.as_deref() == expected);
         assert!(
             inputs(&effects).is_some_and(|inputs| inputs.iter().any(is_it)),
             "{effects:?}"
@@ -582,7 +623,10 @@ fn nb_cfg_timestamp_is_the_time_before_the_compilation() {
     bench.now.epoch_ms = 500;
     bench.rows(vec![row(NbGlobal::NAME, 3, Row::new().with("nb_cfg", 70))]);
     bench.now.epoch_ms = 600;
-    let effects = format!("{:?}", bench.handle(Event::Compiled(BTreeMap::new())));
+    let effects = format!(
+        "{:?}",
+        bench.handle(ClusterEvent::Compiled(BTreeMap::new()))
+    );
     for column in [r#""nb_cfg_timestamp": 500"#, r#""sb_cfg_timestamp": 600"#] {
         assert!(effects.contains(column), "{effects}");
     }
@@ -598,9 +642,9 @@ fn restarted_sessions_give_the_compiler_nothing_to_discard_or_compile() {
     let mut effects = Vec::new();
     // At the start of a pause, and at its end.
     for _ in 0..2 {
-        effects.extend(bench.cluster.restart_own_sessions(bench.now.instant));
+        effects.extend(bench.handle(ClusterEvent::Restart));
         bench.now.instant += Duration::from_secs(600);
-        effects.extend(bench.handle(Event::Tick));
+        effects.extend(bench.handle(ClusterEvent::Tick));
     }
     effects.extend(bench.reports("n1", Some("192.0.2.1")));
     assert_eq!(inputs(&effects).map(Vec::len), Some(0), "{effects:?}");

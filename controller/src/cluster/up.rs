@@ -14,7 +14,6 @@ use weft_compiler::NodeName;
 
 use super::Cluster;
 use super::bound_ports::Stage;
-use crate::northbound::ParentChanges;
 
 /// Ports that are `up` according to their rows, but not claimed yet.
 #[derive(Debug, Default)]
@@ -58,7 +57,7 @@ impl Unclaimed {
 impl Cluster {
     /// Corrects `up` in new rows, and in those of unclaimed ports once their nodes have reported.
     pub(super) fn settle_up(&mut self) {
-        for port in std::mem::take(&mut self.unsettled) {
+        for port in std::mem::take(&mut self.stale.up) {
             let is_up = self.northbound.is_up(&port) == Some(true);
             match self.bound.get(&port).map(|port| port.stage) {
                 Some(Stage::Installed(_)) if !is_up => self.northbound.set_up(&port, true),
@@ -73,8 +72,8 @@ impl Cluster {
             }
         }
         let is_decided = |node: Option<&NodeName>| match node {
-            Some(node) => !self.unreported.contains(node),
-            None => self.unreported.is_empty(),
+            Some(node) => !self.start.unreported.contains(node),
+            None => self.start.unreported.is_empty(),
         };
         for (node, ports) in self.unclaimed.take_decided(is_decided) {
             for port in ports {
@@ -91,7 +90,7 @@ impl Cluster {
     }
 
     /// Takes virtual ports with the parents that announce them. A node reports only its own ports.
-    pub(crate) fn set_virtual_parents(&mut self, node: &NodeName, all: Vec<(Uuid, Uuid)>) {
+    pub(super) fn set_virtual_parents(&mut self, node: &NodeName, all: Vec<(Uuid, Uuid)>) {
         let is_local = |name: &str| {
             self.bound
                 .get(name)
@@ -100,10 +99,5 @@ impl Cluster {
         for pair in all {
             self.northbound.set_virtual_parent(pair, is_local);
         }
-    }
-
-    /// Returns the virtual ports that have changed their parent since the last call.
-    pub(crate) fn take_virtual_parents(&mut self) -> ParentChanges {
-        self.northbound.take_virtual_parents()
     }
 }

@@ -5,23 +5,22 @@
 //! no subnet of a node.
 
 use weft_compiler::NodeName;
-use weft_compiler::internal::{ExtraInput, Uplinks};
+use weft_compiler::internal::{Update, Uplinks};
 
 use super::Cluster;
 
 impl Cluster {
-    /// Replaces the uplinks of a node. The next event starts their compilation.
-    pub(crate) fn set_uplinks(&mut self, name: &NodeName, uplinks: Option<Uplinks>) {
+    /// Replaces the uplinks of a node.
+    pub(super) fn set_uplinks(&mut self, name: &NodeName, uplinks: Option<Uplinks>) {
         if let Some(member) = self.members.get_mut(name)
             && member.uplinks != uplinks
         {
             member.uplinks.clone_from(&uplinks);
-            let input = ExtraInput::Uplinks(name.clone(), uplinks);
-            self.extra_inputs.push(input);
-            self.recompile = true;
+            let input = Update::Uplinks(name.clone(), uplinks);
+            self.compilations.inputs.push(input);
             // The MTU of the node's ports depends on its direct path.
             let ports = self.bound.on_node(name).map(|(port, _)| port.clone());
-            self.stale_answers.extend(ports);
+            self.stale.answers.extend(ports);
         }
     }
 }

@@ -3,28 +3,36 @@
 
 use std::time::{Duration, Instant};
 
-use weft_compiler::internal::ExtraInput;
-use weft_compiler::{Input, NodeName};
+use weft_compiler::NodeName;
+use weft_compiler::internal::Update;
 use weft_schema::health_check::Endpoint;
+use weft_schema::internal::RowUpdate;
 
 use crate::turn::Turn;
 
-use super::{Cluster, Effect};
+use super::{Cluster, ClusterEffect};
+
+/// The state of the write-back.
+#[derive(Debug, Default)]
+pub(super) struct Writing {
+    pub(super) turn: Turn,
+    /// Error of the last transaction, while it has to be repeated.
+    pub(super) error: Option<String>,
+}
 
 impl Cluster {
     pub(super) fn northbound_spoke(&mut self, event: weft_ovsdb::Event) {
         let is_snapshot = matches!(event, weft_ovsdb::Event::Snapshot(_));
-        let update = self.northbound.apply(event);
-        self.inputs
-            .extend(update.changes.into_iter().map(Input::Nb));
-        for change in self.northbound.take_extra_changes() {
-            self.next_hops.set_row(&change);
-            self.extra_inputs.push(ExtraInput::Nb(change));
-            self.recompile = true;
+        let update = self.northbound.apply_event(event);
+        for change in update.changes {
+            if let RowUpdate::Bfd(uuid, row) = &change {
+                self.next_hops.set_row(*uuid, row.as_deref());
+            }
+            self.compilations.inputs.push(Update::Nb(change));
         }
         for (port, terms) in update.terms {
             if terms.is_some() {
-                self.unsettled.insert(port.clone());
+                self.stale.up.insert(port.clone());
             }
             if let Some(holder) = self.ports.holder(&port)
                 && self.ports.terms(&port) != terms.as_ref()
@@ -38,17 +46,17 @@ impl Cluster {
         }
         for (port, parent) in update.nested {
             if parent.is_some() {
-                self.unsettled.insert(port.clone());
+                self.stale.up.insert(port.clone());
             }
             self.nested.set(&port, parent);
         }
-        self.stale_answers.extend(update.answers);
-        self.nb_known |= is_snapshot;
+        self.stale.answers.extend(update.answers);
+        self.start.is_read |= is_snapshot;
         // A database without a file is empty after a reboot, until a client fills it. If a client
         // has set nb_cfg, an empty database is intended.
         let was_used = self.northbound.nb_cfg().is_some_and(|cfg| cfg != 0);
-        self.is_filled |= was_used || !self.northbound.is_bare();
-        if is_snapshot && !self.is_filled && !self.held {
+        self.start.is_filled |= was_used || !self.northbound.is_bare();
+        if is_snapshot && !self.start.is_filled && !self.start.is_held {
             tracing::info!(
                 "the northbound database has no network yet; nodes keep their flows until it does"
             );
@@ -69,24 +77,24 @@ impl Cluster {
         if let Err(error) = &outcome {
             tracing::warn!(%error, "writing to the northbound database failed; retrying");
         }
-        self.write_error = outcome.err();
-        self.writing = Turn::ended(now, self.write_error.as_ref().map(|_| WRITE_PAUSE));
+        self.writing.error = outcome.err();
+        self.writing.turn = Turn::ended(now, self.writing.error.as_ref().map(|_| WRITE_PAUSE));
     }
 
-    pub(super) fn write_back(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        if !self.writing.is_free(now) {
+    pub(super) fn write_back(&mut self, now: Instant, effects: &mut Vec<ClusterEffect>) {
+        if !self.writing.turn.is_free(now) {
             return;
         }
-        self.writing = Turn::Free;
-        let mut operations = self.northbound.write_back(&self.progress);
+        self.writing.turn = Turn::Free;
+        let mut operations = self.northbound.write_back(&self.goals.progress);
         operations.extend(self.restore_ipsec());
         operations.extend(self.write_next_hops(now));
         operations.extend(self.write_records());
         if operations.is_empty() {
-            self.write_error = None;
+            self.writing.error = None;
         } else {
-            self.writing = Turn::InFlight;
-            effects.push(Effect::Write(operations));
+            self.writing.turn = Turn::InFlight;
+            effects.push(ClusterEffect::Write(operations));
         }
     }
 }

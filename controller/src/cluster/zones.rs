@@ -112,7 +112,7 @@ impl Zones {
 impl Cluster {
     /// Adds a port that was bound to an interface.
     pub(super) fn take_zone(&mut self, port: &Arc<str>, bound: &Bound) {
-        if self.unreported.contains(&bound.node) {
+        if self.start.unreported.contains(&bound.node) {
             return;
         }
         let claim = self.ports.claim(&bound.node, &bound.row);

@@ -6,10 +6,11 @@
 use std::time::Instant;
 
 use weft_compiler::NodeName;
+use weft_compiler::internal::bfd_row;
 use weft_inspect::internal::{connections, set_connections, set_verdicts};
 
 use super::{Main, now, queries};
-use crate::cluster::{Attempt, Event};
+use crate::cluster::{Attempt, ClusterEvent};
 use crate::node::{NodeReport, Report};
 use crate::session::RefusedKey;
 use crate::status::HostStatus;
@@ -45,8 +46,7 @@ impl Main {
         let status = self.current.nodes.entry(node.to_string()).or_default();
         match report {
             Report::Facts(facts, claims) => {
-                let effects = self.cluster.handle_report(&node, facts, claims, now());
-                self.execute(effects);
+                self.handle(ClusterEvent::Facts(node.clone(), facts, claims));
                 self.set_host(&node, None);
             }
             Report::OvsdbConnected(is) => {
@@ -56,9 +56,7 @@ impl Main {
                 }
                 self.observer
                     .set_reachable(&node, queries::is_reachable(status), now().epoch_ms);
-                if self.cluster.set_watching(&node, is) {
-                    self.handle(Event::Tick);
-                }
+                self.handle(ClusterEvent::Connected(node, is));
             }
             Report::Counters(counters, requests) => {
                 self.observer.counted(&node, counters, now().epoch_ms);
@@ -80,33 +78,20 @@ impl Main {
             Report::Trouble(reason) => {
                 status.trouble = reason;
                 if !status.trouble.is_empty() {
-                    self.cluster.note_attempt(&node, Attempt::DatabaseFailed);
-                    self.handle(Event::Tick);
+                    self.handle(ClusterEvent::Attempt(node, Attempt::DatabaseFailed));
                 }
             }
-            Report::Queued => self.cluster.note_attempt(&node, Attempt::SwitchQueued),
+            Report::Queued => self.handle(ClusterEvent::Attempt(node, Attempt::SwitchQueued)),
             Report::Faults(faults) => self.observer.set_faults(&node, faults),
             Report::Connections(used) => set_connections(&mut self.observer, &node, used),
-            Report::Uplinks(uplinks) => {
-                self.cluster.set_uplinks(&node, uplinks);
-                self.handle(Event::Tick);
-            }
-            Report::Readiness(readiness) => {
-                self.cluster.set_readiness(&node, readiness);
-                self.handle(Event::Tick);
-            }
-            Report::Offer(offer) => {
-                self.cluster.set_offer(&node, offer);
-                self.handle(Event::Tick);
-            }
-            Report::Hearing(hearing) => {
-                self.cluster.set_hearing(&node, hearing);
-                self.handle(Event::Tick);
-            }
+            Report::Uplinks(uplinks) => self.handle(ClusterEvent::Uplinks(node, uplinks)),
+            Report::Readiness(readiness) => self.handle(ClusterEvent::Readiness(node, readiness)),
+            Report::Offer(offer) => self.handle(ClusterEvent::Offer(node, offer)),
+            Report::Hearing(hearing) => self.handle(ClusterEvent::Hearing(node, hearing)),
             Report::Verdicts(mut all) => {
-                if self.cluster.take_next_hop_verdicts(&node, &mut all) {
-                    self.handle(Event::Tick);
-                }
+                let of_hops = all.extract_if(.., |watched, _| bfd_row(watched).is_some());
+                let up = of_hops.filter(|it| it.1).filter_map(|it| bfd_row(&it.0));
+                self.handle(ClusterEvent::NextHopsUp(node.clone(), up.collect()));
                 set_verdicts(&mut self.observer, &node, all, now().epoch_ms);
             }
             Report::Link(link) => {
@@ -114,7 +99,7 @@ impl Main {
                 self.observer
                     .set_reachable(&node, queries::is_reachable(status), now().epoch_ms);
                 self.observer.set_silence(&node, None, now().epoch_ms);
-                self.handle(Event::Link(node, link));
+                self.handle(ClusterEvent::Link(node, link));
             }
             Report::Silent(silence) => self.observer.set_silence(&node, silence, now().epoch_ms),
             Report::Refused(refused) => {
@@ -128,19 +113,18 @@ impl Main {
                     .refusals
                     .replace(&node, &refused, subject_of, Instant::now());
                 status.refused = self.refusals.list(&node);
-                self.handle(Event::Refused(node, ports));
+                self.handle(ClusterEvent::Refused(node, ports));
             }
-            Report::Endpoints(endpoints) => self.handle(Event::Judged(node, endpoints)),
+            Report::Endpoints(endpoints) => self.handle(ClusterEvent::Judged(node, endpoints)),
             Report::VirtualParents(parents) => {
-                self.cluster.set_virtual_parents(&node, parents);
-                self.handle(Event::Tick);
+                self.handle(ClusterEvent::VirtualParents(node, parents))
             }
             Report::Host(found) => self.set_host(&node, Some(found)),
             Report::Acknowledged(generation) => {
                 status.acknowledged = generation;
                 self.observer
                     .acknowledged(&node, generation, now().epoch_ms);
-                self.handle(Event::Acknowledged(node, generation));
+                self.handle(ClusterEvent::Acknowledged(node, generation));
             }
             Report::Progress {
                 flows,

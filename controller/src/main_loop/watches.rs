@@ -12,12 +12,15 @@ use weft_compiler::{Compiler, NodeName};
 use weft_inspect::internal::{candidates, set_holder_group, take_next_hops};
 
 use super::Main;
+use crate::cluster::ClusterEvent;
 
 impl Main {
     /// Takes the watches and groups that a compilation has changed.
     pub(super) fn take_watches(&mut self, compiler: &mut Compiler) {
         let changes = take_holder_changes(compiler);
-        self.cluster.set_next_hops(changes.next_hops);
+        if !changes.next_hops.is_empty() {
+            self.handle(ClusterEvent::NextHopNodes(changes.next_hops));
+        }
         for (uuid, group) in changes.groups {
             set_holder_group(&mut self.observer, uuid, group);
         }

@@ -7,8 +7,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use weft_ovsdb::{ColumnType, DatabaseSchema, MonitorTable};
-use weft_schema::internal::ExtraChange;
-use weft_schema::nb::{self, Change};
+use weft_schema::internal::RowUpdate;
+use weft_schema::nb;
 
 /// A database lacks required tables or columns.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -48,10 +48,9 @@ pub fn monitored(found: &DatabaseSchema) -> Result<Vec<MonitorTable>, SchemaMism
     let expected = nb::database_schema();
     let mut lacks = Vec::new();
     let mut tables = Vec::new();
-    let extra = ExtraChange::tables().filter(|name| found.table(name).is_some());
-    for name in Change::TABLES.iter().copied().chain(extra) {
+    for &name in RowUpdate::TABLES {
         let Some(table) = found.table(name) else {
-            lacks.push(format!("table {name}"));
+            lacks.extend((RowUpdate::REQUIRED.contains(&name)).then(|| format!("table {name}")));
             continue;
         };
         let mut columns = Vec::new();
@@ -154,7 +153,7 @@ mod tests {
     fn the_schema_of_weft_has_all_required_columns() {
         let schema = nb::database_schema();
         for (table, columns) in NEEDED {
-            assert!(Change::TABLES.contains(table), "{table}");
+            assert!(RowUpdate::REQUIRED.contains(table), "{table}");
             for column in *columns {
                 assert!(
                     schema

@@ -22,10 +22,10 @@ fn rows() -> Vec<RowChange> {
 }
 
 /// Names of the changed rows, or "gone" for deleted ones.
-fn names(update: &Update) -> Vec<String> {
-    let name = |change: &Change| match change {
-        Change::LogicalRouter(_, row) => Some(row.as_ref().map(|row| row.name.clone())),
-        Change::LogicalSwitch(_, row) => Some(row.as_ref().map(|row| row.name.clone())),
+fn names(update: &Outcome) -> Vec<String> {
+    let name = |change: &RowUpdate| match change {
+        RowUpdate::LogicalRouter(_, row) => Some(row.as_ref().map(|row| row.name.clone())),
+        RowUpdate::LogicalSwitch(_, row) => Some(row.as_ref().map(|row| row.name.clone())),
         _ => None,
     };
     let changes = update.changes.iter().filter_map(name);
@@ -37,18 +37,29 @@ fn names(update: &Update) -> Vec<String> {
 #[test]
 fn a_reconnect_to_an_unchanged_database_changes_nothing() {
     let mut northbound = Northbound::default();
-    assert_eq!(northbound.apply(Event::Snapshot(rows())).changes.len(), 3);
+    assert_eq!(
+        northbound
+            .apply_event(Event::Snapshot(rows()))
+            .changes
+            .len(),
+        3
+    );
     let reason = "killed".to_owned();
     assert!(
         northbound
-            .apply(Event::Disconnected { reason })
+            .apply_event(Event::Disconnected { reason })
             .changes
             .is_empty()
     );
-    assert!(northbound.apply(Event::Snapshot(rows())).changes.is_empty());
+    assert!(
+        northbound
+            .apply_event(Event::Snapshot(rows()))
+            .changes
+            .is_empty()
+    );
     let mut fewer = rows();
     fewer.pop();
-    let update = northbound.apply(Event::Snapshot(fewer));
+    let update = northbound.apply_event(Event::Snapshot(fewer));
     assert_eq!(
         (names(&update), update.complaints.len()),
         (vec!["gone".to_owned()], 0)
@@ -58,22 +69,27 @@ fn a_reconnect_to_an_unchanged_database_changes_nothing() {
 #[test]
 fn after_a_reconnect_to_an_empty_database_the_known_rows_stay_until_it_has_new_ones() {
     let mut northbound = Northbound::default();
-    northbound.apply(Event::Snapshot(vec![]));
+    northbound.apply_event(Event::Snapshot(vec![]));
     assert!(
         northbound.remembered.is_empty(),
         "an empty database at the start"
     );
-    northbound.apply(Event::Changes(rows()));
-    let update = northbound.apply(Event::Snapshot(vec![]));
+    northbound.apply_event(Event::Changes(rows()));
+    let update = northbound.apply_event(Event::Snapshot(vec![]));
     assert!(update.changes.is_empty() && !northbound.remembered.is_empty());
-    assert!(northbound.apply(Event::Changes(vec![])).changes.is_empty());
+    assert!(
+        northbound
+            .apply_event(Event::Changes(vec![]))
+            .changes
+            .is_empty()
+    );
     // Once a client writes a network, the old rows are deleted.
-    let update = northbound.apply(Event::Changes(vec![
+    let update = northbound.apply_event(Event::Changes(vec![
         row(LogicalRouter::NAME, 1, "r"),
         row(LogicalSwitch::NAME, 2, "new"),
     ]));
     assert_eq!(names(&update), ["new", "gone"]);
-    let update = northbound.apply(Event::Changes(vec![row(LogicalSwitch::NAME, 4, "c")]));
+    let update = northbound.apply_event(Event::Changes(vec![row(LogicalSwitch::NAME, 4, "c")]));
     assert_eq!(names(&update), ["c"], "later changes add to it");
 }
 
@@ -87,21 +103,21 @@ fn an_nb_global_row_in_an_empty_database_does_not_delete_the_known_rows() {
     let mut northbound = Northbound::default();
     let mut all = rows();
     all.push(global(10, 1));
-    northbound.apply(Event::Snapshot(all));
-    northbound.apply(Event::Snapshot(vec![]));
+    northbound.apply_event(Event::Snapshot(all));
+    northbound.apply_event(Event::Snapshot(vec![]));
     // `ovn-nbctl show` adds this row. Its --wait still works.
-    let update = northbound.apply(Event::Changes(vec![global(11, 7)]));
+    let update = northbound.apply_event(Event::Changes(vec![global(11, 7)]));
     assert_eq!((names(&update), northbound.nb_cfg()), (vec![], Some(7)));
     // The same server reconnects, and then another empty one.
     for known in [11, 12] {
-        let update = northbound.apply(Event::Snapshot(vec![global(known, 8)]));
+        let update = northbound.apply_event(Event::Snapshot(vec![global(known, 8)]));
         assert_eq!((names(&update), northbound.nb_cfg()), (vec![], Some(8)));
     }
-    let update = northbound.apply(Event::Changes(vec![row(LogicalSwitch::NAME, 4, "c")]));
+    let update = northbound.apply_event(Event::Changes(vec![row(LogicalSwitch::NAME, 4, "c")]));
     assert_eq!(names(&update), ["c", "gone", "gone", "gone"]);
     assert_eq!(northbound.nb_cfg(), Some(8));
     // In the same database, clients may delete all rows while the controller is disconnected.
-    let update = northbound.apply(Event::Snapshot(vec![global(12, 8)]));
+    let update = northbound.apply_event(Event::Snapshot(vec![global(12, 8)]));
     assert_eq!(names(&update), ["gone"]);
 }
 
@@ -117,13 +133,13 @@ fn one_more_port_of_a_switch_gets_an_answer_and_the_others_do_not() {
     };
     let mut northbound = Northbound::default();
     let rows = (10..=50).map(port).chain([switch(49)]);
-    northbound.apply(Event::Snapshot(rows.collect()));
-    let update = northbound.apply(Event::Changes(vec![switch(50)]));
+    northbound.apply_event(Event::Snapshot(rows.collect()));
+    let update = northbound.apply_event(Event::Changes(vec![switch(50)]));
     assert_eq!(update.answers, ["p50".into()].into());
 }
 
 #[test]
-fn a_row_of_an_extra_table_is_passed_on_and_counts_as_deleted_while_it_is_invalid() {
+fn a_row_of_an_optional_table_is_passed_on_and_counts_as_deleted_while_it_is_invalid() {
     let mut northbound = Northbound::default();
     let mut apply = |row: Row| {
         let change = RowChange {
@@ -131,9 +147,8 @@ fn a_row_of_an_extra_table_is_passed_on_and_counts_as_deleted_while_it_is_invali
             uuid: Uuid::from_u128(1),
             row: Some(Arc::new(row)),
         };
-        let update = northbound.apply(Event::Changes(vec![change]));
-        let passed = northbound.take_extra_changes();
-        let exists = Vec::from_iter(passed.iter().map(|it| it.row.is_some()));
+        let update = northbound.apply_event(Event::Changes(vec![change]));
+        let exists = Vec::from_iter(update.changes.iter().map(|it| it.name().is_some()));
         (exists, update.complaints.len())
     };
     assert_eq!(apply(Row::default().with("priority", 1)), (vec![true], 0));

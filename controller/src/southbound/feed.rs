@@ -6,11 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_compiler::internal::{ExtraInput, take_assignments};
-use weft_compiler::{Compiler, Input, NodeName};
+use weft_compiler::internal::{Update, take_assignments};
+use weft_compiler::{Compiler, NodeName};
 use weft_ovsdb::{Datum, Event};
 use weft_schema::Table as _;
-use weft_schema::nb::{Change, LogicalSwitchPort};
+use weft_schema::internal::RowUpdate;
+use weft_schema::nb::LogicalSwitchPort;
 
 use super::Southbound;
 use super::news::{Global, News, Node};
@@ -80,39 +81,33 @@ impl Feed {
 
     /// Sends the changed parents of virtual ports.
     pub(crate) fn set_virtual_parents(&self, changed: ParentChanges) {
-        if !changed.is_empty() {
-            self.link
-                .news
-                .leave(|news| news.virtual_parents.extend(changed));
-        }
+        (self.link.news).leave(|news| news.virtual_parents.extend(changed));
     }
 
     /// Notes the inputs of a compilation that starts.
-    pub(crate) fn compiling(&mut self, inputs: &[Input], extra: &[ExtraInput]) {
-        for input in extra {
-            if let ExtraInput::Target(port, binding) = input {
-                let node = binding.as_ref().map(|binding| binding.node.clone());
-                self.compiling.targets.insert(Arc::clone(port), node);
-            }
-        }
+    pub(crate) fn compiling(&mut self, inputs: &[Update]) {
         for input in inputs {
             match input {
-                Input::Nb(
-                    change @ (Change::LogicalSwitch(..)
-                    | Change::LogicalRouter(..)
-                    | Change::LogicalSwitchPort(..)
-                    | Change::LogicalRouterPort(..)),
+                Update::Nb(
+                    change @ (RowUpdate::LogicalSwitch(..)
+                    | RowUpdate::LogicalRouter(..)
+                    | RowUpdate::LogicalSwitchPort(..)
+                    | RowUpdate::LogicalRouterPort(..)),
                 ) => {
                     self.compiling.rows.insert(change.uuid(), change.clone());
                 }
-                Input::Nb(Change::NbGlobal(_, row)) => {
+                Update::Nb(RowUpdate::NbGlobal(_, row)) => {
                     self.ipsec = row.as_ref().is_some_and(|row| row.ipsec);
                 }
-                Input::Binding(port, binding) => {
+                Update::Binding(port, binding) => {
                     let node = binding.as_ref().map(|binding| binding.node.clone());
                     self.compiling.bindings.insert(Arc::clone(port), node);
                 }
-                Input::Node(node, _) | Input::SystemId(node, _) => {
+                Update::Target(port, binding) => {
+                    let node = binding.as_ref().map(|binding| binding.node.clone());
+                    self.compiling.targets.insert(Arc::clone(port), node);
+                }
+                Update::Node(node, _) | Update::SystemId(node, _) => {
                     self.dirty.insert(node.clone());
                 }
                 _ => {}

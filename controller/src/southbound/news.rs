@@ -8,7 +8,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_compiler::NodeName;
 use weft_compiler::internal::Assignments;
-use weft_schema::nb::Change;
+use weft_schema::internal::RowUpdate;
 
 use crate::chassis::Offer;
 use crate::cluster::Presence;
@@ -18,7 +18,7 @@ use crate::northbound::{ParentChanges, Stamp};
 #[derive(Debug, Default)]
 pub(super) struct News {
     /// Rows of switches, routers and their ports.
-    pub(super) rows: BTreeMap<Uuid, Change>,
+    pub(super) rows: BTreeMap<Uuid, RowUpdate>,
     /// Nodes of switch ports, by the port's name.
     pub(super) bindings: BTreeMap<Arc<str>, Option<NodeName>>,
     /// The same for the targets of migrations.

@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 use weft_compiler::NodeName;
 use weft_ovsdb::{Database, Server};
-use weft_schema::internal::southbound;
-use weft_schema::nb::{Change, LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort};
+use weft_schema::internal::{RowUpdate, southbound};
+use weft_schema::nb::{LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort};
 
 use super::news::{Global, Node};
 use super::*;
@@ -48,7 +48,10 @@ fn start() -> News {
         uuid: SWITCH,
         ..LogicalSwitch::default()
     };
-    news.rows.insert(SWITCH, switch.into());
+    news.rows.insert(
+        SWITCH,
+        RowUpdate::LogicalSwitch(SWITCH, Some(Arc::new(switch))),
+    );
     add(&mut news, &Step::Pin(false));
     news
 }
@@ -64,7 +67,7 @@ fn add(news: &mut News, step: &Step) {
                 options: [("requested-chassis".into(), node(requested).to_string())].into(),
                 ..LogicalSwitchPort::default()
             });
-            let change = Change::LogicalSwitchPort(uuid, row.map(Arc::new));
+            let change = RowUpdate::LogicalSwitchPort(uuid, row.map(Arc::new));
             news.rows.insert(uuid, change);
             let key = port.map(|_| number.into());
             news.assignments.ports.insert((uuid, SWITCH), key);
@@ -77,7 +80,7 @@ fn add(news: &mut News, step: &Step) {
                 ha_chassis_group: Some(Uuid::max()),
                 ..LogicalRouterPort::default()
             });
-            let change = Change::LogicalRouterPort(uuid, row.map(Arc::new));
+            let change = RowUpdate::LogicalRouterPort(uuid, row.map(Arc::new));
             news.rows.insert(uuid, change);
             let key = own.map(|_| number.into());
             news.assignments.ports.insert((uuid, ROUTER), key);
@@ -91,7 +94,10 @@ fn add(news: &mut News, step: &Step) {
                 options: chassis.into_iter().collect(),
                 ..LogicalRouter::default()
             };
-            news.rows.insert(ROUTER, router.into());
+            news.rows.insert(
+                ROUTER,
+                RowUpdate::LogicalRouter(ROUTER, Some(Arc::new(router))),
+            );
         }
         Step::Node(number, has_id) => {
             let state = has_id.map(|has_id| Node {

@@ -11,11 +11,11 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_compiler::NodeName;
+use weft_schema::internal::RowUpdate;
 use weft_schema::internal::live_migration::requested_nodes;
 use weft_schema::internal::southbound::{
     Chassis, ChassisPrivate, DatapathBinding, Encap, PortBinding, SbGlobal,
 };
-use weft_schema::nb::Change;
 use weft_schema::{RowId, Table, keys};
 
 use super::handover::Handovers;
@@ -195,13 +195,13 @@ impl View {
         !self.dirty.ports.is_empty()
     }
 
-    fn set_row(&mut self, change: Change) {
+    fn set_row(&mut self, change: RowUpdate) {
         match change {
-            Change::LogicalSwitch(uuid, row) => {
+            RowUpdate::LogicalSwitch(uuid, row) => {
                 let names = row.as_ref().map(|row| (&row.name, &row.external_ids));
                 self.set_datapath(uuid, ["logical-switch", "neutron:network_name"], names);
             }
-            Change::LogicalRouter(uuid, row) => {
+            RowUpdate::LogicalRouter(uuid, row) => {
                 let names = row.as_ref().map(|row| (&row.name, &row.external_ids));
                 self.set_datapath(uuid, ["logical-router", "neutron:router_name"], names);
                 let chassis = row.as_ref().and_then(|row| row.options.get("chassis"));
@@ -210,8 +210,8 @@ impl View {
                     self.mark_readers(&Read::Residence(uuid));
                 }
             }
-            Change::LogicalSwitchPort(uuid, row) => self.set_port(uuid, row.map(Port::Switch)),
-            Change::LogicalRouterPort(uuid, row) => self.set_port(uuid, row.map(Port::Router)),
+            RowUpdate::LogicalSwitchPort(uuid, row) => self.set_port(uuid, row.map(Port::Switch)),
+            RowUpdate::LogicalRouterPort(uuid, row) => self.set_port(uuid, row.map(Port::Router)),
             _ => {}
         }
     }

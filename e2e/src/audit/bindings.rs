@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use weft_compiler::internal::{ExtraInput, apply_extra};
+use weft_compiler::internal::{Update, apply_update};
 use weft_compiler::{Binding, Compiler, Input};
+use weft_schema::internal::RowUpdate;
 use weft_schema::internal::live_migration::{iface_ids, requested_nodes};
-use weft_schema::{keys, nb};
+use weft_schema::keys;
 
 /// The interfaces of each port.
 #[derive(Default)]
@@ -19,8 +20,8 @@ pub(super) struct Bindings {
 }
 
 impl Bindings {
-    pub(super) fn note_row(&mut self, change: &nb::Change) {
-        let nb::Change::LogicalSwitchPort(_, Some(row)) = change else {
+    pub(super) fn note_row(&mut self, change: &RowUpdate) {
+        let RowUpdate::LogicalSwitchPort(_, Some(row)) = change else {
             return;
         };
         let nodes = row.options.get(keys::REQUESTED_CHASSIS);
@@ -46,7 +47,7 @@ impl Bindings {
                 interfaces.into_iter().partition(is_source);
             let holder = sources.pop().or_else(|| targets.pop());
             compiler.apply(Input::Binding(Arc::clone(&port), holder));
-            apply_extra(compiler, ExtraInput::Target(port, targets.pop()));
+            apply_update(compiler, Update::Target(port, targets.pop()));
         }
     }
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use weft_compiler::{Compilation, Diagnostic};
-use weft_schema::internal::ExtraChange;
+use weft_schema::internal::RowUpdate;
 use weft_schema::nb::{
-    Bfd, ForwardingGroup, LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort, Nat,
+    Bfd, LogicalRouter, LogicalRouterPort, LogicalSwitch, LogicalSwitchPort, Nat,
 };
 use weft_schema::{Table as _, keys};
 
@@ -15,26 +15,26 @@ use crate::gateways::{Floating, NextHop};
 
 impl Directory {
     /// Notes a changed row, if it is or was a `BFD` row or a forwarding group.
-    pub(super) fn apply_address(&mut self, ExtraChange { uuid, row }: &ExtraChange) {
-        self.next_hops.remove(uuid);
-        self.forwarding.remove(uuid);
-        let Some(row) = row else { return };
-        if let Some(it) = row.typed::<Bfd>()
-            && let Ok(address) = it.dst_ip.parse()
-        {
-            let (is_up, port) = (it.status.as_deref() == Some("up"), it.logical_port);
-            self.next_hops.insert(
-                *uuid,
-                NextHop {
-                    address,
-                    port,
-                    is_up,
-                },
-            );
-        } else if let Some(it) = row.typed::<ForwardingGroup>()
-            && let (Ok(mac), Ok(address)) = (it.vmac.parse(), it.vip.parse())
-        {
-            self.forwarding.insert(*uuid, (mac, address));
+    pub(super) fn apply_address(&mut self, change: &RowUpdate) {
+        match change {
+            RowUpdate::Bfd(uuid, row) => {
+                let hop = row.as_ref().and_then(|it| {
+                    Some(NextHop {
+                        address: it.dst_ip.parse().ok()?,
+                        port: it.logical_port.clone(),
+                        is_up: it.status.as_deref() == Some("up"),
+                    })
+                });
+                self.next_hops.remove(uuid);
+                self.next_hops.extend(hop.map(|it| (*uuid, it)));
+            }
+            RowUpdate::ForwardingGroup(uuid, row) => {
+                let row = row.as_ref();
+                let both = row.and_then(|it| it.vmac.parse().ok().zip(it.vip.parse().ok()));
+                self.forwarding.remove(uuid);
+                self.forwarding.extend(both.map(|it| (*uuid, it)));
+            }
+            _ => {}
         }
     }
 

@@ -136,7 +136,8 @@ fn address_in(text: &str) -> Option<IpAddr> {
 
 #[cfg(test)]
 mod tests {
-    use weft_compiler::Input;
+    use weft_compiler::internal::Update;
+    use weft_schema::internal::RowUpdate;
     use weft_schema::nb::{Change, LoadBalancerGroup, Nat};
 
     use super::*;
@@ -146,7 +147,7 @@ mod tests {
     fn status(rows: Vec<Change>) -> String {
         let mut directory = Directory::default();
         for row in rows {
-            directory.apply(&Input::Nb(row));
+            directory.apply(&Update::Nb(RowUpdate::from_change(row)));
         }
         let node = NodeName::from("n1");
         directory

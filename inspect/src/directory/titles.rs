@@ -1,31 +1,17 @@
 //! Describes changes of routes, NAT and other rows that have no name in queries.
 
 use uuid::Uuid;
-use weft_compiler::internal::ExtraInput;
-use weft_schema::internal::ExtraChange;
+use weft_schema::internal::RowUpdate;
 use weft_schema::internal::holder::addresses_in;
 use weft_schema::keys;
-use weft_schema::nb::Change;
 
 use super::{CHANGED, Directory};
 use crate::snapshot::ChangeKind;
 
 impl Directory {
-    pub(super) fn apply_other(&mut self, change: &Change) -> Option<(ChangeKind, String)> {
-        self.retitle(change.uuid(), title(change))
-    }
-
-    /// Describes a row of an extra table by the table's name and its own.
-    pub(crate) fn apply_extra(&mut self, input: &ExtraInput) -> Option<(ChangeKind, String)> {
-        let ExtraInput::Nb(change @ ExtraChange { uuid, row }) = input else {
-            return None;
-        };
+    pub(super) fn apply_other(&mut self, change: &RowUpdate) -> Option<(ChangeKind, String)> {
         self.apply_address(change);
-        let title = row.as_ref().map(|row| match row.name.as_str() {
-            "" => format!("{} {uuid}", row.table),
-            name => format!("{} {name}", row.table),
-        });
-        self.retitle(*uuid, title)
+        self.retitle(change.uuid(), title(change))
     }
 
     /// Replaces the title of a row, and describes the change. `None` stands for a removed row.
@@ -46,29 +32,35 @@ impl Directory {
 
     /// Returns whether a switch, router or router port changes in a way that no change of another
     /// row describes.
-    pub(super) fn has_new_settings(&self, change: &Change) -> bool {
+    pub(super) fn has_new_settings(&self, change: &RowUpdate) -> bool {
         match change {
-            Change::LogicalSwitch(uuid, Some(new)) => self.switches.get(uuid).is_some_and(|old| {
-                old.name != new.name
-                    || old.other_config != new.other_config
-                    || old.load_balancer != new.load_balancer
-            }),
-            Change::LogicalRouter(uuid, Some(new)) => self.routers.get(uuid).is_some_and(|old| {
-                old.enabled != new.enabled
-                    || old.options != new.options
-                    || old.load_balancer != new.load_balancer
-            }),
+            RowUpdate::LogicalSwitch(uuid, Some(new)) => {
+                self.switches.get(uuid).is_some_and(|old| {
+                    old.name != new.name
+                        || old.other_config != new.other_config
+                        || old.load_balancer != new.load_balancer
+                })
+            }
+            RowUpdate::LogicalRouter(uuid, Some(new)) => {
+                self.routers.get(uuid).is_some_and(|old| {
+                    old.enabled != new.enabled
+                        || old.options != new.options
+                        || old.load_balancer != new.load_balancer
+                })
+            }
             // northd changes the networks whenever a namespace comes to another node.
-            Change::LogicalRouterPort(_, Some(new)) => !new.external_ids.contains_key(keys::OWNER),
+            RowUpdate::LogicalRouterPort(_, Some(new)) => {
+                !new.external_ids.contains_key(keys::OWNER)
+            }
             _ => false,
         }
     }
 }
 
 /// `None` for a removed row, and for tables that change with other rows.
-fn title(change: &Change) -> Option<String> {
+fn title(change: &RowUpdate) -> Option<String> {
     Some(match change {
-        Change::LogicalRouterStaticRoute(_, Some(it)) => {
+        RowUpdate::LogicalRouterStaticRoute(_, Some(it)) => {
             let side = if it.policy.as_deref() == Some("src-ip") {
                 "from"
             } else {
@@ -81,32 +73,38 @@ fn title(change: &Change) -> Option<String> {
                 next.unwrap_or(&it.nexthop)
             )
         }
-        Change::Nat(_, Some(it)) => {
+        RowUpdate::Nat(_, Some(it)) => {
             format!("{} of {} as {}", it.kind, it.logical_ip, it.external_ip)
         }
-        Change::StaticMacBinding(_, Some(it)) => {
+        RowUpdate::StaticMacBinding(_, Some(it)) => {
             format!("MAC {} for {} at {}", it.mac, it.ip, it.logical_port)
         }
-        Change::AddressSet(_, Some(it)) => format!("address set {}", it.name),
-        Change::LoadBalancerHealthCheck(_, Some(it)) => format!("health check of {}", it.vip),
-        Change::GatewayChassis(_, Some(it)) => format!(
+        RowUpdate::AddressSet(_, Some(it)) => format!("address set {}", it.name),
+        RowUpdate::LoadBalancerHealthCheck(_, Some(it)) => format!("health check of {}", it.vip),
+        RowUpdate::GatewayChassis(_, Some(it)) => format!(
             "gateway node {} with priority {}",
             it.chassis_name, it.priority
         ),
         // The group of these rows names the address, and changes with them.
-        Change::HaChassis(_, Some(it)) if it.external_ids.contains_key(keys::OWNER) => return None,
-        Change::HaChassisGroup(_, Some(it))
+        RowUpdate::HaChassis(_, Some(it)) if it.external_ids.contains_key(keys::OWNER) => {
+            return None;
+        }
+        RowUpdate::HaChassisGroup(_, Some(it))
             if let Some(addresses) = addresses_in(&it.external_ids) =>
         {
             format!("candidates for {addresses}")
         }
-        Change::HaChassis(_, Some(it)) => format!(
+        RowUpdate::HaChassis(_, Some(it)) => format!(
             "gateway node {} with priority {}",
             it.chassis_name, it.priority
         ),
-        Change::HaChassisGroup(_, Some(it)) => format!("group of gateway nodes {}", it.name),
-        Change::Meter(_, Some(it)) => format!("meter {}", it.name),
-        Change::MeterBand(_, Some(it)) => format!("meter band with rate {}", it.rate),
-        _ => return None,
+        RowUpdate::HaChassisGroup(_, Some(it)) => format!("group of gateway nodes {}", it.name),
+        RowUpdate::Meter(_, Some(it)) => format!("meter {}", it.name),
+        RowUpdate::MeterBand(_, Some(it)) => format!("meter band with rate {}", it.rate),
+        _ if RowUpdate::REQUIRED.contains(&change.table()) => return None,
+        _ => match change.name()? {
+            "" => format!("{} {}", change.table(), change.uuid()),
+            name => format!("{} {name}", change.table()),
+        },
     })
 }

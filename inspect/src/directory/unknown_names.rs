@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_compiler::internal::HolderGroup;
-use weft_compiler::{Diagnostic, Input, NodeName};
+use weft_compiler::internal::{HolderGroup, Update};
+use weft_compiler::{Diagnostic, NodeName};
 use weft_schema::internal::live_migration::requested_node;
 use weft_schema::internal::{VIRTUAL_PARENTS, virtual_parents};
 use weft_schema::nb::{LogicalRouterPort, LogicalSwitchPort};
@@ -26,13 +26,13 @@ pub(super) struct OfNodes {
 }
 
 impl OfNodes {
-    pub(super) fn apply(&mut self, input: &Input) {
+    pub(super) fn apply(&mut self, input: &Update) {
         match input {
-            Input::SystemId(node, Some(id)) => {
+            Update::SystemId(node, Some(id)) => {
                 self.system_ids.insert(node.clone(), Arc::clone(id));
             }
-            Input::SystemId(node, None) => drop(self.system_ids.remove(node)),
-            Input::Plug(node, port, ofport) => {
+            Update::SystemId(node, None) => drop(self.system_ids.remove(node)),
+            Update::Plug(node, port, ofport) => {
                 let nodes = self.plugs.entry(Arc::clone(port)).or_default();
                 match ofport {
                     Some(_) => nodes.insert(node.clone()),

@@ -10,10 +10,11 @@ use std::sync::Arc;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use uuid::Uuid;
-use weft_compiler::{Input, NodeName, Ofport};
-use weft_schema::internal::WORKLOAD;
+use weft_compiler::internal::Update;
+use weft_compiler::{NodeName, Ofport};
 use weft_schema::internal::live_migration::requested_node;
-use weft_schema::nb::{Change, LogicalSwitchPort};
+use weft_schema::internal::{RowUpdate, WORKLOAD};
+use weft_schema::nb::LogicalSwitchPort;
 use weft_schema::{keys, service};
 
 use crate::connections::{End, EndKind};
@@ -69,8 +70,8 @@ enum Left {
 }
 
 impl Peers {
-    pub(super) fn apply_row(&mut self, change: &Change, now_ms: u64) {
-        let Change::LogicalSwitchPort(uuid, row) = change else {
+    pub(super) fn apply_row(&mut self, change: &RowUpdate, now_ms: u64) {
+        let RowUpdate::LogicalSwitchPort(uuid, row) = change else {
             return;
         };
         let row = row.as_deref().filter(|it| it.kind.is_empty());
@@ -87,10 +88,10 @@ impl Peers {
     }
 
     /// Takes a binding or a node. The rows of the same compilation must have been applied.
-    pub(super) fn apply_place(&mut self, input: &Input, before: &Directory, now_ms: u64) {
+    pub(super) fn apply_place(&mut self, input: &Update, before: &Directory, now_ms: u64) {
         match input {
-            Input::Binding(port, _) if self.by_name.get(port).is_some_and(|it| it.is_nested) => {}
-            Input::Binding(port, new) => {
+            Update::Binding(port, _) if self.by_name.get(port).is_some_and(|it| it.is_nested) => {}
+            Update::Binding(port, new) => {
                 let old = before.bindings.get(port);
                 let left = old.map(|it| (now_ms, Left::Interface(it.node.clone(), it.ofport)));
                 self.lingering.extend(left);
@@ -98,7 +99,7 @@ impl Peers {
                 self.by_ofport
                     .extend(place.map(|it| (it, Arc::clone(port))));
             }
-            Input::Node(name, new) => {
+            Update::Node(name, new) => {
                 if let Some(old) = before.node_addresses.get(name.as_str()) {
                     self.nodes.remove(old);
                 }

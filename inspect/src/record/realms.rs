@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 use uuid::Uuid;
-use weft_schema::internal::direct;
+use weft_schema::internal::{RowUpdate, direct};
 use weft_schema::keys;
-use weft_schema::nb::{Change, LogicalSwitch};
+use weft_schema::nb::LogicalSwitch;
 
 use crate::directory::{Directory, without_common_ends};
 
@@ -32,11 +32,13 @@ struct Computed {
 }
 
 impl Realms {
-    pub(super) fn apply(&mut self, change: &Change) {
+    pub(super) fn apply(&mut self, change: &RowUpdate) {
         let mut is_outdated = false;
         match change {
-            Change::LogicalSwitch(uuid, None) => is_outdated = self.switches.remove(uuid).is_some(),
-            Change::LogicalSwitch(uuid, Some(new)) => {
+            RowUpdate::LogicalSwitch(uuid, None) => {
+                is_outdated = self.switches.remove(uuid).is_some()
+            }
+            RowUpdate::LogicalSwitch(uuid, Some(new)) => {
                 let old = self.switches.insert(*uuid, Arc::clone(new));
                 let old = old.as_ref().map_or(&[][..], |it| &it.ports);
                 for port in without_common_ends(old, &new.ports).1 {
@@ -44,7 +46,7 @@ impl Realms {
                     is_outdated |= is_new && self.joints.contains_key(port);
                 }
             }
-            Change::LogicalSwitchPort(uuid, row) => {
+            RowUpdate::LogicalSwitchPort(uuid, row) => {
                 let joint = row.as_ref().filter(|it| it.kind == "router");
                 let joint = joint.and_then(|it| it.options.get(keys::ROUTER_PORT));
                 is_outdated = self.joints.remove(uuid).as_ref() != joint;
@@ -53,7 +55,7 @@ impl Realms {
                     self.forget(*uuid);
                 }
             }
-            Change::LogicalRouter(..) | Change::LogicalRouterPort(..) => is_outdated = true,
+            RowUpdate::LogicalRouter(..) | RowUpdate::LogicalRouterPort(..) => is_outdated = true,
             _ => {}
         }
         if is_outdated {

@@ -8,7 +8,8 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use weft_compiler::Compiler;
-use weft_schema::nb::{Change, LogicalSwitchPort};
+use weft_schema::internal::RowUpdate;
+use weft_schema::nb::LogicalSwitchPort;
 use weft_schema::service::host_port;
 
 use super::Record;
@@ -32,11 +33,11 @@ pub(super) struct Rules {
 }
 
 impl Rules {
-    pub(super) fn apply(&mut self, change: &Change) {
-        if let Change::Acl(..) | Change::PortGroup(..) | Change::AddressSet(..) = change {
+    pub(super) fn apply(&mut self, change: &RowUpdate) {
+        if let RowUpdate::Acl(..) | RowUpdate::PortGroup(..) | RowUpdate::AddressSet(..) = change {
             self.revision += 1;
         }
-        if let Change::Acl(..) = change {
+        if let RowUpdate::Acl(..) = change {
             self.of_acls = self.revision;
         }
     }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 use uuid::Uuid;
-use weft_schema::internal::Protocol;
-use weft_schema::nb::{Change, LoadBalancer};
+use weft_schema::internal::{Protocol, RowUpdate};
+use weft_schema::nb::LoadBalancer;
 use weft_schema::{keys, service};
 
 use crate::connections::Transport;
@@ -21,8 +21,8 @@ pub(super) struct Services {
 }
 
 impl Services {
-    pub(super) fn apply(&mut self, change: &Change) {
-        let Change::LoadBalancer(uuid, new) = change else {
+    pub(super) fn apply(&mut self, change: &RowUpdate) {
+        let RowUpdate::LoadBalancer(uuid, new) = change else {
             return;
         };
         if let Some(old) = self.rows.remove(uuid) {

@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 
 use uuid::Uuid;
-use weft_compiler::internal::{ExtraInput, apply_extra, assume_resolved};
+use weft_compiler::internal::{apply_update, assume_resolved};
 use weft_compiler::interpret::{Event, Outcome, interpret};
 use weft_compiler::{Compiler, Options};
+use weft_schema::internal::RowUpdate;
 use weft_schema::internal::domain_name::Pattern;
-use weft_schema::nb::Change;
 
 use super::verdict::Attempt;
 use super::{Sending, Unsent, paths};
@@ -47,8 +47,8 @@ pub struct Fate {
 
 /// Compiles rows, and traces each packet.
 #[must_use]
-pub fn trace_all(rows: Vec<Change>, extra: Vec<ExtraInput>, openings: &[Opening]) -> Vec<Fate> {
-    let (inputs, extra) = with_nodes(rows, extra, None);
+pub fn trace_all(rows: Vec<RowUpdate>, openings: &[Opening]) -> Vec<Fate> {
+    let inputs = with_nodes(rows, None);
     let mut directory = Directory::default();
     let mut compiler = Compiler::new(Options {
         keeps_logical_flows: false,
@@ -56,10 +56,7 @@ pub fn trace_all(rows: Vec<Change>, extra: Vec<ExtraInput>, openings: &[Opening]
     });
     for input in inputs {
         directory.apply(&input);
-        compiler.apply(input);
-    }
-    for input in extra {
-        apply_extra(&mut compiler, input);
+        apply_update(&mut compiler, input);
     }
     compiler.compile();
     let sendings = Vec::from_iter(openings.iter().map(|it| sending(&directory, &compiler, it)));

@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use weft_ovsdb::{Datum, Mutator, Operation, Row};
 
+use uuid::Uuid;
+use weft_ovsdb::RowChange;
+
 use super::*;
 
 /// The snapshot has a line for each table and column, in the format of the schema language, to

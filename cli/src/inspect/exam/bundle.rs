@@ -17,8 +17,7 @@ use weft_inspect::document::Layout;
 use weft_inspect::exam::{Exam, Flows};
 use weft_inspect::{Answer, Exit, Query};
 use weft_ovsdb::Remote;
-use weft_schema::internal::ExtraChange;
-use weft_schema::nb::Change;
+use weft_schema::internal::RowUpdate;
 
 use super::{INTERRUPTED, Source, doctor, now_ms};
 use crate::arguments::exam::Bundle;
@@ -72,7 +71,7 @@ async fn rows(source: &Source, target: &Target) -> Result<String> {
     let socket = match source {
         Source::Here(socket) => socket,
         Source::Cluster(replicas) => {
-            let tables = Change::TABLES.iter().copied().chain(ExtraChange::tables());
+            let tables = RowUpdate::TABLES.iter();
             let lists = Vec::from_iter(tables.map(|table| format!("list {table}")));
             return replicas.weft_output(&lists.join(" -- ")).await;
         }

@@ -76,7 +76,7 @@ const SECONDS: Convert = number::<0, { u32::MAX }>;
 
 /// Parses a row. `None` if it does not exist, or cannot serve a port.
 pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Subnet>> {
-    let row: nb::DhcpOptions = reader.read(cell::ExtraRow(uuid))?.typed()?;
+    let row = reader.read(cell::DhcpOptionsRow(uuid)).cloned()?;
     let mut report = |column, message| {
         reader.diagnose(Diagnostic {
             table: nb::DhcpOptions::NAME,

@@ -19,7 +19,7 @@ pub(crate) fn of_switch(reader: &mut Reader<'_>, switch: Uuid) -> Option<Arc<[Uu
 
 /// Returns the valid records of a row.
 pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[DnsRecord]>> {
-    let row: nb::Dns = reader.read(cell::ExtraRow(uuid))?.typed()?;
+    let row = reader.read(cell::DnsRow(uuid)).cloned()?;
     let is_owned = keys::is_true(&row.options, "ovn-owned");
     let mut records = Vec::new();
     for (name, value) in &row.records {

@@ -16,8 +16,8 @@ use ipnet::IpNet;
 use rustc_hash::FxHashSet;
 use uuid::Uuid;
 use weft_schema::internal::holder::addresses_in;
-use weft_schema::internal::{PASSTHRU, SERVICE_NETWORKS, direct, vxlan};
-use weft_schema::{Table as _, keys, nb};
+use weft_schema::internal::{PASSTHRU, RowUpdate, SERVICE_NETWORKS, direct, vxlan};
+use weft_schema::{keys, nb};
 
 use super::residence::chassis;
 use super::{router_port, switch_port, unserved};
@@ -28,34 +28,44 @@ use crate::policy::acl::model::{AddressSet, PortSet};
 use crate::service::balancer::model::set_of_row;
 
 /// Converts a change of the northbound database to the key and new value of an input cell.
-pub(crate) fn change_of(change: nb::Change) -> Option<(Key, Option<Value>)> {
-    use nb::Change;
-    Some(match change {
-        Change::LogicalSwitch(uuid, row) => input(cell::SwitchRow(uuid), row),
-        Change::LogicalSwitchPort(uuid, row) => input(cell::SwitchPortRow(uuid), row),
-        Change::LogicalRouter(uuid, row) => input(cell::RouterRow(uuid), row),
-        Change::LogicalRouterPort(uuid, row) => input(cell::RouterPortRow(uuid), row),
-        Change::LogicalRouterStaticRoute(uuid, row) => input(cell::RouteRow(uuid), row),
-        Change::LoadBalancer(uuid, row) => input(cell::BalancerRow(uuid), row),
-        Change::LoadBalancerGroup(uuid, row) => input(cell::BalancerGroupRow(uuid), row),
-        Change::LoadBalancerHealthCheck(uuid, row) => input(cell::HealthCheckRow(uuid), row),
-        Change::GatewayChassis(uuid, row) => input(cell::GatewayChassisRow(uuid), row),
-        Change::HaChassis(uuid, row) => input(cell::HaChassisRow(uuid), row),
-        Change::HaChassisGroup(uuid, row) => input(cell::HaChassisGroupRow(uuid), row),
-        Change::Nat(uuid, row) => input(cell::NatRow(uuid), row),
-        Change::StaticMacBinding(uuid, row) => input(cell::MacBindingRow(uuid), row),
-        Change::AddressSet(uuid, row) => input(cell::AddressSetRow(uuid), row),
-        Change::Acl(uuid, row) => input(cell::AclRow(uuid), row),
-        Change::PortGroup(uuid, row) => input(cell::PortGroupRow(uuid), row),
-        Change::Meter(uuid, row) => input(cell::MeterRow(uuid), row),
-        Change::MeterBand(uuid, row) => input(cell::MeterBandRow(uuid), row),
+pub(crate) fn change_of(change: RowUpdate) -> (Key, Option<Value>) {
+    match change {
+        RowUpdate::LogicalSwitch(uuid, row) => input(cell::SwitchRow(uuid), row),
+        RowUpdate::LogicalSwitchPort(uuid, row) => input(cell::SwitchPortRow(uuid), row),
+        RowUpdate::LogicalRouter(uuid, row) => input(cell::RouterRow(uuid), row),
+        RowUpdate::LogicalRouterPort(uuid, row) => input(cell::RouterPortRow(uuid), row),
+        RowUpdate::LogicalRouterStaticRoute(uuid, row) => input(cell::RouteRow(uuid), row),
+        RowUpdate::LoadBalancer(uuid, row) => input(cell::BalancerRow(uuid), row),
+        RowUpdate::LoadBalancerGroup(uuid, row) => input(cell::BalancerGroupRow(uuid), row),
+        RowUpdate::LoadBalancerHealthCheck(uuid, row) => input(cell::HealthCheckRow(uuid), row),
+        RowUpdate::GatewayChassis(uuid, row) => input(cell::GatewayChassisRow(uuid), row),
+        RowUpdate::HaChassis(uuid, row) => input(cell::HaChassisRow(uuid), row),
+        RowUpdate::HaChassisGroup(uuid, row) => input(cell::HaChassisGroupRow(uuid), row),
+        RowUpdate::Nat(uuid, row) => input(cell::NatRow(uuid), row),
+        RowUpdate::StaticMacBinding(uuid, row) => input(cell::MacBindingRow(uuid), row),
+        RowUpdate::AddressSet(uuid, row) => input(cell::AddressSetRow(uuid), row),
+        RowUpdate::Acl(uuid, row) => input(cell::AclRow(uuid), row),
+        RowUpdate::PortGroup(uuid, row) => input(cell::PortGroupRow(uuid), row),
+        RowUpdate::Meter(uuid, row) => input(cell::MeterRow(uuid), row),
+        RowUpdate::MeterBand(uuid, row) => input(cell::MeterBandRow(uuid), row),
+        RowUpdate::Bfd(uuid, row) => input(cell::BfdRow(uuid), row),
+        RowUpdate::DhcpOptions(uuid, row) => input(cell::DhcpOptionsRow(uuid), row),
+        RowUpdate::Dns(uuid, row) => input(cell::DnsRow(uuid), row),
+        RowUpdate::ForwardingGroup(uuid, row) => input(cell::ForwardingGroupRow(uuid), row),
+        RowUpdate::LogicalRouterPolicy(uuid, row) => input(cell::RouterPolicyRow(uuid), row),
+        RowUpdate::Mirror(uuid, row) => input(cell::MirrorRow(uuid), row),
+        RowUpdate::MirrorRule(uuid, row) => input(cell::MirrorRuleRow(uuid), row),
+        RowUpdate::Qos(uuid, row) => input(cell::QosRow(uuid), row),
+        RowUpdate::Sample(uuid, row) => input(cell::SampleRow(uuid), row),
+        RowUpdate::SampleCollector(uuid, row) => input(cell::SampleCollectorRow(uuid), row),
+        RowUpdate::SamplingApp(uuid, row) => input(cell::SamplingAppRow(uuid), row),
         // Only this option is taken, so that the row's frequently changing counters recompute
         // nothing.
-        Change::NbGlobal(_, row) => {
+        RowUpdate::NbGlobal(_, row) => {
             let is_set = row.is_some_and(|row| keys::is_true(&row.options, DEFAULT_DROP));
             input(cell::DefaultDrop, is_set.then_some(true))
         }
-    })
+    }
 }
 
 fn input<C: Holding>(cell: C, row: Option<C::Value>) -> (Key, Option<Value>) {
@@ -424,14 +434,8 @@ fn emissions(row: Option<&Value>) -> Vec<Emission> {
             let key = cell::MetersNamed(Arc::from(row.name.as_str()));
             vec![Emission::member(key, row.uuid)]
         }
-        Value::ExtraRow(row) if row.table == nb::Bfd::NAME => {
-            let session = |it: nb::Bfd| Emission::demand(cell::NextHopSession(it.uuid));
-            Vec::from_iter(row.typed().map(session))
-        }
-        Value::ExtraRow(row) => {
-            let app = row.typed::<nb::SamplingApp>();
-            Vec::from_iter(app.map(|app| Emission::member(cell::SamplingApps, app.uuid)))
-        }
+        Value::BfdRow(row) => vec![Emission::demand(cell::NextHopSession(row.uuid))],
+        Value::SamplingAppRow(row) => vec![Emission::member(cell::SamplingApps, row.uuid)],
         Value::AclRow(row) => vec![Emission::demand(cell::Acl(row.uuid))],
         Value::MacBindingRow(row) => {
             let port = cell::MacBindingsOf(Arc::from(row.logical_port.as_str()));

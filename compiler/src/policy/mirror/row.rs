@@ -21,7 +21,7 @@ type Fault = (&'static str, String);
 
 /// Parses a row with its rules.
 pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Mirror>> {
-    let row: nb::Mirror = reader.read(cell::ExtraRow(uuid))?.typed()?;
+    let row = reader.read(cell::MirrorRow(uuid)).cloned()?;
     let read = sink(reader, &row).and_then(|sink| Ok((sink, rules(reader, &row)?)));
     let report = |(column, message)| {
         reader.diagnose(Diagnostic {
@@ -128,7 +128,7 @@ fn rules(reader: &mut Reader<'_>, row: &nb::Mirror) -> Result<Vec<Rule>, Fault> 
         ));
     }
     let rows = row.mirror_rules.iter();
-    let rows = rows.filter_map(|it| reader.read(cell::ExtraRow(*it))?.typed::<nb::MirrorRule>());
+    let rows = rows.filter_map(|it| reader.read(cell::MirrorRuleRow(*it)).cloned());
     let mut rows = Vec::from_iter(rows);
     rows.sort_by_key(|rule| (rule.priority, rule.action == "skip", rule.uuid));
     let rules = rows.iter().map(|rule| {

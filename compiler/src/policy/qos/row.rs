@@ -18,7 +18,7 @@ use crate::policy::rule_match::{at_port, parse_with_members, unknown_port};
 
 /// Parses a row, and requests the number of its meter.
 pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Rule>> {
-    let row: nb::Qos = reader.read(cell::ExtraRow(uuid))?.typed()?;
+    let row = reader.read(cell::QosRow(uuid)).cloned()?;
     let report = |reader: &mut Reader<'_>, (column, message)| {
         reader.diagnose(Diagnostic {
             table: nb::Qos::NAME,

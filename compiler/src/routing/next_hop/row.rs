@@ -19,7 +19,7 @@ use crate::output::compilation::unit::Unit;
 
 /// Parses a row. `None` if there is none.
 pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Session>> {
-    let row = reader.read(cell::ExtraRow(uuid))?.typed::<nb::Bfd>()?;
+    let row = reader.read(cell::BfdRow(uuid)).cloned()?;
     let (ends, nodes) = match read(reader, &row) {
         Ok(found) => found,
         Err((column, message)) => {
@@ -55,8 +55,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Session>>
 pub(crate) fn is_down(reader: &mut Reader<'_>, uuid: Uuid) -> bool {
     let session = reader.read(cell::NextHopSession(uuid));
     session.is_some_and(|it| it.ends.is_some()) && {
-        let row = reader.read(cell::ExtraRow(uuid));
-        let row = row.and_then(|it| it.typed::<nb::Bfd>());
+        let row = reader.read(cell::BfdRow(uuid));
         row.is_some_and(|it| it.status.as_deref() != Some("up"))
     }
 }

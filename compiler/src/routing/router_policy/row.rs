@@ -34,7 +34,7 @@ type Fault = (&'static str, String);
 
 /// Parses a row. Indexes a `reroute` by its router, its port group and its addresses.
 pub(crate) fn parse(reader: &mut Reader<'_>, policy: Uuid) -> Option<Arc<Policy>> {
-    let row: nb::LogicalRouterPolicy = reader.read(cell::ExtraRow(policy))?.typed()?;
+    let row = reader.read(cell::RouterPolicyRow(policy)).cloned()?;
     let router = reader.first(cell::RoutersOfPolicy(policy))?;
     let what = format!("the policy with priority {}", row.priority);
     listed_twice(reader, cell::RoutersOfPolicy(policy), "policies", &what);

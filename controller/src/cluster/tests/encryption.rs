@@ -55,7 +55,7 @@ impl World {
             };
         }
         (self.benches[own], self.compiled[own]) = (Bench::new(&[]), Plain);
-        self.benches[own].handle(Event::Nodes(nodes));
+        self.benches[own].handle(ClusterEvent::Nodes(nodes));
         self.send_rows(own);
         for (number, node) in NODES.into_iter().enumerate() {
             let claim = Claim {
@@ -73,7 +73,7 @@ impl World {
                 .set_readiness(&node.into(), self.databases[number]);
             bench.reports_ports(node, Some(&ip), claims.into_iter().collect(), true);
         }
-        self.benches[own].handle(Event::Link(NODES[own].into(), Link::Up));
+        self.benches[own].handle(ClusterEvent::Link(NODES[own].into(), Link::Up));
     }
 
     fn send_rows(&mut self, own: usize) {
@@ -96,14 +96,10 @@ impl World {
     fn turn(&mut self, own: usize) {
         let (bench, node) = (&mut self.benches[own], NodeName::from(NODES[own]));
         bench.now.instant += Duration::from_secs(1);
-        bench.handle(Event::Tick);
-        while bench.cluster.compiling {
-            for input in bench.cluster.take_extra_inputs() {
-                if let ExtraInput::Encryption(step) = input {
-                    self.compiled[own] = step;
-                }
-            }
-            bench.handle(Event::Compiled(
+        bench.handle(ClusterEvent::Tick);
+        while bench.cluster.compilations.is_running {
+            self.compiled[own] = bench.step;
+            bench.handle(ClusterEvent::Compiled(
                 [(node.clone(), NodeDelta::default())].into(),
             ));
         }
@@ -111,8 +107,8 @@ impl World {
             self.history.push(self.flows);
         }
         let generation = bench.cluster.generation();
-        bench.handle(Event::Acknowledged(node.clone(), generation));
-        for duty in bench.cluster.take_duties() {
+        bench.handle(ClusterEvent::Acknowledged(node.clone(), generation));
+        for duty in std::mem::take(&mut bench.duties).into_values() {
             assert_eq!(duty.node, node);
             let step = duty.step.expect("the node has its flows");
             let has_guard = step != Plain;

@@ -6,8 +6,7 @@
 //! Must not: change the verdict of an ACL whose samples cannot be sent.
 
 use openflow_rs::internal::Sample;
-use uuid::Uuid;
-use weft_schema::{Table, nb};
+use weft_schema::nb;
 
 use crate::cells::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
@@ -15,9 +14,9 @@ use crate::policy::acl::model::Sampling;
 
 /// Returns how the new connections of an ACL are sampled. `None` if they are not.
 pub(super) fn read(reader: &mut Reader<'_>, acl: &nb::Acl) -> Option<Sampling> {
-    let sample: nb::Sample = row(reader, acl.sample_new?)?;
+    let sample = reader.read(cell::SampleRow(acl.sample_new?)).cloned()?;
     let apps = reader.members(cell::SamplingApps).into_iter();
-    let mut apps = apps.filter_map(|uuid| row::<nb::SamplingApp>(reader, uuid));
+    let mut apps = apps.filter_map(|uuid| reader.read(cell::SamplingAppRow(uuid)).cloned());
     let Some(app) = apps.find(|app| app.kind == "acl-new") else {
         let message = "no packet is sampled; add a row of Sampling_App with the type acl-new";
         reader.diagnose(Diagnostic {
@@ -29,7 +28,7 @@ pub(super) fn read(reader: &mut Reader<'_>, acl: &nb::Acl) -> Option<Sampling> {
     let domain = u32::from(u8::try_from(app.id).ok()?) << 24;
     let point = u32::try_from(sample.metadata).ok()?;
     let actions = sample.collectors.iter().filter_map(|uuid| {
-        let collector: nb::SampleCollector = row(reader, *uuid)?;
+        let collector = reader.read(cell::SampleCollectorRow(*uuid))?;
         let sample = Sample {
             probability: u16::try_from(collector.probability).ok()?,
             collector_set: collector.set_id.try_into().ok()?,
@@ -40,8 +39,4 @@ pub(super) fn read(reader: &mut Reader<'_>, acl: &nb::Acl) -> Option<Sampling> {
     });
     let actions = Vec::from_iter(actions);
     (!actions.is_empty()).then_some(Sampling { point, actions })
-}
-
-fn row<T: Table>(reader: &mut Reader<'_>, uuid: Uuid) -> Option<T> {
-    reader.read(cell::ExtraRow(uuid))?.typed()
 }
