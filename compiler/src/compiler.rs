@@ -192,6 +192,10 @@ pub fn apply_update(compiler: &mut Compiler, update: Update) {
         Update::Target(port, binding) => {
             compiler.set(cell::TargetBinding(port), binding, Vec::new());
         }
+        Update::DeadNetworks(node, networks) => {
+            let networks = (!networks.is_empty()).then(|| Arc::new(networks));
+            compiler.set(cell::DeadNetworks(node), networks, Vec::new());
+        }
         Update::TunnelMtu(mtu) => compiler.set(cell::TunnelMtu, mtu, Vec::new()),
         Update::Encryption(step) => {
             compiler.set(cell::EncryptionStep, Some(step), Vec::new());

@@ -4,6 +4,7 @@
 //! Each input contains the complete current state of one object, and replaces the previous input
 //! for that object. Inputs may arrive in any order.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use weft_schema::internal::RowUpdate;
@@ -35,6 +36,8 @@ pub enum Update {
     /// The networks for which a node's host passes ARP and neighbour discovery to its switch.
     /// `None`: there are none.
     Uplinks(NodeName, Option<Uplinks>),
+    /// The physical networks that a node maps to a bridge without a link.
+    DeadNetworks(NodeName, BTreeSet<String>),
     /// Length of the longest IP packet that fits through the tunnels, in bytes.
     TunnelMtu(Option<u16>),
     /// How far the tunnels of all nodes are encrypted.

@@ -58,6 +58,7 @@ mod claims;
 mod encryption;
 mod fence;
 mod host;
+mod link;
 mod mirror;
 mod offer;
 mod patch;
@@ -244,6 +245,7 @@ impl Chassis {
                     "bfd",
                     "bfd_status",
                     "status",
+                    "link_state",
                     "external_ids",
                 ],
             ),

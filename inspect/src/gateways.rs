@@ -44,6 +44,8 @@ pub(crate) struct Routers {
     pub(crate) disabled: BTreeSet<String>,
     /// Routers with translations that no node can serve.
     pub(crate) cut_off: BTreeSet<String>,
+    /// Routers with translations whose gateway ports are alone on their switches.
+    pub(crate) isolated: BTreeSet<String>,
     /// Routers whose only node is not reachable.
     pub(crate) unreachable: BTreeSet<String>,
 }
@@ -121,6 +123,12 @@ pub(crate) fn findings(
         )
         .map(|it| it.with([NO_NODE])),
         line(
+            Level::Warning,
+            "Nothing is outside router",
+            list(&routers.isolated),
+        )
+        .map(|it| it.with([NO_OUTSIDE])),
+        line(
             Level::Unknown,
             "No node is known to translate",
             translated(false),
@@ -131,4 +139,6 @@ pub(crate) fn findings(
 
 const REMEDY: &str = "Routes that name such a session do not apply. \
     Check that the next hop runs BFD with the port's address.";
-const NO_NODE: &str = "Give its gateway port a node that has the port's physical network.";
+const NO_NODE: &str =
+    "Give its gateway port a node that has the port's physical network, with a link.";
+const NO_OUTSIDE: &str = "Add a port of the type localnet to the switch of its gateway port.";

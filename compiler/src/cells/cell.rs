@@ -175,6 +175,8 @@ macro_rules! table {
     input Plug(node: NodeName, port: Arc<str>) -> Ofport;
     /// The networks for which a node's host passes ARP and neighbour discovery to its switch.
     input Uplinks(node: NodeName) -> holder::Uplinks;
+    /// The physical networks that a node maps to a bridge without a link. Never empty.
+    input DeadNetworks(node: NodeName) -> Arc<std::collections::BTreeSet<String>>;
     /// Length of the longest IP packet that fits through the tunnels, in bytes.
     input TunnelMtu -> u16;
     /// How far the tunnels are encrypted.

@@ -1,5 +1,5 @@
 //! The offer of a node to a cloud management system: physical networks, options, and its kinds of
-//! datapath and tunnel. The southbound view shows it.
+//! datapath and tunnel. The southbound view shows it. Routers avoid a node whose network is dead.
 //!
 //! Must not: pass on a mapping that Neutron cannot parse. Neutron reads the mappings of all nodes
 //! in one loop, so one bad entry would stop it from placing any gateway.
@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use weft_schema::keys;
 
 use super::{Rows, host, patch};
 
@@ -21,6 +22,9 @@ pub(crate) struct Offer {
     pub(crate) is_userspace: bool,
     /// `geneve` or `vxlan`.
     pub(crate) tunnel: Box<str>,
+    /// The physical networks whose bridges have [no link](super::link).
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) dead_networks: BTreeSet<String>,
 }
 
 impl Offer {
@@ -36,8 +40,14 @@ pub(super) fn read(rows: &Rows) -> Offer {
     let id = |key| root?.external_ids.get(key).map(String::as_str);
     let integration = rows.integration_name();
     let mut bridges = BTreeSet::new();
-    let networks = patch::networks(rows, integration, &mut BTreeSet::new()).into_iter();
+    let networks = patch::networks(rows, integration, &mut BTreeSet::new());
+    let is_bounded = id(keys::OVN_BRIDGE_MAPPINGS).is_some_and(|it| it.len() <= TEXT_MAX);
+    let dead = networks
+        .iter()
+        .filter(|it| is_bounded && rows.is_dead(it.1));
+    let dead_networks = dead.map(|it| (*it.0).to_owned()).collect();
     let mappings: Vec<String> = networks
+        .into_iter()
         .filter(|(_, bridge)| !bridge.contains(':') && bridges.insert(*bridge))
         .map(|(network, bridge)| format!("{network}:{bridge}"))
         .collect();
@@ -48,6 +58,7 @@ pub(super) fn read(rows: &Rows) -> Offer {
         options: bounded(id(CMS_OPTIONS).unwrap_or_default()),
         is_userspace: bridge.is_some_and(|bridge| bridge.datapath_type == "netdev"),
         tunnel: host::tunnel_kind(rows).into(),
+        dead_networks,
     }
 }
 

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use weft_ovsdb::RowChange;
 use weft_schema::internal::encryption::GUARD;
-use weft_schema::internal::holder::{InterfaceBfd, LINK_OF};
+use weft_schema::internal::holder::{InterfaceBfd, InterfaceLink, LINK_OF};
 use weft_schema::internal::mirror::{LOCAL_SINK, TUNNEL_PREFIX};
 use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, OpenVSwitch, Port};
 use weft_schema::{Table, keys};
@@ -23,6 +23,7 @@ use weft_untrusted::printable;
 
 use super::PROBLEM_MAX;
 use super::claims::Claims;
+use super::link::Links;
 use crate::visits::CountedMap;
 
 /// See the [module](self).
@@ -49,6 +50,7 @@ pub(super) struct Rows {
     interfaces_of: CountedMap<Uuid, Box<[Uuid]>>,
     /// Interfaces of the integration bridge, each with the number of its ports that list it.
     attached: CountedMap<Uuid, u32>,
+    links: Links,
 }
 
 impl Rows {
@@ -77,6 +79,10 @@ impl Rows {
                 Interface::NAME => {
                     let interface = self.parse::<Interface>(change);
                     claims.set_interface(uuid, interface.as_ref());
+                    let link = self
+                        .parse(change)
+                        .and_then(|it: InterfaceLink| it.link_state);
+                    self.links.set(uuid, interface.as_ref(), link.as_deref());
                     let interface = interface.filter(is_infrastructure_interface);
                     let bfd = interface.as_ref().and_then(|_| self.parse(change));
                     store(bfd, uuid, &mut self.bfd);
@@ -108,6 +114,21 @@ impl Rows {
     /// Returns whether an interface is in a port of the integration bridge.
     pub(super) fn is_attached(&self, interface: &Uuid) -> bool {
         self.attached.get(interface).is_some()
+    }
+
+    /// Returns whether the bridge of a physical network has [no way out](super::link).
+    pub(super) fn is_dead(&self, bridge: &str) -> bool {
+        let ports = self
+            .bridge(bridge)
+            .and_then(|it| self.all_ports.get(&it.uuid));
+        let is_localnet = |port: &Uuid| {
+            let port = self.ports.get(port);
+            port.is_some_and(|it| it.external_ids.contains_key(keys::OVN_LOCALNET_PORT))
+        };
+        let others = ports.into_iter().flat_map(|it| it.iter());
+        let others = others.filter(|it| !is_localnet(it));
+        let interfaces = others.filter_map(|it| self.interfaces_of.get(it));
+        self.links.is_dead(interfaces.flatten())
     }
 
     /// Returns `None` for a deleted or invalid row.

@@ -90,6 +90,7 @@ impl Cluster {
             self.set_plugs(&name, &BTreeMap::new());
             self.set_system_id(&name, None);
             self.set_uplinks(&name, None);
+            self.set_offer(&name, Offer::default());
             self.set_readiness(&name, Readiness::default());
             if let Some(mut member) = self.members.remove(&name) {
                 self.start.expected.set(&mut member.expected_by, None);

@@ -12,6 +12,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 use weft_compiler::NodeName;
+use weft_compiler::internal::Update;
 use weft_ovsdb::Operation;
 use weft_schema::Table as _;
 use weft_schema::nb::NbGlobal;
@@ -48,12 +49,23 @@ impl Memory {
 }
 
 impl Cluster {
-    /// Replaces what a node offers. The next event stores it.
+    /// Replaces what a node offers, and passes its dead networks to the compiler.
     pub(super) fn set_offer(&mut self, node: &NodeName, offer: Offer) {
-        if let Some(member) = self.members.get_mut(node) {
-            member.offer = Some(offer);
-            self.memory.mark_dirty(node);
+        let Some(member) = self.members.get_mut(node) else {
+            return;
+        };
+        let dead = offer.dead_networks.clone();
+        if member
+            .offer
+            .replace(offer)
+            .unwrap_or_default()
+            .dead_networks
+            != dead
+        {
+            let update = Update::DeadNetworks(node.clone(), dead);
+            self.compilations.inputs.push(update);
         }
+        self.memory.mark_dirty(node);
     }
 
     /// Returns the stored record of a node. `None` if it is missing or damaged.

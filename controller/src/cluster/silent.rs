@@ -148,7 +148,9 @@ impl Cluster {
             self.mtus
                 .underlays
                 .set(&mut member.underlay, Some(underlay));
-            member.offer.get_or_insert(record.offer);
+            if member.offer.is_none() {
+                self.set_offer(name, record.offer);
+            }
         }
     }
 

@@ -14,6 +14,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 use weft_cni::netns::Netns;
 use weft_e2e::internal::Dhclient;
+use weft_fabric::fabric::SEGMENT_INTERFACE;
 use weft_fabric::internal::{await_alive, set_silent};
 use weft_fabric::patience::scaled;
 
@@ -155,6 +156,52 @@ pub(super) async fn a_gateway_port_fails_over_with_and_without_a_controller() ->
         set_dead(lab, "n1", false).await?;
         lab.restart_weft()?;
         lab.flows_are_as_computed().await?;
+        without(lab, &["inner", "other", "outer"], &["gw"]).await?;
+        nothing_is_connected(&segment).await
+    })
+    .await
+}
+
+/// The holder's tunnel works all the time, so no watch fails.
+pub(super) async fn a_router_leaves_a_node_whose_physical_network_has_no_link() -> Result<()> {
+    lab::run(3, "", async |lab| {
+        let segment = Segment::build(lab).await?;
+        lab.nbctl(&rows()).await?;
+        let [a, ..] = &lab.pods(["hand/a", "hand/b", "hand/c"]).await?;
+        let nodes = lab.fabric.nodes().to_vec();
+        let _witness = Witness::start(a.netns(), "a", PORT)?;
+        let (to_a, host) = ((ips(["10.81.0.12"]), PORT), ips(["10.81.0.50"]));
+        let set_link = async |node: usize, state| {
+            let words = ["link", "set", SEGMENT_INTERFACE, state];
+            nodes[node].run("ip", &words).await
+        };
+        let (outwards, translated) = ("trace 10.83.0.2 10.81.0.50:80", "Routers translate");
+        all_watches_are_up(lab).await?;
+        is_seen(nodes[2].netns(), Over::Tcp, to_a, host).await?;
+
+        set_link(0, "down").await?;
+        let moved = ["(router gw) on n2", "has no link on n1", translated];
+        answers("status", 0, &moved).await?;
+        answers(outwards, 0, &["by ln on n2"]).await?;
+        is_seen(nodes[2].netns(), Over::Tcp, to_a, host).await?;
+
+        set_link(1, "down").await?;
+        let cut_off = ["No node translates for router gw", "no link on n1 and n2"];
+        answers("status", 0, &cut_off).await?;
+        answers(outwards, 1, &["the physical network of ln has no link"]).await?;
+
+        set_link(0, "up").await?;
+        set_link(1, "up").await?;
+        answers("status", 0, &["(router gw) on n1", "No problems"]).await?;
+        is_seen(nodes[2].netns(), Over::Tcp, to_a, host).await?;
+        lab.audit().await?;
+
+        lab.nbctl("lsp-set-enabled ln disabled").await?;
+        answers("status", 0, &["Users have disabled port ln"]).await?;
+        let status = Command::from(lab::weft(&["status"])).output().await?.stdout;
+        ensure!(!String::from_utf8(status)?.contains(translated));
+        lab.nbctl("lsp-del ln").await?;
+        answers("status", 0, &["Nothing is outside router gw"]).await?;
         without(lab, &["inner", "other", "outer"], &["gw"]).await?;
         nothing_is_connected(&segment).await
     })

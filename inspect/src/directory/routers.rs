@@ -4,16 +4,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
+use std::rc::Rc;
+use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_compiler::{Diagnostic, NodeName};
 use weft_schema::internal::is_gateway;
 use weft_schema::keys;
-use weft_schema::nb::{LoadBalancer, LogicalRouter, LogicalRouterPort};
+use weft_schema::nb::{LoadBalancer, LogicalRouter, LogicalRouterPort, LogicalSwitchPort};
 
 use super::Directory;
 use super::gateways::networks_of;
 use crate::gateways::{Floating, Front, Routers};
+
+/// The switch of a router port, as far as it decides whether packets from outside arrive.
+struct Outside<'a> {
+    /// The nodes on which its physical network has no link.
+    without_link: BTreeSet<&'a NodeName>,
+    /// True if a user has disabled its localnet ports.
+    is_closed: bool,
+    /// True if only the router is on it.
+    is_empty: bool,
+}
 
 impl Directory {
     /// Returns the facts for `weft status`. `holders` has the node of each router with candidates.
@@ -31,6 +43,10 @@ impl Directory {
         let sides = self.ports.values().filter(|it| it.enabled == Some(false));
         let closed = BTreeSet::from_iter(sides.filter_map(|it| it.options.get(keys::ROUTER_PORT)));
         let (plugged, mut all) = (self.plugged_by_router_port(), Routers::default());
+        let outsides = self.outsides();
+        let localnets = self.ports.values().filter(|it| it.kind == "localnet");
+        let localnets = localnets.filter(|it| it.enabled == Some(false));
+        (all.disabled).extend(localnets.map(|it| format!("port {}", it.name)));
         for router in self
             .routers
             .values()
@@ -55,12 +71,15 @@ impl Directory {
                 all.unreachable.insert(router.name.clone());
             }
             let node = pinned.as_ref().or(holders.get(&router.uuid));
+            let outside = |port: &str| outsides.get(port).map(AsRef::as_ref);
             let lacks = |port: &str| {
-                plugged
-                    .get(port)
-                    .zip(node)
-                    .is_some_and(|(nodes, it)| !nodes.contains(it))
+                node.is_some_and(|node| {
+                    plugged.get(port).is_some_and(|it| !it.contains(node))
+                        || outside(port).is_some_and(|it| it.without_link.contains(node))
+                })
             };
+            let is_closed = |port: &str| outside(port).is_some_and(|it| it.is_closed);
+            let is_empty = |port: &str| outside(port).is_some_and(|it| it.is_empty);
             let gateways = Vec::from_iter(on.iter().filter(|it| is_gateway(it)));
             // With VXLAN, a router has no holder. The compiler reports a port without any node.
             let is_lost = |it: &LogicalRouterPort| {
@@ -71,10 +90,15 @@ impl Directory {
             if is_on && is_cut_off && has_fronts {
                 all.cut_off.insert(router.name.clone());
             }
+            let is_isolated = !gateways.is_empty() && gateways.iter().all(|it| is_empty(&it.name));
+            if is_on && is_isolated && has_fronts {
+                all.isolated.insert(router.name.clone());
+            }
             let translates = is_on && !is_cut_off && (pinned.is_some() || !gateways.is_empty());
-            let unused = off
-                .iter()
-                .chain(on.iter().filter(|it| is_gateway(it) && is_lost(it)));
+            let is_unused = |it: &LogicalRouterPort| {
+                is_gateway(it) && (is_lost(it) || is_closed(&it.name) || is_empty(&it.name))
+            };
+            let unused = off.iter().chain(on.iter().filter(|it| is_unused(it)));
             let unused = Vec::from_iter(unused.flat_map(|it| networks_of(it)));
             self.add_fronts(router, &mut all, |row, ends| {
                 let is_unused = |end| unused.iter().any(|it| it.contains(&end));
@@ -82,6 +106,26 @@ impl Directory {
                     && !reported.contains(&row)
                     && !ends.into_iter().filter_map(address_in).any(is_unused)
             });
+        }
+        all
+    }
+
+    /// Returns what each router port has on its switch, for the switches that clients have written.
+    fn outsides(&self) -> BTreeMap<&str, Rc<Outside<'_>>> {
+        let mut all = BTreeMap::new();
+        let switches = self.switches.values();
+        for switch in switches.filter(|it| !it.external_ids.contains_key(keys::OWNER)) {
+            let ports = || switch.ports.iter().filter_map(|it| self.ports.get(it));
+            let localnets = || ports().filter(|it| it.kind == "localnet");
+            let is_off = |it: &Arc<LogicalSwitchPort>| it.enabled == Some(false);
+            let dead = localnets().flat_map(|it| self.nodes_without_link(it));
+            let outside = Rc::new(Outside {
+                without_link: dead.collect(),
+                is_closed: localnets().next().is_some() && localnets().all(is_off),
+                is_empty: ports().filter(|it| it.kind != "localport").count() == 1,
+            });
+            let names = ports().filter_map(|it| it.options.get(keys::ROUTER_PORT));
+            all.extend(names.map(|it| (it.as_str(), Rc::clone(&outside))));
         }
         all
     }

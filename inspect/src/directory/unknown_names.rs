@@ -16,6 +16,10 @@ use weft_schema::nb::{LogicalRouterPort, LogicalSwitchPort};
 use weft_schema::{Table as _, keys};
 
 use super::Directory;
+use crate::words::list;
+
+/// The remedy for a physical network without a link.
+const NO_LINK: &str = "check the cable and the interfaces of its bridge there";
 
 /// The names that only nodes know.
 #[derive(Debug, Default)]
@@ -23,6 +27,8 @@ pub(super) struct OfNodes {
     system_ids: BTreeMap<NodeName, Arc<str>>,
     /// For each localnet port or localport, the nodes that have connected it.
     plugs: BTreeMap<Arc<str>, BTreeSet<NodeName>>,
+    /// The physical networks without a link, for the nodes that have any.
+    dead_networks: BTreeMap<NodeName, BTreeSet<String>>,
 }
 
 impl OfNodes {
@@ -32,6 +38,10 @@ impl OfNodes {
                 self.system_ids.insert(node.clone(), Arc::clone(id));
             }
             Update::SystemId(node, None) => drop(self.system_ids.remove(node)),
+            Update::DeadNetworks(node, networks) => match networks.is_empty() {
+                true => drop(self.dead_networks.remove(node)),
+                false => drop(self.dead_networks.insert(node.clone(), networks.clone())),
+            },
             Update::Plug(node, port, ofport) => {
                 let nodes = self.plugs.entry(Arc::clone(port)).or_default();
                 match ofport {
@@ -64,7 +74,11 @@ impl Directory {
         let found = ports.filter_map(|port| {
             let message = match port.kind.as_str() {
                 "" => self.unknown_node(port, is_node),
-                "localnet" if knows_networks => self.unknown_network(port),
+                "localnet" if knows_networks => self.unknown_network(port).or_else(|| {
+                    let nodes = list(self.nodes_without_link(port));
+                    (!nodes.is_empty())
+                        .then(|| format!("its physical network has no link on {nodes}; {NO_LINK}"))
+                }),
                 "virtual" => self.unknown_parent(port),
                 _ => None,
             }?;
@@ -117,6 +131,18 @@ impl Directory {
             }));
         }
         found
+    }
+
+    /// Returns the nodes on which the physical network of a localnet port has no link.
+    pub(crate) fn nodes_without_link<'a>(
+        &'a self,
+        port: &'a LogicalSwitchPort,
+    ) -> impl Iterator<Item = &'a NodeName> {
+        let network = port.options.get(keys::NETWORK_NAME);
+        let network = network.filter(|_| port.kind == "localnet");
+        let all = self.of_nodes.dead_networks.iter();
+        let dead = all.filter(move |(_, dead)| network.is_some_and(|it| dead.contains(it)));
+        dead.map(|(node, _)| node)
     }
 
     /// Returns the nodes with a physical network of each router port's switch, if it has one.

@@ -297,6 +297,19 @@ impl<'a> Walk<'a> {
         let mut path = at.path.clone();
         let row = self.directory.port(port);
         let name = row.map_or_else(|| port.to_owned(), name_of);
+        let entrance = (Some(self.sending.from), self.sending.node.as_str());
+        for (row, node) in [entrance, (row, node)] {
+            let mut dead = row
+                .into_iter()
+                .flat_map(|it| self.directory.nodes_without_link(it));
+            if let Some(row) = row.filter(|_| dead.any(|it| it.as_str() == node)) {
+                let cause = format!("the physical network of {} has no link", name_of(row));
+                path.end = format!("Dropped on {node}: {cause}.");
+                path.notes
+                    .push("Check the cable and the interfaces of its bridge.".to_owned());
+                return path;
+            }
+        }
         let is_sender = port == self.sending.from.name;
         let reply = at.reply.filter(|_| is_sender);
         let missed = self.missed_receiver(at, port).filter(|_| reply.is_none());

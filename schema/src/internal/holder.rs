@@ -72,3 +72,11 @@ table! {
     /// For a tunnel: the interface by which it leaves, and whether that has a link.
     status: BTreeMap<String, String>;
 }
+
+table! {
+    /// The link of any interface.
+    "Open_vSwitch", "Interface" as InterfaceLink;
+
+    /// `up` or `down`. `None` if the switch has not opened the device.
+    link_state: Option<String>;
+}

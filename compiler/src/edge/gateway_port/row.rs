@@ -19,7 +19,7 @@ use crate::edge::holder;
 use crate::network::model::Link;
 use crate::network::node::NodeName;
 use crate::network::topology::domain::nodes_of_domain;
-use crate::network::topology::localnet::plugged_nodes;
+use crate::network::topology::localnet::{is_dead_on, plugged_nodes};
 use crate::network::topology::residence::split;
 use crate::network::topology::router_port::diagnostic;
 use crate::output::compilation::unit::Unit;
@@ -65,7 +65,32 @@ pub(crate) fn candidates(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<Ca
     if lists.iter().any(|list| !list.is_empty()) {
         reader.contribute(Contribution::GatewayZone(router));
     }
-    Some(Arc::new(first.clone()))
+    let mut candidates = first.clone();
+    prefer_linked(reader, router, &mut candidates.nodes);
+    Some(Arc::new(candidates))
+}
+
+/// Moves the nodes on which physical networks of a router have no link behind the others. Their
+/// tunnels work, so no watch would fail.
+fn prefer_linked(reader: &mut Reader<'_>, router: Uuid, nodes: &mut [NodeName]) {
+    let is_affected = |it: &NodeName| reader.read(cell::DeadNetworks(it.clone())).is_some();
+    if nodes.iter().any(is_affected) {
+        let switches = physical_switches(reader, router);
+        nodes.sort_by_cached_key(|node| {
+            let dead = switches.iter().filter(|it| is_dead_on(reader, **it, node));
+            dead.count()
+        });
+    }
+}
+
+/// Returns the switches of a router that have a physical network.
+fn physical_switches(reader: &mut Reader<'_>, router: Uuid) -> BTreeSet<Uuid> {
+    let ports = reader.members(cell::PhysicalPorts(router)).into_iter();
+    let switches = ports.filter_map(|port| match reader.read(cell::RouterPort(port))?.link {
+        Link::Switch { switch, .. } => Some(switch),
+        _ => None,
+    });
+    switches.collect()
 }
 
 /// Chooses candidates for a router without a gateway port, because machines on a physical network
@@ -78,11 +103,7 @@ fn choose(reader: &mut Reader<'_>, router: Uuid) -> Option<Candidates> {
         return None;
     }
     let mut networks = BTreeMap::<NodeName, BTreeSet<Uuid>>::new();
-    for port in ports {
-        let link = reader.read(cell::RouterPort(port)).map(|it| &it.link);
-        let Some(&Link::Switch { switch, .. }) = link else {
-            continue;
-        };
+    for switch in physical_switches(reader, router) {
         for node in plugged_nodes(reader, switch) {
             networks.entry(node).or_default().insert(switch);
         }
@@ -92,6 +113,7 @@ fn choose(reader: &mut Reader<'_>, router: Uuid) -> Option<Candidates> {
     let mut nodes = Vec::from_iter(networks.into_keys());
     nodes.sort_by_cached_key(|node| Uuid::new_v5(&router, node.as_str().as_bytes()));
     nodes.truncate(CHOSEN);
+    prefer_linked(reader, router, &mut nodes);
     Some(Candidates {
         nodes,
         is_listed: false,

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use uuid::Uuid;
+use weft_schema::keys;
 
 use super::domain::nodes_of_domain;
 use super::switch_port::diagnostic;
@@ -80,6 +81,19 @@ pub(crate) fn plugged_nodes(reader: &mut Reader<'_>, switch: Uuid) -> Vec<NodeNa
     }
     nodes.retain(|node| reader.read(cell::Node(node.clone())).is_some());
     nodes
+}
+
+/// Returns whether `node` maps a physical network of a switch to a bridge without a link.
+pub(crate) fn is_dead_on(reader: &mut Reader<'_>, switch: Uuid, node: &NodeName) -> bool {
+    let Some(dead) = reader.read(cell::DeadNetworks(node.clone())).cloned() else {
+        return false;
+    };
+    let mut ports = reader.members(cell::LocalnetsOf(switch)).into_iter();
+    ports.any(|port| {
+        let row = reader.read(cell::SwitchPortRow(port));
+        let network = row.and_then(|it| it.options.get(keys::NETWORK_NAME));
+        network.is_some_and(|it| dead.contains(it))
+    })
 }
 
 /// Returns the first of these localnet ports that has a plug on `node`.
