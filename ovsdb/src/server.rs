@@ -199,13 +199,22 @@ impl Server {
 /// continues without it. Blocks on the disk.
 ///
 /// # Errors
-/// As [`Stored::open`].
+/// As [`Stored::open`]. Refuses a file whose schema has another checksum, because its rows would be
+/// replaced.
 pub fn serve_derived(
     path: &Path,
     schema: DatabaseSchema,
     counters: &'static [(&'static str, &'static str)],
 ) -> Result<Server, StorageError> {
-    let empty = |schema| continued(schema, counters);
+    let checksum = schema.cksum.clone();
+    let empty = |found: DatabaseSchema| match found.cksum == checksum {
+        true => Ok(continued(found, counters)),
+        false => Err(StorageError::OtherDatabase {
+            path: path.to_owned(),
+            found: format!("{} of another program", found.name),
+            expected: "rows that weft has derived".to_owned(),
+        }),
+    };
     let stored = Stored::open_as(path, schema, Compaction::default(), &empty)?;
     Server::with_file(stored, OnWriteError::GiveUp)
         .map_err(|source| io_error(path, "start its writer", source))

@@ -122,6 +122,8 @@ pub enum StorageError {
     },
 }
 
+type Empty<'a> = &'a dyn Fn(DatabaseSchema) -> Result<Database, StorageError>;
+
 impl Default for Compaction {
     fn default() -> Compaction {
         Compaction {
@@ -151,15 +153,16 @@ impl Stored {
         schema: DatabaseSchema,
         compaction: Compaction,
     ) -> Result<Stored, StorageError> {
-        Stored::open_as(path, schema, compaction, &Database::new)
+        Stored::open_as(path, schema, compaction, &|it| Ok(Database::new(it)))
     }
 
-    /// Like [`Stored::open_with`]. `empty` creates the database that receives the file's rows.
+    /// Like [`Stored::open_with`]. `empty` creates the database that receives the file's rows,
+    /// or refuses the file's schema before anything is written.
     pub(crate) fn open_as(
         path: &Path,
         schema: DatabaseSchema,
         compaction: Compaction,
-        empty: &dyn Fn(DatabaseSchema) -> Database,
+        empty: Empty<'_>,
     ) -> Result<Stored, StorageError> {
         // Lock and replace the file itself, not a symbolic link to it.
         let path = match path.canonicalize() {
@@ -171,7 +174,7 @@ impl Stored {
         let stored = match fs::read(&path) {
             Ok(bytes) => Stored::read(&path, &bytes, schema, compaction, lock, empty)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Stored::create(&path, empty(schema), compaction, lock)?
+                Stored::create(&path, empty(schema)?, compaction, lock)?
             }
             Err(source) => return Err(io_error(&path, "read it", source)),
         };
@@ -203,7 +206,7 @@ impl Stored {
         schema: DatabaseSchema,
         compaction: Compaction,
         lock: LockFile,
-        empty: &dyn Fn(DatabaseSchema) -> Database,
+        empty: Empty<'_>,
     ) -> Result<Stored, StorageError> {
         let no_database = |problem: String| StorageError::NoDatabase {
             path: path.to_owned(),
@@ -221,7 +224,7 @@ impl Stored {
         let found =
             DatabaseSchema::from_json(&found).map_err(|error| no_database(error.to_string()))?;
         check_schema(path, &found, &schema)?;
-        let mut database = empty(found);
+        let mut database = empty(found)?;
         let replayed = replay(&mut database, bytes, start);
         let mut file =
             File::open(path, lock).map_err(|source| io_error(path, "open it", source))?;
@@ -233,7 +236,7 @@ impl Stored {
         let dropped = match is_same {
             true => None,
             false => {
-                let converted = convert(path, &database, empty(schema))?;
+                let converted = convert(path, &database, empty(schema)?)?;
                 database = converted.database;
                 Some(converted.dropped)
             }

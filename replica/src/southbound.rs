@@ -19,7 +19,7 @@ use weft_ovsdb::{
 };
 use weft_schema::internal::southbound;
 use weft_stream::Tls;
-use weft_stream::internal::PeerCertificate;
+use weft_stream::internal::{LastingProblems, PeerCertificate};
 
 use crate::tasks::Tasks;
 use crate::{Error, northbound};
@@ -43,7 +43,8 @@ impl SouthboundConfig {
         if self.listen.is_empty() && self.loopback_port.is_none() {
             return None;
         }
-        let server = open(self.file.clone()).await;
+        let problem = LastingProblems::of("Southbound view");
+        let server = open(self.file.clone(), &problem).await;
         for table in southbound::WITH_NOTES {
             server.constrain(table, southbound::limit_notes);
         }
@@ -52,6 +53,7 @@ impl SouthboundConfig {
         let database = Connection::local(&server, southbound::DATABASE);
         let (view, cancel) = (link.clone().run(database, filled), tasks.cancel());
         tasks.spawn_on_thread(async move {
+            let _reported_while_it_runs = problem;
             Ok(cancel.run_until_cancelled(view).await.unwrap_or(Ok(()))?)
         });
         tasks.spawn(self.serve(server, is_filled, tasks.cancel()));
@@ -85,7 +87,7 @@ impl SouthboundConfig {
 }
 
 /// Returns a server with the rows of the file, or else without any.
-async fn open(file: Option<PathBuf>) -> Server {
+async fn open(file: Option<PathBuf>, problem: &LastingProblems) -> Server {
     const EFFECT: &str =
         "after a restart, clients of the southbound view may receive all rows again";
     let with_file = async |file: PathBuf| -> Result<Server, Error> {
@@ -101,7 +103,10 @@ async fn open(file: Option<PathBuf>) -> Server {
             Err(Error::DatabaseFile(error @ StorageError::Locked { .. })) => {
                 tracing::info!(%error, "{EFFECT}");
             }
-            Err(error) => tracing::warn!(%error, "{EFFECT}; choose another file with --sb-db"),
+            Err(error) => {
+                tracing::warn!(%error, "{EFFECT}; choose another file with --sb-db");
+                problem.set([format!("has no file (--sb-db), so {EFFECT}: {error}")]);
+            }
         }
     }
     let rows = derived(southbound::database_schema(), southbound::COUNTERS);

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tokio::sync::{Notify, oneshot, watch};
 use uuid::Uuid;
-use weft_stream::internal::PeerCertificate;
+use weft_stream::internal::{LastingProblems, PeerCertificate};
 
 use crate::database::{Attempt, COMPARED_MAX, Context, Database, Delta, Output, Refusal, Rule};
 use crate::framing::Limits;
@@ -46,6 +46,8 @@ pub(crate) struct Core {
     last_session: u64,
     /// Transactions that are not on disk yet, if a database is kept in a file.
     pub(super) saving: Option<Saving>,
+    /// The reason why the server continues without its file.
+    pub(super) abandoned_file: Option<LastingProblems>,
     pub(super) rules: Vec<Rule>,
     /// `None` allows all operations.
     pub(super) permission: Option<Permission>,
@@ -148,6 +150,7 @@ impl Core {
             local_monitors: Vec::new(),
             last_session: 0,
             saving: None,
+            abandoned_file: None,
             rules: Vec::new(),
             permission: None,
         }

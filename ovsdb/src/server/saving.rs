@@ -154,7 +154,8 @@ impl Core {
     }
 
     /// Answers all unsaved transactions, and ends the writer.
-    fn stop_saving(&mut self) {
+    fn stop_saving(&mut self, reason: LastingProblems) {
+        self.abandoned_file = Some(reason);
         self.saved(usize::MAX);
         if let Some(saving) = self.saving.take() {
             saving.backlog.take();
@@ -389,7 +390,11 @@ impl Work {
         let path = self.log.path().display();
         if self.on_error == OnWriteError::GiveUp {
             warn!(file = %path, error = %problem, "continuing without the file, because it cannot be written");
-            self.with_core(Core::stop_saving);
+            let message = format!("is not written any more: {problem}; repair that, and restart");
+            // The problem outlasts this thread.
+            let lasting = LastingProblems::of(&path);
+            lasting.set([message]);
+            self.with_core(|core| core.stop_saving(lasting));
             return;
         }
         error!(file = %path, error = %problem, "refusing transactions, because they cannot be written");

@@ -277,6 +277,24 @@ async fn a_derived_database_continues_without_a_file_that_cannot_be_written() {
     disk.capacity.store(u64::MAX, Ordering::SeqCst);
     connection.transact(tag(3)).await.unwrap();
     assert_eq!((disk.tags(), count(&connection).await), (vec![1], 3));
+    let problems = weft_stream::internal::lasting_problems();
+    assert!(problems.iter().any(|it| it.1.starts_with("is not written")));
+}
+
+#[test]
+fn a_derived_database_leaves_the_file_of_another_program_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("zoo.db");
+    let with = |checksum: Option<&str>, version: &str| crate::DatabaseSchema {
+        cksum: checksum.map(str::to_owned),
+        version: version.to_owned(),
+        ..schema()
+    };
+    drop(Stored::open(&path, with(Some("1 2"), "1.0.0")).unwrap());
+    let before = std::fs::read(&path).unwrap();
+    let refusal = crate::internal::serve_derived(&path, with(None, "2.0.0"), &[]).err();
+    assert!(refusal.unwrap().to_string().contains("another program"));
+    assert_eq!(std::fs::read(&path).unwrap(), before);
 }
 
 #[tokio::test]
