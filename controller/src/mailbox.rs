@@ -77,6 +77,8 @@ pub struct Delivery {
     pub(crate) inherited: FxHashSet<CtFlush>,
     /// Addresses that another port now has, for the record of connections.
     pub(crate) reused: BTreeSet<IpAddr>,
+    /// The watch ports for the nodes that had taken this one for dead, and see it again.
+    pub(crate) recovered: BTreeSet<u16>,
     /// True if a query waits for the current counters of that record.
     pub(crate) reads_record: bool,
     /// Generation that these changes complete. `None`: hold them back until one is set.

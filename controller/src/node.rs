@@ -68,6 +68,8 @@ pub(crate) enum Report {
     Uplinks(Option<Uplinks>),
     /// For each gateway that the switch watches: whether it is alive.
     Verdicts(BTreeMap<NodeName, bool>),
+    /// The switch had taken this gateway for dead, and sees it again.
+    Recovered(NodeName),
     /// What the node's database shows about encryption. Sent before the facts of the same rows.
     Readiness(Readiness),
     /// The node's offer to a cloud management system. Sent before the facts of the same rows,

@@ -256,6 +256,7 @@ fn delivered(delivery: &Delivery, layers: &mut Arc<NodeLayers>) -> Delivered {
         taps: delivery.has_taps,
         taking: delivery.is_taking,
         reused: delivery.reused.iter().copied().collect(),
+        recovered: delivery.recovered.iter().copied().collect(),
         reads_record: delivery.reads_record,
     }
 }

@@ -479,6 +479,7 @@ impl Session {
             reading.ignores_taps = self.has_taps;
             reading.ignores_entries = self.record.is_on();
         }
+        self.packets.reclaim(&delivery.recovered, now);
         self.record.ports_left(&delivery.stale_zones, now);
         self.record.addresses_reused(&delivery.reused, now);
         if delivery.reads_record {

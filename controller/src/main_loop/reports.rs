@@ -94,6 +94,7 @@ impl Main {
                 self.handle(ClusterEvent::NextHopsUp(node.clone(), up.collect()));
                 set_verdicts(&mut self.observer, &node, all, now().epoch_ms);
             }
+            Report::Recovered(gateway) => self.report_recovery(&gateway, &node),
             Report::Link(link) => {
                 status.openflow = link == crate::cluster::Link::Up;
                 self.observer

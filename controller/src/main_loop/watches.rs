@@ -57,6 +57,14 @@ impl Main {
         }
     }
 
+    /// Tells a gateway that `watcher` sees it again, if that is a candidate beside it.
+    pub(super) fn report_recovery(&self, gateway: &NodeName, watcher: &NodeName) {
+        let watch = self.watches.get(gateway).and_then(|it| it.get(watcher));
+        if let Some((watch, tasks)) = watch.zip(self.nodes.get(gateway)) {
+            tasks.flows.leave(|it| it.recovered.extend([watch.port()]));
+        }
+    }
+
     /// Sends a node its watches, and the tunnels of its mirrors.
     pub(super) fn send_watches(&mut self, node: &NodeName) {
         if let Some(tasks) = self.nodes.get_mut(node) {

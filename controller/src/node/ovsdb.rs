@@ -269,7 +269,12 @@ impl Task {
         }
         let verdicts = self.chassis.verdicts();
         if self.verdicts.as_ref() != Some(&verdicts) {
-            self.verdicts = Some(verdicts.clone());
+            let before = self.verdicts.replace(verdicts.clone()).unwrap_or_default();
+            for (gateway, was_alive) in before {
+                if !was_alive && verdicts.get(&gateway) == Some(&true) {
+                    self.reporter.report(Report::Recovered(gateway)).await;
+                }
+            }
             self.reporter.report(Report::Verdicts(verdicts)).await;
         }
     }

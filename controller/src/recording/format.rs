@@ -122,6 +122,8 @@ pub(crate) struct Delivered {
     pub(super) taking: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) reused: Vec<IpAddr>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) recovered: Vec<u16>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) reads_record: bool,
 }

@@ -176,6 +176,7 @@ fn delivery(delivered: Delivered, layers: &mut Arc<NodeLayers>) -> Result<Delive
         has_taps: delivered.taps,
         is_taking: delivered.taking,
         reused: delivered.reused.into_iter().collect(),
+        recovered: delivered.recovered.into_iter().collect(),
         reads_record: delivered.reads_record,
         ..Delivery::default()
     };

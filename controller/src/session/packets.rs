@@ -30,7 +30,7 @@ mod replies;
 mod standby;
 mod virtual_parents;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -180,6 +180,13 @@ impl Packets {
     pub(super) fn port_changed(&mut self, status: &PortStatus, now: Instant) {
         self.announcements.port_changed(status, now);
         self.standby.observe([&status.port], now);
+    }
+
+    /// Handles the end of a false alarm about this node, on the nodes with these watch ports.
+    pub(super) fn reclaim(&mut self, ports: &BTreeSet<u16>, now: Instant) {
+        for port in ports {
+            self.announcements.reclaim(*port, now);
+        }
     }
 
     /// Sends the packets that are due. The session calls it after every event.

@@ -162,6 +162,35 @@ pub(super) async fn a_gateway_port_fails_over_with_and_without_a_controller() ->
     .await
 }
 
+/// A busy switch misses its own BFD packets, while its datapath still returns those of others.
+pub(super) async fn a_holder_takes_its_mac_back_after_a_false_alarm_of_its_standby() -> Result<()> {
+    lab::run(3, "", async |lab| {
+        let segment = Segment::build(lab).await?;
+        lab.nbctl(&rows()).await?;
+        lab.pods(["hand/a", "hand/b", "hand/c"]).await?;
+        all_watches_are_up(lab).await?;
+        let standby = lab.fabric.nodes()[1].clone();
+        // The ARP request of the router's address for itself.
+        let is_announcement = |frame: &[u8]| {
+            let own = Some(&[10, 81, 0, 1][..]);
+            frame.get(28..32) == own && frame.get(38..42) == own
+        };
+        // The standby's series outlasts the holder's first one. Otherwise there is one a minute.
+        for (state, hearer, count) in [("false", 0, 6), ("normal", 1, 3)] {
+            let wire = segment.wire(hearer)?;
+            let words = ["bfd/set-forwarding", state];
+            standby.run("ovs-appctl", &words).await?;
+            for number in 0..count {
+                let heard = wire.receive(PATIENCE, is_announcement).await;
+                heard.with_context(|| format!("announcement {number} after {state}"))?;
+            }
+        }
+        without(lab, &["inner", "other", "outer"], &["gw"]).await?;
+        nothing_is_connected(&segment).await
+    })
+    .await
+}
+
 /// The holder's tunnel works all the time, so no watch fails.
 pub(super) async fn a_router_leaves_a_node_whose_physical_network_has_no_link() -> Result<()> {
     lab::run(3, "", async |lab| {

@@ -147,7 +147,7 @@ impl Segment {
     }
 
     /// Opens a tap between a node and the segment.
-    fn wire(&self, node: usize) -> anyhow::Result<Tap> {
+    pub(super) fn wire(&self, node: usize) -> anyhow::Result<Tap> {
         Ok(Tap::open(self.nodes[node].netns(), SEGMENT_INTERFACE)?)
     }
 }

@@ -321,6 +321,7 @@ cases! {
     detours::a_reply_without_its_request_passes_unless_a_rule_is_stateful_or_matches,
     gateways::a_gateway_port_fails_over_with_and_without_a_controller,
     gateways::a_router_leaves_a_node_whose_physical_network_has_no_link,
+    gateways::a_holder_takes_its_mac_back_after_a_false_alarm_of_its_standby,
     gateways::a_route_applies_only_while_bird_answers_its_bfd,
     gateways::bfd_over_ipv6_keeps_its_route_across_a_restart,
     gateways::bfd_watches_a_next_hop_at_its_link_local_address,

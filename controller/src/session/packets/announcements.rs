@@ -13,7 +13,8 @@
 //! [`FIRST_SEARCH`], and then every minute.
 //!
 //! The addresses of a router with several candidates count as held. They are announced after any
-//! other candidate has gone or returned, for eight seconds, and never passed on.
+//! other candidate has gone, has returned, or sees this node again. That lasts eight seconds, and
+//! they are never passed on.
 //!
 //! The switch drops the announcement of a held address unless it is the holder. Only the first ones
 //! after a change are passed on to the holder, so that it takes its clients back after a false
@@ -79,15 +80,16 @@ impl Announcements {
         if is_same || status.reason != PortReason::Modify {
             return;
         }
-        for pending in affected.filter(|pending| pending.due.is_some()) {
-            // The group of a standby may not know yet that the holder is alive. No later packet
-            // would take the MAC back, because these are not passed on.
-            let waits =
-                is_live && matches!(&pending.address, Address::OfRouter(_, it) if !it.is_first);
-            let due = pending
-                .due
-                .map(|it| it.min(if waits { now + YIELDING } else { now }));
-            (pending.due, pending.sent, pending.is_after_change) = (due, 0, true);
+        affected.for_each(|pending| pending.begin_again(is_live, now));
+    }
+
+    /// Announces the addresses of routers again, because the candidate behind this watch port had
+    /// taken this node for dead. It may have moved their MACs, unnoticed by this node's watches.
+    pub(super) fn reclaim(&mut self, port: u16, now: Instant) {
+        for pending in self.pending.values_mut() {
+            if matches!(&pending.address, Address::OfRouter(_, it) if it.watches.contains(&port)) {
+                pending.begin_again(true, now);
+            }
         }
     }
 }
@@ -181,6 +183,19 @@ impl Sender for Announcements {
 }
 
 impl Pending {
+    /// Starts the series that follows a change of another candidate, unless the switch lacks the
+    /// flow.
+    fn begin_again(&mut self, is_other_alive: bool, now: Instant) {
+        let Some(due) = self.due else { return };
+        // The group of a standby may not know yet that the holder is alive.
+        let is_standby = matches!(&self.address, Address::OfRouter(_, it) if !it.is_first);
+        let first = match is_other_alive && is_standby {
+            true => now + YIELDING,
+            false => now,
+        };
+        (self.due, self.sent, self.is_after_change) = (Some(due.min(first)), 0, true);
+    }
+
     /// Returns the watch ports whose change causes announcements.
     fn watches(&self) -> &[u16] {
         match &self.address {

@@ -125,3 +125,20 @@ fn the_standby_of_a_router_waits_for_its_group_when_the_holder_appears() {
         assert_eq!(schedule(&mut announcements, start), expected);
     }
 }
+
+#[test]
+fn the_holder_of_a_router_announces_again_after_a_false_alarm_of_its_standby() {
+    let router = OF_PORT.replace("drop", "note:00.01.80.ea");
+    for (text, port, is_repeated) in [
+        (&*router, WATCH_PORT, true),
+        (&*router, 7, false),
+        (STANDBY, WATCH_PORT, false),
+    ] {
+        let (mut announcements, start) = (with(text), Instant::now());
+        announcements.start(start);
+        schedule(&mut announcements, start);
+        let now = announcements.deadline().expect("a repetition") - Duration::from_secs(30);
+        announcements.reclaim(port, now);
+        assert_eq!(announcements.deadline() == Some(now), is_repeated, "{text}");
+    }
+}
