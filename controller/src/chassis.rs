@@ -16,7 +16,7 @@
 //! Invariants:
 //! - At most one transaction is in flight, and its operations are safe even if the rows have
 //!   changed since it was planned.
-//! - `ovn-installed` is removed only from an interface whose claim is refused.
+//! - `ovn-installed` is removed only from an interface with a refused claim.
 //! - An event visits only the interfaces that it changes (`rows.rs`, `claims.rs`).
 //! - Facts stay valid after a disconnect, because the switch continues to forward.
 //! - Problems that change all the time are reported at a limited rate, and the latest ones are
@@ -350,7 +350,7 @@ impl Chassis {
         self.mirrors = Some(tunnels);
     }
 
-    /// Sets the step of encryption whose flows the node has. The next event records it.
+    /// Sets the step of encryption that the node's flows have. The next event records it.
     pub(crate) fn set_step(&mut self, step: Step) {
         self.step = Some(step);
     }

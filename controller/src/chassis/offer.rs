@@ -1,5 +1,5 @@
 //! The offer of a node to a cloud management system: physical networks, options, and its kinds of
-//! datapath and tunnel. The southbound view shows it. Routers avoid a node whose network is dead.
+//! datapath and tunnel. The southbound view shows it. Routers avoid a node with a dead network.
 //!
 //! Must not: pass on a mapping that Neutron cannot parse. Neutron reads the mappings of all nodes
 //! in one loop, so one bad entry would stop it from placing any gateway.
@@ -22,7 +22,7 @@ pub(crate) struct Offer {
     pub(crate) is_userspace: bool,
     /// `geneve` or `vxlan`.
     pub(crate) tunnel: Box<str>,
-    /// The physical networks whose bridges have [no link](super::link).
+    /// The physical networks that have [no link](super::link).
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) dead_networks: BTreeSet<String>,
 }

@@ -60,7 +60,7 @@ impl NextHops {
         }
     }
 
-    /// Replaces the rows whose sessions are up on a node.
+    /// Replaces the sessions that are up on a node, by their rows.
     pub(super) fn set_up(&mut self, node: NodeName, rows: BTreeSet<Uuid>) {
         self.touch(&node);
         self.up.insert(node, Some(rows));

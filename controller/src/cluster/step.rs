@@ -46,7 +46,7 @@ pub(crate) enum ClusterEvent {
     Hearing(NodeName, Hearing),
     /// Virtual ports, each with the parent on this node that announces it.
     VirtualParents(NodeName, Vec<(Uuid, Uuid)>),
-    /// All `BFD` rows whose sessions are up on a node.
+    /// The `BFD` rows of all sessions that are up on a node.
     NextHopsUp(NodeName, BTreeSet<Uuid>),
     /// The nodes that run the sessions of these `BFD` rows, as a compilation has changed them.
     NextHopNodes(BTreeMap<Uuid, Option<Vec<NodeName>>>),
