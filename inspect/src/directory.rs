@@ -45,6 +45,7 @@ pub(crate) struct Directory {
     pub(crate) acls: Rows<nb::Acl>,
     groups: Rows<nb::PortGroup>,
     nats: Rows<nb::Nat>,
+    routes: Rows<nb::LogicalRouterStaticRoute>,
     /// The `BFD` rows.
     next_hops: BTreeMap<Uuid, NextHop>,
     /// Those of them that the compiler has rejected.
@@ -139,6 +140,10 @@ impl Directory {
             RowUpdate::PortGroup(uuid, row) => self.apply_group(*uuid, row.as_ref()),
             RowUpdate::Nat(uuid, row) => {
                 replace(&mut self.nats, *uuid, row.as_ref());
+                self.apply_other(change)
+            }
+            RowUpdate::LogicalRouterStaticRoute(uuid, row) => {
+                replace(&mut self.routes, *uuid, row.as_ref());
                 self.apply_other(change)
             }
             RowUpdate::LoadBalancerGroup(uuid, row) => {

@@ -40,6 +40,8 @@ pub(crate) struct Routers {
     pub(crate) balanced: BTreeSet<Front>,
     /// Floating addresses that are disabled, cut off, or have a message of their own.
     pub(crate) unconfirmed: BTreeSet<Floating>,
+    /// Those of them without a route to the inside address.
+    pub(crate) unrouted: BTreeSet<Floating>,
     /// `router NAME` or `port NAME`.
     pub(crate) disabled: BTreeSet<String>,
     /// Routers with translations that no node can serve.
@@ -101,6 +103,9 @@ pub(crate) fn findings(
         let some = all.iter().filter(|it| is_held(&it.router));
         list(some.map(|it| format!("{} {word} {}", it.address, it.inside)))
     };
+    let unrouted = routers.unrouted.iter();
+    let unrouted =
+        unrouted.map(|it| format!("{} to {} (router {})", it.address, it.inside, it.router));
     let lines = [
         line(Level::Warning, "BFD is down with", hops_that(false)).map(|it| it.with([REMEDY])),
         line(Level::Fine, "BFD is up with", hops_that(true)),
@@ -128,6 +133,7 @@ pub(crate) fn findings(
             list(&routers.isolated),
         )
         .map(|it| it.with([NO_OUTSIDE])),
+        line(Level::Warning, "No route leads from", list(unrouted)).map(|it| it.with([NO_ROUTE])),
         line(
             Level::Unknown,
             "No node is known to translate",
@@ -141,4 +147,5 @@ const REMEDY: &str = "Routes that name such a session do not apply. \
     Check that the next hop runs BFD with the port's address.";
 const NO_NODE: &str =
     "Give its gateway port a node that has the port's physical network, with a link.";
+const NO_ROUTE: &str = "Connect the router to the network of the inside address, or add a route.";
 const NO_OUTSIDE: &str = "Add a port of the type localnet to the switch of its gateway port.";

@@ -225,6 +225,16 @@ pub(super) async fn a_router_leaves_a_node_whose_physical_network_has_no_link() 
         is_seen(nodes[2].netns(), Over::Tcp, to_a, host).await?;
         lab.audit().await?;
 
+        lab.nbctl("lr-route-add gw 0.0.0.0/0 10.81.0.50\nlr-nat-add gw dnat 10.81.0.13 10.77.0.5")
+            .await?;
+        answers(
+            "status",
+            0,
+            &["No route leads from 10.81.0.13 to 10.77.0.5"],
+        )
+        .await?;
+        lab.nbctl("lr-route-add gw 10.77.0.0/16 10.84.0.2").await?;
+        answers("status", 0, &[translated, "10.81.0.13 to 10.77.0.5"]).await?;
         lab.nbctl("lsp-set-enabled ln disabled").await?;
         answers("status", 0, &["Users have disabled port ln"]).await?;
         let status = Command::from(lab::weft(&["status"])).output().await?.stdout;

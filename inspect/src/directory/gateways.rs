@@ -138,7 +138,7 @@ impl Directory {
         down.map(|it| it.address).collect()
     }
 
-    fn floating_of(&self, router: &LogicalRouter) -> impl Iterator<Item = Floating> {
+    pub(super) fn floating_of(&self, router: &LogicalRouter) -> impl Iterator<Item = Floating> {
         self.nats_of(router)
             .filter_map(|it| Floating::of(it, router))
     }

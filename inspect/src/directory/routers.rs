@@ -7,11 +7,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use uuid::Uuid;
 use weft_compiler::{Diagnostic, NodeName};
 use weft_schema::internal::is_gateway;
 use weft_schema::keys;
-use weft_schema::nb::{LoadBalancer, LogicalRouter, LogicalRouterPort, LogicalSwitchPort};
+use weft_schema::nb::{
+    LoadBalancer, LogicalRouter, LogicalRouterPort, LogicalRouterStaticRoute, LogicalSwitchPort,
+};
 
 use super::Directory;
 use super::gateways::networks_of;
@@ -106,8 +109,40 @@ impl Directory {
                     && !reported.contains(&row)
                     && !ends.into_iter().filter_map(address_in).any(is_unused)
             });
+            let floating = self.floating_of(router).filter(|_| !gateways.is_empty());
+            for floating in floating.filter(|it| !self.routes_inwards(router, it.inside)) {
+                // Any other reason has its own message.
+                if all.unconfirmed.insert(floating.clone()) {
+                    all.unrouted.insert(floating);
+                }
+            }
         }
         all
+    }
+
+    /// Returns whether a router may have a way to an address. A default route through a gateway
+    /// port does not count, because it leads back outside.
+    fn routes_inwards(&self, router: &LogicalRouter, address: IpAddr) -> bool {
+        let ports = router.ports.iter();
+        let ports = ports.filter_map(|it| self.router_ports.get(it));
+        let is_on = |port: &LogicalRouterPort, it| networks_of(port).any(|net| net.contains(&it));
+        let leads_outside = |route: &LogicalRouterStaticRoute| {
+            let hop = route.nexthop.parse::<IpAddr>().ok();
+            let mut gateways = ports.clone().filter(|it| is_gateway(it));
+            route.ip_prefix.ends_with("/0")
+                && gateways.any(|it| hop.is_some_and(|at| is_on(it, at)))
+        };
+        let applies = |route: &LogicalRouterStaticRoute| {
+            let prefix = route.ip_prefix.parse::<IpNet>();
+            route.policy.as_deref() == Some("src-ip")
+                || prefix.is_ok_and(|it| it.contains(&address))
+                || route.ip_prefix.parse() == Ok(address)
+        };
+        let routes = router.static_routes.iter();
+        let mut routes = routes.filter_map(|it| self.routes.get(it));
+        !router.policies.is_empty()
+            || ports.clone().any(|it| is_on(it, address))
+            || routes.any(|it| applies(it) && !leads_outside(it))
     }
 
     /// Returns what each router port has on its switch, for the switches that clients have written.
