@@ -1,7 +1,7 @@
 //! `weft trace`, `status`, `changes`, `pod` and `nodes`: each is a query, and prints its answer.
 //!
 //! ```text
-//!  arguments ─▶ Query ─▶ the controller here | every replica, by kubectl | a database alone ─▶ Snapshot ─▶ Answer ─▶ stdout
+//!  arguments ─▶ Query ─▶ the controller here | every replica, by kubectl | a database alone ─▶ Facts ─▶ Answer ─▶ stdout
 //! ```
 
 pub(crate) mod connections;
@@ -19,8 +19,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
 use weft_inspect::document::Layout;
+use weft_inspect::internal::Facts;
 use weft_inspect::query::{self, Form, Name, Packet};
-use weft_inspect::{Answer, Exit, Query, Snapshot, page};
+use weft_inspect::{Answer, Exit, Query};
 use weft_stream::internal::Remotes;
 
 use crate::arguments::DEFAULT_CONNECT;
@@ -95,13 +96,13 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
     // Without `--check`, `weft status` fails only if it gets no answer.
     let is_report = matches!(command, Inspect::Status(it) if !it.check);
     let (answer, snapshot) = match snapshot {
-        Ok(snapshot) => (Answer::new(&query, &snapshot, now_ms()), snapshot),
+        Ok(snapshot) => (snapshot.answer(&query, now_ms()), snapshot),
         Err(error) if is_report => return Err(error),
-        Err(error) => (Answer::unknown(&in_one_line(&error)), Snapshot::default()),
+        Err(error) => (Answer::unknown(&in_one_line(&error)), Facts::default()),
     };
     match command {
         Inspect::Trace(it) if it.svg && answer.exit != Exit::Usage => {
-            terminal::write_stdout(&page::picture(&answer, &snapshot))?
+            terminal::write_stdout(&snapshot.picture(&answer))?
         }
         _ => print(&answer, common)?,
     }
@@ -110,16 +111,16 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
 
 /// Asks the controller on this machine. If the database has none, its rows alone answer a trace,
 /// and describe a pod.
-async fn ask_here(target: &Target, query: &Query) -> Result<Snapshot> {
+async fn ask_here(target: &Target, query: &Query) -> Result<Facts> {
     if matches!(query, Query::Trace(_) | Query::Pod(_)) && target.socket_of_database().is_none() {
         return network::answer(&target.database, query).await;
     }
     ask(&target.checked_socket()?, query).await
 }
 
-async fn ask(socket: &Path, query: &Query) -> Result<Snapshot> {
+async fn ask(socket: &Path, query: &Query) -> Result<Facts> {
     let reply = weft_replica::ask(socket, &serde_json::to_string(query)?).await;
-    serde_json::from_str(&reply.with_context(|| status::no_answer(socket))?)
+    Facts::from_reply(&reply.with_context(|| status::no_answer(socket))?)
         .context("the controller's reply")
 }
 

@@ -11,8 +11,8 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Result, bail};
 use weft_compiler::internal::{Update, apply_update};
 use weft_compiler::{Compilation, Compiler, Options};
-use weft_inspect::internal::{begin_compilation, with_nodes};
-use weft_inspect::{Observer, Query, Snapshot};
+use weft_inspect::internal::{Facts, begin_compilation, facts_of, with_nodes};
+use weft_inspect::{Observer, Query};
 use weft_ovsdb::{Connection, RowChange};
 use weft_schema::internal::RowUpdate;
 
@@ -46,16 +46,15 @@ pub(crate) async fn list_logical_flows(arguments: LflowList) -> Result<()> {
 }
 
 /// Answers a query from the rows alone.
-pub(crate) async fn answer(database: &Database, query: &Query) -> Result<Snapshot> {
+pub(crate) async fn answer(database: &Database, query: &Query) -> Result<Facts> {
     let inputs = inputs(database, Some(UNNAMED_NODE)).await?;
     let mut observer = Observer::default();
     begin_compilation(&mut observer, &inputs, 0);
     let (mut compiler, compilation) = compile(inputs);
     observer.compiled(&compilation, Duration::ZERO);
-    Ok(Snapshot {
-        is_offline: true,
-        ..observer.answer(query, Some(&mut compiler), 0)
-    })
+    let mut facts = facts_of(&observer, query, Some(&mut compiler), 0);
+    facts.is_offline = true;
+    Ok(facts)
 }
 
 fn compile(inputs: Vec<Update>) -> (Compiler, Compilation) {

@@ -98,7 +98,7 @@ pub mod internal {
     pub use crate::punts::packet::{Ethernet, Ip};
     pub use crate::punts::punt::neighbour::{Neighbour, Unresolved};
     pub use crate::punts::tap::direct_probe::{
-        DIRECTLY, direct_probes, of_direct_probes, read_direct_probe,
+        direct_probes, of_direct_probes, read_direct_label, read_direct_probe,
     };
     pub use crate::punts::tap::tunnel_probe::encrypted_probe;
     pub use crate::routing::next_hop::model::bfd_row;

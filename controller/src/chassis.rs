@@ -33,6 +33,7 @@ use std::time::{Duration, Instant};
 use uuid::Uuid;
 use weft_compiler::internal::{MirrorTunnels, Uplinks, Watches};
 use weft_compiler::{NodeName, Ofport, pipeline};
+use weft_inspect::internal::Fault;
 use weft_ovsdb::{MonitorTable, Operation};
 use weft_schema::internal::encryption::Step;
 use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, OpenVSwitch, Port};
@@ -143,7 +144,7 @@ pub struct Chassis {
     /// Reported problems that still exist.
     problems: BTreeSet<String>,
     /// See [`Chassis::faults`].
-    faults: Vec<String>,
+    faults: Vec<Fault>,
     lines: Allowance,
     /// True if more problems exist than were reported.
     has_unreported: bool,
@@ -331,7 +332,7 @@ impl Chassis {
     }
 
     /// The first of the current problems, whether they were reported or not.
-    pub(crate) fn faults(&self) -> &[String] {
+    pub(crate) fn faults(&self) -> &[Fault] {
         &self.faults
     }
 
@@ -384,10 +385,11 @@ impl Chassis {
     fn reconcile(&mut self, now: Instant, effects: &mut Vec<Effect>) -> ClaimChanges {
         let mut problems: BTreeSet<String> = self.rows.bad.values().cloned().collect();
         problems.extend(self.failure.iter().cloned());
-        host::check(&self.rows, &mut problems);
+        let mut faults = BTreeSet::new();
+        host::check(&self.rows, &mut faults);
         let mut plan = bridge::plan(&self.rows, &self.configuration, &mut problems);
         // In one transaction, so that the guard port is gone when the datapath changes.
-        (plan.operations).extend(encryption::plan(&self.rows, self.step, &mut problems));
+        (plan.operations).extend(encryption::plan(&self.rows, self.step, &mut faults));
         let localnets = self.localnets.as_deref();
         let patches = patch::plan(&self.rows, &plan.bridge_name, localnets, &mut problems);
         let mut facts =
@@ -443,9 +445,11 @@ impl Chassis {
             self.facts = Some(facts.clone());
             effects.push(Effect::Facts(facts));
         }
-        let faults = problems.iter().take(FAULTS_MAX);
-        self.faults = faults.map(|it| printable(it, PROBLEM_MAX)).collect();
-        self.report_problems(&problems, now, effects);
+        faults.extend(problems.into_iter().map(Fault::Database));
+        let first = faults.iter().take(FAULTS_MAX).cloned();
+        self.faults = first.map(|it| it.printable(PROBLEM_MAX)).collect();
+        let lines = faults.iter().map(Fault::to_string).collect();
+        self.report_problems(&lines, now, effects);
         changes
     }
 

@@ -8,8 +8,7 @@
 //!
 //! Must not: be derived a second time elsewhere from the fields of [`NodeStatus`].
 
-use weft_inspect::internal::PENDING;
-use weft_inspect::snapshot::{Node, SILENT_SWITCH};
+use weft_inspect::internal::{NodeFacts, Trouble};
 
 use crate::status::{HostStatus, NodeStatus};
 
@@ -59,15 +58,13 @@ impl Health<'_> {
 
 /// Writes the reasons for a node's health into its snapshot. `is_pending` is true while the first
 /// attempt to reach the node has not ended.
-pub(crate) fn describe(node: &mut Node, status: &NodeStatus, is_pending: bool) {
+pub(crate) fn describe(node: &mut NodeFacts, status: &NodeStatus, is_pending: bool) {
     node.trouble = match Health::of(status).reach {
         Reach::Connected => node.trouble.take(),
-        Reach::Connecting if is_pending => Some(PENDING.to_owned()),
-        Reach::Connecting if !status.ovsdb => Some("Its ovsdb-server does not answer.".to_owned()),
-        Reach::Connecting | Reach::SwitchDown(_) => Some(
-            "Its ovsdb-server answers, but ovs-vswitchd does not. If it runs, a firewall may block TCP port 6653 (firewall-cmd --add-port=6653/tcp, or ufw allow 6653/tcp).".to_owned(),
-        ),
-        Reach::DatabaseDown(reason) => Some(format!("Its ovsdb-server does not answer: {reason}.")),
+        Reach::Connecting if is_pending => Some(Trouble::Pending),
+        Reach::Connecting if !status.ovsdb => Some(Trouble::DatabaseDown(None)),
+        Reach::Connecting | Reach::SwitchDown(_) => Some(Trouble::SwitchDown),
+        Reach::DatabaseDown(reason) => Some(Trouble::DatabaseDown(Some(reason.to_owned()))),
     };
     // An operator also wants the last known fault of a host that is out of reach now.
     node.host_trouble = match &status.host {
@@ -80,7 +77,7 @@ pub(crate) fn describe(node: &mut Node, status: &NodeStatus, is_pending: bool) {
 /// Writes into a node's snapshot that its connected switch has left a query unanswered for
 /// `waited_ms`. [`Health`] follows only when the session times out, so that one slow reply causes
 /// no Event.
-pub(crate) fn describe_silence(node: &mut Node, waited_ms: u64) {
-    node.trouble = Some(SILENT_SWITCH.to_owned());
+pub(crate) fn describe_silence(node: &mut NodeFacts, waited_ms: u64) {
+    node.trouble = Some(Trouble::SwitchSilent);
     node.state_ms = waited_ms;
 }

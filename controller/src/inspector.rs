@@ -1,17 +1,18 @@
 //! Queries to a running controller.
 //!
 //! ```text
-//!  Inspector::ask ─mpsc(QUERIES)─▶ main loop: Observer, and the compiler for a trace ─▶ Snapshot
+//!  Inspector::ask ─mpsc(QUERIES)─▶ main loop: Observer, and the compiler for a trace ─▶ Facts
 //!                                      └─▶ OpenFlow tasks: signs of life, and traffic ──▶
 //! ```
 
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
+use weft_inspect::Query;
 use weft_inspect::exam::Exam;
+use weft_inspect::internal::Facts;
 use weft_inspect::internal::connections::add_unread_nodes;
 use weft_inspect::snapshot::Traffic;
-use weft_inspect::{Query, Snapshot};
 
 use crate::examination::Visit;
 use crate::health;
@@ -34,7 +35,7 @@ pub(crate) struct Request {
 /// The main loop's facts, and the answers that switches still owe.
 #[derive(Debug, Default)]
 pub(crate) struct Reply {
-    pub(crate) snapshot: Snapshot,
+    pub(crate) snapshot: Facts,
     /// For each node that the verdict depends on. Its session would notice a silence only after two
     /// probe intervals.
     pub(crate) signs_of_life: Vec<(String, oneshot::Receiver<Traffic>)>,
@@ -56,7 +57,7 @@ impl Inspector {
 
     /// Returns what the controller knows about a query. A trace waits for the running compilation.
     /// `None` if the controller has ended.
-    pub async fn ask(&self, query: Query) -> Option<Snapshot> {
+    pub(crate) async fn facts(&self, query: Query) -> Option<Facts> {
         let unread_nodes = match query {
             Query::Connections(_) => self.read_records(query.clone()).await?,
             _ => 0,
@@ -94,7 +95,7 @@ impl Inspector {
         Some(unread)
     }
 
-    async fn gather(&self, query: Query) -> Option<Snapshot> {
+    async fn gather(&self, query: Query) -> Option<Facts> {
         let Reply {
             mut snapshot,
             signs_of_life,
@@ -119,6 +120,11 @@ impl Inspector {
         }
         Some(snapshot)
     }
+}
+
+/// Returns what the controller knows about a query. `None` if the controller has ended.
+pub async fn ask_for_facts(inspector: &Inspector, query: Query) -> Option<Facts> {
+    inspector.facts(query).await
 }
 
 /// Number of queries that may wait.

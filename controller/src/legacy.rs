@@ -11,6 +11,7 @@ use std::time::Instant;
 use uuid::Uuid;
 use weft_compiler::internal::Update as CompilerUpdate;
 use weft_compiler::{Input, NodeDelta, NodeName, Ofport};
+use weft_inspect::{Query, Snapshot};
 use weft_ovsdb::Operation;
 use weft_schema::health_check::Endpoint;
 use weft_schema::internal::RowUpdate;
@@ -19,6 +20,7 @@ use weft_schema::nb::Change;
 use crate::chassis::{self, Answer, Chassis, Facts, Localnets};
 use crate::cluster::identity::{Identities, ReportedIdentity};
 use crate::cluster::{Cluster, ClusterEffect, ClusterEvent, Link, Now};
+use crate::inspector::Inspector;
 use crate::nodes::{ControllerTarget, NodeSpec, Nodes};
 use crate::northbound::Northbound;
 use crate::ports::{ClaimChanges, Terms};
@@ -174,6 +176,14 @@ impl Northbound {
     /// Sets whether an endpoint is online. [`Northbound::write_back`] writes it.
     pub fn judge(&mut self, endpoint: Endpoint, is_online: bool) {
         self.set_endpoint(endpoint, is_online);
+    }
+}
+
+impl Inspector {
+    /// Returns what the controller knows about a query. A trace waits for the running compilation.
+    /// `None` if the controller has ended.
+    pub async fn ask(&self, query: Query) -> Option<Snapshot> {
+        Some(self.facts(query).await?.into_snapshot())
     }
 }
 

@@ -75,6 +75,7 @@ use nodes::Nodes;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::health::{Health, Reach};
+    pub use crate::inspector::ask_for_facts;
     pub use crate::southbound::Southbound;
 }
 

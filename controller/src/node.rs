@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 use weft_compiler::NodeName;
 use weft_compiler::internal::Uplinks;
-use weft_inspect::internal::DroppedRequests;
+use weft_inspect::internal::{DroppedRequests, Fault};
 use weft_inspect::snapshot::{Counters, Traffic};
 use weft_schema::health_check::Endpoint;
 use weft_schema::internal::encryption::Step;
@@ -60,7 +60,7 @@ pub(crate) enum Report {
     /// Why the node's database cannot be reached. Empty once it can.
     Trouble(String),
     /// What is wrong in the node's database now.
-    Faults(Vec<String>),
+    Faults(Vec<Fault>),
     /// The entries of the host's table of connections, and their limit.
     Connections(Option<[u64; 2]>),
     /// The networks for which the host passes ARP and neighbour discovery to the switch. Sent

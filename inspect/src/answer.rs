@@ -11,13 +11,15 @@ mod pod;
 pub(crate) mod report;
 mod status;
 pub(crate) mod trace;
+mod wording;
 
 use serde_json::{Value, json};
 use weft_untrusted::printable;
 
 use crate::document::{Block, Finding, Layout, Level, render};
+use crate::facts::Facts;
 use crate::query::Query;
-use crate::snapshot::{Failure, Snapshot};
+use crate::snapshot::Failure;
 use crate::words::list;
 
 pub(crate) use nodes::last_heard;
@@ -47,10 +49,11 @@ pub enum Exit {
     Unknown = 3,
 }
 
-impl Answer {
-    /// Judges the merged snapshots of all replicas. `now_ms` is the time since the Unix epoch.
+impl Facts {
+    /// Judges the merged facts of all replicas. `now_ms` is the time since the Unix epoch.
     #[must_use]
-    pub fn new(query: &Query, snapshot: &Snapshot, now_ms: u64) -> Answer {
+    pub fn answer(&self, query: &Query, now_ms: u64) -> Answer {
+        let snapshot = self;
         let mut answer = match (query, &snapshot.failure, &snapshot.pod, &snapshot.trace) {
             (Query::Status | Query::Metrics, ..) => return status::answer(snapshot),
             _ if !snapshot.is_ready => Answer::unknown(NOT_READY),
@@ -71,7 +74,9 @@ impl Answer {
         }
         answer
     }
+}
 
+impl Answer {
     /// Returns the answer of a command that got no facts.
     #[must_use]
     pub fn unknown(reason: &str) -> Answer {
@@ -87,7 +92,7 @@ impl Answer {
     /// Returns the answer to a wrong command line.
     #[must_use]
     pub fn usage(sentence: &str) -> Answer {
-        failed(&sentence.to_owned().into(), &Snapshot::default())
+        failed(&sentence.to_owned().into(), &Facts::default())
     }
 
     /// Returns an answer with the exit status of its first finding.
@@ -150,7 +155,7 @@ fn json_line(value: &Value) -> String {
     line + "\n"
 }
 
-fn failed(failure: &Failure, snapshot: &Snapshot) -> Answer {
+fn failed(failure: &Failure, snapshot: &Facts) -> Answer {
     let facts = json!({ "nearest": failure.nearest });
     if let Some(first) = snapshot.problems.first() {
         let finding = Finding::new(
@@ -172,7 +177,7 @@ fn failed(failure: &Failure, snapshot: &Snapshot) -> Answer {
 }
 
 /// Reasons why the facts may be outdated or incomplete.
-fn caveats(snapshot: &Snapshot) -> impl Iterator<Item = Finding> {
+fn caveats(snapshot: &Facts) -> impl Iterator<Item = Finding> {
     let blind = snapshot.source_trouble.iter().map(|reason| {
         Finding::new(
             Level::Problem,
@@ -189,9 +194,9 @@ fn caveats(snapshot: &Snapshot) -> impl Iterator<Item = Finding> {
 }
 
 /// The problems of objects and rows.
-fn warnings(snapshot: &Snapshot) -> impl Iterator<Item = Finding> {
+fn warnings(snapshot: &Facts) -> impl Iterator<Item = Finding> {
     snapshot.problems.iter().map(|problem| {
-        let level = match problem.is_failure() {
+        let level = match problem.is_failure {
             true => Level::Problem,
             false => Level::Warning,
         };

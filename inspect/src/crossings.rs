@@ -5,23 +5,23 @@
 
 use std::collections::BTreeSet;
 
-use weft_compiler::internal::DIRECTLY;
+use weft_compiler::internal::read_direct_label;
 
 use crate::document::{Finding, Level};
+use crate::facts::{Facts, Hop, PathFacts};
 use crate::query::Query;
-use crate::snapshot::{DIRECT_HOP, Path, Snapshot, TUNNEL_HOP};
 
 /// The reason why a node refuses to listen. A command may try again.
 pub const BUSY: &str = "another command examines the same packets; try again when it has ended";
 
 /// Notes whether packets between pods cross nodes without a tunnel.
-pub fn set_direct_paths(snapshot: &mut Snapshot, are_used: bool) {
-    snapshot.fabric.has_direct_paths = are_used;
+pub fn set_direct_paths(snapshot: &mut Facts, are_used: bool) {
+    snapshot.network.has_direct_paths = are_used;
 }
 
 /// Returns the senders and receivers of the probes that the answer to a query needs.
 #[must_use]
-pub fn crossings_to_probe(query: &Query, snapshot: &Snapshot) -> BTreeSet<(String, String)> {
+pub fn crossings_to_probe(query: &Query, snapshot: &Facts) -> BTreeSet<(String, String)> {
     let works = |name: &str| {
         let node = snapshot.nodes.get(name);
         !snapshot.is_offline && node.is_some_and(|it| it.has_switch && it.trouble.is_none())
@@ -29,7 +29,7 @@ pub fn crossings_to_probe(query: &Query, snapshot: &Snapshot) -> BTreeSet<(Strin
     let paths = snapshot.trace.iter().flat_map(|it| &it.paths);
     let traced = paths.filter(|it| it.is_delivered).flat_map(of);
     let mut pairs = Vec::from_iter(traced.flat_map(|it| [(it.from, it.to), (it.to, it.from)]));
-    if *query == Query::Status && snapshot.fabric.has_direct_paths {
+    if *query == Query::Status && snapshot.network.has_direct_paths {
         // A probe needs the addresses of pods at both ends.
         let nodes = snapshot
             .nodes
@@ -47,7 +47,7 @@ pub fn crossings_to_probe(query: &Query, snapshot: &Snapshot) -> BTreeSet<(Strin
 }
 
 /// Returns the verdict about a path that the flows deliver, if a crossing is broken or in doubt.
-pub(crate) fn doubt(path: &Path, snapshot: &Snapshot) -> Option<Finding> {
+pub(crate) fn doubt(path: &PathFacts, snapshot: &Facts) -> Option<Finding> {
     let all = of(path).filter(|_| !snapshot.is_offline);
     // Replies may take another kind of way, so only a loss counts for them.
     let lost_reply = of(path).find_map(|it| {
@@ -73,21 +73,20 @@ struct Crossing<'a> {
     is_direct: bool,
 }
 
-fn of(path: &Path) -> impl Iterator<Item = Crossing<'_>> {
-    let is_crossing = |hop: &&String| hop.starts_with(DIRECT_HOP) || hop.starts_with(TUNNEL_HOP);
+fn of(path: &PathFacts) -> impl Iterator<Item = Crossing<'_>> {
     let ends = path.nodes.iter().zip(path.nodes.iter().skip(1));
-    let all = ends.zip(path.hops.iter().filter(is_crossing));
+    let all = ends.zip(path.hops.iter().filter(|it| it.crosses_nodes()));
     all.map(|((from, to), hop)| Crossing {
         from,
         to,
-        is_direct: hop.starts_with(DIRECT_HOP),
+        is_direct: matches!(hop, Hop::Direct(_)),
     })
 }
 
 impl Crossing<'_> {
-    fn doubt(&self, path: &Path, snapshot: &Snapshot) -> Option<Finding> {
+    fn doubt(&self, path: &PathFacts, snapshot: &Facts) -> Option<Finding> {
         let (exam, from, to) = (&snapshot.exam, self.from, self.to);
-        let is_own = |sender: &str| match sender.split_once(DIRECTLY) {
+        let is_own = |sender: &str| match read_direct_label(sender) {
             Some((node, _family)) => self.is_direct && node == from,
             None => !self.is_direct && sender == from,
         };

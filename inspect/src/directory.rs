@@ -3,8 +3,8 @@
 //! Rows are shared with the compiler and kept by UUID alone. A change costs one insertion; queries,
 //! which are rare, search.
 
-mod fabric;
 mod gateways;
+mod grid;
 pub(crate) mod names;
 mod pod;
 mod routers;

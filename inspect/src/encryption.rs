@@ -62,6 +62,3 @@ impl EncryptionFacts {
         }
     }
 }
-
-/// Start of those [faults](crate::snapshot::Node::faults) that are about encryption.
-pub const ENCRYPTION_FAULT: &str = "host: encryption: ";

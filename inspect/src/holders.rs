@@ -336,9 +336,6 @@ pub(crate) fn failover(node: &NodeName, addresses: usize) -> String {
     format!("node {node} took over {addresses} address{ending}")
 }
 
-/// The start of the object in a problem about an address that another machine announces too.
-pub const CONTESTED: &str = "Address ";
-
 pub(crate) const NO_ROUTE: &str = "They need a route, and no BGP session has sent one. weft does not see the routes of other programs.";
 
 #[cfg(test)]

@@ -2,13 +2,13 @@
 //!
 //! ```text
 //!  in each replica                                        in the command
-//!  controller's events ─▶ Observer ─Query─▶ Snapshot ─JSON─▶ Snapshot::merge ─▶ Answer ─▶ text, JSON, page
-//!                                              └─▶ metrics
+//!  controller's events ─▶ Observer ─Query─▶ Facts ─JSON─▶ Facts::merge ─▶ Answer ─▶ text, JSON, page
+//!                                             └─▶ metrics
 //! ```
 //!
 //! Every replica knows the whole logical network, but only the switches of the nodes that it keeps.
-//! So a [`Snapshot`] holds facts, and verdicts are made after the snapshots of all replicas were
-//! merged. A new command is a variant of [`Query`], its facts in the snapshot, and a file in
+//! So a replica returns a snapshot of facts, and verdicts are made after those of all replicas were
+//! merged. A new command is a variant of [`Query`], its facts in `facts.rs`, and a file in
 //! `answer/`.
 //!
 //! Must not: do IO or read the clock. Times are arguments, in milliseconds since the Unix epoch.
@@ -23,8 +23,9 @@ mod directory;
 pub mod document;
 mod encryption;
 pub mod exam;
-mod fabric;
+mod facts;
 mod gateways;
+mod grid;
 mod holders;
 mod legacy;
 mod live_migration;
@@ -35,6 +36,7 @@ mod placement;
 mod policy;
 pub mod query;
 mod record;
+mod reply;
 pub mod snapshot;
 mod trace;
 mod words;
@@ -46,23 +48,25 @@ pub mod internal {
     use std::sync::Arc;
 
     use uuid::Uuid;
-    use weft_compiler::NodeName;
     use weft_compiler::internal::{HolderGroup, Update};
+    use weft_compiler::{Compiler, NodeName};
 
     pub use crate::answer::report::Report;
     pub use crate::bgp::BgpSession;
     pub use crate::crossings::{BUSY, crossings_to_probe, set_direct_paths};
     pub use crate::directory::policy_of;
-    pub use crate::encryption::{ENCRYPTION_FAULT, EncryptionFacts, NodeEncryption};
-    pub use crate::holders::CONTESTED;
+    pub use crate::encryption::{EncryptionFacts, NodeEncryption};
+    pub use crate::facts::{Facts, Fault, NodeFacts, PathFacts, ProblemFact, TraceFacts, Trouble};
     pub use crate::holders::NextHops;
+    pub use crate::legacy::snapshot::PENDING;
     pub use crate::live_migration::Migration;
     pub use crate::observer::floods::{DroppedRequests, dropped_requests};
     pub use crate::observer::set_migrations;
+    pub use crate::page::{Controllers, render_page};
     pub use crate::placement::with_nodes;
     pub use crate::trace::offline::{Fate, Opening, trace_all};
     pub use crate::words::{count, duration, list};
-    use crate::{Observer, Snapshot};
+    use crate::{Observer, Query};
 
     /// The record of connections: its lines, and the calls that feed and read it.
     pub mod connections {
@@ -75,11 +79,22 @@ pub mod internal {
         pub use crate::record::{Count, Tally};
     }
 
-    /// Start of those [faults](crate::snapshot::Node::faults) that are about the node's host.
-    pub const HOST_FAULT: &str = "host: ";
+    /// Answers a query. A trace needs the compiler that has compiled the inputs. The caller adds
+    /// the state of the nodes' sessions.
+    #[must_use]
+    pub fn facts_of(
+        observer: &Observer,
+        query: &Query,
+        compiler: Option<&mut Compiler>,
+        now_ms: u64,
+    ) -> Facts {
+        observer.facts(query, compiler, now_ms)
+    }
 
-    /// The [trouble](crate::snapshot::Node::trouble) of a node that only waits for the controller.
-    pub const PENDING: &str = "The controller has not read its switch yet.";
+    /// Takes the current problems of a node.
+    pub fn set_faults(observer: &mut Observer, node: &NodeName, faults: Vec<Fault>) {
+        observer.replace_faults(node, faults);
+    }
 
     /// Notes the start of a compilation.
     pub fn begin_compilation(observer: &mut Observer, inputs: &[Update], now_ms: u64) {
@@ -99,20 +114,20 @@ pub mod internal {
     /// Adds the policy that would allow a traced connection, if a NetworkPolicy denies it. `labels`
     /// takes the namespace and the name of a pod.
     pub fn add_remedy<'a>(
-        snapshot: &mut Snapshot,
+        snapshot: &mut Facts,
         labels: impl Fn(&str, &str) -> Option<&'a BTreeMap<String, String>>,
     ) {
         let policy = snapshot
-            .fabric
+            .network
             .denial
             .take()
             .and_then(|it| it.remedy(labels));
-        snapshot.fabric.remedy = policy.map(|it| it.to_string());
+        snapshot.network.remedy = policy.map(|it| it.to_string());
     }
 
     /// Adds the state of encryption to a snapshot.
-    pub fn set_encryption(snapshot: &mut Snapshot, facts: EncryptionFacts) {
-        snapshot.fabric.encryption = Some(facts);
+    pub fn set_encryption(snapshot: &mut Facts, facts: EncryptionFacts) {
+        snapshot.network.encryption = Some(facts);
     }
 
     /// Records a group of candidates for addresses. `None`: it was removed.
@@ -138,8 +153,8 @@ pub mod internal {
     }
 
     /// Adds the BGP sessions of the replica that a snapshot is from.
-    pub fn set_sessions(snapshot: &mut Snapshot, sessions: Vec<BgpSession>) {
-        snapshot.fabric.sessions = sessions;
+    pub fn set_sessions(snapshot: &mut Facts, sessions: Vec<BgpSession>) {
+        snapshot.network.sessions = sessions;
     }
 
     /// Records for each gateway that a node watches whether it is alive.
@@ -154,7 +169,6 @@ pub mod internal {
 }
 
 pub use answer::{Answer, Exit};
-pub use fabric::Fabric;
+pub use legacy::snapshot::{Fabric, Snapshot};
 pub use observer::Observer;
 pub use query::Query;
-pub use snapshot::Snapshot;

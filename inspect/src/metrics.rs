@@ -20,8 +20,11 @@ use prometheus_client::registry::Registry;
 use weft_untrusted::printable;
 
 use crate::bgp::BgpSession;
+use crate::facts::{Facts, NodeFacts};
 use crate::holders::State;
-use crate::snapshot::{ChangeKind, DropReason, Node, PacketKind, ProblemKind, Snapshot};
+use crate::snapshot::{ChangeKind, DropReason, PacketKind, ProblemKind};
+
+pub use crate::legacy::functions::encode;
 
 /// Figures of a replica that only metrics need. Clones share their histograms.
 #[derive(Clone, Debug)]
@@ -67,18 +70,20 @@ impl Default for Totals {
 /// The media type of the text that [`encode`] returns.
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// Returns the metrics of the answer to [`Query::Metrics`](crate::Query::Metrics).
-#[must_use]
-pub fn encode(snapshot: Snapshot) -> String {
-    let mut registry = Registry::default();
-    registry.register_collector(Box::new(Scrape(snapshot)));
-    let mut encoded = String::new();
-    text::encode(&mut encoded, &registry).expect("a String takes any text");
-    encoded
+impl Facts {
+    /// Returns the metrics of the answer to [`Query::Metrics`](crate::Query::Metrics).
+    #[must_use]
+    pub fn into_metrics(self) -> String {
+        let mut registry = Registry::default();
+        registry.register_collector(Box::new(Scrape(self)));
+        let mut encoded = String::new();
+        text::encode(&mut encoded, &registry).expect("a String takes any text");
+        encoded
+    }
 }
 
 #[derive(Debug)]
-struct Scrape(Snapshot);
+struct Scrape(Facts);
 
 impl Collector for Scrape {
     fn encode(&self, encoder: DescriptorEncoder) -> fmt::Result {
@@ -88,7 +93,7 @@ impl Collector for Scrape {
         of_denials(&mut out, &self.0.totals)?;
         of_encryption(&mut out, &self.0)?;
         of_replica(&mut out, &self.0)?;
-        of_sessions(&mut out, &self.0.fabric.sessions)?;
+        of_sessions(&mut out, &self.0.network.sessions)?;
         match self.0.is_leader {
             true => of_leader(&mut out, &self.0),
             false => Ok(()),
@@ -96,15 +101,16 @@ impl Collector for Scrape {
     }
 }
 
-fn of_nodes(out: &mut Output<'_>, snapshot: &Snapshot) -> fmt::Result {
+fn of_nodes(out: &mut Output<'_>, snapshot: &Facts) -> fmt::Result {
     let kept = snapshot.nodes.iter().filter(|(_, node)| node.is_kept);
     let kept = Vec::from_iter(kept.map(|(name, node)| (printable(name, usize::MAX), node)));
     let nodes = || {
         kept.iter()
             .map(|(name, node)| (("node", name.as_str()), *node))
     };
-    let each =
-        |value: fn(&Node) -> usize| nodes().map(move |(name, node)| ([name], gauge(value(node))));
+    let each = |value: fn(&NodeFacts) -> usize| {
+        nodes().map(move |(name, node)| ([name], gauge(value(node))))
+    };
     let help =
         "1 if the node's ovsdb-server and ovs-vswitchd answer, or the node waits for its turn.";
     out.add(
@@ -113,7 +119,7 @@ fn of_nodes(out: &mut Output<'_>, snapshot: &Snapshot) -> fmt::Result {
         each(|it| it.is_connected().into()),
     )?;
     let help = "Age of the oldest change that the node has not acknowledged.";
-    let behind = |node: &Node| ConstGauge::new(seconds(node.behind_ms.unwrap_or(0)));
+    let behind = |node: &NodeFacts| ConstGauge::new(seconds(node.behind_ms.unwrap_or(0)));
     out.add(
         "weft_node_behind_seconds",
         help,
@@ -157,8 +163,8 @@ fn of_nodes(out: &mut Output<'_>, snapshot: &Snapshot) -> fmt::Result {
     )
 }
 
-fn of_encryption(out: &mut Output<'_>, snapshot: &Snapshot) -> fmt::Result {
-    let nodes = snapshot.fabric.encryption.iter().flat_map(|it| &it.nodes);
+fn of_encryption(out: &mut Output<'_>, snapshot: &Facts) -> fmt::Result {
+    let nodes = snapshot.network.encryption.iter().flat_map(|it| &it.nodes);
     let nodes = Vec::from_iter(nodes.map(|(name, it)| (printable(name, usize::MAX), it)));
     let nodes = || {
         nodes
@@ -221,7 +227,7 @@ fn of_sessions(out: &mut Output<'_>, sessions: &[BgpSession]) -> fmt::Result {
     out.add("weft_bgp_announced_prefixes", help, routes)
 }
 
-fn of_replica(out: &mut Output<'_>, snapshot: &Snapshot) -> fmt::Result {
+fn of_replica(out: &mut Output<'_>, snapshot: &Facts) -> fmt::Result {
     let totals = &snapshot.totals;
     let packets = PacketKind::ALL.iter().flat_map(|(kind, label)| {
         let counts = totals.packets.get(kind).copied().unwrap_or_default();
@@ -275,14 +281,14 @@ fn of_replica(out: &mut Output<'_>, snapshot: &Snapshot) -> fmt::Result {
     out.add("weft_certificate_expiry_timestamp_seconds", help, expiries)
 }
 
-fn of_leader(out: &mut Output<'_>, snapshot: &Snapshot) -> fmt::Result {
+fn of_leader(out: &mut Output<'_>, snapshot: &Facts) -> fmt::Result {
     let count = |kind| gauge(snapshot.problem_counts.get(kind).copied().unwrap_or(0));
     let problems = ProblemKind::ALL
         .iter()
         .map(|it| ([("kind", it.1)], count(&it.0)));
     out.add("weft_problems", "Problems of objects and rows.", problems)?;
     let held = State::ALL.map(|(state, label)| {
-        let all = snapshot.fabric.addresses.iter();
+        let all = snapshot.network.addresses.iter();
         (
             [("holder", label)],
             gauge(all.filter(|it| it.state() == state).count()),

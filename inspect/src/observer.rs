@@ -19,14 +19,13 @@ use weft_schema::internal::RowUpdate;
 
 use crate::directory::{Directory, name_of};
 use crate::exam::{Exam, Step};
+use crate::facts::{Facts, Fault, NodeFacts, ProblemFact, Trouble};
 use crate::holders::{self, Held, Holders, NextHops};
 use crate::live_migration::Migration;
 use crate::metrics::Totals;
 use crate::query::Query;
 use crate::record::Record;
-use crate::snapshot::{
-    Counters, DropReason, LISTED, Node, Problem, ProblemKind, SILENT_SWITCH, Snapshot,
-};
+use crate::snapshot::{Counters, DropReason, LISTED, ProblemKind};
 use crate::trace;
 use crate::words::{count, duration, whereabouts};
 use journal::Journal;
@@ -63,7 +62,7 @@ struct Observed {
     drop_rates: BTreeMap<DropReason, u64>,
     floods: floods::Floods,
     repaired: usize,
-    faults: Vec<String>,
+    faults: Vec<Fault>,
     connections: Option<[u64; 2]>,
 }
 
@@ -217,7 +216,7 @@ impl Observer {
     }
 
     /// Takes the current problems in a node's database.
-    pub fn set_faults(&mut self, name: &NodeName, faults: Vec<String>) {
+    pub(crate) fn replace_faults(&mut self, name: &NodeName, faults: Vec<Fault>) {
         if let Some(node) = self.nodes.get_mut(name) {
             node.faults = faults;
         }
@@ -320,34 +319,38 @@ impl Observer {
 
     /// Answers a query. A trace needs the compiler that has compiled the inputs. The caller adds
     /// the state of the nodes' sessions.
-    #[must_use]
-    pub fn answer(&self, query: &Query, compiler: Option<&mut Compiler>, now_ms: u64) -> Snapshot {
-        let mut snapshot = Snapshot {
+    pub(crate) fn facts(
+        &self,
+        query: &Query,
+        compiler: Option<&mut Compiler>,
+        now_ms: u64,
+    ) -> Facts {
+        let mut snapshot = Facts {
             is_ready: self.is_ready,
             source_trouble: self.source_trouble.clone(),
             nodes: self.nodes(now_ms),
             totals: self.totals.clone(),
             subjects: Some(BTreeSet::new()),
-            ..Snapshot::default()
+            ..Facts::default()
         };
         if let Query::Status | Query::Metrics | Query::Trace(_) | Query::Exam(Exam::Doctor(..)) =
             query
         {
-            snapshot.fabric.addresses = self.held();
+            snapshot.network.addresses = self.held();
         }
         match (query, compiler) {
             (Query::Status, _) => {
                 self.count_pods(&mut snapshot);
                 self.add_services(&mut snapshot, LISTED);
-                snapshot.fabric.floating = self.directory.floating();
+                snapshot.network.floating = self.directory.floating();
                 let is_reachable = |node: &NodeName| self.is_reachable(node);
                 let holders = self.holders.of_routers(is_reachable);
-                snapshot.fabric.routers =
+                snapshot.network.routers =
                     self.directory
                         .router_facts(&holders, &self.diagnostics, is_reachable);
                 let hops = self.directory.watched_hops().into_iter();
-                snapshot.fabric.next_hops = hops.cloned().collect();
-                snapshot.fabric.flooding = self.flooding_ports();
+                snapshot.network.next_hops = hops.cloned().collect();
+                snapshot.network.flooding = self.flooding_ports();
             }
             (Query::Metrics, _) => {
                 self.add_services(&mut snapshot, 0);
@@ -368,7 +371,7 @@ impl Observer {
             }
             (Query::Fabric(alone, first), _) => {
                 let nodes = self.nodes.keys().map(NodeName::as_str);
-                snapshot.fabric = self.directory.fabric(nodes, alone, first);
+                snapshot.grid = self.directory.grid(nodes, alone, first);
             }
             (Query::Pods(switch, node), _) => {
                 snapshot.pods = self.directory.pods(switch, node);
@@ -382,14 +385,14 @@ impl Observer {
                     snapshot.changes = self.journal.latest(3, is_about);
                     snapshot.subjects = Some([pod.name.clone()].into());
                     snapshot.pod = Some(pod);
-                    snapshot.fabric.floating = self.directory.floating_to(port);
-                    snapshot.fabric.whereabouts = whereabouts(&port.kind).map(str::to_owned);
+                    snapshot.network.floating = self.directory.floating_to(port);
+                    snapshot.network.whereabouts = whereabouts(&port.kind).map(str::to_owned);
                 }
                 Err(failure) => snapshot.failure = Some(failure),
             },
             (Query::Trace(request), Some(compiler)) => {
                 trace::run(&self.directory, compiler, request, &mut snapshot);
-                snapshot.fabric.addresses = Vec::new();
+                snapshot.network.addresses = Vec::new();
                 let paths = snapshot.trace.iter().flat_map(|it| &it.paths);
                 let passed = BTreeSet::from_iter(paths.flat_map(|it| &it.nodes));
                 snapshot.nodes.retain(|name, _| passed.contains(name));
@@ -420,12 +423,12 @@ impl Observer {
         snapshot
     }
 
-    fn nodes(&self, now_ms: u64) -> BTreeMap<String, Node> {
+    fn nodes(&self, now_ms: u64) -> BTreeMap<String, NodeFacts> {
         let nodes = self.nodes.iter().map(|(name, node)| {
             let behind = self.journal.behind_since(name);
-            let node = Node {
+            let node = NodeFacts {
                 is_kept: node.is_kept,
-                trouble: node.is_silent.then(|| SILENT_SWITCH.to_owned()),
+                trouble: node.is_silent.then_some(Trouble::SwitchSilent),
                 state_ms: now_ms.saturating_sub(node.since_ms),
                 behind_ms: behind.map(|since| now_ms.saturating_sub(since)),
                 counters: node.counters.as_ref().map(|(counters, _)| counters.clone()),
@@ -433,14 +436,14 @@ impl Observer {
                 drop_rates: node.drop_rates.clone(),
                 flows_repaired: node.repaired,
                 faults: node.faults.clone(),
-                ..Node::default()
+                ..NodeFacts::default()
             };
             (name.to_string(), node)
         });
         nodes.collect()
     }
 
-    fn count_pods(&self, snapshot: &mut Snapshot) {
+    fn count_pods(&self, snapshot: &mut Facts) {
         for (name, pods) in self.directory.pods_by_node() {
             if let Some(node) = snapshot.nodes.get_mut(name) {
                 node.pods = pods;
@@ -449,7 +452,7 @@ impl Observer {
     }
 
     /// Makes the snapshot one of all objects, and lists this many Services without endpoints.
-    fn add_services(&self, snapshot: &mut Snapshot, listed: usize) {
+    fn add_services(&self, snapshot: &mut Facts, listed: usize) {
         let services = self.directory.services();
         let empty = BTreeSet::from_iter(services.iter().filter(|it| !it.1).map(|it| it.0));
         snapshot.subjects = None;
@@ -463,7 +466,7 @@ impl Observer {
             .collect();
     }
 
-    fn add_problems(&self, query: &Query, snapshot: &mut Snapshot) {
+    fn add_problems(&self, query: &Query, snapshot: &mut Facts) {
         let is_asked = self.is_ready && matches!(query, Query::Status | Query::Pod(_));
         let unknown = is_asked.then(|| {
             let nodes = self.nodes.iter();
@@ -482,9 +485,9 @@ impl Observer {
                 subjects.contains(&port.map_or_else(|| name.clone(), |port| name_of(port)))
             });
             if is_wanted {
-                snapshot.add_problem(ProblemKind::Other, || Problem {
-                    object: diagnostic.object(),
-                    message: format!("{}: {}", diagnostic.column, diagnostic.message),
+                snapshot.add_problem(ProblemKind::Other, || {
+                    let message = format!("{}: {}", diagnostic.column, diagnostic.message);
+                    ProblemFact::warning(diagnostic.object(), message)
                 });
             }
         }
@@ -492,7 +495,7 @@ impl Observer {
 }
 
 /// Sets the migrations of a snapshot.
-pub fn set_migrations(snapshot: &mut Snapshot, migrations: impl Iterator<Item = Migration>) {
-    snapshot.fabric.migrations = migrations.collect();
-    snapshot.fabric.migrations.sort();
+pub fn set_migrations(snapshot: &mut Facts, migrations: impl Iterator<Item = Migration>) {
+    snapshot.network.migrations = migrations.collect();
+    snapshot.network.migrations.sort();
 }

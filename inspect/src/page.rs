@@ -19,9 +19,11 @@ use std::collections::BTreeMap;
 
 use maud::{DOCTYPE, Markup, html};
 
-use crate::{Answer, Query, Snapshot};
+use crate::facts::Facts;
+use crate::{Answer, Query};
 use parts::headline;
-pub use picture::picture;
+
+pub use crate::legacy::functions::{Source, picture, render};
 
 /// The files that pages refer to: path, media type and content.
 pub const FILES: [(&str, &str, &str); 2] = [
@@ -38,16 +40,18 @@ pub const FILES: [(&str, &str, &str); 2] = [
 ];
 
 /// The controllers that pages are about.
-pub trait Source {
-    /// Returns the merged snapshots of all replicas, or the reason why there is none.
-    fn ask(&self, query: &Query) -> impl Future<Output = Result<Snapshot, String>>;
+#[doc(hidden)]
+pub trait Controllers {
+    /// Returns the merged facts of all replicas, or the reason why there are none.
+    fn ask(&self, query: &Query) -> impl Future<Output = Result<Facts, String>>;
 }
 
 /// Returns the page at the path and query string of a URL. `None` if there is no such page.
-pub async fn render(
+#[doc(hidden)]
+pub async fn render_page(
     path: &str,
     parameters: &str,
-    source: &impl Source,
+    source: &impl Controllers,
     now_ms: u64,
 ) -> Option<String> {
     let parameters = form_urlencoded::parse(parameters.as_bytes())
@@ -92,20 +96,20 @@ struct Request<'a, S> {
 /// The content of a page, or the reason why the controllers gave no facts.
 type Content = Result<Markup, String>;
 
-impl<S: Source> Request<'_, S> {
+impl<S: Controllers> Request<'_, S> {
     /// A parameter of the URL. Empty if it is missing.
     fn get(&self, name: &str) -> &str {
         self.parameters.get(name).map_or("", |value| value.trim())
     }
 
-    async fn answer(&self, query: Query) -> Result<(Answer, Snapshot), String> {
+    async fn answer(&self, query: Query) -> Result<(Answer, Facts), String> {
         let snapshot = self.source.ask(&query).await?;
-        Ok((Answer::new(&query, &snapshot, self.now_ms), snapshot))
+        Ok((snapshot.answer(&query, self.now_ms), snapshot))
     }
 }
 
 /// One word is a node, a pod or an address. Two are the ends of a path.
-async fn find(request: &Request<'_, impl Source>) -> Content {
+async fn find(request: &Request<'_, impl Controllers>) -> Content {
     let typed = request.get("q").replace("->", " ").replace('→', " ");
     match typed.split_whitespace().collect::<Vec<_>>()[..] {
         [] => overview::page(request).await,

@@ -26,9 +26,10 @@ use weft_schema::keys;
 use weft_schema::nb::LogicalSwitchPort;
 
 use crate::directory::{Directory, Named, name_of};
+use crate::facts::{Entrance, Facts, PathFacts, TraceFacts};
 use crate::holders::Held;
 use crate::query;
-use crate::snapshot::{Failure, Path, Snapshot, Traced};
+use crate::snapshot::Failure;
 use crate::words::whereabouts;
 
 /// A packet, and the port that sends it.
@@ -72,20 +73,20 @@ pub(crate) fn run(
     directory: &Directory,
     compiler: &mut Compiler,
     request: &query::Trace,
-    snapshot: &mut Snapshot,
+    snapshot: &mut Facts,
 ) {
     let traced = match follow(directory, compiler, request, snapshot) {
         Ok(traced) => traced,
         Err(Unsent::Impossible(end, remedy)) => only(dropped(end, remedy)),
-        Err(Unsent::Unattached { port, end, remedy }) => only(Path {
+        Err(Unsent::Unattached { port, end, remedy }) => only(PathFacts {
             unattached_port: Some(port),
             ..dropped(end, remedy)
         }),
-        Err(Unsent::Open(end, reason)) => only(Path {
+        Err(Unsent::Open(end, reason)) => only(PathFacts {
             is_open: true,
             end,
             notes: vec![reason],
-            ..Path::default()
+            ..PathFacts::default()
         }),
         Err(Unsent::Failure(failure)) => {
             snapshot.failure = Some(failure);
@@ -100,19 +101,19 @@ pub(crate) fn run(
     snapshot.trace = Some(traced);
 }
 
-fn only(path: Path) -> Traced {
-    Traced {
+fn only(path: PathFacts) -> TraceFacts {
+    TraceFacts {
         paths: vec![path],
-        ..Traced::default()
+        ..TraceFacts::default()
     }
 }
 
-fn dropped(end: String, remedy: String) -> Path {
-    Path {
+fn dropped(end: String, remedy: String) -> PathFacts {
+    PathFacts {
         end,
         notes: vec![remedy],
         result: "dropped".to_owned(),
-        ..Path::default()
+        ..PathFacts::default()
     }
 }
 
@@ -120,8 +121,8 @@ fn follow(
     directory: &Directory,
     compiler: &mut Compiler,
     request: &query::Trace,
-    snapshot: &mut Snapshot,
-) -> Result<Traced, Unsent> {
+    snapshot: &mut Facts,
+) -> Result<TraceFacts, Unsent> {
     let states: Result<Vec<CtState>, _> = request.states.iter().map(|it| it.parse()).collect();
     let states = states.map_err(|error| Failure::from(format!("--ct: {error}.")))?;
     let mut ends = ends::Ends {
@@ -130,15 +131,17 @@ fn follow(
         request,
         snapshot,
         notes: Vec::new(),
+        entrance: Entrance::default(),
     };
     let sendings = ends.sendings()?;
-    let mut traced = Traced {
+    let mut traced = TraceFacts {
         notes: ends.notes,
-        ..Traced::default()
+        entrance: ends.entrance,
+        ..TraceFacts::default()
     };
     for sending in &sendings {
         let (from, packet) = (&sending.from.name, &sending.packet);
-        let held = &snapshot.fabric.addresses;
+        let held = &snapshot.network.addresses;
         let holder = |it: &Held| Some((it.address, it.holders.first()?.as_str().into()));
         let holders = || {
             held.iter()
@@ -158,7 +161,7 @@ fn follow(
         }
         let exits = exits::of(directory, &outcome);
         let sources = exits.iter().filter_map(|it| it.routed_source(held));
-        snapshot.fabric.routed_sources.extend(sources);
+        snapshot.network.routed_sources.extend(sources);
         for path in &mut paths {
             exits::refuse_blocked(path, &exits, compiler);
             if sending.is_ping_by_default && !path.is_delivered && !path.is_open {
@@ -166,8 +169,8 @@ fn follow(
                     .push("This traced a ping. For TCP, add :PORT to the receiver.".to_owned());
             }
         }
-        if snapshot.fabric.denial.is_none() && request.states.is_empty() {
-            snapshot.fabric.denial = denial::of(directory, sending, &outcome);
+        if snapshot.network.denial.is_none() && request.states.is_empty() {
+            snapshot.network.denial = denial::of(directory, sending, &outcome);
         }
         traced.paths.extend(paths);
         match traced.packet.is_empty() {
@@ -183,7 +186,7 @@ fn follow(
 }
 
 /// Marks the paths with a receiver that is probed.
-fn choose_sockets(traced: &mut Traced) {
+fn choose_sockets(traced: &mut TraceFacts) {
     let probed = traced
         .paths
         .iter_mut()

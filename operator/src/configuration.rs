@@ -500,8 +500,11 @@ mod tests {
         let settings = Settings::new(&Client::new(server, "weft-system"), "weft-system", |_| {
             Ok(())
         });
-        let problem = ("ConfigMap weft".to_owned(), MISSING.to_owned());
-        let is_listed = || weft_stream::internal::lasting_problems().contains(&problem);
+        let is_listed = || {
+            let all = weft_stream::internal::lasting_problems();
+            all.iter()
+                .any(|(owner, message)| owner.name == "ConfigMap weft" && message == MISSING)
+        };
         let listed = async {
             while !is_listed() {
                 tokio::task::yield_now().await;

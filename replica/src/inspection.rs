@@ -19,9 +19,10 @@ use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use weft_controller::Inspector;
+use weft_controller::internal::ask_for_facts;
+use weft_inspect::Query;
 use weft_inspect::exam::{Exam, Replica, Step};
-use weft_inspect::internal::{BgpSession, set_sessions};
-use weft_inspect::{Query, Snapshot};
+use weft_inspect::internal::{BgpSession, Facts, set_sessions};
 use weft_northd::inquiry::{Inquiries, Inquiry};
 use weft_northd::kubernetes::Client;
 use weft_stream::TlsFiles;
@@ -105,33 +106,34 @@ impl Parts {
     }
 
     /// Asks once more if the receiver of a trace needs northd's objects.
-    async fn ask_controller(&self, query: Query) -> Option<Snapshot> {
+    async fn ask_controller(&self, query: Query) -> Option<Facts> {
         let controller = self.controller.as_ref()?;
-        let mut snapshot = controller.ask(query.clone()).await?;
+        let mut snapshot = ask_for_facts(controller, query.clone()).await?;
         if let (Query::Trace(mut trace), Some(name), Some(northd)) =
             (query, snapshot.unresolved.take(), &self.northd)
         {
             trace.resolved = objects::resolve(northd, name).await;
             if trace.resolved.is_some() {
-                return controller.ask(Query::Trace(trace)).await;
+                return ask_for_facts(controller, Query::Trace(trace)).await;
             }
         }
         Some(snapshot)
     }
 
-    fn without_controller(&self) -> Snapshot {
+    fn without_controller(&self) -> Facts {
         let trouble = self.standby.as_ref().map(|it| it.borrow().clone());
         match trouble.as_deref() {
-            None => Snapshot::blind("the controller is starting, or waits for the API server"),
-            Some("") => Snapshot {
-                gaps: vec![STANDS_BY.to_owned()],
-                ..Snapshot::default()
-            },
-            Some(trouble) => Snapshot::blind(&format!("northbound database: {trouble}")),
+            None => Facts::blind("the controller is starting, or waits for the API server"),
+            Some("") => {
+                let mut facts = Facts::default();
+                facts.gaps.push(STANDS_BY.to_owned());
+                facts
+            }
+            Some(trouble) => Facts::blind(&format!("northbound database: {trouble}")),
         }
     }
 
-    async fn ask(self, query: Query) -> Snapshot {
+    async fn ask(self, query: Query) -> Facts {
         let is_about_replicas = matches!(query, Query::Exam(Exam::Doctor(_, Step::Open)));
         let certificates = self.certificates.clone();
         let certificates = certificates.filter(|_| matches!(query, Query::Status));

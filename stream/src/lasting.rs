@@ -22,14 +22,35 @@ pub struct LastingProblems {
     id: u64,
 }
 
+/// The object that has a problem.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Owner {
+    /// Its name for users.
+    pub name: String,
+    /// True if the leading replica may not see its problems.
+    pub is_local: bool,
+}
+
 impl LastingProblems {
     /// Starts without problems. `object` is a name for users, such as `ConfigMap weft`.
     #[must_use]
     pub fn of(object: impl Display) -> LastingProblems {
+        LastingProblems::new(object, false)
+    }
+
+    /// Like [`LastingProblems::of`], for problems that the leading replica may not see.
+    #[must_use]
+    pub fn local(object: impl Display) -> LastingProblems {
+        LastingProblems::new(object, true)
+    }
+
+    fn new(object: impl Display, is_local: bool) -> LastingProblems {
         let mut list = list();
         let id = list.next_id;
         list.next_id = id.saturating_add(1);
-        list.owned.insert(id, (object.to_string(), Vec::new()));
+        let name = object.to_string();
+        list.owned
+            .insert(id, (Owner { name, is_local }, Vec::new()));
         LastingProblems { id }
     }
 
@@ -72,22 +93,26 @@ pub fn forget_retries() {
 
 /// Returns all problems, each as its object and its message.
 #[must_use]
-pub fn lasting_problems() -> Vec<(String, String)> {
+pub fn lasting_problems() -> Vec<(Owner, String)> {
     let list = list();
     let owned = list
         .owned
         .values()
         .flat_map(|(object, messages)| messages.iter().map(|it| (object.clone(), it.clone())));
     let retries = list.retries.lasting(Instant::now());
+    let controller = Owner {
+        name: "Controller".to_owned(),
+        is_local: false,
+    };
     owned
-        .chain(retries.map(|it| ("Controller".to_owned(), it)))
+        .chain(retries.map(|it| (controller.clone(), it)))
         .collect()
 }
 
 struct List {
     next_id: u64,
     /// The object and the messages of each [`LastingProblems`].
-    owned: BTreeMap<u64, (String, Vec<String>)>,
+    owned: BTreeMap<u64, (Owner, Vec<String>)>,
     retries: Retries,
 }
 
@@ -155,7 +180,7 @@ mod tests {
     fn problems_are_listed_up_to_a_limit_and_end_with_their_owner() {
         let listed = || {
             let all = lasting_problems().into_iter();
-            Vec::from_iter(all.filter(|it| it.0 == "File a").map(|it| it.1))
+            Vec::from_iter(all.filter(|it| it.0.name == "File a").map(|it| it.1))
         };
         let problems = LastingProblems::of("File a");
         problems.set(0..LISTED + 5);

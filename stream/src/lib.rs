@@ -53,7 +53,9 @@ pub use trouble::Trouble;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::deadline::sleep_until;
-    pub use crate::lasting::{LastingProblems, forget_retries, lasting_problems, note_retry};
+    pub use crate::lasting::{
+        LastingProblems, Owner, forget_retries, lasting_problems, note_retry,
+    };
     pub use crate::listen::admit;
     pub use crate::peer_clock::{PeerClock, wait_for_peer};
     pub use crate::remotes::Remotes;

@@ -66,7 +66,7 @@ async fn follow(source: &Source, selection: Selection, common: &Common) -> Resul
     let snapshot = source.ask(&query).await?;
     let mut answer = connections_of(&snapshot);
     if answer.is_err() {
-        return Ok(Some(Answer::new(&query, &snapshot, now_ms())));
+        return Ok(Some(snapshot.answer(&query, now_ms())));
     }
     let mut last_failure = None;
     loop {

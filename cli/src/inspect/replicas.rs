@@ -16,7 +16,8 @@ use anyhow::{Context, Result, anyhow, ensure};
 use futures::future::join_all;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, Command};
-use weft_inspect::{Query, Snapshot};
+use weft_inspect::Query;
+use weft_inspect::internal::Facts;
 
 use crate::arguments::target::Target;
 use crate::kubectl::{self, NAMESPACE};
@@ -60,7 +61,7 @@ impl Replicas {
         })
     }
 
-    pub(super) async fn ask_once(&self, query: &Query) -> Result<Snapshot> {
+    pub(super) async fn ask_once(&self, query: &Query) -> Result<Facts> {
         let (names, query) = (self.names().await?, serde_json::to_string(query)?);
         let ask = async |name: &String| output(self.relay(name, &[]).arg(&query)).await;
         let replies = join_all(names.iter().map(ask)).await;
@@ -68,7 +69,7 @@ impl Replicas {
     }
 
     /// Like [`Replicas::ask_once`], but keeps the connections for the next query.
-    pub(super) async fn ask(&self, query: &Query) -> Result<Snapshot> {
+    pub(super) async fn ask(&self, query: &Query) -> Result<Facts> {
         // Taken out, so that a query that is cancelled leaves no unread reply behind.
         let mut relays = match self.idle.take().filter(|it| Instant::now() < it.until) {
             Some(relays) => relays,
@@ -178,13 +179,13 @@ async fn output(command: &mut Command) -> Result<String> {
 }
 
 /// Merges the replies, by name of the replica. Fails only if there is none.
-fn merge(replies: impl Iterator<Item = (String, Result<String>)>) -> Result<Snapshot> {
+fn merge(replies: impl Iterator<Item = (String, Result<String>)>) -> Result<Facts> {
     let (mut snapshots, mut gaps) = (Vec::new(), Vec::new());
     let mut last = anyhow!(
         "no replica of weft runs; to see why, run: kubectl get pods -n {NAMESPACE}; if pods are missing, an admission webhook may refuse them, and weft check names the remedy"
     );
     for (name, reply) in replies {
-        match reply.and_then(|reply| Ok(serde_json::from_str(&reply)?)) {
+        match reply.and_then(|reply| Ok(Facts::from_reply(&reply)?)) {
             Ok(snapshot) => snapshots.push(snapshot),
             Err(error) => {
                 gaps.push(format!(
@@ -195,7 +196,7 @@ fn merge(replies: impl Iterator<Item = (String, Result<String>)>) -> Result<Snap
             }
         }
     }
-    let mut merged = Snapshot::merge(snapshots).ok_or(last)?;
+    let mut merged = Facts::merge(snapshots).ok_or(last)?;
     merged.gaps.append(&mut gaps);
     Ok(merged)
 }

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use weft_inspect::exam::{Exam, Step};
-use weft_inspect::{Answer, Query, Snapshot};
+use weft_inspect::internal::Facts;
+use weft_inspect::{Answer, Query};
 
 use super::replicas::Replicas;
 use super::{Plugin, now_ms};
@@ -23,7 +24,7 @@ impl Source {
         })
     }
 
-    pub(super) async fn ask(&self, query: &Query) -> Result<Snapshot> {
+    pub(super) async fn ask(&self, query: &Query) -> Result<Facts> {
         // Only polls keep their `kubectl exec`. Ctrl-C ends those processes, and the last step must
         // still arrive. The probes of a trace are short, so their nodes may wait for the expiry.
         let is_poll = matches!(
@@ -38,7 +39,7 @@ impl Source {
     }
 
     /// Like [`Source::ask`], but keeps the connections to the replicas for the next query.
-    pub(super) async fn poll(&self, query: &Query) -> Result<Snapshot> {
+    pub(super) async fn poll(&self, query: &Query) -> Result<Facts> {
         match self {
             Source::Here(socket) => super::ask(socket, query).await,
             Source::Cluster(replicas) => replicas.ask(query).await,
@@ -46,6 +47,6 @@ impl Source {
     }
 
     pub(super) async fn answer(&self, query: &Query) -> Result<Answer> {
-        Ok(Answer::new(query, &self.ask(query).await?, now_ms()))
+        Ok(self.ask(query).await?.answer(query, now_ms()))
     }
 }

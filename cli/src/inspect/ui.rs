@@ -21,15 +21,16 @@ use hyper::{
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
-use weft_inspect::{Query, Snapshot, page};
+use weft_inspect::internal::{Controllers, Facts, render_page};
+use weft_inspect::{Query, page};
 
 use super::{exam::probes, now_ms, source::Source};
 use crate::terminal::in_one_line;
 use crate::{shutdown, terminal};
 use access::{Access, Admission};
 
-impl page::Source for Source {
-    async fn ask(&self, query: &Query) -> Result<Snapshot, String> {
+impl Controllers for Source {
+    async fn ask(&self, query: &Query) -> Result<Facts, String> {
         let mut snapshot = self.poll(query).await.map_err(|it| in_one_line(&it))?;
         if matches!(query, Query::Trace(_)) {
             probes::complete(self, query, &mut snapshot).await;
@@ -40,7 +41,7 @@ impl page::Source for Source {
 
 /// Serves until SIGINT, SIGTERM or SIGHUP.
 pub(super) async fn run(port: u16, controllers: Source) -> Result<()> {
-    page::Source::ask(&controllers, &Query::Nodes)
+    Controllers::ask(&controllers, &Query::Nodes)
         .await
         .map_err(anyhow::Error::msg)?;
     let cancel = shutdown::on_signal()?;
@@ -120,7 +121,7 @@ async fn respond(request: &Parts, admission: Admission, controllers: &Source) ->
             (StatusCode::OK, *kind, (*content).to_owned())
         }
         (Admission::Admitted, None) => {
-            match page::render(path, parameters, controllers, now_ms()).await {
+            match render_page(path, parameters, controllers, now_ms()).await {
                 Some(page) => (StatusCode::OK, "text/html; charset=utf-8", page),
                 None => plain(StatusCode::NOT_FOUND, "There is no such page."),
             }

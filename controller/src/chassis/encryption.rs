@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 
 use weft_compiler::internal::GUARD_OFPORT;
-use weft_inspect::internal::ENCRYPTION_FAULT;
+use weft_inspect::internal::Fault;
 use weft_ovsdb::Operation;
 use weft_schema::internal::encryption::{GUARD, STEP, Step};
 use weft_schema::vswitch::{Interface, Port};
@@ -43,7 +43,7 @@ pub(super) fn read(rows: &Rows) -> Readiness {
 pub(super) fn plan(
     rows: &Rows,
     step: Option<Step>,
-    problems: &mut BTreeSet<String>,
+    faults: &mut BTreeSet<Fault>,
 ) -> Vec<Operation> {
     let root = rows.open_vswitch.values().next();
     let Some((root, bridge)) = root.zip(rows.bridge(rows.integration_name())) else {
@@ -64,9 +64,8 @@ pub(super) fn plan(
     let mut datapaths = next.into_iter().chain([&bridge.datapath_type]);
     let is_kernel = datapaths.all(|it| matches!(it.as_str(), "" | "system"));
     if is_on && !is_kernel {
-        problems.insert(format!(
-            "{ENCRYPTION_FAULT}the userspace datapath of Open vSwitch cannot encrypt; give the node the kernel's datapath, or switch encryption off"
-        ));
+        let text = "the userspace datapath of Open vSwitch cannot encrypt; give the node the kernel's datapath, or switch encryption off";
+        faults.insert(Fault::Encryption(text.to_owned()));
     }
     let requested = Some(GUARD_OFPORT.into());
     match (guard(rows), is_on && is_kernel) {

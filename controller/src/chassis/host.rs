@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use weft_compiler::internal::Uplinks;
-use weft_inspect::internal::HOST_FAULT;
+use weft_inspect::internal::Fault;
 use weft_schema::internal::holder::{CURRENT_ADDRESSES, LINK_OF, NO_LINK, UPLINKS};
 use weft_schema::internal::{CONNECTIONS, PROBLEM_PREFIX, vxlan};
 
@@ -79,18 +79,23 @@ fn external_id<'a>(rows: &'a Rows, key: &str) -> &'a str {
 }
 
 /// Adds the problems of the host.
-pub(super) fn check(rows: &Rows, problems: &mut BTreeSet<String>) {
+pub(super) fn check(rows: &Rows, faults: &mut BTreeSet<Fault>) {
     let ids = rows.open_vswitch.values().flat_map(|row| &row.external_ids);
-    let reported = ids.filter(|(key, _)| key.starts_with(PROBLEM_PREFIX));
-    problems.extend(reported.map(|(_, problem)| format!("{HOST_FAULT}{problem}")));
+    faults.extend(ids.filter_map(|(key, text)| {
+        Some(match key.strip_prefix(PROBLEM_PREFIX)? {
+            // The node's text starts with the topic too.
+            "encryption" => Fault::Encryption(text.trim_start_matches("encryption: ").to_owned()),
+            _ => Fault::Host(text.clone()),
+        })
+    }));
     if let Some([entries, limit]) = connections(rows)
         && entries.saturating_mul(100) / limit >= FULL_PERCENT
     {
         // Without the entries, so that the text does not change with them.
-        problems.insert(format!(
-            "{HOST_FAULT}its conntrack table is at least {FULL_PERCENT} % full, and a full one drops new connections; run on the node: sysctl -w net.netfilter.nf_conntrack_max={}",
+        faults.insert(Fault::Host(format!(
+            "its conntrack table is at least {FULL_PERCENT} % full, and a full one drops new connections; run on the node: sysctl -w net.netfilter.nf_conntrack_max={}",
             limit.saturating_mul(2)
-        ));
+        )));
     }
 }
 

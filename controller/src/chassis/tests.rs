@@ -112,7 +112,7 @@ fn problems_of_the_host_and_a_table_of_connections_that_fills_up_are_faults() {
         chassis.handle(external_ids(&[(key, value)]), Instant::now());
         match (chassis.faults(), expected) {
             ([], None) => {}
-            ([fault], Some(expected)) if fault.ends_with(expected) => {}
+            ([fault], Some(expected)) if fault.to_string().ends_with(expected) => {}
             (faults, _) => panic!("{value}: {faults:?}"),
         }
     }

@@ -20,10 +20,7 @@ use std::time::{Duration, Instant};
 
 use weft_compiler::NodeName;
 use weft_compiler::internal::Update;
-use weft_inspect::Snapshot;
-use weft_inspect::internal::{
-    ENCRYPTION_FAULT, EncryptionFacts, NodeEncryption, list, set_encryption,
-};
+use weft_inspect::internal::{EncryptionFacts, Facts, Fault, NodeEncryption, list, set_encryption};
 use weft_ovsdb::Operation;
 use weft_schema::internal::encryption::{OVERHEAD, Step};
 use weft_schema::nb::NbGlobal;
@@ -273,7 +270,7 @@ impl Cluster {
 
     /// Adds the state of encryption to a snapshot, and the faults of its nodes. Nothing, if tunnels
     /// are plain and should be.
-    pub(crate) fn describe_encryption(&self, snapshot: &mut Snapshot) {
+    pub(crate) fn describe_encryption(&self, snapshot: &mut Facts) {
         let state = &self.encryption;
         let (step, is_wanted) = (
             state.step.unwrap_or_default(),
@@ -307,10 +304,7 @@ impl Cluster {
             let is_able =
                 |peer: &&NodeName| state.readiness(peer).has_guard && !away.contains(peer.as_str());
             let silent = Vec::from_iter(hearing.silent.iter().filter(is_able));
-            let is_explained = node
-                .faults
-                .iter()
-                .any(|it| it.starts_with(ENCRYPTION_FAULT));
+            let is_explained = node.cannot_encrypt();
             let lacks_guard = !readiness.has_guard && !is_explained && node.trouble.is_none();
             let faults = [
                 lacks_guard.then(|| NO_GUARD.to_owned()),
@@ -323,8 +317,7 @@ impl Cluster {
                 hearing.drops_plain.then(|| DROPS_PLAIN.to_owned()),
             ];
             let faults = faults.into_iter().flatten();
-            node.faults
-                .extend(faults.map(|it| format!("{ENCRYPTION_FAULT}{it}")));
+            node.faults.extend(faults.map(Fault::Encryption));
             let figures = NodeEncryption {
                 is_encrypted: readiness.step == Step::Enforcing && readiness.has_guard,
                 silent_peers: silent.len(),

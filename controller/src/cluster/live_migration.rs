@@ -12,8 +12,7 @@ use std::time::Instant;
 
 use weft_compiler::internal::Update;
 use weft_compiler::{Binding, NodeName};
-use weft_inspect::Snapshot;
-use weft_inspect::internal::{Migration, set_migrations};
+use weft_inspect::internal::{Facts, Migration, set_migrations};
 
 use super::Cluster;
 use super::bound_ports::{BoundPort, Stage};
@@ -97,7 +96,7 @@ impl Cluster {
     }
 
     /// Adds the ports that have an interface on two nodes.
-    pub(crate) fn describe_migrations(&self, snapshot: &mut Snapshot) {
+    pub(crate) fn describe_migrations(&self, snapshot: &mut Facts) {
         let migration = |port: &Arc<str>| {
             Some(Migration {
                 port: port.to_string(),

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weft_compiler::NodeName;
 use weft_compiler::internal::direct_probes;
-use weft_inspect::Snapshot;
 use weft_inspect::exam::{Exam, Step};
+use weft_inspect::internal::Facts;
 
 use super::Main;
 use crate::counters::{DENIALS, MISSES};
@@ -21,7 +21,7 @@ impl Main {
         &self,
         exam: &Exam,
         pairs: Option<&BTreeSet<(String, String)>>,
-        snapshot: &mut Snapshot,
+        snapshot: &mut Facts,
     ) -> Vec<Visit> {
         snapshot.exam.mtu = self.cluster.pod_mtu();
         let mut nodes = Vec::from_iter(snapshot.nodes.iter().filter(|it| it.1.has_switch));
@@ -80,7 +80,7 @@ impl Main {
     }
 
     /// Returns a visit for each node of this controller with a socket that a trace asks about.
-    pub(super) fn plan_probes(&self, snapshot: &Snapshot) -> Vec<Visit> {
+    pub(super) fn plan_probes(&self, snapshot: &Facts) -> Vec<Visit> {
         let mut by_node = BTreeMap::<_, Vec<_>>::new();
         for path in snapshot.trace.iter().flat_map(|it| &it.paths) {
             if let (Some(node), Some(socket), Some(probe)) =
@@ -115,7 +115,7 @@ impl Main {
         exam: &Exam,
         node: &NodeName,
         peers: &[NodeName],
-        snapshot: &Snapshot,
+        snapshot: &Facts,
     ) -> Option<Job> {
         let compiler = self.compiler.as_deref();
         Some(match exam {

@@ -12,11 +12,11 @@ use openflow_rs::PortNo;
 use tokio::sync::{mpsc, oneshot};
 use weft_compiler::NodeName;
 use weft_compiler::internal::tunnel_fault;
+use weft_inspect::Query;
 use weft_inspect::exam::Exam;
 use weft_inspect::internal::connections::find_rules;
-use weft_inspect::internal::set_direct_paths;
-use weft_inspect::snapshot::{Node, Traffic};
-use weft_inspect::{Query, Snapshot};
+use weft_inspect::internal::{Facts, Fault, NodeFacts, facts_of, set_direct_paths};
+use weft_inspect::snapshot::Traffic;
 
 use super::{Main, now};
 use crate::Error;
@@ -54,7 +54,7 @@ impl Main {
                 if let Some(compiler) = compiler.as_deref_mut() {
                     find_rules(&mut observer, Some(&query), compiler, now().epoch_ms);
                 }
-                observer.answer(&query, compiler.as_deref_mut(), now().epoch_ms)
+                facts_of(&observer, &query, compiler.as_deref_mut(), now().epoch_ms)
             };
             (catch_unwind(AssertUnwindSafe(answer)), observer, compiler)
         });
@@ -74,7 +74,7 @@ impl Main {
             }
             let compiler = self.compiler.as_deref();
             let fault = compiler.and_then(|it| tunnel_fault(it, &name.as_str().into()));
-            node.faults.extend(fault);
+            node.faults.extend(fault.map(Fault::Database));
         }
         self.cluster.describe_encryption(&mut snapshot);
         self.cluster.describe_migrations(&mut snapshot);
@@ -95,7 +95,7 @@ impl Main {
     }
 
     /// Explains a port that is not attached although an interface claims it.
-    fn add_refused_claims(&self, snapshot: &mut Snapshot) {
+    fn add_refused_claims(&self, snapshot: &mut Facts) {
         let sentences = |port: &str| {
             let refusals = self.cluster.refused_claims(port).take(3);
             Vec::from_iter(refusals.map(|it| format!("Refused: {it}.")))
@@ -119,7 +119,7 @@ impl Main {
         Ok(())
     }
 
-    fn ask_switches(&self, snapshot: Snapshot) -> Reply {
+    fn ask_switches(&self, snapshot: Facts) -> Reply {
         let pod = snapshot.pod.as_ref();
         let traffic =
             pod.and_then(|pod| self.ask_for_traffic(pod.node.as_ref()?, pod.ofport?.into()));
@@ -159,7 +159,7 @@ impl Main {
 /// ends.
 pub(super) async fn answer_without_database(requests: &mut mpsc::Receiver<Request>) {
     while let Some(request) = requests.recv().await {
-        let snapshot = Snapshot::blind("the northbound database has not answered yet");
+        let snapshot = Facts::blind("the northbound database has not answered yet");
         let _caller_is_gone = request.reply.send(Reply {
             snapshot,
             ..Reply::default()
@@ -174,7 +174,7 @@ pub(super) fn is_reachable(status: &NodeStatus) -> bool {
     Health::of(status).reach == Reach::Connected
 }
 
-fn complete(node: &mut Node, status: &NodeStatus, is_pending: bool) {
+fn complete(node: &mut NodeFacts, status: &NodeStatus, is_pending: bool) {
     node.has_switch = status.openflow;
     node.flows_desired = status.flows_desired;
     node.flows_installed = status.flows_installed;

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use weft_compiler::NodeName;
 use weft_compiler::internal::bfd_row;
-use weft_inspect::internal::{connections, set_connections, set_verdicts};
+use weft_inspect::internal::{connections, set_connections, set_faults, set_verdicts};
 
 use super::{Main, now, queries};
 use crate::cluster::{Attempt, ClusterEvent};
@@ -82,7 +82,7 @@ impl Main {
                 }
             }
             Report::Queued => self.handle(ClusterEvent::Attempt(node, Attempt::SwitchQueued)),
-            Report::Faults(faults) => self.observer.set_faults(&node, faults),
+            Report::Faults(faults) => set_faults(&mut self.observer, &node, faults),
             Report::Connections(used) => set_connections(&mut self.observer, &node, used),
             Report::Uplinks(uplinks) => self.handle(ClusterEvent::Uplinks(node, uplinks)),
             Report::Readiness(readiness) => self.handle(ClusterEvent::Readiness(node, readiness)),

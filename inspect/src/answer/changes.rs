@@ -6,10 +6,11 @@ use serde_json::json;
 
 use super::{Answer, Exit};
 use crate::document::Block;
-use crate::snapshot::{Change, Snapshot};
+use crate::facts::Facts;
+use crate::snapshot::Change;
 use crate::words::{duration, time_of_day};
 
-pub(super) fn answer(snapshot: &Snapshot, limit: usize, now_ms: u64) -> Answer {
+pub(super) fn answer(snapshot: &Facts, limit: usize, now_ms: u64) -> Answer {
     let changes = Vec::from_iter(snapshot.changes.iter().take(limit));
     let rows = changes
         .iter()

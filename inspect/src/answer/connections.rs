@@ -8,18 +8,18 @@ use weft_untrusted::printable;
 use super::{Answer, json_line};
 use crate::connections::{Connection, Connections, Coverage, End, EndKind, News, Verdict};
 use crate::document::{Block, Finding, Level};
-use crate::snapshot::Snapshot;
+use crate::facts::Facts;
 use crate::words::{count, duration, grouped, list, time_of_day};
 
 /// Returns the connections in the merged snapshots of all replicas.
 ///
 /// # Errors
 /// A sentence about why there are none, such as an unknown name.
-pub fn connections_of(snapshot: &Snapshot) -> Result<Connections, String> {
+pub fn connections_of(snapshot: &Facts) -> Result<Connections, String> {
     if let Some(failure) = &snapshot.failure {
         return Err(failure.message.clone());
     }
-    let listed = snapshot.fabric.connections.clone();
+    let listed = snapshot.network.connections.clone();
     let mut all = listed
         .filter(|_| snapshot.is_ready)
         .ok_or(super::NOT_READY)?;
@@ -31,13 +31,13 @@ pub fn connections_of(snapshot: &Snapshot) -> Result<Connections, String> {
 }
 
 /// Notes that some nodes were not read for the connections in a snapshot.
-pub fn add_unread_nodes(snapshot: &mut Snapshot, nodes: usize) {
-    if let Some(all) = &mut snapshot.fabric.connections {
+pub fn add_unread_nodes(snapshot: &mut Facts, nodes: usize) {
+    if let Some(all) = &mut snapshot.network.connections {
         all.coverage.unread_nodes = all.coverage.unread_nodes.saturating_add(nodes);
     }
 }
 
-pub(super) fn answer(snapshot: &Snapshot) -> Answer {
+pub(super) fn answer(snapshot: &Facts) -> Answer {
     let all = match connections_of(snapshot) {
         Ok(all) => all,
         Err(reason) => return Answer::unknown(&reason),

@@ -5,17 +5,17 @@
 use std::collections::BTreeSet;
 
 use serde_json::json;
-use weft_compiler::internal::DIRECTLY;
+use weft_compiler::internal::read_direct_label;
 
 use super::exam::unknown_nodes;
 use super::{Answer, Exit, caveats, nodes};
 use crate::document::{Finding, Level};
 use crate::exam::Examined;
-use crate::snapshot::Snapshot;
+use crate::facts::Facts;
 use crate::words::{count, duration, list};
 use crate::{bgp, holders};
 
-pub(super) fn answer(snapshot: &Snapshot, now_ms: u64) -> Answer {
+pub(super) fn answer(snapshot: &Facts, now_ms: u64) -> Answer {
     let exam = &snapshot.exam;
     let mut findings = nodes::folded(nodes::problems(snapshot));
     let unknown = Vec::from_iter(snapshot.nodes.keys().filter(|it| !exam.covers(it)));
@@ -29,12 +29,12 @@ pub(super) fn answer(snapshot: &Snapshot, now_ms: u64) -> Answer {
         ));
     }
     findings.extend(crossings(exam));
-    findings.extend(snapshot.fabric.encryption.as_ref().map(|it| it.finding()));
+    findings.extend(snapshot.network.encryption.as_ref().map(|it| it.finding()));
     findings.extend(holders::findings(
-        &snapshot.fabric.addresses,
-        &snapshot.fabric.sessions,
+        &snapshot.network.addresses,
+        &snapshot.network.sessions,
     ));
-    findings.extend(bgp::findings(&snapshot.fabric.sessions));
+    findings.extend(bgp::findings(&snapshot.network.sessions));
     if exam.replicas.is_empty() {
         let summary =
             "Certificates, clocks and versions: not known, because no replica has reported them.";
@@ -77,7 +77,8 @@ struct Way {
 }
 
 fn probed(exam: &Examined, way: &Way) -> Vec<Finding> {
-    let is_of_way = |(from, _): &&(String, String)| from.contains(DIRECTLY) == way.is_direct;
+    let is_of_way =
+        |(from, _): &&(String, String)| read_direct_label(from).is_some() == way.is_direct;
     let (title, all) = (way.title, exam.tunnels().filter(is_of_way).count());
     let full = match way.is_direct {
         true => "packets of full size".to_owned(),
@@ -93,7 +94,7 @@ fn probed(exam: &Examined, way: &Way) -> Vec<Finding> {
             "Small packets pass. The network between the nodes has a smaller MTU than weft assumes.",
         ),
     ];
-    let name = |(from, to): &&(String, String)| match from.split_once(DIRECTLY) {
+    let name = |(from, to): &&(String, String)| match read_direct_label(from) {
         Some((from, family)) => format!("{from} → {to} ({family})"),
         None => format!("{from} → {to}"),
     };
@@ -111,7 +112,7 @@ fn probed(exam: &Examined, way: &Way) -> Vec<Finding> {
     findings
 }
 
-fn certificates(snapshot: &Snapshot, now_ms: u64) -> Finding {
+fn certificates(snapshot: &Facts, now_ms: u64) -> Finding {
     let first = first_expiry(&snapshot.exam, now_ms);
     let absent = snapshot.nodes.iter().filter(|it| !it.1.has_switch);
     let unseen = list(
@@ -224,7 +225,7 @@ mod tests {
     #[test]
     fn the_facts_of_two_replicas_give_one_verdict() {
         let replica = |own: &str, other: &str, is_full, expiry| {
-            let mut snapshot = Snapshot::default();
+            let mut snapshot = Facts::default();
             let exam = &mut snapshot.exam;
             (exam.mtu, exam.skew_ms) = (1438, 60_000);
             exam.answered.insert(own.into());
@@ -239,7 +240,7 @@ mod tests {
             });
             snapshot
         };
-        let merged = Snapshot::merge(vec![
+        let merged = Facts::merge(vec![
             replica("a", "b", true, 1),
             replica("b", "a", false, i64::MAX),
         ]);

@@ -9,10 +9,11 @@ use serde_json::{Value, json};
 use super::{Answer, doctor};
 use crate::document::{Block, Finding, Level};
 use crate::exam::{CAPTURE_RATE, Drift, End, Exam, Flows, Sample};
-use crate::snapshot::{DropReason, Snapshot};
+use crate::facts::Facts;
+use crate::snapshot::DropReason;
 use crate::words::{count, list};
 
-pub(super) fn answer(exam: &Exam, snapshot: &Snapshot, now_ms: u64) -> Answer {
+pub(super) fn answer(exam: &Exam, snapshot: &Facts, now_ms: u64) -> Answer {
     let node = snapshot.exam.node.as_deref().unwrap_or_default();
     match exam {
         Exam::Drops { sample: None, .. } => drops(snapshot),
@@ -76,7 +77,7 @@ impl Answer {
 }
 
 /// Why there are no facts about a node, as a sentence without its full stop.
-pub(super) fn excuse(snapshot: &Snapshot, name: &str) -> String {
+pub(super) fn excuse(snapshot: &Facts, name: &str) -> String {
     match (snapshot.exam.failed.get(name), snapshot.nodes.get(name)) {
         (Some(reason), _) => format!("{name}: {reason}"),
         (_, Some(node)) if node.trouble.is_some() || !node.is_kept => {
@@ -87,7 +88,7 @@ pub(super) fn excuse(snapshot: &Snapshot, name: &str) -> String {
 }
 
 /// A finding about nodes without facts, if there are any.
-pub(super) fn unknown_nodes(snapshot: &Snapshot, what: &str, names: &[&String]) -> Option<Finding> {
+pub(super) fn unknown_nodes(snapshot: &Facts, what: &str, names: &[&String]) -> Option<Finding> {
     let excuses = names
         .iter()
         .take(3)
@@ -101,7 +102,7 @@ pub(super) fn unknown_nodes(snapshot: &Snapshot, what: &str, names: &[&String]) 
     })
 }
 
-fn drops(snapshot: &Snapshot) -> Answer {
+fn drops(snapshot: &Facts) -> Answer {
     let (mut rows, mut unknown) = (Vec::new(), Vec::new());
     for (name, node) in &snapshot.nodes {
         // A node that has fallen silent keeps its totals, and has no rates.
@@ -147,7 +148,7 @@ fn drops(snapshot: &Snapshot) -> Answer {
     )
 }
 
-fn samples(snapshot: &Snapshot, seconds: u16) -> Answer {
+fn samples(snapshot: &Facts, seconds: u16) -> Answer {
     let mut samples = Vec::from_iter(&snapshot.exam.samples);
     samples.sort_by_key(|it| Reverse(it.count));
     let worst = samples.first().map(|it| {
@@ -186,7 +187,7 @@ fn samples(snapshot: &Snapshot, seconds: u16) -> Answer {
 }
 
 /// Returns a finding about the highest rate of drops by meters, which no sample catches.
-fn limited(snapshot: &Snapshot) -> Option<Finding> {
+fn limited(snapshot: &Facts) -> Option<Finding> {
     let rates = snapshot.nodes.iter().flat_map(|(name, node)| {
         let rates = node.drop_rates.iter().filter(|it| it.0.is_limit());
         rates.map(move |(reason, rate)| (*rate, name, *reason))
@@ -252,7 +253,7 @@ fn remedy(sample: &Sample) -> String {
     }
 }
 
-fn flows(snapshot: &Snapshot, node: &str, selection: &Flows) -> Answer {
+fn flows(snapshot: &Facts, node: &str, selection: &Flows) -> Answer {
     let entries = &snapshot.exam.entries;
     let of = snapshot
         .exam

@@ -2,12 +2,14 @@
 //!
 //! Must not: show old figures of an unreachable node without their age.
 
+use std::collections::BTreeMap;
+
 use serde_json::json;
 
 use super::{Answer, Exit};
 use crate::document::{Block, Finding, Level};
-use crate::internal::{HOST_FAULT, PENDING};
-use crate::snapshot::{Node, Snapshot};
+use crate::facts::{Facts, Fault, NodeFacts, Trouble};
+use crate::legacy::snapshot as for_scripts;
 use crate::words::{count, duration};
 
 /// The most serious fact about a node, the worst first.
@@ -25,10 +27,10 @@ pub(super) enum State {
     Fine,
 }
 
-impl Node {
+impl NodeFacts {
     pub(super) fn state(&self) -> State {
         match self {
-            _ if self.trouble.as_deref() == Some(PENDING) => State::Pending,
+            _ if self.trouble == Some(Trouble::Pending) => State::Pending,
             _ if self.trouble.is_some() => State::Unreachable,
             _ if self.flows_refused > 0 || !self.refused.is_empty() => State::Refusing,
             _ if self.behind_ms > Some(BEHIND_MS) => State::Behind,
@@ -57,7 +59,12 @@ impl Node {
             State::Refusing => format!("refuses {}", count(self.flows_refused.max(1), "flow")),
             State::Behind => format!("is {} behind", duration(self.behind_ms.unwrap_or(0))),
             State::NoHost => "has a host that does not answer".to_owned(),
-            State::Misconfigured if self.faults.iter().all(|it| it.starts_with(HOST_FAULT)) => {
+            State::Misconfigured
+                if !self
+                    .faults
+                    .iter()
+                    .any(|it| matches!(it, Fault::Database(_))) =>
+            {
                 "has a problem on its host".to_owned()
             }
             State::Misconfigured => "has a problem in its Open vSwitch".to_owned(),
@@ -91,7 +98,7 @@ impl Node {
 
     /// Sentences with the reason for its state, and the remedy.
     pub(crate) fn details(&self) -> Vec<String> {
-        let mut details = Vec::from_iter(self.trouble.clone());
+        let mut details = Vec::from_iter(self.trouble.iter().map(Trouble::to_string));
         details.extend(
             self.refused
                 .iter()
@@ -103,15 +110,7 @@ impl Node {
                 .iter()
                 .map(|it| format!("Its host: {it}.")),
         );
-        details.extend(
-            self.faults
-                .iter()
-                .map(|it| match it.strip_prefix(HOST_FAULT) {
-                    // No full stop, because the text may end with a command.
-                    Some(problem) => format!("Its host: {problem}"),
-                    None => format!("Its database: {it}."),
-                }),
-        );
+        details.extend(self.faults.iter().map(Fault::sentence));
         let remedy = match self.state() {
             State::Unreachable => "Check the node and its Open vSwitch.",
             State::Pending => "If this lasts, check the load of the controller and its log.",
@@ -126,7 +125,7 @@ impl Node {
     }
 }
 
-pub(super) fn answer(snapshot: &Snapshot) -> Answer {
+pub(super) fn answer(snapshot: &Facts) -> Answer {
     let mut nodes = Vec::from_iter(&snapshot.nodes);
     nodes.sort_by_key(|(_, node)| node.state());
     let exit = nodes
@@ -137,14 +136,16 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
         .into_iter()
         .map(|(name, node)| row(name, node))
         .collect();
+    let views = snapshot.nodes.iter();
+    let views = views.map(|(name, it)| (name, for_scripts::Node::of(it.clone())));
     Answer {
         exit,
         blocks: vec![Block::Table(headings, rows)],
-        facts: json!({ "nodes": snapshot.nodes }),
+        facts: json!({ "nodes": BTreeMap::from_iter(views) }),
     }
 }
 
-fn row(name: &str, node: &Node) -> Vec<String> {
+fn row(name: &str, node: &NodeFacts) -> Vec<String> {
     let known = |text: Option<String>| {
         text.filter(|_| node.is_kept)
             .unwrap_or_else(|| "?".to_owned())
@@ -165,7 +166,7 @@ fn row(name: &str, node: &Node) -> Vec<String> {
 }
 
 /// A finding for each node with a problem, the worst first.
-pub(super) fn problems(snapshot: &Snapshot) -> Vec<Finding> {
+pub(super) fn problems(snapshot: &Facts) -> Vec<Finding> {
     let mut nodes = Vec::from_iter(
         snapshot
             .nodes
@@ -198,7 +199,7 @@ pub(super) fn folded(mut problems: Vec<Finding>) -> Vec<Finding> {
 
 /// For an unreachable node: a sentence about its last packet to a neighbour. It may forward without
 /// the controller.
-pub(crate) fn last_heard(snapshot: &Snapshot, name: &str) -> Option<String> {
+pub(crate) fn last_heard(snapshot: &Facts, name: &str) -> Option<String> {
     let node = snapshot.nodes.get(name).filter(|it| it.trouble.is_some())?;
     let traffic = snapshot.exam.traffic.iter().filter(|it| it.from == name);
     let last = traffic.min_by_key(|it| it.idle_ms)?;

@@ -6,10 +6,12 @@ use serde_json::json;
 
 use super::{Answer, warnings};
 use crate::document::{Block, Finding, Level};
-use crate::snapshot::{Pod, Snapshot};
+use crate::facts::Facts;
+use crate::legacy::snapshot as for_scripts;
+use crate::snapshot::Pod;
 use crate::words::{duration, list};
 
-pub(super) fn answer(pod: &Pod, snapshot: &Snapshot, now_ms: u64) -> Answer {
+pub(super) fn answer(pod: &Pod, snapshot: &Facts, now_ms: u64) -> Answer {
     let (name, on) = (&pod.name, pod.node.as_deref().unwrap_or("any node"));
     let node = snapshot.nodes.get(on);
     let verdict = match node.filter(|node| node.is_in_doubt()) {
@@ -22,9 +24,9 @@ pub(super) fn answer(pod: &Pod, snapshot: &Snapshot, now_ms: u64) -> Answer {
             format!("{name} is on {on}, which {}.", node.predicate()),
         )
         .with(node.details()),
-        None if snapshot.fabric.whereabouts.is_some() => {
+        None if snapshot.network.whereabouts.is_some() => {
             Finding::new(Level::Unknown, format!("{name} has no node of its own."))
-                .with(&snapshot.fabric.whereabouts)
+                .with(&snapshot.network.whereabouts)
         }
         None if pod.ofport.is_none() && !pod.refused_claims.is_empty() => {
             Finding::new(Level::Problem, format!("{name} is not attached."))
@@ -59,9 +61,9 @@ pub(super) fn answer(pod: &Pod, snapshot: &Snapshot, now_ms: u64) -> Answer {
     });
     let mut answer = Answer::of(
         vec![verdict],
-        json!({ "pod": pod, "node": node, "changes": snapshot.changes }),
+        json!({ "pod": pod, "node": node.cloned().map(for_scripts::Node::of), "changes": snapshot.changes }),
     );
-    let floating = snapshot.fabric.floating.iter();
+    let floating = snapshot.network.floating.iter();
     let floating = floating.map(|it| format!("{} (floating)", it.address));
     answer.blocks.push(Block::Fields(vec![
         (

@@ -5,11 +5,12 @@ use serde_json::json;
 use super::nodes::{self, State};
 use super::{Answer, NOT_READY, caveats, doctor, exam, warnings};
 use crate::document::{Finding, Level};
-use crate::snapshot::{ProblemKind, Snapshot};
+use crate::facts::Facts;
+use crate::snapshot::ProblemKind;
 use crate::words::{count, list};
 use crate::{bgp, gateways, holders, live_migration};
 
-pub(super) fn answer(snapshot: &Snapshot) -> Answer {
+pub(super) fn answer(snapshot: &Facts) -> Answer {
     let mut findings = Vec::from_iter(caveats(snapshot));
     let mut of_nodes = nodes::problems(snapshot);
     if !snapshot.is_ready {
@@ -26,23 +27,24 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
         .copied()
         .unwrap_or(0);
     let failures = snapshot.failures();
-    let mut of_addresses = holders::findings(&snapshot.fabric.addresses, &snapshot.fabric.sessions);
-    of_addresses.extend(bgp::findings(&snapshot.fabric.sessions));
-    let fabric = &snapshot.fabric;
+    let mut of_addresses =
+        holders::findings(&snapshot.network.addresses, &snapshot.network.sessions);
+    of_addresses.extend(bgp::findings(&snapshot.network.sessions));
+    let network = &snapshot.network;
     of_addresses.extend(gateways::findings(
-        &fabric.routers,
-        &fabric.floating,
-        &fabric.next_hops,
-        &fabric.addresses,
+        &network.routers,
+        &network.floating,
+        &network.next_hops,
+        &network.addresses,
     ));
     of_addresses.extend(floods(snapshot));
     // The probes are a sample, so their success is no finding.
     of_addresses.extend(doctor::crossings(&snapshot.exam).filter(|it| it.level != Level::Fine));
     let unprobed = Vec::from_iter(snapshot.exam.failed.keys());
     findings.extend(exam::unknown_nodes(snapshot, "direct paths", &unprobed));
-    let encryption = snapshot.fabric.encryption.as_ref().map(|it| it.finding());
-    let of_fabric = || of_addresses.iter().chain(&encryption);
-    let at = |level| of_fabric().filter(|it| it.level == level).count();
+    let encryption = snapshot.network.encryption.as_ref().map(|it| it.finding());
+    let of_network = || of_addresses.iter().chain(&encryption);
+    let at = |level| of_network().filter(|it| it.level == level).count();
     let (broken, degraded) = (at(Level::Problem), at(Level::Warning));
     let problems =
         usize::from(snapshot.source_trouble.is_some()) + of_nodes.len() + empty + failures + broken;
@@ -54,7 +56,7 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
     };
     findings.extend(nodes::folded(of_nodes));
     findings.extend(of_addresses);
-    findings.extend(live_migration::findings(&snapshot.fabric.migrations));
+    findings.extend(live_migration::findings(&snapshot.network.migrations));
     findings.extend(snapshot.empty_services.iter().map(|(name, reason)| {
         Finding::new(Level::Problem, format!("Service {name} has no endpoints.")).with(reason)
     }));
@@ -120,14 +122,14 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
     }
     let mut facts = json!({ "problems": problems, "warnings": refused, "nodes": nodes, "pods": pods, "services": services });
     let lists = [
-        ("addresses", json!(fabric.addresses)),
-        ("floating_addresses", json!(fabric.floating)),
-        ("shared_addresses", json!(fabric.routers.shared)),
-        ("forwardings", json!(fabric.routers.balanced)),
-        ("disabled", json!(fabric.routers.disabled)),
-        ("next_hops", json!(fabric.next_hops)),
-        ("bgp_sessions", json!(fabric.sessions)),
-        ("migrations", json!(fabric.migrations)),
+        ("addresses", json!(network.addresses)),
+        ("floating_addresses", json!(network.floating)),
+        ("shared_addresses", json!(network.routers.shared)),
+        ("forwardings", json!(network.routers.balanced)),
+        ("disabled", json!(network.routers.disabled)),
+        ("next_hops", json!(network.next_hops)),
+        ("bgp_sessions", json!(network.sessions)),
+        ("migrations", json!(network.migrations)),
     ];
     if let Some(facts) = facts.as_object_mut() {
         let lists = lists.into_iter().filter(|it| it.1 != json!([]));
@@ -137,8 +139,8 @@ pub(super) fn answer(snapshot: &Snapshot) -> Answer {
 }
 
 /// Returns a warning if meters have dropped requests for the controller since the last counters.
-fn floods(snapshot: &Snapshot) -> Option<Finding> {
-    let ports = list(&snapshot.fabric.flooding);
+fn floods(snapshot: &Facts) -> Option<Finding> {
+    let ports = list(&snapshot.network.flooding);
     let summary = format!("Too many DHCP or DNS requests come from {ports}.");
     let details = "Its switch drops those above the limit, and other ports are not affected.";
     (!ports.is_empty()).then(|| Finding::new(Level::Warning, summary).with([details]))

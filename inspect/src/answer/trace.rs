@@ -6,19 +6,20 @@
 //! Must not: say "delivered" about a path through a node that is in doubt.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use serde_json::json;
 
 use super::nodes::State;
 use super::{Answer, Exit, warnings};
 use crate::document::{Block, Finding, Layout, Level};
-use crate::encryption::ENCRYPTION_FAULT;
+use crate::facts::{Facts, PathFacts, TraceFacts};
+use crate::legacy::snapshot as for_scripts;
 use crate::query::Trace;
-use crate::snapshot::{Path, ROUTED, Snapshot, TUNNEL_HOP, Traced, UNANNOUNCED};
 use crate::words::list;
 use crate::{crossings, holders};
 
-pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
+pub(super) fn answer(traced: &TraceFacts, snapshot: &Facts) -> Answer {
     let mut evaluated = Vec::from_iter(
         traced
             .paths
@@ -28,7 +29,7 @@ pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
     evaluated.sort_by_key(|(finding, _)| finding.level);
     let (bad, good) = evaluated.split_at(evaluated.partition_point(|it| it.0.level != Level::Fine));
     let receivers = list(BTreeSet::from_iter(
-        good.iter().filter_map(|it| it.1.hops.last()),
+        good.iter().filter_map(|it| receiver_of(it.1)),
     ));
     let mut findings = Vec::from_iter(bad.iter().map(|(finding, _)| finding.clone()));
     findings.dedup_by(|one, other| one.summary == other.summary);
@@ -55,9 +56,9 @@ pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
             .details
             .extend(traced.notes.iter().take(SHOWN).cloned());
     }
-    let mut facts =
-        json!({ "packet": traced.packet, "paths": traced.paths, "listing": traced.listing });
-    let remedy = snapshot.fabric.remedy.as_ref();
+    let paths = Vec::from_iter(traced.paths.iter().cloned().map(for_scripts::Path::of));
+    let mut facts = json!({ "packet": traced.packet, "paths": paths, "listing": traced.listing });
+    let remedy = snapshot.network.remedy.as_ref();
     if let Some((facts, policy)) = facts.as_object_mut().zip(remedy) {
         facts.insert("policy".to_owned(), json!(policy));
     }
@@ -70,16 +71,16 @@ pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
                 } else {
                     "one path"
                 },
-                path.hops.join(" → "),
+                Vec::from_iter(path.hops.iter().map(ToString::to_string)).join(" → "),
             ),
             ("rules", path.rules.join("; ")),
             ("nodes", nodes_of(path, snapshot)),
         ];
         let encryption = snapshot
-            .fabric
+            .network
             .encryption
             .iter()
-            .filter(|_| is_tunnelled(path));
+            .filter(|_| path.is_tunnelled());
         fields.extend(encryption.map(|it| ("tunnel", it.between(&path.nodes).to_owned())));
         answer.blocks.push(Block::Fields(fields));
     }
@@ -93,7 +94,7 @@ pub(super) fn answer(traced: &Traced, snapshot: &Snapshot) -> Answer {
 
 /// Ends the answer with the result for scripts. With a listing, the answer becomes a comment before
 /// it.
-pub(super) fn finish(answer: &mut Answer, request: &Trace, traced: &Traced) {
+pub(super) fn finish(answer: &mut Answer, request: &Trace, traced: &TraceFacts) {
     if !request.forms.is_empty() {
         let findings = json!(answer.findings());
         if let Some(facts) = answer.facts.as_object_mut() {
@@ -118,7 +119,7 @@ pub(super) fn finish(answer: &mut Answer, request: &Trace, traced: &Traced) {
 }
 
 /// The verdict about one path.
-pub(crate) fn path_finding(path: &Path, snapshot: &Snapshot) -> Finding {
+pub(crate) fn path_finding(path: &PathFacts, snapshot: &Facts) -> Finding {
     if path.is_open {
         return Finding::new(Level::Unknown, &path.end).with(&path.notes);
     }
@@ -135,22 +136,18 @@ pub(crate) fn path_finding(path: &Path, snapshot: &Snapshot) -> Finding {
         .nodes
         .iter()
         .filter_map(|name| snapshot.nodes.get_key_value(name));
-    let encryption = snapshot.fabric.encryption.as_ref();
-    let is_encrypted = encryption.is_some_and(|it| !it.is_plain && is_tunnelled(path));
+    let encryption = snapshot.network.encryption.as_ref();
+    let is_encrypted = encryption.is_some_and(|it| !it.is_plain && path.is_tunnelled());
     let doubtful = nodes.find(|(name, node)| {
         node.is_in_doubt()
-            || is_encrypted
-                && node
-                    .faults
-                    .iter()
-                    .any(|it| it.starts_with(ENCRYPTION_FAULT))
+            || is_encrypted && node.cannot_encrypt()
             || node.host_trouble.is_some() && path.hosts.contains(name)
             || node.state() == State::Elsewhere && !snapshot.gaps.is_empty()
     });
     let Some((name, node)) = doubtful else {
         return unseen(path, snapshot).unwrap_or_else(|| arrival(path, snapshot));
     };
-    let receiver = path.hops.last().map_or("", String::as_str);
+    let receiver = receiver_of(path).unwrap_or_default();
     Finding::new(
         Level::Unknown,
         format!("Not known: {name} {}.", node.predicate()),
@@ -162,34 +159,30 @@ pub(crate) fn path_finding(path: &Path, snapshot: &Snapshot) -> Finding {
 }
 
 /// The verdict about a path that the flows deliver, if a step outside the switches is in doubt.
-fn unseen(path: &Path, snapshot: &Snapshot) -> Option<Finding> {
+fn unseen(path: &PathFacts, snapshot: &Facts) -> Option<Finding> {
     let unknown = |what: String| {
         Finding::new(Level::Unknown, format!("Not known: whether {what}.")).with([&path.end])
     };
-    let mut notes = snapshot.trace.iter().flat_map(|it| &it.notes);
-    let lacks_route = |note: &str| {
-        let mut sent = snapshot.fabric.sessions.iter().flat_map(|it| &it.routed);
-        !snapshot.is_offline
-            && note.starts_with(ROUTED)
-            && sent.all(|it| note != format!("{ROUTED}{it}."))
+    let sessions = &snapshot.network.sessions;
+    let lacks_route = |address: &IpAddr| {
+        !snapshot.is_offline && sessions.iter().all(|it| !it.routed.contains(address))
     };
-    if notes.any(|it| it.starts_with(UNANNOUNCED) || lacks_route(it)) {
+    let entrance = snapshot.trace.as_ref().map(|it| &it.entrance);
+    if entrance.is_some_and(|it| it.is_unannounced || it.routed.iter().any(lacks_route)) {
         return Some(unknown("the packet reaches a node".to_owned()));
     }
-    let sessions = &snapshot.fabric.sessions;
-    let mut sources = snapshot.fabric.routed_sources.iter();
-    let unrouted = sources.find(|source| sessions.iter().all(|it| !it.routed.contains(source)));
-    let unrouted = unrouted.filter(|_| !snapshot.is_offline);
+    let mut sources = snapshot.network.routed_sources.iter();
+    let unrouted = sources.find(|it| lacks_route(it));
     crossings::doubt(path, snapshot).or(unrouted.map(|source| {
         unknown(format!("replies to {source} reach a node")).with([holders::NO_ROUTE])
     }))
 }
 
 /// The verdict about a path that delivers, with the answer to `--send`.
-fn arrival(path: &Path, snapshot: &Snapshot) -> Finding {
+fn arrival(path: &PathFacts, snapshot: &Facts) -> Finding {
     let delivered = Finding::new(Level::Fine, &path.end).with(&path.notes);
     let (Some(socket), Some(receiver), Some(node)) =
-        (&path.socket, path.hops.last(), path.nodes.last())
+        (&path.socket, receiver_of(path), path.nodes.last())
     else {
         return delivered;
     };
@@ -207,11 +200,11 @@ fn arrival(path: &Path, snapshot: &Snapshot) -> Finding {
     }
 }
 
-fn is_tunnelled(path: &Path) -> bool {
-    path.hops.iter().any(|hop| hop.starts_with(TUNNEL_HOP))
+fn receiver_of(path: &PathFacts) -> Option<String> {
+    path.hops.last().map(ToString::to_string)
 }
 
-fn nodes_of(path: &Path, snapshot: &Snapshot) -> String {
+fn nodes_of(path: &PathFacts, snapshot: &Facts) -> String {
     if snapshot.is_offline {
         return "not checked: no controller was asked".to_owned();
     }

@@ -133,6 +133,12 @@ impl Directory {
         found
     }
 
+    /// Returns whether a node has connected a localnet port or a localport.
+    pub(crate) fn is_plugged(&self, port: &str, node: &str) -> bool {
+        let nodes = self.of_nodes.plugs.get(port);
+        nodes.is_some_and(|it| it.contains(&NodeName::from(node)))
+    }
+
     /// Returns the nodes on which the physical network of a localnet port has no link.
     pub(crate) fn nodes_without_link<'a>(
         &'a self,

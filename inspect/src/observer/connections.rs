@@ -6,9 +6,9 @@ use weft_compiler::{Compiler, NodeName, Ofport};
 
 use super::Observer;
 use crate::connections::{Detail, Selection};
+use crate::facts::Facts;
 use crate::query::Query;
 use crate::record::Tally;
-use crate::snapshot::Snapshot;
 
 /// Takes the news of a node's switch.
 pub fn tallied(observer: &mut Observer, node: &NodeName, tally: &Tally, now_ms: u64) {
@@ -51,11 +51,11 @@ pub fn nodes_to_read(observer: &Observer, selection: &Selection) -> (Vec<NodeNam
 }
 
 impl Observer {
-    pub(super) fn add_connections(&self, selection: &Selection, to: &mut Snapshot, now_ms: u64) {
+    pub(super) fn add_connections(&self, selection: &Selection, to: &mut Facts, now_ms: u64) {
         let listed = self.record.list(selection, &self.directory, now_ms);
         if listed.connections.is_empty() {
             to.failure = self.record.unknown(selection, &self.directory);
         }
-        to.fabric.connections = Some(listed);
+        to.network.connections = Some(listed);
     }
 }

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 
 use super::parts::text;
 use crate::exam::TunnelTraffic;
-use crate::fabric::Column;
+use crate::grid::Column;
 use crate::words::{duration, size};
 
 /// Returns a row of the table. `None` without traffic. An arc is wider for more bytes, and dashed

@@ -5,18 +5,19 @@ use maud::{Markup, html};
 use super::parts::{
     definitions, fields, findings, headline, link, mark, path_form, table, text, title, url,
 };
-use super::{Content, Request, Source};
+use super::{Content, Controllers, Request};
 use crate::answer::last_heard;
 use crate::directory::names::near;
 use crate::document::{Finding, Level};
 use crate::exam::Exam;
+use crate::facts::Facts;
 use crate::query::Name;
 use crate::snapshot::{DropReason, Failure, LISTED};
 use crate::words::{count, duration, list, size};
-use crate::{Answer, Query, Snapshot};
+use crate::{Answer, Query};
 
 /// The page of the node, pod or namespace with this name, or links to the nearest ones.
-pub(super) async fn named(request: &Request<'_, impl Source>, name: &str) -> Content {
+pub(super) async fn named(request: &Request<'_, impl Controllers>, name: &str) -> Content {
     let source = request.source;
     let as_namespace = source
         .ask(&Query::Pods(name.to_owned(), String::new()))
@@ -50,7 +51,7 @@ fn near_namespaces(failure: &Failure) -> Markup {
     }
 }
 
-pub(super) async fn pod(request: &Request<'_, impl Source>, name: &str) -> Content {
+pub(super) async fn pod(request: &Request<'_, impl Controllers>, name: &str) -> Content {
     let (answer, snapshot) = request.answer(pod_query(name)).await?;
     Ok(pod_page(&answer, &snapshot))
 }
@@ -59,7 +60,7 @@ fn pod_query(name: &str) -> Query {
     Query::Pod(Name::new(name, "default"))
 }
 
-fn pod_page(answer: &Answer, snapshot: &Snapshot) -> Markup {
+fn pod_page(answer: &Answer, snapshot: &Facts) -> Markup {
     html! {
         (headline(answer))
         @for nearest in snapshot.failure.iter().flat_map(|it| &it.nearest) { p { (link("/pod", nearest)) } }
@@ -101,11 +102,11 @@ fn chips<'a>(
     }
 }
 
-pub(super) async fn pods(request: &Request<'_, impl Source>) -> Content {
+pub(super) async fn pods(request: &Request<'_, impl Controllers>) -> Content {
     pods_of(request, request.get("namespace"), request.get("node")).await
 }
 
-async fn pods_of(request: &Request<'_, impl Source>, namespace: &str, node: &str) -> Content {
+async fn pods_of(request: &Request<'_, impl Controllers>, namespace: &str, node: &str) -> Content {
     let listed = pod_list(request, namespace, node).await?;
     Ok(html! {
         h1 {
@@ -117,7 +118,7 @@ async fn pods_of(request: &Request<'_, impl Source>, namespace: &str, node: &str
     })
 }
 
-async fn pod_list(request: &Request<'_, impl Source>, namespace: &str, node: &str) -> Content {
+async fn pod_list(request: &Request<'_, impl Controllers>, namespace: &str, node: &str) -> Content {
     let snapshot = request
         .source
         .ask(&Query::Pods(namespace.to_owned(), node.to_owned()))
@@ -146,7 +147,7 @@ async fn pod_list(request: &Request<'_, impl Source>, namespace: &str, node: &st
     })
 }
 
-pub(super) async fn nodes(request: &Request<'_, impl Source>) -> Content {
+pub(super) async fn nodes(request: &Request<'_, impl Controllers>) -> Content {
     let (answer, snapshot) = request.answer(Query::Nodes).await?;
     let levels = || snapshot.nodes.values().map(|node| node.level());
     let working = levels().filter(|level| *level == Level::Fine).count();
@@ -161,7 +162,7 @@ pub(super) async fn nodes(request: &Request<'_, impl Source>) -> Content {
     })
 }
 
-pub(super) async fn node(request: &Request<'_, impl Source>, name: &str) -> Content {
+pub(super) async fn node(request: &Request<'_, impl Controllers>, name: &str) -> Content {
     let (changes, snapshot) = request
         .answer(Query::Changes(10, format!(" {name} ")))
         .await?;

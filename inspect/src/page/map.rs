@@ -17,7 +17,7 @@ use std::cmp::Reverse;
 use maud::{Markup, html};
 
 use super::parts::{headline, mark, text, title, url};
-use super::{Content, Request, Source};
+use super::{Content, Controllers, Request};
 use crate::answer::connections::{age, connections_of, verdict_text};
 use crate::connections::{Connection, Detail, End, EndKind, Selection, Verdict};
 use crate::document::Level;
@@ -26,7 +26,7 @@ use crate::{Answer, Query};
 use graph::{Graph, Roles};
 use layout::Layout;
 
-pub(super) async fn page(request: &Request<'_, impl Source>) -> Content {
+pub(super) async fn page(request: &Request<'_, impl Controllers>) -> Content {
     let view = View {
         of: request.get("of"),
         switches: SWITCHES.map(|(name, _)| !request.get(name).is_empty()),
@@ -34,7 +34,7 @@ pub(super) async fn page(request: &Request<'_, impl Source>) -> Content {
     let query = Query::Connections(view.selection());
     let snapshot = request.source.ask(&query).await?;
     let Ok(mut all) = connections_of(&snapshot) else {
-        let answer = Answer::new(&query, &snapshot, request.now_ms);
+        let answer = snapshot.answer(&query, request.now_ms);
         return Ok(html! { (view.controls()) (headline(&answer)) });
     };
     let (selected, [.., has_routine]) = (all.connections.len(), view.switches);

@@ -5,17 +5,18 @@
 use maud::{Markup, html};
 
 use super::parts::{findings, link, mark, table, text, title, url};
-use super::{Content, Request, Source, arcs};
+use super::{Content, Controllers, Request, arcs};
 use crate::bgp::BgpSession;
 use crate::document::{Finding, Level};
 use crate::exam::Exam;
-use crate::fabric::{Cell, Column, Fabric};
+use crate::facts::Facts;
 use crate::gateways::Floating;
+use crate::grid::{Cell, Column, Grid};
 use crate::holders::{Held, State};
 use crate::words::{count, list};
-use crate::{Answer, Query, Snapshot};
+use crate::{Answer, Query};
 
-pub(super) async fn page(request: &Request<'_, impl Source>) -> Content {
+pub(super) async fn page(request: &Request<'_, impl Controllers>) -> Content {
     let mut snapshot = request.source.ask(&Query::Status).await?;
     let (changes, _) = request.answer(Query::Changes(7, String::new())).await?;
     let is_small = snapshot.nodes.len() <= COLUMNS;
@@ -36,8 +37,8 @@ pub(super) async fn page(request: &Request<'_, impl Source>) -> Content {
             .await?
             .exam;
     }
-    let status = Answer::new(&Query::Status, &snapshot, request.now_ms);
-    let fabric = request.source.ask(&query).await?.fabric;
+    let status = snapshot.answer(&Query::Status, request.now_ms);
+    let fabric = request.source.ask(&query).await?.grid;
     let all = status.findings();
     let total = all.first().map(|total| &total.summary);
     let urgent = Vec::from_iter(
@@ -60,9 +61,9 @@ pub(super) async fn page(request: &Request<'_, impl Source>) -> Content {
             section {
                 @if !shown.is_empty() { h2 { "Needs attention" } (findings(shown)) }
                 @if !more.is_empty() { p.sub { code { "weft status" } " lists more." } }
-                (addresses(&snapshot.fabric.addresses))
-                (floating(&snapshot.fabric.floating))
-                (sessions(&snapshot.fabric.sessions))
+                (addresses(&snapshot.network.addresses))
+                (floating(&snapshot.network.floating))
+                (sessions(&snapshot.network.sessions))
                 h2 { "Latest changes" }
                 (table(&changes, None))
             }
@@ -138,7 +139,7 @@ fn floating(all: &[Floating]) -> Markup {
     }
 }
 
-fn grid(fabric: &Fabric, snapshot: &Snapshot) -> Markup {
+fn grid(fabric: &Grid, snapshot: &Facts) -> Markup {
     let node = |column: &Column| {
         snapshot
             .nodes

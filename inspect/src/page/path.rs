@@ -5,12 +5,12 @@
 use maud::{Markup, html};
 
 use super::parts::{headline, link, mark, path_form, text};
-use super::{Content, Request, Source};
+use super::{Content, Controllers, Request};
 use crate::answer::path_finding;
 use crate::document::Level;
+use crate::facts::{Facts, Hop, PathFacts};
 use crate::query::{Form, Name, Packet, Trace};
-use crate::snapshot::{Path, crosses_nodes};
-use crate::{Answer, Query, Snapshot};
+use crate::{Answer, Query};
 
 /// The query for a path. A name without a namespace is in that of the other end.
 pub(super) fn query(from: &str, to: &str, forms: &[Form]) -> Query {
@@ -32,7 +32,7 @@ pub(super) fn query(from: &str, to: &str, forms: &[Form]) -> Query {
     })
 }
 
-pub(super) async fn page(request: &Request<'_, impl Source>, from: &str, to: &str) -> Content {
+pub(super) async fn page(request: &Request<'_, impl Controllers>, from: &str, to: &str) -> Content {
     if from.is_empty() || to.is_empty() {
         return Ok(html! {
             (path_form(from, to, ""))
@@ -49,7 +49,7 @@ pub(super) async fn page(request: &Request<'_, impl Source>, from: &str, to: &st
         *is_ipv4 = given("family").map(|it| it == "ipv4");
     }
     let snapshot = request.source.ask(&detailed).await?;
-    let answer = Answer::new(&query(from, to, &[]), &snapshot, request.now_ms);
+    let answer = snapshot.answer(&query(from, to, &[]), request.now_ms);
     let mut paths = Vec::from_iter(
         snapshot
             .trace
@@ -75,11 +75,8 @@ pub(super) async fn page(request: &Request<'_, impl Source>, from: &str, to: &st
     })
 }
 
-fn line(path: &Path, snapshot: &Snapshot) -> Markup {
-    let legs = path
-        .nodes
-        .iter()
-        .zip(path.hops.split(|hop| crosses_nodes(hop)));
+fn line(path: &PathFacts, snapshot: &Facts) -> Markup {
+    let legs = path.nodes.iter().zip(path.hops.split(Hop::crosses_nodes));
     let level = path_finding(path, snapshot).level;
     let end = match level {
         Level::Problem => "ends here",
@@ -94,7 +91,7 @@ fn line(path: &Path, snapshot: &Snapshot) -> Markup {
                     small { (link("/node", name)) @if let Some(node) = node { " " (node.predicate()) } }
                     ol {
                         @for hop in hops {
-                            li { span.pod { (text(hop.strip_suffix(&format!(" on {name}")).unwrap_or(hop))) } }
+                            li { span.pod { (text(&hop.label())) } }
                         }
                         @if number + 1 == path.nodes.len() { li.end { (mark(level)) (end) } }
                     }

@@ -8,62 +8,60 @@ use maud::{Markup, html};
 use textwrap::core::display_width;
 
 use super::parts::text;
+use crate::Answer;
 use crate::answer::path_finding;
 use crate::document::{Layout, Level};
-use crate::snapshot::{Path, crosses_nodes};
-use crate::{Answer, Snapshot};
+use crate::facts::{Facts, Hop, PathFacts};
 
-/// Returns an SVG document with the answer to a trace.
-#[must_use]
-pub fn picture(answer: &Answer, snapshot: &Snapshot) -> String {
-    let paths = snapshot
-        .trace
-        .iter()
-        .flat_map(|it| &it.paths)
-        .filter(|it| !it.hops.is_empty());
-    let mut paths = Vec::from_iter(paths.map(|it| (path_finding(it, snapshot).level, it)));
-    paths.sort_by_key(|it| it.0);
-    let rows = Vec::from_iter(
-        paths
+impl Facts {
+    /// Returns an SVG document with the answer to a trace.
+    #[must_use]
+    pub fn picture(&self, answer: &Answer) -> String {
+        let paths = self
+            .trace
             .iter()
-            .take(PATHS)
-            .map(|(level, path)| row(*level, path)),
-    );
-    let words = answer.text(Layout {
-        width: Some(80),
-        has_colour: false,
-    });
-    let top = (words.lines().count() + 2) * GAP;
-    let width = rows
-        .iter()
-        .map(|it| it.1)
-        .fold(80 * LETTER + 2 * GAP, usize::max);
-    let picture = html! {
-        svg xmlns="http://www.w3.org/2000/svg" width=(width) height=(top + rows.len() * ROW + GAP) font-family="monospace" font-size="13" fill="#15181e" {
-            rect width="100%" height="100%" fill="#fff" {}
-            @for (number, line) in words.lines().enumerate() {
-                text x=(GAP) y=(number * GAP + 32) xml:space="preserve" font-weight=[(number == 0).then_some("bold")] { (line) }
-            }
-            @for (number, (row, _)) in rows.iter().enumerate() {
-                g transform=(format!("translate(0 {})", top + number * ROW)) { (row) }
-            }
-        }
-    };
-    picture.into_string() + "\n"
+            .flat_map(|it| &it.paths)
+            .filter(|it| !it.hops.is_empty());
+        let mut paths = Vec::from_iter(paths.map(|it| (path_finding(it, self).level, it)));
+        paths.sort_by_key(|it| it.0);
+        let rows = Vec::from_iter(
+            paths
+                .iter()
+                .take(PATHS)
+                .map(|(level, path)| row(*level, path)),
+        );
+        let words = answer.text(Layout {
+            width: Some(80),
+            has_colour: false,
+        });
+        let top = (words.lines().count() + 2) * GAP;
+        let width = rows
+            .iter()
+            .map(|it| it.1)
+            .fold(80 * LETTER + 2 * GAP, usize::max);
+        let picture = html! {
+                svg xmlns="http://www.w3.org/2000/svg" width=(width) height=(top + rows.len() * ROW + GAP) font-family="monospace" font-size="13" fill="#15181e" {
+                    rect width="100%" height="100%" fill="#fff" {}
+                    @for (number, line) in words.lines().enumerate() {
+                        text x=(GAP) y=(number * GAP + 32) xml:space="preserve" font-weight=[(number == 0).then_some("bold")] { (line) }
+                    }
+                    @for (number, (row, _)) in rows.iter().enumerate() {
+                        g transform=(format!("translate(0 {})", top + number * ROW)) { (row) }
+                    }
+                }
+        };
+        picture.into_string() + "\n"
+    }
 }
 
 /// Returns a path with a box for each node, and its width.
-fn row(level: Level, path: &Path) -> (Markup, usize) {
+fn row(level: Level, path: &PathFacts) -> (Markup, usize) {
     let (mut nodes, mut hops, mut x) = (Vec::new(), Vec::new(), 0);
-    for (node, leg) in path
-        .nodes
-        .iter()
-        .zip(path.hops.split(|it| crosses_nodes(it)))
-    {
+    for (node, leg) in path.nodes.iter().zip(path.hops.split(Hop::crosses_nodes)) {
         let start = x + GAP;
         x = start + GAP;
         for hop in leg {
-            let hop = text(hop.strip_suffix(&format!(" on {node}")).unwrap_or(hop));
+            let hop = text(&hop.label());
             let width = display_width(&hop) * LETTER + GAP;
             hops.push((hop, x, width));
             x += width + GAP;

@@ -5,12 +5,12 @@
 use maud::html;
 
 use super::parts::{link, mark, text, url};
-use super::{Content, Request, Source, path};
+use super::{Content, Controllers, Request, path};
 use crate::Query;
 use crate::document::Level;
-use crate::fabric::Row;
+use crate::grid::Row;
 
-pub(super) async fn page(request: &Request<'_, impl Source>) -> Content {
+pub(super) async fn page(request: &Request<'_, impl Controllers>) -> Content {
     let [from, to, port] = ["from", "to", "port"].map(|name| request.get(name));
     let matrix = match from.is_empty() || to.is_empty() {
         true => of_namespaces(request).await?,
@@ -27,12 +27,12 @@ pub(super) async fn page(request: &Request<'_, impl Source>) -> Content {
     })
 }
 
-async fn of_namespaces(request: &Request<'_, impl Source>) -> Content {
+async fn of_namespaces(request: &Request<'_, impl Controllers>) -> Content {
     let fabric = request
         .source
         .ask(&Query::Fabric(Vec::new(), Vec::new()))
         .await?
-        .fabric;
+        .grid;
     let relation = |from: &Row, to: &Row| {
         html! {
             @if from.switch != to.switch && from.routers.is_disjoint(&to.routers) { small { "no common router" } }
@@ -60,7 +60,12 @@ async fn of_namespaces(request: &Request<'_, impl Source>) -> Content {
     })
 }
 
-async fn of_pods(request: &Request<'_, impl Source>, from: &str, to: &str, port: &str) -> Content {
+async fn of_pods(
+    request: &Request<'_, impl Controllers>,
+    from: &str,
+    to: &str,
+    port: &str,
+) -> Content {
     let ask = async |switch: &str| {
         request
             .source

@@ -7,14 +7,14 @@ use weft_schema::internal::domain_name::Pattern;
 
 use super::Sending;
 use crate::directory::{Named, name_of};
-use crate::snapshot::Path;
+use crate::facts::PathFacts;
 
 /// Changes the paths of a packet that is not delivered, if it would be with a domain name.
 /// `resolved` has each name of the sender, with the paths that it would give the packet.
 pub(super) fn qualify(
-    paths: &mut [Path],
+    paths: &mut [PathFacts],
     sending: &Sending<'_>,
-    resolved: impl Iterator<Item = (Pattern, Vec<Path>)>,
+    resolved: impl Iterator<Item = (Pattern, Vec<PathFacts>)>,
 ) {
     let mut opening = resolved.filter_map(|(name, paths)| {
         Some((
@@ -43,14 +43,14 @@ pub(super) fn qualify(
             format!("It passes while {sender} has resolved {list} to this address."),
             format!("Otherwise: {}", path.end),
         ];
-        *path = Path {
+        *path = PathFacts {
             is_open: true,
             end: "Not known: the verdict depends on a domain name.".to_owned(),
             notes,
             nodes: path.nodes.clone(),
             hops: opened.hops.clone(),
             rules: opened.rules.clone(),
-            ..Path::default()
+            ..PathFacts::default()
         };
     }
 }

@@ -15,16 +15,18 @@ use super::{Sending, Unsent, locate, physical};
 use crate::directory::{
     Directory, Named, balancer_name, host_of, ips_of, name_of, service_of, socket_of,
 };
+use crate::facts::{Entrance, Facts};
 use crate::query::{self, Name, Receiver, Unresolved};
-use crate::snapshot::{Failure, LISTED, Snapshot};
+use crate::snapshot::{Failure, LISTED};
 use crate::words::{count, whereabouts};
 
 pub(super) struct Ends<'a, 'b> {
     pub(super) directory: &'a Directory,
     pub(super) compiler: &'b Compiler,
     pub(super) request: &'b query::Trace,
-    pub(super) snapshot: &'b mut Snapshot,
+    pub(super) snapshot: &'b mut Facts,
     pub(super) notes: Vec<String>,
+    pub(super) entrance: Entrance,
 }
 
 #[derive(Clone, Copy)]
@@ -268,7 +270,7 @@ impl<'a> Ends<'a, '_> {
             };
             self.notes.push(format!("No pod has {client}. It counts as an outside client, and its packets for {at} reach {node}; --via names another node."));
         }
-        let held = self.snapshot.fabric.addresses.iter();
+        let held = self.snapshot.network.addresses.iter();
         let held = held.filter(|it| client.is_some() && it.address == target.0);
         for routed in held
             .clone()
@@ -280,15 +282,17 @@ impl<'a> Ends<'a, '_> {
         }
         if held.clone().any(|it| it.holders.is_empty()) {
             let address = target.0;
-            self.notes.push(format!("{}{address}, so only a route brings packets there. For the reason, run: weft status", crate::snapshot::UNANNOUNCED));
+            self.entrance.is_unannounced = true;
+            self.notes.push(format!("No node announces {address}, so only a route brings packets there. For the reason, run: weft status"));
         }
         // Unless the user names the node, an address that weft does not announce needs a route too.
         let is_assumed = self.request.via.is_none()
             && !matches!(to, Named::Port(_))
             && client.is_some_and(|it| target.0 != node_ports(it));
         if held.map(|it| it.needs_route).min().unwrap_or(is_assumed) {
+            self.entrance.routed.insert(target.0);
             self.notes
-                .push(format!("{}{}.", crate::snapshot::ROUTED, target.0));
+                .push(format!("Clients need a route to {}.", target.0));
         }
         let is_ping_by_default = transport.0.is_none() && target.2 == 0;
         Ok(Sending {
@@ -309,7 +313,7 @@ impl<'a> Ends<'a, '_> {
         address: IpAddr,
         (protocol, port): Transport,
     ) -> Option<Sending<'a>> {
-        let held = &self.snapshot.fabric.addresses;
+        let held = &self.snapshot.network.addresses;
         let at = physical::arrival(self.directory, self.compiler, held, address)?;
         let target = packet::target(at.port, &Named::Address(address), (protocol, port), None);
         self.notes.push(format!(
@@ -387,7 +391,7 @@ impl<'a> Ends<'a, '_> {
 
     /// Returns the node that holds a receiver, if that is an announced address.
     fn holder_of(&self, receiver: &Named<'a>) -> Option<String> {
-        let mut all = self.snapshot.fabric.addresses.iter();
+        let mut all = self.snapshot.network.addresses.iter();
         let held = all.find(|it| matches!(receiver, Named::Address(to) if *to == it.address));
         held?.holders.first().cloned()
     }

@@ -11,8 +11,8 @@ use weft_schema::internal::settings::Blocked;
 
 use super::paths::{destination, source};
 use crate::directory::{Directory, host_of};
+use crate::facts::{Hop, PathFacts};
 use crate::holders::Held;
-use crate::snapshot::Path;
 
 /// A packet as the host of a node receives it.
 pub(super) struct Exit<'a> {
@@ -32,9 +32,9 @@ pub(super) fn of<'a>(directory: &'a Directory, outcome: &'a Outcome) -> Vec<Exit
 }
 
 /// Ends a path at its last host, if that refuses all copies that it receives.
-pub(super) fn refuse_blocked(path: &mut Path, exits: &[Exit<'_>], compiler: &Compiler) {
+pub(super) fn refuse_blocked(path: &mut PathFacts, exits: &[Exit<'_>], compiler: &Compiler) {
     let is_last = |exit: &&Exit<'_>| {
-        path.is_delivered && path.hops.last() == Some(&format!("node/{}", exit.node))
+        path.is_delivered && path.hops.last() == Some(&Hop::Named(format!("node/{}", exit.node)))
     };
     let blocked = exits
         .iter()
@@ -44,7 +44,10 @@ pub(super) fn refuse_blocked(path: &mut Path, exits: &[Exit<'_>], compiler: &Com
         .collect::<Option<Vec<_>>>()
         .and_then(|mut it| it.pop())
     {
-        path.end = format!("Refused on {node}: blockedForPods has {what}.");
+        path.stop(
+            &format!("Refused on {node}"),
+            format!("blockedForPods has {what}"),
+        );
         path.notes = vec!["Only pods on the host's network reach it.".to_owned()];
         (path.is_delivered, path.result) = (false, "dropped".to_owned());
     }

@@ -105,11 +105,14 @@ fn fate(directory: &Directory, sending: &Sending<'_>, outcome: &Outcome) -> Fate
         Event::Matched { flow, rule, .. } if rule.is_some() => Some(flow.owner?.uuid),
         _ => None,
     });
-    let end = paths.first().map_or("", |path| &path.end);
+    let end = paths.first().map_or("", |path| match path.cause.as_str() {
+        "" => &path.end,
+        cause => cause,
+    });
     Fate {
         is_delivered: paths.iter().any(|path| path.is_delivered),
         acls: acls.collect(),
-        ..unsent(end.split_once(": ").map_or(end, |it| it.1))
+        ..unsent(end)
     }
 }
 

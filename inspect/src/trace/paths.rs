@@ -22,9 +22,9 @@ use crate::directory::{
     Directory, Named, balancer_name, balancer_title, host_of, ips_of, name_of, policy_of,
     service_of, socket_of,
 };
+use crate::facts::{Hop, PathFacts};
 use crate::holders::Held;
 use crate::live_migration;
-use crate::snapshot::{DIRECT_HOP, Path, TUNNEL_HOP};
 use crate::words::list;
 
 /// Returns at least one path.
@@ -33,15 +33,18 @@ pub(super) fn of(
     held: &[Held],
     sending: &Sending<'_>,
     outcome: &Outcome,
-) -> Vec<Path> {
-    let path = Path {
+) -> Vec<PathFacts> {
+    let path = PathFacts {
         nodes: vec![sending.node.to_string()],
         hosts: host_of(sending.from).into_iter().cloned().collect(),
-        hops: (sending.client.iter().map(ToString::to_string))
-            .chain([format!("{} on {}", name_of(sending.from), sending.node)])
+        hops: (sending.client.iter().map(|it| Hop::Named(it.to_string())))
+            .chain([Hop::Sender {
+                name: name_of(sending.from),
+                node: sending.node.to_string(),
+            }])
             .collect(),
         result: "dropped".to_owned(),
-        ..Path::default()
+        ..PathFacts::default()
     };
     let walk = Walk {
         directory,
@@ -68,7 +71,7 @@ struct Walk<'a> {
 /// The path so far.
 #[derive(Clone, Default)]
 struct Position<'a> {
-    path: Path,
+    path: PathFacts,
     datapath: &'a str,
     stage: Option<Stage>,
     balancer: Option<&'a LoadBalancer>,
@@ -87,8 +90,18 @@ struct Position<'a> {
     reply: Option<&'static str>,
 }
 
+impl Position<'_> {
+    /// Ends the path here, because the rest depends on what a switch or the sender learns.
+    fn open(&self, cause: String, notes: Vec<String>) -> PathFacts {
+        let mut path = self.path.clone();
+        path.stop("Not known", cause);
+        (path.is_open, path.notes) = (true, notes);
+        path
+    }
+}
+
 impl<'a> Walk<'a> {
-    fn follow(&self, mut trace: &'a Trace, mut at: Position<'a>) -> Vec<Path> {
+    fn follow(&self, mut trace: &'a Trace, mut at: Position<'a>) -> Vec<PathFacts> {
         // Most events have one successor. They need no recursion.
         while let [(event, below)] = &trace.events[..] {
             if let Some(path) = self.step(event, below, &mut at) {
@@ -118,19 +131,21 @@ impl<'a> Walk<'a> {
     }
 
     /// Moves on by one event. Returns the path if it ends there.
-    fn step(&self, event: &'a Event, below: &Trace, at: &mut Position<'a>) -> Option<Path> {
+    fn step(&self, event: &'a Event, below: &Trace, at: &mut Position<'a>) -> Option<PathFacts> {
         match event {
             Event::Entered { datapath, .. } => at.datapath = datapath,
             Event::Matched { flow, rule, .. } => self.matched(flow, rule.as_deref(), at),
             Event::Balanced { backend, .. } => {
                 at.endpoint = Some(*backend);
-                at.path.hops.extend(at.balancer.map(balancer_title));
+                at.path
+                    .hops
+                    .extend(at.balancer.map(balancer_title).map(Hop::Named));
             }
             Event::Tunnelled { to, .. } => {
                 at.path.nodes.push(to.to_string());
                 let is_direct = std::mem::take(&mut at.is_direct);
-                let hop = if is_direct { DIRECT_HOP } else { TUNNEL_HOP };
-                at.path.hops.push(format!("{hop}{to}"));
+                let hop = if is_direct { Hop::Direct } else { Hop::Tunnel };
+                at.path.hops.push(hop(to.to_string()));
             }
             Event::Delivered { node, port } => {
                 return Some(self.delivered(at, node.as_str(), port));
@@ -148,30 +163,21 @@ impl<'a> Walk<'a> {
             Event::Missed(Stage::LrInArpResolve)
                 if !self.sending.from.external_ids.contains_key(keys::OWNER) =>
             {
-                let end = format!(
-                    "Not known: no port lists the next hop of router {}, {}.",
+                let cause = format!(
+                    "no port lists the next hop of router {}, {}",
                     at.datapath,
                     list(self.next_hop(at))
                 );
                 let mut notes = vec!["The packet arrives only if the router learns its MAC by ARP or neighbour discovery.".to_owned()];
                 notes.extend(self.virtual_port(at));
-                return Some(Path {
-                    is_open: true,
-                    end,
-                    notes,
-                    ..at.path.clone()
-                });
+                return Some(at.open(cause, notes));
             }
             Event::Dropped(_)
                 if at.stage == Some(Stage::LsInL2Lkup)
                     && let Some(note) = self.virtual_port(at) =>
             {
-                return Some(Path {
-                    is_open: true,
-                    end: "Not known: the sender finds the MAC by itself.".to_owned(),
-                    notes: vec![note],
-                    ..at.path.clone()
-                });
+                let cause = "the sender finds the MAC by itself".to_owned();
+                return Some(at.open(cause, vec![note]));
             }
             Event::Missed(stage) => {
                 at.stage = Some(*stage);
@@ -191,7 +197,9 @@ impl<'a> Walk<'a> {
         at.is_direct |= sends_directly(flow);
         if at.stage == Stage::first(DatapathKind::Router, Pipeline::Ingress) {
             // A router may run its first stage twice.
-            at.path.hops.push(format!("router {}", at.datapath));
+            at.path
+                .hops
+                .push(Hop::Named(format!("router {}", at.datapath)));
             at.path.hops.dedup();
         }
         if flow.stage.kind() == DatapathKind::Router {
@@ -219,7 +227,9 @@ impl<'a> Walk<'a> {
             Some((NatSide::Source, address)) => at.path.hops.push(self.source(address)),
             Some((NatSide::Destination, address)) => {
                 at.translated = Some(address);
-                at.path.hops.push(format!("destination {address}"));
+                at.path
+                    .hops
+                    .push(Hop::Named(format!("destination {address}")));
             }
             None => {}
         }
@@ -258,11 +268,11 @@ impl<'a> Walk<'a> {
     }
 
     /// Describes a new source address.
-    fn source(&self, address: IpAddr) -> String {
-        match self.held.iter().find(|it| it.address == address) {
+    fn source(&self, address: IpAddr) -> Hop {
+        Hop::Named(match self.held.iter().find(|it| it.address == address) {
             Some(held) => format!("source {address} ({})", held.owner),
             None => format!("source {address}"),
-        }
+        })
     }
 
     /// Returns the destination that the packet has here.
@@ -293,7 +303,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn delivered(&self, at: &Position<'_>, node: &str, port: &str) -> Path {
+    fn delivered(&self, at: &Position<'_>, node: &str, port: &str) -> PathFacts {
         let mut path = at.path.clone();
         let row = self.directory.port(port);
         let name = row.map_or_else(|| port.to_owned(), name_of);
@@ -304,7 +314,7 @@ impl<'a> Walk<'a> {
                 .flat_map(|it| self.directory.nodes_without_link(it));
             if let Some(row) = row.filter(|_| dead.any(|it| it.as_str() == node)) {
                 let cause = format!("the physical network of {} has no link", name_of(row));
-                path.end = format!("Dropped on {node}: {cause}.");
+                path.stop(&format!("Dropped on {node}"), cause);
                 path.notes
                     .push("Check the cable and the interfaces of its bridge.".to_owned());
                 return path;
@@ -314,7 +324,7 @@ impl<'a> Walk<'a> {
         let reply = at.reply.filter(|_| is_sender);
         let missed = self.missed_receiver(at, port).filter(|_| reply.is_none());
         if let Some(wanted) = missed {
-            path.end = format!("Not reached: {wanted} is in another network.");
+            path.stop("Not reached", format!("{wanted} is in another network"));
             path.notes.push(format!(
                 "In the sender's network, its address belongs to {name}, or is routed there."
             ));
@@ -349,7 +359,7 @@ impl<'a> Walk<'a> {
         }
         path.notes.extend(row.and_then(live_migration::note));
         path.hosts.extend(host.cloned());
-        path.hops.push(name);
+        path.hops.push(Hop::Named(name));
         path
     }
 
@@ -394,7 +404,7 @@ impl<'a> Walk<'a> {
     }
 
     /// The packet ends, and the controller makes a reset or an ICMP error of it.
-    fn answered(&self, at: &Position<'_>, with: Replacement, below: &Trace) -> Path {
+    fn answered(&self, at: &Position<'_>, with: Replacement, below: &Trace) -> PathFacts {
         let is_refusal = matches!(with, Replacement::Reject | Replacement::TcpReset);
         let mut path = self.stopped(at, if is_refusal { "Refused" } else { "Dropped" }, None);
         let returned = below.iter().find_map(|event| match event {
@@ -430,7 +440,7 @@ impl<'a> Walk<'a> {
     }
 
     /// The packet ends here. `reason` is the interpreter's, if no flow is the cause.
-    fn stopped(&self, at: &Position<'_>, verb: &str, reason: Option<&str>) -> Path {
+    fn stopped(&self, at: &Position<'_>, verb: &str, reason: Option<&str>) -> PathFacts {
         let mut path = at.path.clone();
         let is_balancing = matches!(at.stage, Some(Stage::LsInLb | Stage::LrInDnat));
         let (cause, remedy) = match (at.denied_by, at.balancer, reason) {
@@ -462,28 +472,38 @@ impl<'a> Walk<'a> {
                 "a localport reaches only the other ports of its node".to_owned(),
                 None,
             ),
-            (_, _, Some(reason)) if self.is_to_localport() && reason.contains("not bound") => (
+            (_, _, Some(_)) if self.lacks_localport(at) => (
                 "the localport has no interface on this node".to_owned(),
                 Some("Each node needs an interface of its own for it.".to_owned()),
             ),
             (_, _, Some(reason)) => (reason.to_owned(), None),
             _ => self.cause_in_stage(at),
         };
-        path.hops
-            .extend(at.balancer.filter(|_| is_balancing).map(balancer_title));
+        path.hops.extend(
+            at.balancer
+                .filter(|_| is_balancing)
+                .map(balancer_title)
+                .map(Hop::Named),
+        );
         let node = path.nodes.last().map_or("", String::as_str);
-        path.end = format!("{verb} on {node}: {cause}.");
+        path.stop(&format!("{verb} on {node}"), cause);
         path.notes.extend(remedy);
         path
     }
 
-    fn is_to_localport(&self) -> bool {
+    /// Returns whether the packet goes to a localport that has no interface on the current node.
+    fn lacks_localport(&self, at: &Position<'_>) -> bool {
+        let node = at.path.nodes.last().map_or("", String::as_str);
         let address = destination(&self.sending.packet);
         let switch = self.directory.switches.get(&self.sending.switch.uuid);
         let mut ports = switch
             .into_iter()
             .flat_map(|it| self.directory.ports_of(it));
-        ports.any(|it| it.kind == "localport" && address.is_some_and(|to| ips_of(it).contains(&to)))
+        ports.any(|it| {
+            it.kind == "localport"
+                && address.is_some_and(|to| ips_of(it).contains(&to))
+                && !self.directory.is_plugged(&it.name, node)
+        })
     }
 
     fn has_endpoints(&self, row: &LoadBalancer) -> bool {

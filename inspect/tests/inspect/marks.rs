@@ -2,7 +2,6 @@
 //! false.
 
 use serde_json::{Value, json};
-use weft_compiler::internal::DIRECTLY;
 use weft_inspect::document::Layout;
 use weft_inspect::exam::{Exam, Step};
 use weft_inspect::{Answer, Query};
@@ -14,7 +13,7 @@ fn healthy() -> Value {
         json!({"address": address, "owner": owner, "candidates": ["n1"], "holders": ["n1"],
             "is_routed": is_routed, "needs_route": is_routed})
     };
-    let direct = format!("n1{DIRECTLY}IPv4");
+    let direct = "n1 directly over IPv4".to_owned();
     let replica = json!({"version": "1+arm.a", "now_ms": 0, "expiries": {}});
     json!({
         "is_ready": true,

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use weft_inspect::internal::{
-    BgpSession, EncryptionFacts, NodeEncryption, set_encryption, set_sessions,
+    BgpSession, EncryptionFacts, Facts, NodeEncryption, set_encryption, set_sessions,
 };
 use weft_inspect::snapshot::{Counters, Node};
 use weft_inspect::{Observer, Query, Snapshot, metrics};
@@ -61,9 +61,10 @@ fn scrape() -> String {
         nodes: [(HOSTILE.to_owned(), NodeEncryption::default())].into(),
         ..EncryptionFacts::default()
     };
-    set_encryption(&mut snapshot, encryption);
-    set_sessions(&mut snapshot, vec![BgpSession::default()]);
-    metrics::encode(snapshot)
+    let mut facts = Facts::from_snapshot(snapshot);
+    set_encryption(&mut facts, encryption);
+    set_sessions(&mut facts, vec![BgpSession::default()]);
+    facts.into_metrics()
 }
 
 #[test]

@@ -84,7 +84,7 @@ async fn scrape(parts: Parts) -> String {
     let certificates = parts.certificates.clone();
     let mut snapshot = parts.ask(Query::Metrics).await;
     snapshot.totals.expiries = expiries(certificates).await;
-    metrics::encode(snapshot)
+    snapshot.into_metrics()
 }
 
 /// For each authority: the earliest expiry, in seconds since the Unix epoch.

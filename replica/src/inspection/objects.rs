@@ -6,17 +6,16 @@
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
-use weft_inspect::Snapshot;
-use weft_inspect::internal::add_remedy;
+use weft_inspect::internal::{Facts, ProblemFact, add_remedy};
 use weft_inspect::query::{Receiver, Unresolved};
-use weft_inspect::snapshot::{Problem, ProblemKind};
+use weft_inspect::snapshot::ProblemKind;
 use weft_northd::index::{Index, PolicyKind, Unserved};
 use weft_northd::inquiry::Inquiry;
 use weft_northd::internal::{labels_of_pod, migration_progress, node_with};
 use weft_northd::{Diagnostic, ObjectRef};
 use weft_schema::internal::kinds::{BuiltInKind, KindId};
 
-pub(super) async fn add(northd: &mpsc::Sender<Inquiry>, snapshot: &mut Snapshot) {
+pub(super) async fn add(northd: &mpsc::Sender<Inquiry>, snapshot: &mut Facts) {
     if snapshot.subjects.as_ref().is_some_and(|it| it.is_empty()) {
         return;
     }
@@ -85,7 +84,7 @@ async fn inquire<T: Send + 'static>(
     tokio::time::timeout(TIMEOUT, answer).await.ok()?
 }
 
-fn complete(snapshot: &mut Snapshot, index: &Index, problems: &[Diagnostic]) {
+fn complete(snapshot: &mut Facts, index: &Index, problems: &[Diagnostic]) {
     let explain = |service: &str| {
         let (namespace, name) = service.split_once('/')?;
         index.explain_service(namespace, name)
@@ -107,7 +106,9 @@ fn complete(snapshot: &mut Snapshot, index: &Index, problems: &[Diagnostic]) {
     snapshot.totals.addresses = index.address_usage();
     if let Some(message) = migration_progress(index).filter(|_| snapshot.subjects.is_none()) {
         let object = "Migration".to_owned();
-        snapshot.add_problem(ProblemKind::Migration, || Problem { object, message });
+        snapshot.add_problem(ProblemKind::Migration, || {
+            ProblemFact::warning(object, message)
+        });
     }
     for diagnostic in problems {
         let object = diagnostic.object.as_deref();
@@ -141,7 +142,7 @@ fn concerns(object: &ObjectRef, subject: &str) -> bool {
         && subject.split_once('/') == Some((&object.namespace, &object.name))
 }
 
-fn problem(diagnostic: &Diagnostic) -> Problem {
+fn problem(diagnostic: &Diagnostic) -> ProblemFact {
     let Diagnostic {
         file,
         object,
@@ -154,12 +155,21 @@ fn problem(diagnostic: &Diagnostic) -> Problem {
     } else {
         format!("{field}: {message}")
     };
+    // A problem in the `spec` of a Node only affects the addresses that its pods get.
+    let is_failure = object.as_ref().is_some_and(|it| {
+        it.full_kind() == BuiltInKind::Node.name()
+            && !it.name.is_empty()
+            && !field.starts_with("spec.")
+    });
     let (object, message) = match (object, file) {
         (Some(object), Some(file)) => (object.to_string(), format!("{message} ({file})")),
         (Some(object), None) => (object.to_string(), message),
         (None, file) => (file.unwrap_or_else(|| "Manifests".to_owned()), message),
     };
-    Problem { object, message }
+    ProblemFact {
+        is_failure,
+        ..ProblemFact::warning(object, message)
+    }
 }
 
 const TIMEOUT: Duration = Duration::from_secs(5);

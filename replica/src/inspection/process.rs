@@ -3,14 +3,14 @@
 //!
 //! Must not: wait for a part of the replica.
 
-use weft_inspect::Snapshot;
-use weft_inspect::snapshot::{Problem, ProblemKind};
-use weft_stream::internal::lasting_problems;
+use weft_inspect::internal::{Facts, ProblemFact};
+use weft_inspect::snapshot::ProblemKind;
+use weft_stream::internal::{Owner, lasting_problems};
 use weft_stream::{Tls, TlsFiles};
 
 /// Does nothing unless the snapshot is about all objects. Checks `certificates` too, if there are
 /// any.
-pub(super) async fn add(snapshot: &mut Snapshot, certificates: Option<TlsFiles>) {
+pub(super) async fn add(snapshot: &mut Facts, certificates: Option<TlsFiles>) {
     if snapshot.subjects.is_some() {
         return;
     }
@@ -23,9 +23,13 @@ pub(super) async fn add(snapshot: &mut Snapshot, certificates: Option<TlsFiles>)
         && let Ok(Err(error)) = tokio::task::spawn_blocking(|| Tls::load(files)).await
     {
         let message = format!("{error}; the previous certificates stay in use");
-        problems.push(("Certificates".to_owned(), message));
+        let (name, is_local) = ("Certificates".to_owned(), false);
+        problems.push((Owner { name, is_local }, message));
     }
-    for (object, message) in problems {
-        snapshot.add_problem(ProblemKind::Other, || Problem { object, message });
+    for (Owner { name, is_local }, message) in problems {
+        snapshot.add_problem(ProblemKind::Other, || ProblemFact {
+            is_local,
+            ..ProblemFact::warning(name, message)
+        });
     }
 }

@@ -1,5 +1,5 @@
-//! Both ends of the query socket: a client sends a `Query` as one line of JSON, and gets a
-//! `Snapshot` as another.
+//! Both ends of the query socket: a client sends a `Query` as one line of JSON, and gets the
+//! facts as another.
 //!
 //! It is not the status socket, because the clients of that one send nothing, and liveness probes
 //! depend on it.
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::watch;
-use weft_inspect::Snapshot;
+use weft_inspect::internal::Facts;
 
 use super::{CLIENT_TIMEOUT, CLIENTS, Parts, serve_clients};
 
@@ -69,13 +69,14 @@ async fn converse(mut stream: UnixStream, parts: Parts) -> io::Result<()> {
         .await?;
     let snapshot = match serde_json::from_str(&line) {
         Ok(query) => parts.ask(query).await,
-        Err(error) => Snapshot {
-            is_ready: true,
-            failure: Some(format!("The controller cannot read this query: {error}.").into()),
-            ..Snapshot::default()
-        },
+        Err(error) => {
+            let message = format!("The controller cannot read this query: {error}.");
+            let mut facts = Facts::default();
+            (facts.is_ready, facts.failure) = (true, Some(message.into()));
+            facts
+        }
     };
-    let reply = serde_json::to_string(&snapshot)? + "\n";
+    let reply = snapshot.into_reply()? + "\n";
     stream.write_all(reply.as_bytes()).await
 }
 

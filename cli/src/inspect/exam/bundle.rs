@@ -119,7 +119,7 @@ impl Parts {
         let chosen = Vec::from_iter(known.iter().take(NODES).map(|it| it.0.clone()));
         self.add_answer(
             "nodes",
-            snapshot.map(|it| Answer::new(&Query::Nodes, &it, now_ms())),
+            snapshot.map(|it| it.answer(&Query::Nodes, now_ms())),
         );
         for node in if named.is_empty() { &chosen } else { named } {
             let flows = Flows {

@@ -14,9 +14,10 @@ use tokio::fs::File;
 use tokio::io::AsyncWriteExt as _;
 use weft_compiler::acl_log::describe;
 use weft_inspect::exam::{self, Exam, Frame, Step};
+use weft_inspect::internal::Facts;
 use weft_inspect::query::Name;
 use weft_inspect::snapshot::Pod;
-use weft_inspect::{Answer, Exit, Query, Snapshot};
+use weft_inspect::{Answer, Exit, Query};
 use weft_untrusted::printable;
 
 use super::{POLL, Source, new_id, now_ms, pcapng};
@@ -34,7 +35,7 @@ pub(super) async fn run(source: &Source, arguments: &Capture) -> Result<Answer> 
         ..
     }) = found.pod.clone()
     else {
-        return Ok(Answer::new(&query, &found, now_ms()));
+        return Ok(found.answer(&query, now_ms()));
     };
     let mut sink = match Sink::open(arguments).await {
         Ok(sink) => sink,
@@ -91,7 +92,7 @@ pub(super) async fn run(source: &Source, arguments: &Capture) -> Result<Answer> 
     let closed = source.ask(&query(Step::Close)).await;
     let (failed, closed) = (failed?, closed?);
     sink.take(&closed).await?;
-    let mut answer = Answer::new(&query(Step::Close), &failed.unwrap_or(closed), now_ms());
+    let mut answer = (failed.unwrap_or(closed)).answer(&query(Step::Close), now_ms());
     // The name was right at the start, so the pod has gone since.
     if answer.exit == Exit::Usage {
         answer.exit = Exit::Problem;
@@ -164,7 +165,7 @@ impl Sink<'_> {
         self.write(&pcapng::header()).await
     }
 
-    async fn take(&mut self, snapshot: &Snapshot) -> Result<()> {
+    async fn take(&mut self, snapshot: &Facts) -> Result<()> {
         self.missed = self.missed.saturating_add(snapshot.exam.missed);
         let mut output = Vec::new();
         for frame in &snapshot.exam.frames {

@@ -8,8 +8,8 @@ use anyhow::{Result, ensure};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use weft_inspect::exam::{Exam, Step};
-use weft_inspect::internal::{BUSY, crossings_to_probe};
-use weft_inspect::{Answer, Query, Snapshot};
+use weft_inspect::internal::{BUSY, Facts, crossings_to_probe};
+use weft_inspect::{Answer, Query};
 
 use super::{INTERRUPTED, POLL, new_id};
 use crate::inspect::now_ms;
@@ -29,18 +29,18 @@ pub(super) async fn doctor(source: &Source, cancel: &CancellationToken) -> Resul
             .exam
             .traffic;
     }
-    Ok(Answer::new(&query(Step::Close), &all, now_ms()))
+    Ok(all.answer(&query(Step::Close), now_ms()))
 }
 
 /// Adds the results of the probes that the answer to a query depends on.
-pub(in crate::inspect) async fn complete(source: &Source, query: &Query, snapshot: &mut Snapshot) {
+pub(in crate::inspect) async fn complete(source: &Source, query: &Query, snapshot: &mut Facts) {
     let (id, pairs) = (new_id(), crossings_to_probe(query, snapshot));
     let query = |step| Query::Crossings(id, step, pairs.clone());
     if pairs.is_empty() {
         return;
     }
     match probe(source, &query, &CancellationToken::new()).await {
-        Ok(Snapshot { mut exam, .. }) => {
+        Ok(Facts { mut exam, .. }) => {
             exam.probed = exam.tunnels().cloned().collect();
             snapshot.exam.merge(exam);
         }
@@ -59,7 +59,7 @@ async fn probe(
     source: &Source,
     query: &impl Fn(Step) -> Query,
     cancel: &CancellationToken,
-) -> Result<Snapshot> {
+) -> Result<Facts> {
     let mut all = listen(source, query, cancel).await?;
     let rounds = async {
         for round in 0..ROUNDS {
@@ -82,7 +82,7 @@ async fn listen(
     source: &Source,
     query: &impl Fn(Step) -> Query,
     cancel: &CancellationToken,
-) -> Result<Snapshot> {
+) -> Result<Facts> {
     let deadline = Instant::now() + TURN;
     loop {
         let before = now_ms();
@@ -101,7 +101,7 @@ async fn listen(
 }
 
 /// A node that misses a step may have received probes that are never reported.
-fn add_step(all: &mut Snapshot, step: Snapshot) {
+fn add_step(all: &mut Facts, step: Facts) {
     let answered = &all.exam.answered & &step.exam.answered;
     all.exam.merge(step.exam);
     all.exam.answered = answered;

@@ -2,7 +2,7 @@
 //!
 //! A probe is a datagram from a location prefix of its sender to one of its receiver, so the
 //! nodes' network treats it like a packet between their pods. Its payload is its *label*: the
-//! sender's name, [`DIRECTLY`], and the family.
+//! sender's name, `DIRECTLY`, and the family.
 
 use std::net::IpAddr;
 
@@ -20,7 +20,13 @@ use crate::punts::packet::{Envelope, Ethernet, IP4, IP6};
 use crate::tunnel::direct::flow::common;
 
 /// The middle of a label. No name of a node has a space.
-pub const DIRECTLY: &str = " directly over ";
+const DIRECTLY: &str = " directly over ";
+
+/// Returns the sender and the family in the label of a probe. `None` if it is that of a tunnel.
+#[must_use]
+pub fn read_direct_label(label: &str) -> Option<(&str, &str)> {
+    label.split_once(DIRECTLY)
+}
 
 /// Returns a probe with its label for each network in which packets between two nodes take the
 /// direct path. `length` is that of the IP packet, unless the label needs more.

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use weft_expr::Mac;
-use weft_inspect::internal::CONTESTED;
 use weft_stream::internal::LastingProblems;
 
 /// The report about the rival for one address. It ends with this value.
@@ -17,7 +16,8 @@ pub(super) struct Rival {
 
 impl Rival {
     pub(super) fn report(address: IpAddr, mac: Mac, now: Instant) -> Rival {
-        let report = LastingProblems::of(format_args!("{CONTESTED}{address}"));
+        // Only the replicas of the address's candidates see the other machine.
+        let report = LastingProblems::local(format_args!("Address {address}"));
         report.set([format!(
             "the machine with the MAC {mac} has it too, and may get its clients; remove the address there"
         )]);

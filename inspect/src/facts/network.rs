@@ -1,9 +1,8 @@
-//! The *fabric*: a grid in which a row is a namespace, a column a node, and a cell the pods there.
-//! Next to the grid are the addresses that nodes hold, and the connections between pods.
+//! The facts about a network's features, which no single node or object has.
 //!
-//! Must not: change a field, because it is part of a [`Snapshot`](crate::Snapshot).
+//! Must not: change a field, because replicas send it as JSON.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
@@ -19,7 +18,7 @@ use crate::policy::denial::Denial;
 /// See the [module](self).
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Fabric {
+pub(crate) struct NetworkFacts {
     /// `None` if tunnels are plain, and should be.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) encryption: Option<EncryptionFacts>,
@@ -38,12 +37,6 @@ pub struct Fabric {
     /// The egress addresses of a trace whose replies need a route.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) routed_sources: BTreeSet<IpAddr>,
-    pub(crate) columns: Vec<Column>,
-    pub(crate) rows: Vec<Row>,
-    /// Number of switches without a row.
-    pub(crate) folded: usize,
-    /// The pods of those switches.
-    pub(crate) rest: Vec<Cell>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) addresses: Vec<Held>,
     /// All floating addresses, or those of the port of a query.
@@ -63,36 +56,3 @@ pub struct Fabric {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) connections: Option<Connections>,
 }
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Column {
-    /// A node or a zone.
-    pub(crate) name: String,
-    /// Number of nodes, if it is a zone.
-    pub(crate) folded: Option<usize>,
-}
-
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Row {
-    pub(crate) switch: String,
-    pub(crate) routers: BTreeSet<String>,
-    pub(crate) has_policies: bool,
-    pub(crate) cells: Vec<Cell>,
-}
-
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Cell {
-    pub(crate) pods: usize,
-    pub(crate) unattached: usize,
-    /// At most [`NAMED`] pods, and whether each is attached.
-    pub(crate) names: BTreeMap<String, bool>,
-}
-
-impl Row {
-    pub(crate) fn pods(&self) -> usize {
-        self.cells.iter().map(|cell| cell.pods).sum()
-    }
-}
-
-/// With more pods than this, a cell shows their number.
-pub(crate) const NAMED: usize = 3;

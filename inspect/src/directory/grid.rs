@@ -11,18 +11,18 @@ use weft_schema::nb::{LogicalSwitch, LogicalSwitchPort};
 use weft_schema::{keys, service};
 
 use super::{Directory, ips_of, name_of};
-use crate::fabric::{Cell, Column, Fabric, NAMED, Row};
+use crate::grid::{Cell, Column, Grid, NAMED, Row};
 use crate::snapshot::{LISTED, Pod};
 
 impl Directory {
     /// Counts pods. The nodes in `alone` have a column each, and all others fold into zones. The
     /// switches in `first` always have a row.
-    pub(crate) fn fabric<'a>(
+    pub(crate) fn grid<'a>(
         &self,
         nodes: impl Iterator<Item = &'a str>,
         alone: &[String],
         first: &[String],
-    ) -> Fabric {
+    ) -> Grid {
         let (columns, column_of) = self.columns(nodes, alone);
         let routers = self.routers.values().flat_map(|router| {
             let ports = router
@@ -82,12 +82,11 @@ impl Directory {
             }
         }
         rows.sort_by(|one, two| (&one.routers, &one.switch).cmp(&(&two.routers, &two.switch)));
-        Fabric {
+        Grid {
             columns,
             rows,
             folded: folded.len(),
             rest,
-            ..Fabric::default()
         }
     }
 
