@@ -39,7 +39,7 @@ pub(crate) struct Touched {
     pub(crate) of_policies: Vec<(Uuid, Option<Row>)>,
     pub(crate) groups: Vec<(GroupId, Option<Row>)>,
     pub(crate) ports: BTreeSet<PortId>,
-    /// Machines with other launchers, by the pods that stand for them.
+    /// Virtual machines that may need other rows, by the pods that stand for them.
     pub(crate) machines: BTreeSet<PodId>,
     pub(crate) switches: BTreeSet<NetworkId>,
     /// Networks that may need another port on their router.

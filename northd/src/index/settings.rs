@@ -1,4 +1,8 @@
 //! A checked configuration, with what follows from it: the address spaces of pods.
+//!
+//! An *index* is a 32-bit number from which a pod's addresses follow, and a *span* is a prefix of
+//! indices. Hosts *take part* if they are connected to the pod network. A *tenant* is then a
+//! namespace with its own router.
 
 use std::net::IpAddr;
 use std::ops::RangeInclusive;

@@ -1,5 +1,13 @@
-//! Translation: updates the sub-indexes one after the other, each with the changes of those before
-//! it.
+//! Translation: turns the Kubernetes objects that have changed into changes of northbound rows.
+//!
+//! Each *sub-index*, a field of [`Index`], has recorded which of its objects are dirty. They are
+//! updated one after the other, each with the changes of those before it. The results are rows,
+//! diagnostics and *notes*: values to write on objects, such as the address of a pod.
+//!
+//! A *machine* is a virtual machine of KubeVirt. Other sub-indexes see one stand-in pod for it, so
+//! its problems and notes are redirected to its real pods, the *launchers*. A *tenant* is a
+//! namespace with its own router. The first port of its pods stays on the cluster's router, and
+//! reaches only its *peers*: the host of its node and the cluster's DNS.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,7 +40,7 @@ macro_rules! cluster {
     };
 }
 
-/// A [`Translation`] with the changes of all tables.
+/// A [`Translation`] that also has the tables for which the public `NbRow` has no variant.
 pub(crate) struct Step {
     pub(crate) changes: Vec<Delta>,
     pub(crate) reported: Vec<Diagnostic>,
@@ -67,6 +75,8 @@ impl Index {
         }
         let has_changes = has_other_pools || !nodes.is_empty();
         let around = (&*self.settings, &self.hosts, &self.pools);
+        // EgressIPs release addresses before Services are translated, so a Service can get one at
+        // once. Their rows follow below, because they depend on the ports of pods.
         self.egress.accept(has_changes, around, &mut self.holders);
         let pods = self.pods.take_changes();
         self.networks.mark_dirty(pods.networks);
@@ -82,6 +92,7 @@ impl Index {
 
         for (port, result) in self.addresses.assign(&self.pods, &self.hosts, &self.labels) {
             let problem = match result {
+                // `NotStored`: the port only waits for another replica to assign its address.
                 Ok(()) | Err(Unassigned::NotStored) => None,
                 Err(Unassigned::NoNetwork) => self.networks.explain_missing(&port),
                 Err(Unassigned::Refused(problem)) => Some(problem),
@@ -92,6 +103,8 @@ impl Index {
         }
         let mut notes = self.addresses.take_notes(&self.pods);
         notes.extend(self.hosts.take_notes());
+        // A pod's first port lists its secondary interfaces, and a port names the pod's owner.
+        // `adopted` has the ports of pods with a new owner.
         touched.ports = self.addresses.take_touched();
         touched
             .ports
@@ -109,6 +122,7 @@ impl Index {
         let is_dns_changed = self.services.update_dns();
         if is_dns_changed {
             self.policies.set_dns(self.services.dns());
+            // The DHCP options of each machine name the DNS servers.
             touched.machines.extend(self.machines.ids().cloned());
         }
         self.report_missing_dns();
@@ -143,7 +157,8 @@ impl Index {
         }
     }
 
-    /// Returns the nodes that came, changed or went.
+    /// Gives changed nodes their host addresses and `spec.podCIDRs`, and marks what depends on
+    /// nodes as dirty. Returns the nodes that came, changed or went.
     fn translate_nodes(&mut self) -> BTreeSet<Arc<str>> {
         let nodes = self.hosts.take_changed();
         if nodes.is_empty() {
@@ -176,8 +191,11 @@ impl Index {
         nodes
     }
 
-    /// Chooses the candidates of the addresses that changed Services or these nodes affect. Returns
-    /// these nodes, and those that have become ready or unready.
+    /// Chooses the *candidates* of load balancer addresses: the nodes that may announce an address
+    /// by ARP or BGP, and so *hold* it (`edge/holders.rs`).
+    ///
+    /// Covers the addresses that changed Services or these nodes affect. Returns these nodes, and
+    /// those that have become ready or unready.
     fn translate_holders(&mut self, mut nodes: BTreeSet<Arc<str>>) -> BTreeSet<Arc<str>> {
         nodes.append(&mut self.holders.take_changed_nodes());
         let announcements = self.services.announcements_mut();
@@ -221,10 +239,13 @@ impl Index {
         affected.map(|(port, _)| port).collect()
     }
 
+    /// Collects the rows of all sub-indexes, and returns those that have changed.
     fn update_rows(&mut self, mut touched: Touched) -> Vec<Delta> {
         let router = &self.settings.router;
         let groups = GroupId::Hosts(Arc::clone(router));
         let groups = self.services.rows().groups_of_switch(&groups);
+        // Rows for the pods of another CNI plugin that weft replaces. Their routes follow from the
+        // changed hosts, which `Hosts::take_rows` forgets.
         let mut of_hosts = self.migration.take_rows(&self.hosts);
         of_hosts.extend(self.hosts.take_rows(groups));
         if !of_hosts.is_empty() {

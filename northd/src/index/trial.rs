@@ -41,7 +41,8 @@ impl Trial {
         self.0.delete(object);
     }
 
-    /// Translates the objects, as if each note was written at once. Returns all rows and problems.
+    /// Translates the objects, as if each *note* (a value for an object, such as a pod's address)
+    /// was written at once. Returns all rows and problems.
     pub fn settle(&mut self) -> (Vec<Row>, BTreeSet<Diagnostic>) {
         for _ in 0..ROUNDS_MAX {
             let notes = self.0.step().notes;

@@ -227,8 +227,8 @@ impl Hosts {
         }
     }
 
-    /// Returns a note for each address that its Node has not stored yet. A restart cannot compute
-    /// an address from the name alone, because two names may have the same hash.
+    /// Returns an annotation to write for each address that its Node has not stored yet. A restart
+    /// cannot compute an address from the name alone, because two names may have the same hash.
     pub(crate) fn take_notes(&mut self) -> Vec<Note> {
         let unstored = std::mem::take(&mut self.unstored);
         let notes = unstored.into_iter().filter_map(|name| {

@@ -1,5 +1,5 @@
-//! What a pod with secondary networks learns about them: the keys that have no effect, and the
-//! annotation `network-status`.
+//! Feedback for a pod with secondary networks: problems for the keys of its networks annotation
+//! that have no effect, and a *note*, a value to write, for its annotation `network-status`.
 //!
 //! Multus writes the same annotation. So weft leaves a value alone that has the addresses of all
 //! interfaces, and writes none for a pod with a network of another plugin.

@@ -1,10 +1,11 @@
-//! Health checks of external load balancers: the nodes that understand [count
-//! addresses](weft_schema::node_health), and the state of each.
+//! Health checks of external load balancers: which nodes can answer them, and the row for that.
 //!
-//! A node understands them if it has a pod on the host's network with the annotation
-//! [`HEALTH_CHECKS`]. The pod becomes ready once a check has reached it that way. Until then,
-//! checks of Services go to the node's own address. So controllers, pods and hosts can be upgraded
-//! in any order.
+//! A `Load_Balancer` row sends a check to a [count address](weft_schema::node_health), which
+//! contains the answer: 169.254.78.3 means three endpoints. The node's packet filter passes the
+//! check to a *responder*: a pod on the host's network with the annotation [`HEALTH_CHECKS`].
+//!
+//! That pod becomes ready once a check has reached it this way. Until then, checks of Services go
+//! to the node's own address. So controllers, pods and hosts can be upgraded in any order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -53,19 +54,22 @@ impl Hosts {
         }
     }
 
-    /// The nodes that understand count addresses.
+    /// The nodes that understand count addresses, because they have a ready responder.
     pub(crate) fn counting_nodes(&self) -> impl Iterator<Item = &Arc<str>> {
         let ready = self.responders.values().filter(|it| it.is_ready);
         ready.map(|it| &it.node).filter(|node| self.has_node(node))
     }
 
-    /// The load balancer behind `/healthz`, if a node uses it. A node counts as one endpoint,
-    /// unless it is being deleted.
+    /// The load balancer for checks of a node itself (`/healthz`). `None` if no node uses it.
+    ///
+    /// Each node with a responder, ready or not, gets the count address for one endpoint. If it is
+    /// being deleted, it gets the one for no endpoint, and the check fails.
     pub(super) fn health_row(&self) -> Option<LoadBalancer> {
         let nodes = self.responders.values().filter_map(|it| {
             let count = u8::from(!self.nodes.get(&it.node)?.is_leaving);
             Some((it.node.to_string(), node_health::addresses(count).into()))
         });
+        // `vips` lists the endpoints of all nodes. These options limit each node to its own.
         let placement = Placement {
             is_local: true,
             nodes: nodes.collect(),
@@ -76,6 +80,8 @@ impl Hosts {
         }
         let mut options = BTreeMap::new();
         placement.write(&mut options);
+        // `NODE_PORTS` is the virtual IPv4 and IPv6 address to which each host sends the packets
+        // for its node ports. The port stays the same.
         let vips = [IpAddr::from(NODE_PORTS.0), NODE_PORTS.1.into()];
         let vips =
             vips.map(|address| health_vip(SocketAddr::new(address, HEALTH_PORT), &placement));
@@ -91,7 +97,7 @@ impl Hosts {
     }
 }
 
-/// An entry of `vips` that sends health checks to the addresses in the nodes' lists.
+/// An entry of `vips` that sends checks for `vip` to all nodes' endpoints of the same family.
 pub(crate) fn health_vip(vip: SocketAddr, placement: &Placement) -> (String, String) {
     let addresses: BTreeSet<&IpAddr> = placement.nodes.values().flatten().collect();
     let addresses = addresses

@@ -1,4 +1,6 @@
 //! Rows of hosts: a switch with a port for each, and routes to them.
+//!
+//! A *host* is a node's own network stack. Its port connects it to the pod network.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

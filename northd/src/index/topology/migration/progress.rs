@@ -1,4 +1,7 @@
 //! The progress of a migration and its next step, in words for `weft status`.
+//!
+//! In a migration, weft replaces another pod network. A node has *moved* once it starts its new
+//! pods on weft, and an *old pod* still has an address of the other network.
 
 use std::sync::Arc;
 

@@ -1,5 +1,7 @@
 //! Rows of old pods: routes to the hosts of their nodes, and ports that stand for them in policies.
 //!
+//! An *old pod* still runs on the pod network that weft replaces.
+//!
 //! A node has one route for each of its `spec.podCIDRs`. An old pod outside them has a route of its
 //! own, because some networks allocate addresses in their own way.
 //!
