@@ -1,12 +1,21 @@
 //! A replica's record of connections: the counts of its switches, under the names that users know.
 //!
+//! A switch sends the first packet of an unknown connection to the controller, as a *report*. The
+//! node's *session*, the controller's connection to it, then installs an *entry*: a flow that
+//! counts later connections with the same *pattern* of addresses, protocol and port. The session
+//! passes reports and its *readings* of these counters here (`docs/design/connections.md`).
+//!
+//! The record sums them in *lines*: one for each sender, receiver, protocol, port and verdict. The
+//! two *ends* of a line are workloads, nodes or the outside, and its *pairs* are their addresses.
+//!
 //! ```text
 //!  Tally ─naming.rs─▶ ends ─▶ lines.rs ─selection.rs, listing.rs─▶ Connections
 //!            │                   └─▶ rules.rs: traces ─▶ denials.rs: metrics
-//!   peers.rs, realms.rs, services.rs: indexes of the compiler's inputs
+//!   peers.rs, realms.rs, services.rs: find the port, network and Service of an address
 //! ```
 //!
 //! Both ends are named when a count arrives, because pods end and their addresses are used again.
+//! Entries outlive sessions, so a new session reads counts that an earlier one has passed on.
 //!
 //! Invariant: no sender of packets can make the record grow beyond the bounds of `lines.rs`.
 
@@ -36,13 +45,15 @@ use realms::Realms;
 use rules::Rules;
 use services::Services;
 
-/// The news of one node. A session sends at most one a second by itself, and one for each reading.
+/// The new counts of one node. A session sends one for each reading, and at most one more a second.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     /// Time since this session began to record. `None` if the record is off.
     pub recorded_for: Option<Duration>,
-    /// First packets since then that neither an entry nor a report has counted. This is a total,
-    /// which replaces the previous one. It may fall slightly, when late reports arrive.
+    /// First packets since then that matched no entry and were not counted as a report either, as
+    /// when the switch limits the rate of reports.
+    ///
+    /// This total replaces the previous one. It may fall slightly, when late reports arrive.
     pub missed: u64,
     /// The patterns with counts that have risen.
     pub counts: Vec<Count>,
@@ -51,7 +62,7 @@ pub struct Tally {
 /// New connections of one pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Count {
-    /// The connections.
+    /// The fields that these connections share, and the place at which the switch counts them.
     pub pattern: Pattern,
     /// Connections since the pattern was last reported. At least 1.
     pub rise: u64,
@@ -75,6 +86,7 @@ pub(crate) struct Record {
     sessions: BTreeMap<NodeName, Session>,
     /// Packets that ended sessions have missed.
     missed: u64,
+    /// Start of the time that the record covers, in milliseconds since the Unix epoch.
     since_ms: Option<u64>,
 }
 
@@ -105,7 +117,7 @@ impl Record {
         }
     }
 
-    /// Takes the nodes, each with true if this replica keeps it.
+    /// Takes the nodes, each with true if this replica owns it.
     pub(crate) fn set_nodes(&mut self, nodes: &BTreeMap<NodeName, bool>, now_ms: u64) {
         let mut handed_over = BTreeSet::new();
         self.sessions.retain(|name, session| {
@@ -118,6 +130,8 @@ impl Record {
         });
         if !handed_over.is_empty() {
             // The next replica reads the entries of these nodes, with all that they have counted.
+            // So those counts are removed here. Counts stay if their entry may be gone: a session
+            // deletes an entry that is idle, or after the port of one of its ends has left.
             self.lines.retract(|pair| {
                 let peers = [&pair.from.peer, &pair.to.peer].into_iter().flatten();
                 handed_over.contains(&pair.node)
@@ -127,7 +141,7 @@ impl Record {
         }
     }
 
-    /// Takes the news of a node.
+    /// Adds the new counts of a node.
     pub(crate) fn take(
         &mut self,
         node: &NodeName,
@@ -142,10 +156,12 @@ impl Record {
             return;
         };
         let session = self.sessions.entry(node.clone()).or_default();
+        // A shorter time means that the recording has restarted, and with it the total `missed`.
         if recorded_for < std::mem::replace(&mut session.recorded_for, recorded_for) {
             self.missed = self.missed.saturating_add(session.missed);
         }
         session.missed = tally.missed;
+        // Inherited counts are new to this replica only if it has none of the node yet.
         let is_taken_over = !session.has_counted && tally.counts.iter().any(|it| it.is_inherited);
         session.has_counted |= !tally.counts.is_empty();
         // The history of the node's previous replica may have ended with it.
@@ -210,6 +226,8 @@ impl Record {
         }
     }
 
+    /// Adds the name of the Service that a client has connected to. Adds no count, because the
+    /// same connections are counted again where they are delivered or denied.
     fn add_service(&mut self, key: Key, pair: &Pair, pattern: &Pattern) {
         let service = pattern.service.filter(|_| key.to.kind != EndKind::Any);
         let Some((name, is_local)) = service.and_then(|it| self.services.find(it, key.protocol))
@@ -229,7 +247,7 @@ impl Record {
         }
     }
 
-    /// Notes that the pod at a port has resolved a name to addresses.
+    /// Records that the pod at a port has resolved a domain name to addresses.
     pub(crate) fn resolved(&mut self, port: (&NodeName, Ofport), name: &str, addresses: &[IpAddr]) {
         self.peers.resolved(port, name, addresses);
     }

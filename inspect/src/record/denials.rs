@@ -1,6 +1,7 @@
 //! Denied connections by namespace and policy, for metrics.
 //!
-//! A switch does not report the policy, so the denials of a new line wait for its trace.
+//! A *line* has the recorded connections with one sender, receiver, protocol, port and verdict. A
+//! switch does not report the policy, so the denials of a new line wait until a trace finds it.
 //!
 //! Invariant: there are at most [`SERIES`] series, and one for all others.
 

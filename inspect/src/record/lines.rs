@@ -1,4 +1,7 @@
-//! The lines of the record, within their bounds.
+//! The lines of the record of connections, within their bounds.
+//!
+//! A *line* counts the connections with one sender, receiver, protocol, port and verdict, such as
+//! those between two workloads. Its *pairs* count some of them by their two addresses.
 //!
 //! Each line has an *owner*: the workload that sends, or else the one that receives.
 //!
@@ -42,6 +45,7 @@ pub(super) struct Line {
     pub(super) services: Vec<Arc<str>>,
     pub(super) domains: Vec<Arc<str>>,
     pub(super) rules: Vec<Rule>,
+    /// The verdict of the last trace, which used the policies of that time.
     pub(super) verdict_now: Option<Verdict>,
     /// The revision of the policies at the last trace.
     pub(super) traced: Option<u64>,
@@ -58,7 +62,7 @@ pub(super) struct Pair {
     pub(super) last_ms: u64,
 }
 
-/// An end of a pair. A folded entry may have neither field.
+/// An end of a pair. Both fields may be `None` if the switch counts many addresses together.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Side {
     pub(super) peer: Option<Arc<Peer>>,

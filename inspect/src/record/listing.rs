@@ -1,4 +1,7 @@
-//! Answers a [`Selection`] from the lines of this replica.
+//! Answers a [`Selection`], the query of `weft connections`, from the lines of this replica.
+//!
+//! A *line* has the recorded connections with one sender, receiver, protocol, port and verdict. Its
+//! *pairs* count some of them by address. A node is *read* to get its switch's latest counts.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -1,9 +1,11 @@
-//! Names the two ends of a switch's entry.
+//! Names the two ends of an *entry*, a flow by which a switch counts connections. The result is the
+//! key of the *line* under which the record sums them: sender, receiver, protocol, port, verdict.
 //!
 //! An entry has addresses, and the *local* port at which the switch counts. That port is one of the
 //! ends, unless it is a host's: a host also sends and receives for clients outside the cluster.
 //!
-//! Must not: name a port in another realm than the local port's.
+//! Must not: name a port outside the local port's *realm*, the switches that routers join to its
+//! own. Other realms may use the same addresses.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
@@ -90,6 +92,7 @@ impl<'a> Naming<'a> {
         }
     }
 
+    /// The port that had an address at the last connection, or else the node that has it.
     fn holder(&mut self, address: IpAddr) -> Option<&'a Arc<Peer>> {
         let mut holders = self.peers.holders(address, self.last_ms);
         let holder = match self.local {

@@ -1,8 +1,10 @@
 //! The ports that can be an end of a connection: by address, OpenFlow port, identity and workload.
 //!
-//! Counts arrive up to a minute late. So a port that has left is still found for [`LINGER_MS`].
+//! An *identity* is the number that packets carry for the pods of a namespace with the same labels.
+//! The switches' counts of connections arrive up to a minute late. So a port that has left
+//! *lingers*: it is still found for [`LINGER_MS`].
 //!
-//! Must not: keep a row alive. Lines refer to their peers for much longer.
+//! Must not: keep a row alive. Recorded connections refer to their peers for much longer.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
@@ -35,6 +37,7 @@ pub(super) struct Peer {
     pub(super) node: Option<Box<str>>,
     addresses: Box<[IpAddr]>,
     pub(super) identity: Option<u64>,
+    /// True if its port has a `parent_name`.
     is_nested: bool,
 }
 

@@ -1,4 +1,7 @@
-//! Finds the rule behind a line, by a trace of one of its connections.
+//! Finds the policy rule behind a line, by a trace of one of its connections.
+//!
+//! A *line* has the recorded connections with one sender, receiver, protocol, port and verdict, and
+//! its *pairs* have their addresses. A *folded* line stands for any port or any address.
 //!
 //! A trace uses the present policies and pods. So a new denied line is traced at once, while its
 //! pods still exist. A line keeps the rules of the last trace that agreed with its verdict.

@@ -1,5 +1,8 @@
 //! Decides which lines, and which of their pairs, a [`Selection`] asks for.
 //!
+//! A *line* has the recorded connections between two *ends*, such as workloads. Its *pairs* have
+//! their pods and addresses. A *folded* line stands for any port or any address.
+//!
 //! A name such as `shop/web` covers a whole end of a line. A name such as `shop/web-0`, or an
 //! address, only covers some of its pairs.
 

@@ -1,6 +1,7 @@
-//! The verdict of policies about one connection, for the record: a trace without words.
+//! The verdict of policies about one connection: traces its first packet, and returns only whether
+//! it is allowed, and by which rules. The list of recorded connections (`record.rs`) shows these.
 //!
-//! Must not: search among all ports, because it runs for many lines.
+//! Must not: search among all ports, because it runs for many recorded connections.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -92,6 +93,7 @@ impl<'a> Attempt<'a> {
     /// Returns the same connection for `weft trace`. `None` for SCTP, for which it has no probe.
     pub(crate) fn arguments(&self, directory: &Directory) -> Option<TraceArguments> {
         // The name of a pod stands for the ports that its routes use, and not for secondary ones.
+        // A port with `PEERS` is one of them: a tenant's pod reaches its host and DNS there.
         let name = |port: &LogicalSwitchPort| {
             let name = name_of(port);
             let named = directory.port_named(&Name::new(&name, ""));
