@@ -1,8 +1,8 @@
 //! Gratuitous ARP requests (RFC 5227 §2.3) and unsolicited neighbour advertisements (RFC 4861
 //! §7.2.6), which show a physical network where an address is now.
 //!
-//! Each flow of [`table::ANNOUNCE`] matches one such message, and sends it to its network. So a
-//! session creates the packet from the flow alone.
+//! Each flow of [`table::ANNOUNCE`] matches one such message, and sends it to its network. So the
+//! controller creates the packet from the flow alone.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

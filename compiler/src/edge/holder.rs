@@ -12,6 +12,7 @@
 //! | `row.rs` | reads the rows, and finds which node watches which |
 //! | `flow.rs` | writes the flows of watches, and the groups that choose the holder |
 //! | `address.rs` | answers ARP and neighbour discovery on the holder, and announces addresses |
+//! | `claim.rs` | detects another machine that uses such an address |
 //!
 //! Must not: import `flow.rs` or `address.rs` from `row.rs`.
 

@@ -1,9 +1,14 @@
-//! Translates a floating address with `external_mac` on the node of its `logical_port`, so that its
-//! packets pass no gateway.
+//! Translates a *floating address* on the node of its port, so that its packets pass no gateway.
+//! It is the outside address of a `dnat_and_snat` row with `external_mac` and `logical_port`.
+//!
+//! A router with a gateway port normally translates on its *holder*: the first live node that the
+//! port lists. The flows of `flow.rs` redirect packets there, unless their *held* bit is set. On
+//! the node of a floating address, two flows with a higher priority set that bit and repeat their
+//! stage. The packet then misses the redirection, and meets the row's translations on this node:
 //!
 //! ```text
-//!   out   lr_in_arp_resolve   from the inside address to the gateway port   eth.src = MAC; held here
-//!   in    lr_in_admission     to the MAC and the outside address            held here
+//!   out   lr_in_arp_resolve   from the inside address to the gateway port   eth.src = MAC; held
+//!   in    lr_in_admission     to the MAC and the outside address            held
 //! ```
 //!
 //! That node answers ARP and ND for the address, and resolves neighbours with it. The holder keeps
@@ -34,16 +39,19 @@ use crate::policy::rule_match::again;
 use crate::routing::nat::model::{Nat, Others};
 use crate::routing::nat::row::{gateway_port, remark};
 
-/// Returns the node that translates a row. `None` if the holder does.
+/// Returns the node that translates a `NAT` row. `None` if the row is treated like one without
+/// `external_mac`.
 pub(crate) fn read(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Floating> {
     let row = reader.read(cell::NatRow(uuid)).cloned()?;
     let nat = reader.read(cell::Nat(uuid)).cloned()?;
     let (mac, name) = nat.floats.clone()?;
+    // Only a split router has a holder: it runs on every node, and redirects some packets.
     split(reader, nat.router)?;
     let port = gateway_port(reader, &row, &nat).ok()??;
     let Link::Switch { switch, .. } = reader.read(cell::RouterPort(port))?.link else {
         return None;
     };
+    // A user has disabled the router port to the inside address, so there is no fault to report.
     if disabled::leads_to(reader, nat.router, nat.logical.addr()) {
         return None;
     }
@@ -60,13 +68,14 @@ pub(crate) fn read(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Floating> {
         return None;
     };
     let node = reader.read(cell::Place(inside))?.node.clone();
+    // The node must be connected to a physical network of the outside switch.
     reader.first(cell::Uplink(switch, node.clone()))?;
     reader.put(cell::FloatingNodes(port), node.clone());
     reader.put(cell::FloatingMac(port, mac), node.clone());
     Some(Floating { port, node, mac })
 }
 
-/// Returns why some packets of the address would pass the holder.
+/// Returns why some packets of the address would pass the holder. `None` if none would.
 fn obstacle(
     reader: &mut Reader<'_>,
     (uuid, nat): (Uuid, &Nat),
@@ -129,6 +138,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: &Nat, flo
     neighbour::ask_as(reader, draft, (*port, &router_port), node, own);
     announce::of_port(reader, draft, (*switch, *side), node, [own]);
 
+    // The other flows bring frames for the MAC to `node`. They are on all nodes of the router's
+    // domain: the switches and routers that are connected to it.
     let on = |except| Scope::On {
         nodes: NodeSet::Domain(nat.router),
         except,
@@ -161,7 +172,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: &Nat, flo
         flow
     };
     draft.physical(&here, to_mac(cross(router, port, DatapathKind::Router)));
-    // Other nodes drop the frames that a physical switch floods to them.
+    // Other nodes tunnel their own frames, after a check against the tunnel's MTU. They drop the
+    // frames that a physical switch floods to them.
     let (flags, outside) = (Field::Reg(register::FLAGS), register::FROM_OUTSIDE);
     let tunnel = tunnel_entry::measured(reader, nat.router, tunnel_to(address));
     for (origin, actions) in [(0, tunnel), (outside, Vec::new())] {

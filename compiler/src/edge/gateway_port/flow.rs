@@ -1,5 +1,8 @@
 //! Redirects the packets of a split router to its holder.
 //!
+//! A *split* router runs on every node, but leaves translations and physical networks to one. This
+//! *holder* is the first live node among its *candidates*, and the others are *standbys*.
+//!
 //! ```text
 //!   lr_in_admission     from a central port               ─┐
 //!   lr_in_unsnat        to or from a translated address    ├─▶ output ─▶ group ─▶ holder ─▶ lr_in_admission, reg9[16] = 1
@@ -45,7 +48,8 @@ pub(crate) enum Reason {
     FromTranslated,
 }
 
-/// Set once a packet is on the node that may translate it.
+/// Returns the bit that is set once a packet is on the node that may translate it. Only packets
+/// without it are redirected.
 pub(crate) fn is_held() -> Part {
     Symbol::Reg9.bit(16)
 }
@@ -88,6 +92,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid) 
     draft.physical(&domain, flow);
     let of_router = || Match::new().exact(Field::Metadata, key.get());
     let (egress_port, outside) = (Field::Reg(register::OUTPORT), register::FROM_OUTSIDE);
+    // A packet that has already taken a tunnel leaves as `IF_HOLDER`, which no node passes on.
     for (origin, next) in [(0, PortKey::HOLDER), (outside, PortKey::IF_HOLDER)] {
         let matches = of_router()
             .exact(egress_port, PortKey::HOLDER.get())
@@ -113,6 +118,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid) 
         );
         draft.physical(&Scope::At(node.clone()), flow);
     }
+    // The holder decrements the TTL again, so a packet that is redirected later needs the old one.
     let save = saved_ttl().copy_from(Symbol::IpTtl);
     let actions = vec![save, Action::DecrementTtl, Action::next()];
     let matches = is_held().is(0) & Predicate::Ip;

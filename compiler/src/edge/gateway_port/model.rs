@@ -7,7 +7,8 @@ use weft_expr::Mac;
 
 use crate::network::node::NodeName;
 
-/// The nodes that may hold a router.
+/// The nodes that may hold a router. The first live one, the *holder*, translates for the router
+/// and connects it to physical networks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Candidates {
     /// The gateway port that lists them, or else the router's first port on a physical network.
@@ -16,7 +17,7 @@ pub(crate) struct Candidates {
     pub(crate) is_listed: bool,
     /// The known ones, the preferred one first. Never empty.
     pub(crate) nodes: Vec<NodeName>,
-    /// Time between two packets of a watch.
+    /// Time between two BFD packets by which other nodes check that a candidate is alive.
     pub(crate) interval: Duration,
 }
 

@@ -1,5 +1,9 @@
 //! Finds the candidates of a router, and makes all nodes of its domain watch them.
 //!
+//! The *candidates* are the nodes that may serve the router's gateway ports, and the first live one
+//! is the *holder*. A *watch* checks by BFD that a node is alive (`edge/holder.rs`). The *domain*
+//! is the set of switches and routers that are connected to the router.
+//!
 //! ```text
 //!   gateway ports ─▶ Candidates ─▶ HolderGroup(router), GatewaysOfDomain ─▶ DomainWatches
 //! ```
@@ -121,7 +125,7 @@ fn choose(reader: &mut Reader<'_>, router: Uuid) -> Option<Candidates> {
     })
 }
 
-/// Adds the candidates of a split router to its domain, and demands its flows and watches.
+/// If a router has a holder, adds its candidates to its domain, and demands its flows and watches.
 pub(crate) fn place(reader: &mut Reader<'_>, router: Uuid) {
     let Some(candidates) = split(reader, router) else {
         return;

@@ -1,9 +1,13 @@
 //! Tells a session when a candidate has to announce the addresses of its router.
 //!
-//! The flow that sends an [announcement](crate::edge::announcement) begins with a note. It has the
-//! candidate's position, counted from 1, and its watch ports for all other candidates. The
-//! preferred node watches its standbys for this purpose too: after a silence of its own, only these
-//! watches show that it has returned.
+//! A *candidate* is a node that may serve the router's gateway port, and the first live one is the
+//! *holder*. A *watch* is a port that is live while another candidate returns its BFD packets. The
+//! *session*, the controller's connection to a node, sees these ports change.
+//!
+//! The flow that sends an [announcement](crate::edge::announcement) begins with the action `note`,
+//! which only carries bytes: the candidate's position, counted from 1, and its watch ports for all
+//! other candidates. The preferred node watches its standbys for this purpose too: after a silence
+//! of its own, only these watches show that it has returned.
 
 use openflow_rs::Action;
 

@@ -1,5 +1,8 @@
 //! Answers ARP requests and neighbour solicitations for a held address, and announces it.
 //!
+//! Several nodes are *candidates* for the address, and the first live one is its *holder*. An
+//! OpenFlow group finds that node by *watch* ports, which run BFD (`edge/holder.rs`).
+//!
 //! ```text
 //!   client ─▶ interface ─▶ weft0 ─▶ classify: turns the request into its answer ─┐
 //!                                   controller: an announcement ─────────────────┤
@@ -10,7 +13,7 @@
 //! MAC of that interface, so clients send their packets to the host, which routes them into
 //! `weft0`. Every candidate has the flows, and the group drops the frame on all but the holder.
 //!
-//! The flow in the table `announce` also tells the session what to announce ([`HeldAddress`]).
+//! The flow in the table `announce` also tells the controller what to announce ([`HeldAddress`]).
 
 use std::net::{IpAddr, Ipv6Addr};
 

@@ -1,6 +1,9 @@
-//! A *claim* is a frame in which another machine states that it has a held address. Clients believe
-//! the last such frame, so the session announces the address again. A machine that only replies to
-//! clients stays unseen, so the session also sends a *search*: a request for the address.
+//! Detects another machine that uses a *held* address: one for which the first live node among
+//! several *candidates* answers ARP and ND (`edge/holder.rs`).
+//!
+//! A *claim* is a frame in which such a machine states that it has the address. Clients believe the
+//! last such frame, so the controller announces the address again. A machine that only replies to
+//! clients stays unseen, so the controller also sends a *search*: a request for the address.
 //!
 //! A flow could reply by itself, but two machines that both do would flood their network.
 //!

@@ -1,5 +1,9 @@
 //! The flows of watches, and the groups that choose a holder.
 //!
+//! The *holder* of an address is the first live node among its *candidates*. A node that needs to
+//! know it, a *user*, has a *watch* for each candidate: a port with BFD. The watched node is a
+//! *gateway*.
+//!
 //! ```text
 //!   user                                                    gateway
 //!   port with BFD ─▶ its peer ─▶ classify ─▶ tunnel ──────▶ tunnel_in: one flow for all watchers

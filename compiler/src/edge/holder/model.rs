@@ -1,5 +1,7 @@
-//! The values of holders: groups of candidates, watches, and the networks of a
-//! node's interfaces.
+//! The values of holders: groups of candidates, watches, and the networks of a node's interfaces.
+//!
+//! The *holder* of an address is the first live node among its *candidates*. A *watch* is a port by
+//! which a node checks with BFD that a candidate, its *gateway*, is alive (`edge/holder.rs`).
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -135,6 +137,8 @@ pub enum Uplinks {
 impl Uplinks {
     /// Parses the value of [`UPLINKS`](weft_schema::internal::holder::UPLINKS). Skips invalid
     /// entries. `None` if no entry is left.
+    ///
+    /// Commas separate the entries, as in `192.0.2.8/29 0a:00:00:00:00:01 connected,own 10.0.0.1`.
     #[must_use]
     pub fn parse(text: &str) -> Option<Uplinks> {
         let uplink = |entry: &str| {
@@ -215,7 +219,7 @@ impl Uplinks {
         self.with(Role::Vxlan).next().is_some()
     }
 
-    /// Returns whether the node has a direct path.
+    /// Returns whether the node has a direct path: a way to other nodes' pods without a tunnel.
     #[must_use]
     pub fn has_direct_path(&self) -> bool {
         self.neighbours().is_some()
@@ -260,6 +264,7 @@ pub(crate) struct Outlet {
     pub(crate) uplink: Uplink,
 }
 
+/// The ports of watches have higher numbers than this.
 /// Open vSwitch gives a port a number above 32,767 only on request.
 const BELOW_PORTS: u16 = 33_000;
 const UPLINKS_MAX: usize = 10_000;

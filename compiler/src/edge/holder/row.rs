@@ -1,5 +1,9 @@
 //! Reads the `HA_Chassis_Group` rows that have addresses, and finds which node watches which.
 //!
+//! A group's nodes are its *candidates*, and the first live one *holds* its addresses. A node that
+//! needs to know the holder, a *user*, *watches* each candidate with BFD. A watched node is a
+//! *gateway*.
+//!
 //! ```text
 //!   row ─▶ ParsedHolderGroup ─▶ HolderGroup ─▶ HolderUse(group, user) ─▶ Watches(user), flows
 //!          (claims addresses)   (candidates)   Watch(gateway): its number and interval
@@ -134,7 +138,8 @@ pub(crate) fn resolve(reader: &mut Reader<'_>, group: Uuid) -> Option<Arc<Holder
     }))
 }
 
-/// Returns the group of a split router. A single candidate needs no watch.
+/// Returns the group of a router that has candidates (`edge/gateway_port.rs`).
+/// A single candidate needs no watch.
 fn of_router(reader: &mut Reader<'_>, router: Uuid) -> Option<Arc<HolderGroup>> {
     let candidates = split(reader, router)?;
     if candidates.nodes.len() > 1 {
@@ -215,6 +220,7 @@ pub(crate) fn outlet(reader: &mut Reader<'_>, node: &NodeName, address: IpAddr) 
     })
 }
 
+/// Returns whether a group gets an address. If another group wins it, reports that.
 fn has_won(reader: &mut Reader<'_>, row: &nb::HaChassisGroup, address: IpAddr) -> bool {
     let winner = reader.first(cell::HolderClaims(address));
     let Some(rival) = winner.filter(|winner| *winner != row.uuid) else {
@@ -277,7 +283,8 @@ pub(crate) fn ranked(
     nodes
 }
 
-/// Returns up to `count` spares of a group that can hold its addresses.
+/// Returns up to `count` spares of a group that can hold its addresses. A *spare* is a node in
+/// `weft-spares`, which may replace a member that lacks the network of an address.
 fn spares(
     reader: &mut Reader<'_>,
     row: &nb::HaChassisGroup,

@@ -1,5 +1,6 @@
 //! Chooses the addresses that a node announces on a physical network: those of its own ports, and
-//! those of routers that it may hold.
+//! those of routers for which it is a *home*: a node that may use the router's port. If a port has
+//! several homes, the first live one uses it, and the others are *standbys*.
 //!
 //! Each address gets a flow in the table `announce`. When the controller installs such a flow, it
 //! sends the announcement, and the flow passes it to the localnet port.
@@ -38,7 +39,8 @@ pub(crate) fn of_port(
     add(reader, draft, port, (node, None), addresses);
 }
 
-/// Like [`of_port`]. The flows begin with `note`, if there is one.
+/// Like [`of_port`]. The flows begin with `note`, if there is one: an action without effect, from
+/// which the controller reads when to announce again (`edge/gateway_port/takeover.rs`).
 fn add(
     reader: &mut Reader<'_>,
     draft: &mut Draft,

@@ -9,6 +9,9 @@
 //! are on one node, that node is its *home*. Only the home then handles packets to the router's
 //! address, and other nodes need no flow for the network. In all other cases, every node handles
 //! them itself.
+//!
+//! A *location prefix* has only addresses of one node (`location.rs`). A *derived* port has a MAC
+//! that follows from its IP address (`derived.rs`).
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
@@ -52,9 +55,11 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, ne
         true => reader.read(cell::SubnetPlacement(port, network)).cloned(),
         false => None,
     };
+    // A block without pods needs flows only to keep its packets from taking a shorter route.
     if placement == Some(SubnetPlacement::Vacant) && !overlap.is_within_route {
         return;
     }
+    // In a switched subnet, the router computes the destination MAC, and uses no location prefix.
     let is_switched = placement == Some(SubnetPlacement::Switched);
     let is_on_one_node = matches!(placement, Some(SubnetPlacement::OneNode(_)));
     let home = match placement {
@@ -294,8 +299,8 @@ pub(crate) fn locate(
     draft.flows(router, scope)(stage, priority::LOCATE_DERIVED, matches, actions);
 }
 
-/// Adds the ARP or ND reply for a router's address `own`, on the nodes of `askers`. If the port has
-/// homes, these also reply to requests from physical networks.
+/// Adds the ARP or ND reply for a router's address `own`, on the nodes of `askers`. If only some
+/// nodes may use the port, its *homes*, these also reply to requests from physical networks.
 pub(crate) fn answer(
     reader: &mut Reader<'_>,
     draft: &mut Draft,

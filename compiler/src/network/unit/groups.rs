@@ -73,6 +73,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid, 
     }
     flood.here = flood.add(GroupId::local(datapath), ports);
     flood.finish(PortKey::FLOOD, uplink.is_some());
+    // Nodes with a router that learns MACs from the switch's ports get copies of ARP and ND.
     if let Some(asking) = reader.read(cell::AskingNodes(switch)).cloned() {
         let mut nodes = remote_buckets(reader, asking.iter().cloned(), node, None);
         // With VXLAN, the receiver would take the copy for the message itself.

@@ -87,7 +87,8 @@ pub(super) fn replace_source(
 /// `returning` matches packets from the host whose route leads back to it, and `way` has the
 /// actions of that route.
 ///
-/// Packets to `pools` return too. Another machine may have an address there that no Service has.
+/// Packets to `pools`, the networks for addresses of load balancers, return too. Another machine
+/// may have an address there that no Service has.
 pub(crate) fn send_back(
     mut add: impl FnMut(Stage, u16, Expr, Vec<Action>),
     router_port: &RouterPort,

@@ -3,7 +3,8 @@
 //!
 //! Its packets enter the switch as if they came from the tunnel. So they reach no other node and no
 //! physical network, whichever flow or group they meet. Packets from these do not reach it either.
-//! The exception is the machine of an external port, on the first node of its group that can.
+//! The exception is an *external* port, which stands for a machine on a physical network. The first
+//! node that serves that port and has an interface of the localport connects the two.
 //!
 //! Must not: let a router reach it. The reply to another node would be lost.
 

@@ -15,6 +15,7 @@ use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::pipeline::{Stage, priority};
 
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, node: &NodeName) {
+    // Only in a plain domain does the destination address alone determine a packet's node.
     if !reader.is(cell::Plain(router)) {
         return;
     }

@@ -214,7 +214,7 @@ pub(super) fn look_up(
 }
 
 /// Adds the flows by which `node` asks with a floating address as the sender, for the packets that
-/// leave with its MAC.
+/// leave with its MAC. That is a NAT address with `external_mac`, which this node translates.
 pub(crate) fn ask_as(
     reader: &mut Reader<'_>,
     draft: &mut Draft,

@@ -3,7 +3,12 @@
 //!
 //! Most flows here allow packets. The rest is dropped by the flows that all switches share, or
 //! because no flow matches. This file also enforces `options:weft-peers`, a list of the only
-//! networks that a port may exchange packets with.
+//! networks that a port may exchange packets with. The *askers* (`options:weft-askers`) are peers
+//! that get only replies from the port, such as the host that probes a tenant's pod.
+//!
+//! An *entry* is a MAC with the IP addresses that it may use. The element
+//! `VRRPv3 PHYSICAL_MAC [MAC[/LENGTH]]… [IP]…` gives an entry for each virtual MAC, or range of
+//! them, that a VRRP router behind the port may take.
 //!
 //! Must not: use `addresses`. Without `port_security` nothing is checked, as in OVN.
 
@@ -158,7 +163,8 @@ impl Flows<'_> {
         }
     }
 
-    /// Adds the flows that accept ARP and ND messages about an entry from its `physical` MAC.
+    /// Adds the flows that accept ARP and ND messages about a virtual MAC from the `physical` one.
+    /// A VRRP router sends them from there (RFC 9568 §8.1.2), so all three checks must allow it.
     fn messages_from(&mut self, physical: Mac, entry: &Security) {
         let (mac, from) = (macs_of(entry), self.sent_by(physical.into()));
         let own = |symbol: Symbol, is_ipv4| match entry.networks.is_empty() {
@@ -273,6 +279,8 @@ fn is_answer() -> Expr {
     Expr::any([flag(ACK), flag(RST), datagram].into_iter().chain(icmp))
 }
 
+/// Returns the MAC of an entry, or its range of VRRP MACs: the lowest `free_bits` bits may have any
+/// value.
 fn macs_of(entry: &Security) -> Constant {
     let mask = u128::from(Mac::BROADCAST.to_bits()) >> entry.free_bits << entry.free_bits;
     match entry.free_bits {

@@ -3,7 +3,10 @@
 //!
 //! A router normally runs on every node. So a packet crosses the port without leaving its node: it
 //! starts the ingress pipeline of the other datapath like a new packet. If the router runs on only
-//! one node, the other nodes send its packets there through the tunnel.
+//! one node, its *residence*, the other nodes send its packets there through the tunnel.
+//!
+//! A *domain* is a set of connected switches and routers. It is *plain* if the destination address
+//! alone determines a packet's node (`topology/domain.rs`).
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -154,7 +157,8 @@ fn into(
         let actions = cross(router, port, DatapathKind::Router);
         let here = port_flow(table::OUTPUT, switch, side, actions);
         let Some(node) = residence(reader, router_port.router) else {
-            // The holder of a split router also takes the packets of a physical network.
+            // Every node runs this router. Packets of a physical network enter it only on its
+            // holder, the first live one of the port's homes (`edge/gateway_port.rs`).
             let mut if_holder = here.clone();
             if_holder.actions.pop();
             let egress_port = Field::Reg(register::OUTPORT);

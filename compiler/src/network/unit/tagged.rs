@@ -49,7 +49,8 @@ pub(super) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uui
     for place in places(reader, uuid) {
         let here = Scope::At(place.node);
         port_security::admit_tagged(draft, datapath, &port, &here);
-        // Its tagged frames miss the checks that derived ports share, so it needs its own.
+        // Ports with a MAC that follows from their address share their checks (`derived.rs`).
+        // Tagged frames miss those, so the port needs its own.
         if derived_port(reader, &port).is_some() && !port.security.is_empty() {
             port_security::compile(draft, datapath, &port, &here);
         }

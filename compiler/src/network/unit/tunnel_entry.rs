@@ -1,4 +1,7 @@
-//! Leads frames that enter a tunnel through the flows of `full_frames.rs`.
+//! Checks frames against the MTU of a tunnel before they enter it.
+//!
+//! Machines on a switch with a physical network may send longer frames. `full_frames.rs` marks
+//! their frames, and measures them in the table `sender`.
 
 use openflow_rs::Action as OfAction;
 use uuid::Uuid;
@@ -8,7 +11,8 @@ use crate::network::topology::domain::nodes_of_domain;
 use crate::output::lowering::resubmit;
 use crate::pipeline::table;
 
-/// Returns actions that measure a marked frame of this datapath, and then send it into a `tunnel`.
+/// Puts the check before the actions `tunnel`, if the datapath or one that is connected to it has a
+/// physical network.
 pub(crate) fn measured(
     reader: &mut Reader<'_>,
     datapath: Uuid,

@@ -22,8 +22,9 @@ use crate::pipeline::{Cookie, DatapathKey, PortKey, Stage, priority, register, t
 use crate::punts::packet::kind::Kind;
 
 /// Adds the flows that learn the neighbours in `networks` from packets of a localnet port. `node`
-/// runs a router of the switch. If it is one of the `candidates`, the others get a copy of unicast
-/// messages. So a standby knows the neighbours before it takes over, and needs no controller then.
+/// runs a router of the switch. The `candidates` may take over such a router from each other. If
+/// `node` is one, the others get a copy of unicast messages. So a standby knows the neighbours
+/// before it takes over, and needs no controller then.
 pub(crate) fn learn_from_network(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -236,7 +237,8 @@ fn learn(
     }
 }
 
-/// Returns the actions that create both flows of a neighbour from these fields of its message.
+/// Returns the actions that create both flows of a neighbour from these fields of its message. The
+/// *confirmed* one expires after `age` seconds. The other one lasts for as long as it is used.
 fn remember(
     (switch, age): (DatapathKey, u16),
     network: &IpNet,
