@@ -13,6 +13,9 @@
 //! A pure state machine: `handle(event, now)` returns effects. Each transaction is the difference
 //! between the desired rows and the last known ones, so manual changes and deletions are reverted.
 //!
+//! A *claim* is an interface that names a logical switch port. Its *answer* is the configuration
+//! that the controller writes to it: addresses, gateways, MTU.
+//!
 //! Invariants:
 //! - At most one transaction is in flight, and its operations are safe even if the rows have
 //!   changed since it was planned.
@@ -129,13 +132,14 @@ pub struct Chassis {
     claims: Claims,
     /// `None` until the list has arrived.
     localnets: Option<Arc<Localnets>>,
-    /// `None` until the list has arrived.
+    /// The BFD ports that show whether gateways are alive. `None` until the list has arrived.
     watches: Option<Arc<Watches>>,
     /// `None` until the list has arrived.
     mirrors: Option<Arc<MirrorTunnels>>,
     /// The step of encryption to record. `None` until one has arrived.
     step: Option<Step>,
     is_trusted: bool,
+    /// True while the database is connected and `rows` is current.
     synchronized: bool,
     uplinks: host::ParsedUplinks,
     transaction: Turn,
@@ -382,6 +386,8 @@ impl Chassis {
         }
     }
 
+    /// Starts the next transaction if one is needed and allowed, and reports changed facts and
+    /// problems. Returns the changed claims.
     fn reconcile(&mut self, now: Instant, effects: &mut Vec<Effect>) -> ClaimChanges {
         let mut problems: BTreeSet<String> = self.rows.bad.values().cloned().collect();
         problems.extend(self.failure.iter().cloned());
@@ -407,6 +413,7 @@ impl Chassis {
                 Fence::Unclaimed(operation) => vec![operation],
                 Fence::Held | Fence::Lost => Vec::new(),
             };
+            // True if the database already has this controller's term, or needs none (`fence.rs`).
             let is_kept = operations.is_empty();
             // The bridge first, in a separate transaction: answers are written only to interfaces
             // of a correctly configured bridge.

@@ -20,7 +20,7 @@
 //!   that it does not know yet.
 //! - `ovn-installed` and `up` are set when the node has acknowledged a generation with the port's
 //!   flows, unless it refuses one of them.
-//! - If several controllers share the nodes, each configures the nodes that it keeps, and reads the
+//! - If several controllers share the nodes, each configures the nodes that it owns, and reads the
 //!   databases of the others.
 //! - An event about a port or a node visits no other node, unless it changes something there.
 //! - An unreachable node keeps its ports, because its switch continues to forward. If it was
@@ -283,7 +283,7 @@ impl Cluster {
     }
 
     /// Returns whether the interface of a node's host is attached. `None` if that is not known, if
-    /// another controller keeps the node, or if hosts take no part in the network.
+    /// another controller owns the node, or if hosts take no part in the network.
     #[must_use]
     pub fn has_host(&self, node: &NodeName) -> Option<bool> {
         let member = self.members.get(node)?;

@@ -11,6 +11,11 @@
 //! [`Wake`] lists everything that can wake the loop. While a compilation runs, northbound events
 //! stay in the monitor, which merges them. All other events are handled.
 //!
+//! `Cluster` decides, and the loop executes its effects, which `cluster/step.rs` describes. The
+//! *write-back* is the transaction that updates the controller's northbound columns, such as `up`
+//! and `hv_cfg`. If several controllers share the nodes, each node has one owner, which its
+//! `charge` names. Only the owner writes to the node. The others read its database.
+//!
 //! At shutdown, the nodes' tasks end first, without changing a flow. Then the loop awaits the
 //! write-back, for up to 2 s, and the compilation.
 
@@ -57,6 +62,7 @@ enum Wake {
     Node(NodeReport),
     Compiled(Result<Box<Compiled>, String>),
     Written(Result<(), String>),
+    /// The latest `nb_cfg` that the nodes of all other controllers have acknowledged.
     Others(i64),
     Paused(bool),
     Query(Box<Request>),
@@ -182,13 +188,15 @@ struct Main {
     /// Nodes with new tasks that have not received the compiled flows yet, because a compilation
     /// runs.
     unseeded: Vec<NodeName>,
-    /// The changed layers of the last compilation, until they are delivered with its deltas.
+    /// The changed layers of the last compilation, until they are delivered with its deltas. A
+    /// layer has flows that many nodes share, and is stored once. A delta has a node's own changes.
     layers: BTreeMap<NodeName, Arc<NodeLayers>>,
-    /// The watches of the nodes that have any.
+    /// For each node, its *watches*: ports that use BFD to see whether a gateway node or a next hop
+    /// is alive. A node without any has no entry.
     watches: BTreeMap<NodeName, Arc<Watches>>,
     /// The tunnels of mirrors, for the nodes that have any.
     mirrors: BTreeMap<NodeName, Arc<MirrorTunnels>>,
-    /// The nodes that get encrypted probes.
+    /// The nodes that get probes, which test whether encrypted tunnels work.
     peers: watch::Sender<Arc<Peers>>,
     shared: Shared,
     refusals: Refusals,
@@ -199,6 +207,7 @@ struct Main {
     /// new flows until the compilation has ended.
     deferred: Vec<NodeReport>,
     leaving: JoinSet<()>,
+    /// Number of starts of nodes' tasks. Reports carry it, so those of stopped tasks are ignored.
     incarnations: u64,
     recorder: Option<Recorder>,
     probe: Duration,
@@ -207,8 +216,9 @@ struct Main {
     incoming: mpsc::Receiver<NodeReport>,
     status: watch::Sender<Status>,
     current: Status,
+    /// Follows the loop's events, and answers queries from them.
     observer: Observer,
-    /// Traces that wait for the end of a compilation.
+    /// Queries that need the compiler, and wait for the end of a compilation.
     waiting: Vec<Request>,
     /// Nodes with a status that may differ from the published one.
     touched: BTreeSet<NodeName>,
@@ -408,7 +418,7 @@ impl Main {
         self.execute(effects);
     }
 
-    /// Ends the sessions with the nodes that this controller keeps, or begins them again.
+    /// Ends the sessions with the nodes that this controller owns, or begins them again.
     fn pause(&mut self, is_paused: bool, nodes: &mut watch::Receiver<Nodes>) {
         if self.is_paused == is_paused {
             return;
@@ -456,6 +466,7 @@ impl Main {
                             .leave(|instructions| instructions.answers.extend(answers));
                     }
                 }
+                // Allows or stops writes to the node's database, which need a confirmed identity.
                 ClusterEffect::Believe(node, is) => {
                     if let Some(tasks) = self.nodes.get(&node) {
                         tasks
@@ -479,6 +490,8 @@ impl Main {
                     }
                 }
                 ClusterEffect::Peers(peers) => drop(self.peers.send_replace(Arc::new(peers))),
+                // The node's part in switching encryption on or off: which step of that change it
+                // records in its database, and whether it sends probes.
                 ClusterEffect::Duty(duty) => {
                     if let Some(tasks) = self.nodes.get_mut(&duty.node) {
                         if duty.step.is_some() && tasks.step != duty.step {
@@ -521,7 +534,10 @@ impl Main {
         }
         self.incarnations += 1;
         let mut configuration = Configuration::new(spec.encap_ip, spec.controller_target());
+        // The term grows with each change of the controllers. A node refuses writes of older terms.
         configuration.term = spec.charge.term();
+        // An offer lists a node's physical networks and options. The southbound view shows it, and
+        // a controller that runs alone stores it for its next start (`cluster/memory.rs`).
         let reports_offers =
             self.southbound.is_some() || spec.charge == crate::nodes::Keeper::Alone;
         let tasks = NodeTasks::start(
@@ -600,6 +616,8 @@ impl Main {
             layers,
             took,
         } = compiled;
+        // If an address has moved to another port, nodes flush its tracked connections
+        // (`inherited`), and their record of connections must not confuse the two ports (`reused`).
         for (node, inherited) in weft_compiler::internal::take_inherited(&mut compiler) {
             if let Some(tasks) = self.nodes.get(&node) {
                 tasks.flows.leave(|it| it.inherited.extend(inherited));
@@ -669,6 +687,7 @@ impl Main {
         }
     }
 
+    /// Publishes the state to the status, to other controllers and to the southbound view.
     fn publish(&mut self) {
         self.current.generation = self.cluster.generation();
         (self.current.ports_bound, self.current.ports_installed) = self.cluster.port_counts();
@@ -679,6 +698,8 @@ impl Main {
         }
         let touched = std::mem::take(&mut self.touched);
         if let Some(southbound) = &mut self.southbound {
+            // A holder is the live node that serves a gateway port or address, and candidates are
+            // the nodes that may. The view starts only after each candidate was reached or failed.
             if let Some(holders) = weft_inspect::internal::take_router_holders(&mut self.observer) {
                 southbound.set_holders(holders);
             }
@@ -722,5 +743,6 @@ fn now() -> Now {
     }
 }
 
+/// Capacity of the channel from the nodes' tasks.
 const REPORTS: usize = 256;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,5 +1,8 @@
 //! The interfaces of a node that name a logical switch port: their claims and their answers.
 //!
+//! A *claim* is the interface's request for that port. An *answer* is the configuration that the
+//! controller writes to the interface: addresses, gateways, MTU.
+//!
 //! ```text
 //! Interface row ─▶ Claimant ─dirty─▶ changed claims ─▶ cluster
 //!                     ▲  └─unverified─▶ operations that write the answer

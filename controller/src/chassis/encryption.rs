@@ -1,5 +1,8 @@
 //! A node's part of encryption in its database: its step, and its guard port.
 //!
+//! A *step* is a stage on the way from plain to encrypted tunnels. The *guard port* is live only
+//! after the node has prepared its host, and so shows that the node can send encrypted packets.
+//!
 //! ```text
 //!  step in external_ids ─▶ the node's script blocks marked packets, and starts strongSwan
 //!          │                       └─▶ creates the interface weft-guard ─┐

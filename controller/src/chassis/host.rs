@@ -3,6 +3,11 @@
 //!
 //! OVSDB and OpenFlow have no figures about that table. The Open vSwitch pod writes them.
 //!
+//! An *uplink* is an interface by which the host reaches a network with addresses that weft serves.
+//! The node's set-up lists them under `UPLINKS`, as in `192.0.2.0/24 MAC connected,vxlan`.
+//! `connected` means that the interface has a subnet around that network. Other entries, such as
+//! `vxlan`, describe the host itself. The text does not show whether an uplink has a link now.
+//!
 //! Must not: trust these values. They are limited and escaped like all problems.
 
 use std::collections::BTreeSet;
@@ -18,7 +23,8 @@ use super::Rows;
 #[derive(Debug, Default)]
 pub(super) struct ParsedUplinks {
     text: String,
-    /// The value of [`CURRENT_ADDRESSES`].
+    /// The value of [`CURRENT_ADDRESSES`]: the host's further addresses now. `text` has only those
+    /// that it had at its set-up.
     addresses: String,
     /// The networks on interfaces without a link.
     cut_off: BTreeSet<String>,
@@ -26,6 +32,8 @@ pub(super) struct ParsedUplinks {
 }
 
 impl ParsedUplinks {
+    /// Returns the uplinks, or `None` if the text has no valid entry. For an uplink without a link,
+    /// `NO_LINK` replaces `connected`, which is how the parser learns of it.
     pub(super) fn read(&mut self, rows: &Rows) -> Option<&Uplinks> {
         let (text, cut_off) = (uplinks(rows), cut_off(rows));
         let addresses = external_id(rows, CURRENT_ADDRESSES);
@@ -46,11 +54,17 @@ impl ParsedUplinks {
 }
 
 /// Returns the networks of the uplinks that have no link, or have lost the node's address.
+///
+/// Open vSwitch reports the interface by which a tunnel leaves, and its carrier. So the set-up
+/// gives each uplink, except that of the real tunnel, an unused tunnel port to the node's own
+/// address there. The port's `LINK_OF` is `INTERFACE NETWORK…`. If the node loses that address,
+/// the tunnel no longer leaves by `INTERFACE`.
 fn cut_off(rows: &Rows) -> BTreeSet<String> {
     let of_ports = rows.interfaces.iter().filter_map(|(uuid, port)| {
         let (interface, networks) = port.external_ids.get(LINK_OF)?.split_once(' ')?;
         // Without a number, the switch has not created the port.
         port.ofport.filter(|it| *it > 0)?;
+        // `rows.bfd` has the columns that `Interface` lacks, also for ports without BFD.
         let status = &rows.bfd.get(uuid)?.status;
         let has = |key, value| status.get(key).is_some_and(|it| it == value);
         let is_up =

@@ -10,7 +10,7 @@ use super::Cluster;
 use super::bound_ports::{BoundPort, Stage};
 
 impl Cluster {
-    /// Takes over the conntrack zones of a node that another controller kept until now. A zone is
+    /// Takes over the conntrack zones of a node that another controller owned until now. A zone is
     /// flushed unless the port's flows were installed.
     pub(super) fn take_zones_of(&mut self, node: &NodeName) {
         self.zones.forget(node);
@@ -32,6 +32,8 @@ impl Cluster {
         member.is_none_or(|member| member.binding_lines.take(1, now))
     }
 
+    /// Applies the new decisions about which interface has each port. A nested port gets the
+    /// interface of its parent.
     pub(super) fn settle_ports(&mut self, now: Instant) {
         for port in self.nested.take_freed() {
             self.bound.remove(&port);

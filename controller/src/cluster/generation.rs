@@ -3,6 +3,9 @@
 //! ```text
 //! inputs ─▶ start_compilation ─▶ compiled: generation + 1, a delta per node ─▶ acknowledged by all connected nodes: goal reached
 //! ```
+//!
+//! A *generation* is the number of a compilation. A node is *released* once a compilation includes
+//! its own ports. Before that, its deltas have no generation, so its session holds them back.
 
 use std::collections::{BTreeMap, BTreeSet};
 

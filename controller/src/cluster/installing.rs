@@ -29,7 +29,7 @@ impl Cluster {
         }
     }
 
-    /// Updates the ports of nodes that other controllers keep, from the rows of their interfaces.
+    /// Updates the ports of nodes that other controllers own, from the rows of their interfaces.
     pub(super) fn install_others(&mut self, epoch_ms: u64) {
         for port in std::mem::take(&mut self.stale.of_others) {
             let Some(BoundPort { bound, stage }) = self.bound.get(&port) else {

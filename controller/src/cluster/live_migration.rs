@@ -1,5 +1,6 @@
 //! The interfaces of migrating ports on their target nodes.
 //!
+//! The *holder* is the interface that has the port, and the *target* is the one that it moves to.
 //! A target passes the same stages as any bound port, and gets the same answer, so a hypervisor or
 //! the CNI plugin can wait for its flows. It has no influence on `up`.
 //!

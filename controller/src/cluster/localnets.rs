@@ -5,8 +5,8 @@
 //!  patch ports of each node ──▶ compiler: OpenFlow port of each localnet port
 //! ```
 //!
-//! A localnet port can be on many nodes, so it has no holder. A false report of a node affects only
-//! its own pods.
+//! A localnet port can be on many nodes, so it is bound to none. A false report of a node affects
+//! only its own pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

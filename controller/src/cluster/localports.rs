@@ -1,7 +1,8 @@
 //! Ports of type `localport`: passes their interface on each node to the compiler.
 //!
-//! Such a port has no holder, gets no answer, and is never `up`. If a node has several interfaces
-//! for it, the one with the lowest UUID counts. A false claim of a node affects only its own ports.
+//! Such a port is bound to no single node and is never `up`, and nothing is written to its
+//! interfaces. If a node has several interfaces for it, the one with the lowest UUID counts. A
+//! false claim of a node affects only its own ports.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,8 @@
 //! The nodes: their entries in the nodes file, their reports, and which reports are used.
+//!
+//! A report has facts about the node's switch, and *claims*: interfaces that name a logical switch
+//! port. It is used only while the node is *trusted*: its identity is not that of another node
+//! (`identity.rs`). A node's `charge` says whether this controller owns it, and so writes to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -148,7 +152,7 @@ impl Cluster {
         self.update_trust(None, now, effects);
     }
 
-    /// Restarts the sessions with all nodes that this controller keeps. Their flows stay compiled.
+    /// Restarts the sessions with all nodes that this controller owns. Their flows stay compiled.
     pub(super) fn restart_own_sessions(&mut self, now: Instant, effects: &mut Vec<ClusterEffect>) {
         let own = self
             .members
@@ -162,7 +166,7 @@ impl Cluster {
         self.update_trust(None, now, effects);
     }
 
-    /// Handles a change of the controller that keeps a node.
+    /// Handles a change of the controller that owns a node.
     fn hand_over(&mut self, name: &NodeName) {
         let Some(member) = self.members.get(name) else {
             return;

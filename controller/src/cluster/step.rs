@@ -120,7 +120,8 @@ pub(crate) enum Attempt {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Duty {
     pub(crate) node: NodeName,
-    /// The step to record. `None` while the node lacks its flows.
+    /// The step from plain to encrypted tunnels that the node records in its database. `None` while
+    /// the node lacks its flows.
     pub(crate) step: Option<Step>,
     /// True if the node sends encrypted probes.
     pub(crate) probes: bool,

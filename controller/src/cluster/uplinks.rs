@@ -1,8 +1,8 @@
-//! Passes the uplinks of nodes to the compiler: the networks in which they can hold addresses, and
-//! their direct path.
+//! Passes the uplinks of nodes to the compiler: the networks in which they can answer ARP and
+//! neighbour discovery for addresses, and their *direct path*, which needs no tunnel.
 //!
-//! A false report of a node affects the addresses that it is a candidate for, and those that are in
-//! no subnet of a node.
+//! A false report of a node affects the addresses that it may serve, and those that are in no
+//! subnet of a node.
 
 use weft_compiler::NodeName;
 use weft_compiler::internal::{Update, Uplinks};

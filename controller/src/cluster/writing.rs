@@ -21,6 +21,7 @@ pub(super) struct Writing {
 }
 
 impl Cluster {
+    /// Applies an event of the database. A port's `terms` limit which interface may have it.
     pub(super) fn northbound_spoke(&mut self, event: weft_ovsdb::Event) {
         let is_snapshot = matches!(event, weft_ovsdb::Event::Snapshot(_));
         let update = self.northbound.apply_event(event);

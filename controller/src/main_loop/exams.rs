@@ -1,5 +1,8 @@
 //! Plans an examination: takes from the compiler what each node's part needs.
 //!
+//! An *examination* is a query that asks the switches themselves, such as `weft doctor`. A *visit*
+//! is one node's part of it, and runs later, in the task of the query.
+//!
 //! Must not: wait for a switch.
 
 use std::cmp::Reverse;

@@ -111,7 +111,7 @@ impl Main {
         }
     }
 
-    /// Answers the traces that have waited for a compilation, before the next one can start.
+    /// Answers the queries that have waited for a compilation, before the next one can start.
     pub(super) async fn answer_waiting(&mut self) -> Result<(), Error> {
         for request in std::mem::take(&mut self.waiting) {
             self.answer(request).await?;
@@ -168,7 +168,7 @@ pub(super) async fn answer_without_database(requests: &mut mpsc::Receiver<Reques
     std::future::pending().await
 }
 
-/// Returns whether a node answers. Of a node that another controller keeps, only the database is
+/// Returns whether a node answers. Of a node that another controller owns, only the database is
 /// known.
 pub(super) fn is_reachable(status: &NodeStatus) -> bool {
     Health::of(status).reach == Reach::Connected

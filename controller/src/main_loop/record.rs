@@ -12,6 +12,7 @@ use crate::inspector::Reply;
 use crate::record::Tally;
 
 impl Main {
+    /// Adds a node's new counts of connections, and traces new denials to find their rules.
     pub(super) fn take_tally(&mut self, node: &NodeName, tally: &Tally) {
         let now_ms = now().epoch_ms;
         tallied(&mut self.observer, node, tally, now_ms);

@@ -16,7 +16,8 @@ use crate::session::RefusedKey;
 use crate::status::HostStatus;
 
 impl Main {
-    /// Applies a report, or defers it until the compilation has ended.
+    /// Applies a report, or defers it until the compilation has ended. A report of refused flows
+    /// has to wait, because only the compiler knows the objects that the flows belong to.
     pub(super) fn take_report(&mut self, received: NodeReport) {
         // The later of two reports must also be applied later.
         let mut deferred = self.deferred.iter();
@@ -88,6 +89,7 @@ impl Main {
             Report::Readiness(readiness) => self.handle(ClusterEvent::Readiness(node, readiness)),
             Report::Offer(offer) => self.handle(ClusterEvent::Offer(node, offer)),
             Report::Hearing(hearing) => self.handle(ClusterEvent::Hearing(node, hearing)),
+            // The results of the node's BFD sessions, with next hops and with gateway nodes.
             Report::Verdicts(mut all) => {
                 let of_hops = all.extract_if(.., |watched, _| bfd_row(watched).is_some());
                 let up = of_hops.filter(|it| it.1).filter_map(|it| bfd_row(&it.0));

@@ -2,6 +2,9 @@
 //! observer. Publishes the live nodes of addresses, which follow from the watches. The tunnels of
 //! mirrors travel with the watches.
 //!
+//! A *candidate*, or gateway, is a node that may serve an address of an `HA_Chassis_Group`. A
+//! *watch* is a port by which another node sees with BFD whether that node is alive.
+//!
 //! Invariant: a node gets its first list of watches together with its first complete flows. An
 //! earlier list could lack gateways, and their ports would be removed.
 
@@ -44,8 +47,8 @@ impl Main {
         }
     }
 
-    /// Publishes the next hops of addresses, if they have changed. The first ones wait until no
-    /// candidate is pending, because it would be left out although it is alive.
+    /// Publishes the next hops of addresses, if they have changed. The first ones wait until each
+    /// candidate was reached or has failed. Otherwise one might be left out although it is alive.
     pub(super) fn publish_next_hops(&mut self) {
         let is_pending = |node| self.cluster.is_pending(node);
         if let Some(sender) = &self.next_hops
