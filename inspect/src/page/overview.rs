@@ -6,6 +6,7 @@ use maud::{Markup, html};
 
 use super::parts::{findings, link, mark, table, text, title, url};
 use super::{Content, Controllers, Request, arcs};
+use crate::Query;
 use crate::bgp::BgpSession;
 use crate::document::{Finding, Level};
 use crate::exam::Exam;
@@ -14,7 +15,6 @@ use crate::gateways::Floating;
 use crate::grid::{Cell, Column, Grid};
 use crate::holders::{Held, State};
 use crate::words::{count, list};
-use crate::{Answer, Query};
 
 pub(super) async fn page(request: &Request<'_, impl Controllers>) -> Content {
     let mut snapshot = request.source.ask(&Query::Status).await?;

@@ -6,11 +6,11 @@ use maud::{Markup, html};
 
 use super::parts::{headline, link, mark, path_form, text};
 use super::{Content, Controllers, Request};
+use crate::Query;
 use crate::answer::path_finding;
 use crate::document::Level;
 use crate::facts::{Facts, Hop, PathFacts};
 use crate::query::{Form, Name, Packet, Trace};
-use crate::{Answer, Query};
 
 /// The query for a path. A name without a namespace is in that of the other end.
 pub(super) fn query(from: &str, to: &str, forms: &[Form]) -> Query {

@@ -4,12 +4,17 @@ use std::time::Duration;
 
 use weft_compiler::internal::Point::{Balanced, Delivered, DeniedAtReceiver, DeniedAtSender};
 use weft_inspect::internal::connections::{
-    Connections, Count, Detail, Follower, Selection, Tally, connections_of, resolved, tallied,
+    Connections, Count, Detail, Follower, Selection, Tally, resolved, tallied,
 };
 use weft_inspect::{Answer, Query, Snapshot, metrics};
 
 use crate::HOSTILE;
 use crate::network::{Network, identity, printed};
+
+fn connections_of(snapshot: &weft_inspect::Snapshot) -> Result<Connections, String> {
+    let facts = weft_inspect::internal::Facts::from_snapshot(snapshot.clone());
+    weft_inspect::internal::connections::connections_of(&facts)
+}
 
 const BOTH: &[&str] = &["n1", "n2"];
 

@@ -8,7 +8,7 @@ use weft_inspect::internal::{
     BgpSession, EncryptionFacts, Facts, NodeEncryption, set_encryption, set_sessions,
 };
 use weft_inspect::snapshot::{Counters, Node};
-use weft_inspect::{Observer, Query, Snapshot, metrics};
+use weft_inspect::{Observer, Query, Snapshot};
 
 use crate::HOSTILE;
 
