@@ -177,6 +177,9 @@ async fn wait_until_filled(mut ready: watch::Receiver<bool>, northbound: Connect
 
 struct Main {
     cluster: Cluster,
+    /// Time of the last [`ClusterEvent::Tick`]. A deadline after it is still due, even if it has
+    /// passed while the loop was busy.
+    ticked_at: Instant,
     northbound: Connection,
     /// `None` while it compiles.
     compiler: Option<Box<Compiler>>,
@@ -250,6 +253,7 @@ impl Main {
         Main {
             southbound: southbound.map(|link| Feed::new(link, &mut compiler)),
             cluster,
+            ticked_at: Instant::now(),
             northbound,
             compiler: Some(compiler),
             compiling: None,
@@ -337,7 +341,7 @@ impl Main {
             requests,
         } = sources;
         let deadlines = [
-            self.cluster.deadline(Instant::now()),
+            self.cluster.deadline(self.ticked_at),
             self.problems.due_at(),
         ];
         let deadline = deadlines.into_iter().flatten().min();
@@ -413,6 +417,9 @@ impl Main {
                 .iter()
                 .map(|(name, spec)| (name.clone(), spec.charge.is_ours()));
             self.observer.set_nodes(nodes.collect(), now.epoch_ms);
+        }
+        if matches!(event, ClusterEvent::Tick) {
+            self.ticked_at = now.instant;
         }
         let effects = self.cluster.step(event, now);
         self.execute(effects);
