@@ -209,7 +209,7 @@ pub(super) async fn a_router_leaves_a_node_whose_physical_network_has_no_link() 
         is_seen(nodes[2].netns(), Over::Tcp, to_a, host).await?;
 
         set_link(0, "down").await?;
-        let moved = ["(router gw) on n2", "has no link on n1", translated];
+        let moved = ["has no link on n1", "(router gw) on n2", translated];
         answers("status", 0, &moved).await?;
         answers(outwards, 0, &["by ln on n2"]).await?;
         is_seen(nodes[2].netns(), Over::Tcp, to_a, host).await?;
@@ -221,7 +221,7 @@ pub(super) async fn a_router_leaves_a_node_whose_physical_network_has_no_link() 
 
         set_link(0, "up").await?;
         set_link(1, "up").await?;
-        answers("status", 0, &["(router gw) on n1", "No problems"]).await?;
+        answers("status", 0, &["No problems", "(router gw) on n1"]).await?;
         is_seen(nodes[2].netns(), Over::Tcp, to_a, host).await?;
         lab.audit().await?;
 
