@@ -7,7 +7,9 @@
 //!   ls_in_l2_lkup   eth.dst == MAC && reg1[0..15] == N      output to the port N
 //! ```
 //!
-//! Routers on the switch get the MAC without asking, so their domain is not plain.
+//! Routers on the switch get the MAC without asking, and need a flow for it. So their domain is not
+//! *plain*: the destination address alone no longer determines a packet's node
+//! (`network/topology/domain.rs`).
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -26,7 +28,8 @@ use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet};
 use crate::pipeline::{Stage, priority};
 use crate::policy::rule_match::on;
 
-/// Indexes a group by its address and its MAC.
+/// Indexes a group by its address and its MAC. If two groups on a switch share one, only the first
+/// is used.
 pub(crate) fn claim(reader: &mut Reader<'_>, uuid: Uuid) {
     let row = reader.read(cell::ForwardingGroupRow(uuid)).cloned();
     if let Some(Ok((address, mac))) = row.as_deref().map(addresses) {

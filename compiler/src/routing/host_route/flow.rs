@@ -2,7 +2,10 @@
 //! addresses outside its subnets. The *gateway* is the router address that the ports with such
 //! addresses use.
 //!
-//! In a plain domain, other nodes find the address by a location prefix, which covers many ports.
+//! A domain (connected switches and routers) is *plain* if the destination address alone determines
+//! the node of a packet (`network/topology/domain.rs`). There, other nodes find the address by a
+//! *location prefix*, which covers many ports of one node. A *unit* is a piece of the network that
+//! is compiled by itself.
 //!
 //! | flows | unit | nodes |
 //! | --- | --- | --- |

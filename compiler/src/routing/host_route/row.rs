@@ -66,7 +66,9 @@ pub(crate) fn reach(reader: &mut Reader<'_>, switch: Uuid, address: IpAddr) -> R
     routed.unwrap_or(Reach::None)
 }
 
-/// Records the node of an address with a host route, as an input for location prefixes.
+/// Records the node of an address with a host route, as an input for *location prefixes*. These are
+/// the few prefixes by which other nodes find all addresses of a node in a *plain* domain
+/// (`network/topology/domain.rs`).
 pub(crate) fn locate(
     reader: &mut Reader<'_>,
     router: Uuid,

@@ -52,6 +52,7 @@ use crate::routing::nat::row::{self, remark};
 use crate::routing::route::model::Side;
 use crate::routing::router_policy::translation;
 
+/// Writes the flows of a rule on each home of its router, or reports why it has no effect.
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
     let row = reader.read(cell::NatRow(nat)).cloned();
     let read = reader.read(cell::Nat(nat)).cloned();
@@ -61,6 +62,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
     draft.own("NAT", nat, &read.external.to_string());
     let mut nodes = homes(reader, read.router);
     if nodes.is_empty() {
+        // A router without homes translates only to the egress addresses of its policies.
         let reroutes = cell::ReroutesVia(read.router, read.external);
         if read.is_plain_snat() && !reader.is_empty(reroutes) {
             return translation::compile(reader, draft, read.router, read.external);
@@ -114,6 +116,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: Uuid) {
     };
     let others = others(reader, &read);
     let gateway = gateway.and_then(|port| Gateway::of(reader, (nat, &read), port));
+    // A *floating* address has `external_mac` and `logical_port`. The node of that port translates
+    // it too (`edge/gateway_port/floating.rs`).
     let floating = read.floats.as_ref();
     let floating = floating.and_then(|_| reader.read(cell::Floating(nat)).cloned());
     if let Some(floating) = &floating {
@@ -157,8 +161,9 @@ fn rival(
     earlier.find(|other| side == Side::Destination || port_of(reader, *other) == Some(gateway))
 }
 
-/// On a split router, sends the packets that the rule may translate to the holder. Packets that
-/// leave by the gateway port go there anyway.
+/// On a router with a gateway port, sends the packets that the rule may translate to the *holder*:
+/// the live node that runs that port (`edge/gateway_port.rs`). Packets that leave by the gateway
+/// port go there anyway.
 fn redirect_for(reader: &mut Reader<'_>, draft: &mut Draft, nat: &Nat, is_floating: bool) {
     let mut add = |reason, matches| redirect(reader, draft, nat.router, (reason, matches));
     add(Reason::ToTranslated, destined_to(nat.external.into()));
@@ -183,6 +188,8 @@ fn others(reader: &mut Reader<'_>, nat: &Nat) -> Vec<IpNet> {
         .collect()
 }
 
+/// Adds the flows of the header's table for one node. `others` has the allowed or exempted remote
+/// hosts, and `condition` the row's own match with its priority.
 fn translate(
     mut add: impl FnMut(Stage, u16, Expr, Vec<Action>),
     nat: &Nat,

@@ -1,7 +1,12 @@
 //! The gateway port of a rule, and the hairpin packets that get their source from it.
 //!
-//! Each gateway port may have a rule for one inside prefix. A hairpin packet gets the source that
-//! belongs to the port of its destination. If that port has no rule, the first one applies.
+//! A *gateway port* is a router port that leads outside through one node (`edge/gateway_port.rs`).
+//! A *hairpin* packet goes from an inside host to an outside address of the same router. It needs
+//! SNAT too, or the reply would bypass the router.
+//!
+//! Each gateway port may have its own NAT rule for the same inside prefix. A hairpin packet gets
+//! the source that belongs to the port of its destination. If that port has no rule, the first one
+//! applies.
 
 use std::sync::Arc;
 
@@ -24,6 +29,8 @@ pub(super) struct Gateway {
 }
 
 impl Gateway {
+    /// Describes `port` for a rule. If other ports have rules for the same prefix, the rule takes
+    /// only the hairpins to this port. The first rule also takes those to ports without a rule.
     pub(super) fn of(
         reader: &mut Reader<'_>,
         (uuid, nat): (Uuid, &Nat),
@@ -63,6 +70,7 @@ pub(super) fn port_of(reader: &mut Reader<'_>, nat: Uuid) -> Option<Option<Uuid>
     gateway_port(reader, &row, &read).ok()
 }
 
+/// Returns the register bits with the position of the gateway port that a hairpin packet is for.
 fn number() -> Part {
     Symbol::Reg9.bits(9, 15)
 }

@@ -35,7 +35,8 @@ pub(crate) struct Nat {
     /// An additional match, and the row's priority. Rows with a higher priority are matched first,
     /// and rows without a condition last.
     pub(crate) condition: Option<(Expr, u16)>,
-    /// The `external_mac` and the `logical_port` of a `dnat_and_snat` row that has both.
+    /// The `external_mac` and the `logical_port` of a `dnat_and_snat` row that has both. The
+    /// outside address then *floats*: the node of that port translates it.
     pub(crate) floats: Option<(Mac, Arc<str>)>,
 }
 
@@ -46,7 +47,8 @@ impl Nat {
         !self.of_destinations && !is_limited && self.ports.is_none()
     }
 
-    /// Returns whether replies from the inside address have to pass the router's holder.
+    /// Returns whether replies from the inside address have to pass the node that tracks the
+    /// router's connections.
     pub(crate) const fn needs_replies(&self) -> bool {
         self.of_destinations && !self.is_stateless
     }

@@ -1,5 +1,5 @@
-//! Parses and validates `NAT` rows. Each rule claims its addresses here, and `flow.rs` reports the
-//! rules that lose a claim.
+//! Parses and validates `NAT` rows. Each rule *claims* the addresses that only one rule of a router
+//! may translate. The first claim wins, and `flow.rs` reports the rules that lose.
 //!
 //! Must not: ignore a part of a row. If one part is not supported, the whole row has no effect.
 

@@ -1,5 +1,9 @@
 //! Connects the watch of a `BFD` row to its router.
 //!
+//! The *watch* is a port on which Open vSwitch runs BFD (`edge/holder.rs`). These flows exchange
+//! packets with it through its *peer* port. Its packets get the addresses of the router and the
+//! next hop. Open vSwitch speaks BFD only over IPv4, so the controller converts IPv6 (`relay.rs`).
+//!
 //! ```text
 //!   port with BFD ─▶ its peer ─▶ classify: the router's addresses ─▶ lr_in_arp_resolve ─▶ next hop
 //!         ▲                                                                                 │

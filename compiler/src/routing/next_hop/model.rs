@@ -1,4 +1,7 @@
 //! The parsed form of a `BFD` row, and the name under which nodes watch its next hop.
+//!
+//! A *watch* is a port on which Open vSwitch runs BFD. Other watches observe a *gateway* node, and
+//! are named after it (`edge/holder.rs`).
 
 use std::net::IpAddr;
 
@@ -11,7 +14,7 @@ use crate::network::node::NodeName;
 pub(crate) struct Session {
     /// `None` if the row is invalid.
     pub(crate) ends: Option<Ends>,
-    /// The homes of the router port. Only the holder's packets reach the next hop.
+    /// The nodes that may run the router port. Only the active one's packets reach the next hop.
     pub(crate) nodes: Vec<NodeName>,
 }
 

@@ -1,5 +1,9 @@
 //! Validates `BFD` rows, and gives the nodes of their router port a watch.
 //!
+//! A *watch* is a port on which Open vSwitch runs BFD (`edge/holder.rs`), here with a next hop. The
+//! controller writes the result into the row's `status`. Routes with the row apply only while that
+//! is `up`.
+//!
 //! Must not: withdraw a route because its row is invalid. No session could ever bring it back.
 
 use std::collections::BTreeSet;

@@ -199,6 +199,8 @@ fn compile_for_one_node(
         );
     }
     if read.side == Side::Destination {
+        // Load-balanced packets are exempt from the drop above. So are those to the `pools`, the
+        // networks for addresses of load balancers.
         let uplinks = reader.read(cell::Uplinks(node)).into_iter();
         let pools = IpNet::aggregate(&uplinks.flat_map(|it| it.pools()).collect());
         host::send_back(

@@ -49,7 +49,8 @@ pub(crate) fn parse(reader: &mut Reader<'_>, route: Uuid) -> Option<Arc<Route>> 
     listed_twice(reader, cell::RoutersOfRoute(route), "static_routes", &what);
     match read(reader, &row, router) {
         Ok(read) if row.bfd.is_some_and(|it| is_down(reader, it)) => {
-            // The session has to find its peer among the neighbours, also without the route.
+            // BFD reports the next hop as down, so the route is left out. The router must still
+            // resolve the next hop, or the BFD session could not come up again.
             if let Some(hop) = &read.next_hop {
                 crate::network::topology::neighbour::of_route(reader, route, hop);
             }
@@ -73,6 +74,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, route: Uuid) -> Option<Arc<Route>> 
             }
             Some(Arc::new(read))
         }
+        // The next hop's port is only disabled, which needs no message.
         Err(("nexthop", _))
             if row
                 .nexthop

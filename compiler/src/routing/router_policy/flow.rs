@@ -1,6 +1,11 @@
 //! The flows that send the packets of a port to the holder of its egress address. They are only on
 //! the nodes of such ports.
 //!
+//! An *egress address* is the fixed source with which the packets of some ports leave the cluster.
+//! A router policy *reroutes* these ports. The *candidates* are the nodes that may translate to the
+//! address, and the *holder* is the first live one (`edge/holder.rs`). A node's *host* is its own
+//! network stack, where its default route leads.
+//!
 //! ```text
 //!   lr_in_ip_routing_ecmp: default route of this node, from the port, not through a load balancer
 //!        │ ct, in the zone of this node's host
@@ -48,7 +53,8 @@ pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router:
     let mut add = |table, priority, matches, actions| {
         draft.physical(&scope, physical_flow(table, priority, matches, actions));
     };
-    // The router cannot use `ct.dnat`, because an ACL that commits a connection clears it.
+    // Marks load-balanced packets, which are not rerouted. The router cannot use `ct.dnat`, because
+    // an ACL that commits a connection clears it.
     let is_balanced = with(Match::new(), balancing::is_balanced(), 1);
     let mark = vec![
         set_bits(ORIGIN, register::BALANCED.into()),
@@ -112,9 +118,11 @@ pub(crate) fn follow_holder(
     }
 }
 
-/// Commits the connections that the host forwards to an address of a port.
+/// Commits the connections that the host forwards to an address of a port, so that their replies
+/// are recognized. `origin.host` marks the host's own packets, which are left out.
 fn track_incoming(draft: &mut Draft, here: &Scope, host: &Host, address: IpAddr) {
     let forwarded = inport(Arc::clone(&host.name)) & Symbol::OriginHost.is(0);
+    // These packets skip the stages of load balancing.
     let past = Stage::LsInPoliced;
     let commit = Action::CtCommit {
         is_blocked: false,
@@ -128,6 +136,9 @@ fn track_incoming(draft: &mut Draft, here: &Scope, host: &Host, address: IpAddr)
     );
 }
 
+/// Adds the physical flows for one address of a port. The first writes the *tag*, a hash of the
+/// egress address, into the destination MAC, and looks the connection up. The second matches the
+/// tag, and passes the packet to the OpenFlow group that chooses the holder.
 fn send_to_holder(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -140,6 +151,7 @@ fn send_to_holder(
     let mut add = |table, priority, matches, actions| {
         draft.physical(here, physical_flow(table, priority, matches, actions));
     };
+    // The register `route` has the value `number` if the packet takes this node's default route.
     let (route, number) = own_default_route();
     let sent = fragments::from(reroute.source).exact(Field::Metadata, router.get());
     let sent = with(with(sent, route.whole(), number), is_decided(), 0);
@@ -154,6 +166,8 @@ fn send_to_holder(
     let actions = vec![OfAction::set(Field::EthDst, tag), look_up];
     add(STAGE.table(), rank(reroute.priority), sent, actions);
     if let Some(group) = reroute.egress.and_then(|it| group_id(reader, it.1)) {
+        // The packet leaves the logical network. It travels with the datapath key 0, and with a
+        // purpose in place of its egress port (`edge/holder/flow.rs`).
         let choose = vec![
             OfAction::set(Field::Metadata, 0u8),
             Purpose::Egress.set(),
@@ -181,19 +195,22 @@ fn set_source(address: IpAddr) -> Action {
     }
 }
 
-/// Matches the packets that the policies of egress addresses apply to.
+/// Matches the packets that the policies of egress addresses apply to: those that take the default
+/// route of their own node, and that no policy has decided yet.
 pub(super) fn undecided() -> Expr {
     let (route, number) = own_default_route();
     route.is(number) & is_decided().is(0)
 }
 
-/// Returns the actions that let a packet pass the stage again, without the main chain.
+/// Returns the actions that let a packet pass the stage again, with its route unchanged.
 pub(super) fn keep_route() -> Vec<Action> {
     let again = Action::next_stage(STAGE.pipeline(), STAGE.number());
     vec![is_decided().set(1), again]
 }
 
-/// Set if the main chain of policies has been evaluated.
+/// Returns the bit that is set once the *main chain* has decided about a packet. That chain has the
+/// policies with an empty column `chain`, which are evaluated first. Their flows match only packets
+/// without the bit, so they do not apply twice.
 pub(super) fn is_decided() -> Part {
     Symbol::Reg9.bit(7)
 }
@@ -230,4 +247,5 @@ const fn set_bits(field: Field, mask: u128) -> OfAction {
 /// `Stage` is public and gains no variant. This one follows the choice of the route, like OVN's
 /// `lr_in_policy`.
 pub(super) const STAGE: Stage = Stage::LrInIpRoutingEcmp;
+/// The register with the bit `BALANCED`: the packet went to a virtual address on this node.
 const ORIGIN: Field = Field::Reg(register::ORIGIN);

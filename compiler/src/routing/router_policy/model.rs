@@ -1,4 +1,8 @@
 //! The parsed form of a `Logical_Router_Policy` row, and its effect on a port.
+//!
+//! An *egress address* is the fixed source with which the packets of some ports leave the cluster.
+//! Its *candidates* are the nodes that may translate to it (`edge/holder.rs`). A *chain* is a named
+//! list of policies that a `jump` leads to. The *main chain* has no name, and comes first.
 
 use std::net::IpAddr;
 

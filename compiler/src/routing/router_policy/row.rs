@@ -4,9 +4,14 @@
 //!   row ─▶ RouterPolicy ─▶ ReroutedGroup(port group) ─▶ Rerouted(port) ─▶ HolderUse(group, node), flows
 //! ```
 //!
+//! An *egress address* is the fixed source with which the packets of some ports leave the cluster.
+//! Its *candidates* are the nodes that may translate to it. A port's node *watches* them by BFD,
+//! and uses the first live one (`edge/holder.rs`).
+//!
 //! A `reroute` is for egress addresses if it matches exactly the sources of a port group, and its
 //! next hops are in no network of the router. So the compiler knows its ports, and only their nodes
-//! get flows and watches. Such policies, and a bare `allow`, keep the domain on the plain path.
+//! get flows and watches. Such policies, and a bare `allow`, keep the domain on the plain path
+//! (`network/topology/domain.rs`).
 //!
 //! Must not: let a port fall back to its node's address if no node can hold its egress address.
 
@@ -51,7 +56,8 @@ pub(crate) fn parse(reader: &mut Reader<'_>, policy: Uuid) -> Option<Arc<Policy>
     }
 }
 
-/// Requests the number of a chain. Many policies may name it, so none of them does that itself.
+/// Requests the number of a *chain*: a named list of policies that a `jump` leads to. Many policies
+/// may name it, so none of them does that itself.
 pub(crate) fn chain(reader: &mut Reader<'_>, chain: Uuid) {
     reader.contribute(Contribution::Rule(chain));
     if reader.is_empty(cell::PoliciesOfChain(chain)) {
@@ -62,7 +68,8 @@ pub(crate) fn chain(reader: &mut Reader<'_>, chain: Uuid) {
     }
 }
 
-/// Returns true if a router has a policy that egress addresses do not explain.
+/// Returns true if a router has a policy other than a `reroute` for egress addresses or a bare
+/// `allow`. Such an `allow` can only be an exception to a `reroute`.
 pub(crate) fn has_own(reader: &mut Reader<'_>, router: Uuid) -> bool {
     !reader.is_empty(cell::OwnPolicies(router))
 }

@@ -1,5 +1,9 @@
-//! The flows of all policies except those of egress addresses. They precede the other flows of
-//! `lr_in_ip_routing_ecmp`, so a packet has its route, and its TTL has been decremented.
+//! The flows of all router policies except those of egress addresses, which `flow.rs` writes. They
+//! precede the other flows of `lr_in_ip_routing_ecmp`, so a packet has its route, and its TTL has
+//! been decremented.
+//!
+//! The *main chain* has the policies with an empty column `chain`, and is evaluated first. A named
+//! chain is evaluated only after a `jump` to it.
 //!
 //! ```text
 //!   main chain   reg9[7] == 0 && MATCH   ─┬─ allow    reg9[7] = 1; reg6 = 0; this stage again
@@ -8,8 +12,8 @@
 //!                                         └─ drop
 //! ```
 //!
-//! With several next hops, the policy selects a number, and stores its own in `reg5`. The following
-//! stage then has a flow for each next hop.
+//! With several next hops, the policy selects one by a hash, and stores its own number in `reg5`.
+//! The following stage then has a flow for each next hop.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,7 +50,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     };
     draft.own(TABLE, uuid, "");
     let (scope, pending) = match rule.chain {
-        // The policy can only be an exception to egress addresses.
+        // The router has only egress addresses and bare `allow`s. So this policy can only be an
+        // exception to them, and only the nodes with a rerouted port need it.
         None if !reader.is(cell::HasOwnPolicies(router)) => (nodes_of(reader, router), undecided()),
         None => (nodes_of_router(reader, router), is_decided().is(0)),
         Some(chain) => (
@@ -104,6 +109,7 @@ fn way(reader: &mut Reader<'_>, hop: &NextHop) -> Vec<Action> {
         return Vec::new();
     };
     let mut actions = towards(port, hop.address);
+    // Replaces the final `next`, so that a port without an MTU skips the check of the length.
     actions.pop();
     actions.push(match port.mtu {
         Some(_) => again(Stage::LrInChkPktLen),
@@ -118,6 +124,8 @@ fn number(reader: &mut Reader<'_>, of: Uuid) -> u32 {
     number.copied().unwrap_or(u32::MAX)
 }
 
+/// Replaces the sets in a match by their members. Two built-in sets have no row: the nodes' tunnel
+/// addresses, and their hosts' further addresses.
 fn with_members(reader: &mut Reader<'_>, matches: &Expr) -> Result<Expr, String> {
     let (text, mut built_in) = (matches.to_string(), BTreeMap::new());
     if text.contains(TUNNEL_ADDRESSES) {

@@ -1,13 +1,22 @@
 //! The flows of an egress address on its candidates. They replace the source of rerouted packets,
 //! and restore the destination of replies.
 //!
+//! An *egress address* is the fixed source with which the packets of some ports leave the cluster.
+//! Its *candidates* are the nodes that may translate to it, and the *holder* is the first live one
+//! (`edge/holder.rs`). A router policy *reroutes* the packets to that node (`flow.rs`).
+//!
+//! An OpenFlow group sets the tunnel's destination to the first live candidate, and continues in
+//! the table `holder`. `weft0` is the port of the node's *host*, its own network stack:
+//!
 //! ```text
 //!   a port here, or tunnel_in ─▶ group ─▶ holder ─┬─ this node: ct(commit, nat) ─▶ translated ─▶ weft0
 //!                                                 └─ a preferred candidate: tunnel
 //!   weft0 ─▶ switch of the hosts ─▶ lr_in_unsnat: ct(nat) ─▶ translated ─▶ the router, to the port
 //! ```
 //!
-//! A packet on its way to the holder names its egress address by a *tag* in its destination MAC.
+//! A packet on its way to the holder names its egress address by a *tag* in its destination MAC. It
+//! is in no logical switch or router, so it has the datapath key 0 (`metadata`), and
+//! `Purpose::Egress` in place of an egress port.
 //!
 //! A new holder does not know the existing connections. It creates each one again from the port's
 //! next packet, with the same source port if that is free. Until then it must stay silent, so the
@@ -82,7 +91,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, 
         };
         send_out(&mut add, (address, group), (&host, &count), (own, &tunnel));
         restore_replies(&mut add, address, router);
-        // The packet does not pass the egress pipeline of the host's port.
+        // `send_out` bypasses the egress pipeline of the host's port. This *stand-in*, a logical
+        // flow for listings and traces only, makes a trace bypass it too.
         let leaving = outport(Arc::clone(&host.name)) & sent_from(address.into());
         let place = (host.datapath(), Stage::LsOutUnsnat, priority::FROM_EGRESS);
         draft.stand_in(&here, place, leaving, vec![Action::Output]);
@@ -109,7 +119,8 @@ pub(super) fn is_reply(matches: Match) -> Match {
 }
 
 /// Adds the flows for packets to the outside. `own` is the tunnel address of this node, and
-/// `tunnel` sends a packet to another one. `count` counts it for the record of connections.
+/// `tunnel` sends a packet to another one. `count` counts it for the record of connections
+/// (`policy/record.rs`).
 fn send_out(
     add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>),
     (address, group): (IpAddr, GroupId),
@@ -129,6 +140,7 @@ fn send_out(
     let misdirected = rerouted().exact(Field::InPort, TUNNEL_OFPORT);
     add(table::HOLDER, priority::PASSED_ON, misdirected, pass);
 
+    // If the group has chosen this node's own tunnel address, this node is the holder.
     let held = match own {
         IpAddr::V4(own) => tagged().exact(Field::TunDst, own.to_bits()),
         IpAddr::V6(own) => tagged().exact(Field::TunIpv6Dst, own.to_bits()),
@@ -152,6 +164,8 @@ fn send_out(
     add(table::TRANSLATED, priority::ENTRY, translated, to_host);
 }
 
+/// Adds the flows that change the destination of replies from the egress address back to the
+/// port's.
 fn restore_replies(
     add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>),
     address: IpAddr,
