@@ -10,8 +10,9 @@
 //! Each flush makes Open vSwitch search all its connections. So it is done when the address is used
 //! again, and not whenever a port is removed. The new port's row exists before its interface does.
 //!
-//! The record of connections deletes its entries with such an address. Entries match the sender's
-//! identity, so nodes without ACLs are only woken for a port that has none.
+//! The record of connections (`policy/record.rs`) deletes its entries with such an address. Entries
+//! also match the sender's identity, a number for its labels (`policy/identity.rs`). So nodes
+//! without ACLs get the address only if the new port has no identity.
 //!
 //! Must not: influence a flow. This module depends on history, and flows do not.
 

@@ -102,7 +102,7 @@ pub(crate) fn by_residence(
             let others = Scope::On { nodes, except };
             vec![(true, Scope::At(home.clone())), (false, others)]
         }
-        // Any candidate may be the holder, so both values apply there.
+        // A gateway port may be active on any of its nodes, so both values apply on each of them.
         (_, scope) => {
             let homes = homes.into_iter().map(|home| (true, Scope::At(home)));
             homes.chain([(false, scope)]).collect()

@@ -4,8 +4,10 @@
 //!   cookie=TAG|35, metadata=7, reg14=3, ip, nw_dst=203.0.113.5   conjunction(ID, 3/3)
 //! ```
 //!
-//! The session writes and deletes these flows. They have no timeout, so they stay while no
-//! controller runs. The cookie holds the lifetime, so that the next controller can take them over.
+//! The flow meets the last clause of the conjunctive matches (ovs-fields(7)) of the ACLs that allow
+//! the name. The node's *session* in the controller writes and deletes these flows as it sees DNS
+//! answers. They have no timeout, so they stay while no controller runs. The cookie holds the
+//! lifetime, so that the next controller can take them over.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -1,5 +1,8 @@
 //! A first packet that ACLs have denied, and that the switch has paused (`NXT_RESUME`).
 //!
+//! The packet may have overtaken the flow that allows its destination, which the controller writes
+//! when it sees the DNS answer (`policy/domain_name.rs`).
+//!
 //! The switch keeps nothing. The packet-in has all state, and the controller returns it.
 
 use std::net::IpAddr;
@@ -36,6 +39,8 @@ impl HeldPacket {
     /// Returns the message that lets the switch evaluate the port's ACLs again.
     #[must_use]
     pub fn evaluate(mut self) -> Option<Bytes> {
+        // The packet was paused in the step `Denied` (`policy/acl/step.rs`). Both messages resume
+        // it in the stage with the ACLs, and differ only in the step.
         let step = Field::Reg(register::STEP);
         let metadata = &mut self.paused.metadata;
         metadata.insert(step, access::CONNECTION.into(), step.all_ones());

@@ -1,7 +1,10 @@
 //! The domain names of a port, and the flows that list them.
 //!
-//! A session knows only the flows of its node. So the compiler writes the names into `note` actions
-//! in a table that no packet enters. Each line is `PATTERN PRIORITY ID CLAUSES`.
+//! A node's *session* in the controller allows the addresses that a port resolves these names to
+//! (`policy/domain_name.rs`). It knows only the flows of its node. So the compiler writes the names
+//! into `note` actions in a table that no packet enters. Each line is
+//! `PATTERN PRIORITY ID CLAUSES`: a name, and the conjunctive match (ovs-fields(7)) of an ACL that
+//! allows it.
 
 use openflow_rs::{Action, EncodedKey, Field, Flow, Match};
 use weft_schema::internal::domain_name::Pattern;

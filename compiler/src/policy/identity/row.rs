@@ -47,8 +47,9 @@ pub(crate) fn read(reader: &mut Reader<'_>, port: Uuid) -> Option<Identified> {
 
 /// Returns true if all packets from a port, and all routed packets to it, can carry an identity
 /// through tunnels. The identity takes the place of the source MAC there. So the port needs port
-/// security, a MAC that follows from its address, and a router on the plain path, which sets the
-/// MACs only on the receiver's node. On the direct path, the source MAC is the node's.
+/// security, a MAC that follows from its address, and a router on the plain path
+/// (`network/topology/domain.rs`), which sets the MACs only on the receiver's node. On the direct
+/// path, which has no tunnel, the source MAC is the node's.
 fn carries_identities(reader: &mut Reader<'_>, port: &SwitchPort) -> bool {
     // Routers reach a subnet on several nodes by switching. The source MAC is the router's then,
     // and the receiver could not restore it.

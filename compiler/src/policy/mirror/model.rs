@@ -34,7 +34,7 @@ pub(crate) enum Sink {
 /// A row of `Mirror_Rule`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Rule {
-    /// Has members in place of sets.
+    /// The match, with address sets and port groups replaced by their members.
     pub(crate) matches: Expr,
     /// False for `skip`.
     pub(crate) copies: bool,

@@ -37,6 +37,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let meter = meter.unwrap_or_default();
     for switch in reader.members(cell::SwitchesOfQos(uuid)) {
         for (datapath, stage, scope, matches) in places(reader, &rule, switch) {
+            // This bit keeps all rules from applying again when the packet repeats the stage.
             let is_applied = match stage {
                 Stage::LsInArpRsp => Symbol::Reg0.bit(24),
                 Stage::LsOutCheckPortSec => Symbol::Reg0.bit(25),
@@ -112,7 +113,8 @@ fn places(
             PortSymbol::Outport if !rest.compares(PortSymbol::Inport) => {
                 let router = DatapathRef::router(port.router);
                 let mut entering = inport(Arc::clone(&port.name)) & rest;
-                // A redirected packet enters the router twice.
+                // A packet that is redirected to the node of a gateway port enters the router again
+                // there (`edge/gateway_port.rs`). The rule applies only the first time.
                 if split(reader, port.router).is_some() && homes_of_port(reader, &port).is_empty() {
                     entering = entering & is_held().is(0);
                 }

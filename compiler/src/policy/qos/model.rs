@@ -13,7 +13,7 @@ pub(crate) struct Rule {
     pub(crate) priority: u16,
     /// The port at which it applies: `inport` for `from-lport`, `outport` for `to-lport`.
     pub(crate) own: PortSymbol,
-    /// Has members in place of sets.
+    /// The match, with address sets and port groups replaced by their members.
     pub(crate) matches: Expr,
     /// From 0 to 63.
     pub(crate) dscp: Option<u8>,

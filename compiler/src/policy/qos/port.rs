@@ -43,6 +43,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let (Some(limit), Some(port), Some(scope)) = (limit, port, nodes_of_port(reader, uuid)) else {
         return;
     };
+    // The packet repeats the stage after the meter. A bit of `reg0` keeps it from being metered
+    // twice.
     let (own, stage, is_metered) = match port.localnet {
         None => (PortSymbol::Inport, Stage::LsInCheckPortSec, 26),
         Some(_) => (PortSymbol::Outport, Stage::LsOutCheckPortSec, 27),

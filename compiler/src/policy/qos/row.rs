@@ -1,7 +1,9 @@
 //! Parses `QoS` rows.
 //!
-//! On the plain path, a routed packet skips the ingress pipeline of its last switch, and has no
-//! `inport` there. So a rule that can tell this apart takes its domain off that path.
+//! The *plain path* is a shortcut for *domains* of connected switches with one router
+//! (`network/topology/domain.rs`). On it, a routed packet skips the ingress pipeline of its last
+//! switch, and has no `inport` there. So a rule that can tell this apart takes its domain off that
+//! path.
 
 use std::sync::Arc;
 
@@ -37,6 +39,8 @@ pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Rule>> {
     if rule.limit.is_some() {
         reader.contribute(Contribution::Rule(uuid));
     }
+    // Compares the match for packets from each router with what the plain path would make of it.
+    // There a `from-lport` rule never applies, and a `to-lport` rule sees no `inport`.
     let from = |port: &str| at_port(&rule.matches, PortSymbol::Inport, port);
     let on_plain_path = match rule.own {
         PortSymbol::Inport => Expr::False,

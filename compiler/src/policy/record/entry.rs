@@ -1,8 +1,13 @@
 //! Converts between [patterns](Pattern) and OpenFlow: a report to its pattern, a pattern to its
 //! entry, and back.
 //!
-//! Folded entries have higher priorities than their members. A switch then stops its search before
-//! it reads the field that was folded, so one cached flow of the datapath serves all of its values.
+//! The record of connections (`policy/record.rs`) counts first packets in *entries*: flows without
+//! actions. A *pattern* is the set of connections that one entry counts. A *report* is the
+//! packet-in for a packet that matches no entry.
+//!
+//! A *folded* entry leaves a field open, and stands for many exact ones. It has a higher priority
+//! than these. A switch then stops its search before it reads the field that was folded, so one
+//! cached flow of the datapath serves all of its values.
 //!
 //! Invariant: an entry is described completely by its flow, so a new controller can read it back.
 //! Must not: trust a report. A node can send any.

@@ -7,6 +7,9 @@
 //! | balanced | `ls_in_lb_snat` | a detour: a flow above all others counts, and repeats the stage |
 //! | denied | `ls_in_stateful`, `ls_out_stateful` | a detour just above the flow that drops |
 //!
+//! Table `opening` passes only first packets on. In table `seen`, a flow that the controller has
+//! added counts the packet, or else the packet is reported to the controller.
+//!
 //! These flows have no logical form, because they do not change a packet's way.
 //!
 //! Must not: track a packet. Ports without ACLs would lose 6 % of their UDP exchanges.
@@ -61,6 +64,8 @@ pub(crate) fn delivery() -> [Action; 2] {
     ]
 }
 
+/// Adds the flows of all nodes: those of table `opening`, the detour for balanced packets, and the
+/// report. Without connection tracking, a datagram counts if it goes to a port below 32768.
 fn everywhere(add: &mut impl FnMut(TableId, u16, Match, Vec<Action>)) {
     let mut ignore = |priority, matches| add(table::OPENING, priority, matches, Vec::new());
     let of_controller = Match::new().exact(Field::InPort, PortNo::CONTROLLER.0);
@@ -114,6 +119,8 @@ fn everywhere(add: &mut impl FnMut(TableId, u16, Match, Vec<Action>)) {
     add(table::SEEN, priority::DEFAULT, Match::new(), vec![report]);
 }
 
+/// Adds the detours for denied packets. Ports with ACLs track connections, so their new datagrams
+/// get the flag `OPENS`, and count with any destination port.
 fn with_acls(add: &mut impl FnMut(TableId, u16, Match, Vec<Action>)) {
     for (point, stage) in [
         (Point::DeniedAtSender, Stage::LsInStateful.table()),

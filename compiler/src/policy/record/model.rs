@@ -1,4 +1,8 @@
 //! The connections that one entry of the [record](crate::policy::record) counts.
+//!
+//! An *entry* is a flow that counts first packets. To bound their number, the controller *folds*
+//! many entries into one that leaves a field open. A *last entry* counts all further connections of
+//! a source or port that has reached its limit.
 
 use std::net::{IpAddr, SocketAddr};
 

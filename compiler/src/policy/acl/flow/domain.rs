@@ -8,6 +8,15 @@
 //! | `ls_in_acl_after_lb` | sends a packet that the controller returns as denied to its drop |
 //! | `ls_in_stateful` | stores the name's label with an allowed connection |
 //!
+//! Each *term* of such an ACL (`acl/model.rs`) is a conjunctive match (ovs-fields(7)). The node's
+//! *session* in the controller adds the addresses that the port resolves to its last clause. The
+//! *label* is a hash of the name. A connection that has it meets that clause without an address, so
+//! it stays open after the address has expired.
+//!
+//! A *step* is the state of a packet in the stage with ACLs (`acl/step.rs`), and `Step::limit`
+//! narrows a match to one. The *mode* is a set of flags in `reg0` (`pipeline/register.rs`).
+//! `in_mode` matches them and `set_mode` changes them. Both take the set bits, then the clear ones.
+//!
 //! These flows have no logical form. They change no verdict, and a trace knows no DNS answers.
 //!
 //! Must not: add a flow for a port without such an ACL, or make an answer wait for the controller.
@@ -46,7 +55,7 @@ pub(super) fn compile(
         if let (Some(domain), Conditions::Clauses(others)) = (&acl.domain, &term.conditions)
             && let Some(id) = reader.read(cell::TermNumber(term.uuid)).copied()
         {
-            // The port is a clause too.
+            // `id` names the conjunctive match, and `n` counts its clauses. The port is one too.
             let n = u8::try_from(others.len() + 1).unwrap_or(u8::MAX);
             let priority = acl.priority;
             rules.push((domain.pattern.clone(), Clause { priority, id, n }));
@@ -105,7 +114,11 @@ fn copy_answers(port: SendingPort, ofport: Ofport, server: IpAddr) -> [Flow; 2] 
 }
 
 /// Returns the flow that pauses a denied first packet, once. The packet resumes in the stage with
-/// the ACLs, in the step that the controller has chosen.
+/// the ACLs. The controller either resets its step to `Connection`, so that it is evaluated again,
+/// or leaves it at `Denied`.
+///
+/// `port.rs` sets `MAY_WAIT` for ports with names, and this flow clears it. `HAIRPIN` packets go
+/// through a load balancer to the port itself, and are not paused.
 fn hold(sent: Match, ofport: Ofport) -> Flow {
     let matches = in_mode(Step::Denied.limit(sent), mode::MAY_WAIT, mode::HAIRPIN)
         .masked(Field::CtState, TRACKED | NEW, TRACKED | NEW)

@@ -13,6 +13,9 @@
 //! A NetworkPolicy never denies the connection. If one selects the pod, its tier allows the
 //! connection, so baseline policies are not evaluated.
 //!
+//! A *tier* is a group of ACLs, and a *step* is the state of a packet in a stage with ACLs
+//! (`acl/step.rs`). The tiers run in this order: administrators, NetworkPolicies, baseline.
+//!
 //! Must not: add the detour for a port that no administrator's policy applies to.
 
 use std::sync::Arc;

@@ -60,7 +60,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     }
 }
 
-/// Adds the flows for one place of a port.
+/// Adds the flows for one *place* of a port: a node and its OpenFlow port there. A localport or a
+/// migrating machine has several.
 fn compile_at(
     reader: &mut Reader<'_>,
     draft: &mut Draft,

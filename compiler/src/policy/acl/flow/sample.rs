@@ -27,7 +27,8 @@ pub(super) fn verdict(
     term: &Term,
 ) -> Vec<Action> {
     let mut actions = draft.actions(reader, term.stage, &term.verdict);
-    // After the stateless step, the ACL is evaluated again in its tier.
+    // An `allow-stateless` ACL is evaluated before connection tracking, and again in its tier. Only
+    // the second evaluation samples.
     if let Some(sampling) = acl
         .sampling
         .as_ref()

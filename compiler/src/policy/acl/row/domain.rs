@@ -1,7 +1,9 @@
 //! Parses an ACL that allows a [domain name](weft_schema::internal::domain_name).
 //!
-//! The comparison of the label becomes the last clause of each term, even of one that would need no
-//! conjunctive match otherwise. The node's session adds addresses to that clause as alternatives.
+//! The row matches `ct_label.label == LABEL`, a hash of the name, which keeps its allowed
+//! connections open. This comparison becomes the last clause of each term (`acl/model.rs`), even of
+//! one that would need no conjunctive match otherwise. The controller adds the name's addresses to
+//! that clause as alternatives, which lets new connections pass.
 
 use weft_expr::{Expr, Field, Masked, Symbol};
 use weft_schema::internal::domain_name::{NAME, Pattern, SERVERS};

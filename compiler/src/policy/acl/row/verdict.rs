@@ -9,6 +9,9 @@
 //! | `drop` | is marked as denied. The stage `stateful` drops it and blocks its connection |
 //! | `reject` | the same, and the sender gets a TCP reset or an ICMP error |
 //!
+//! A *tier* is the ACLs with the same number in the column `tier`. A stage evaluates them in
+//! *steps*, one for each tier and a few more (`acl/step.rs`).
+//!
 //! Must not: drop a packet itself. Its established connection would stay open for replies.
 
 use std::sync::Arc;
