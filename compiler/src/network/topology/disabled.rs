@@ -1,5 +1,7 @@
-//! Recognizes rows that lack their router port only because a user has disabled it. They need no
-//! message.
+//! Recognizes rows that lack their router port only because a user has disabled it.
+//!
+//! A route or NAT rule without its port is normally reported as an error. Callers use these
+//! functions to leave that message out.
 
 use std::net::IpAddr;
 
@@ -20,7 +22,8 @@ pub(crate) fn leads_to(reader: &mut Reader<'_>, router: Uuid, address: IpAddr) -
     })
 }
 
-/// Returns whether a gateway port of a router is disabled.
+/// Returns whether a router has a disabled *gateway port*: one that lists nodes in
+/// `gateway_chassis` or `ha_chassis_group`.
 pub(crate) fn has_gateway(reader: &mut Reader<'_>, router: Uuid) -> bool {
     any(reader, router, is_gateway)
 }

@@ -2,7 +2,7 @@
 //! interface on any node.
 //!
 //! All nodes of the port's `ha_chassis_group` reply to its DHCP requests. The replies are equal and
-//! keep no state, so they need no holder.
+//! keep no state, so no single node has to be chosen.
 
 use std::sync::Arc;
 
@@ -16,7 +16,8 @@ use crate::edge::holder;
 use crate::network::model::{Place, SwitchPort};
 use crate::network::node::NodeName;
 
-/// Returns the known nodes of a port's group, and adds them to the domain of its switch.
+/// Returns the known nodes of a port's group, and adds them to the nodes of its *domain*: the
+/// switches and routers that are connected to its switch.
 pub(crate) fn nodes(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[NodeName]>> {
     let row = &reader.read(cell::SwitchPortRow(uuid)).cloned()?;
     let switch = reader.read(cell::SwitchPort(uuid))?.switch;
@@ -42,7 +43,8 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[NodeName
     Some(nodes.into())
 }
 
-/// Returns the localnet port and its patch port on each of these nodes that has one.
+/// Returns the places where the port's requests arrive. For each of its nodes on the physical
+/// network, that is the name of the switch's localnet port, and its patch port there.
 pub(crate) fn servers(
     reader: &mut Reader<'_>,
     uuid: Uuid,

@@ -15,6 +15,9 @@ use crate::diagnostic::Diagnostic;
 use crate::network::model::FloodReach;
 use crate::output::compilation::unit::Unit;
 
+/// Returns how far the floods of a switch reach. Nodes share one OpenFlow group with the list of
+/// nodes if they can. With a physical network each needs its own, which leaves out the nodes that
+/// it reaches through that network.
 pub(crate) fn reach(reader: &mut Reader<'_>, switch: Uuid) -> Option<FloodReach> {
     let row = reader.read(cell::SwitchRow(switch)).cloned()?;
     if row

@@ -2,7 +2,8 @@
 //!
 //! If a node maps that network to a bridge (`ovn-bridge-mappings`), the controller connects the
 //! bridge and reports the OpenFlow port of the connection, called a *plug*. The localnet port is in
-//! use on each node that has a plug and belongs to the switch's domain.
+//! use on each node that has a plug and belongs to the switch's *domain*: the switches and routers
+//! that are connected to it (`domain.rs`).
 //!
 //! A node uses at most one localnet port of a switch, the one with the lowest UUID. With two, it
 //! would have to forward packets between the physical networks.

@@ -1,6 +1,7 @@
 //! Finds the interfaces of a *localport*: a port that is on every node with an interface for it.
 //!
-//! The controller reports each interface as a *plug*, like the patch port of a localnet port.
+//! The controller reports each interface as a *plug*: the OpenFlow port for a port's name on a
+//! node. A *place* is a node together with such an OpenFlow port.
 
 use std::sync::Arc;
 

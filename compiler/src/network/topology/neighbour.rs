@@ -2,7 +2,7 @@
 //! `addresses`, such as virtual machines behind a port.
 //!
 //! A router normally takes MACs from the rows. For unlisted hosts it has to send ARP and ND
-//! requests (`unit/neighbour.rs`), which rules out the shortcuts of a plain domain.
+//! requests (`unit/neighbour.rs`), which rules out the shortcuts of a plain domain (`domain.rs`).
 //!
 //! Must not: assume such hosts only because port security is off. Most switches that are written by
 //! hand would then lose these shortcuts.

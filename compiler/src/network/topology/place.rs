@@ -4,6 +4,10 @@
 //! relation. A bound port puts its node into all sets that it qualifies the node for, and the
 //! engine counts these entries. So a node leaves a set with its last such port, and no code scans
 //! the ports.
+//!
+//! A *domain* is a set of connected switches and routers (`domain.rs`). The `Fact`s about addresses
+//! are the input for *location prefixes*: the few prefixes by which other nodes find all addresses
+//! of a node (`model/location.rs`).
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -49,9 +53,9 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
         join_switch(reader, (port, &switch_port), node);
     }
     reader.demand(cell::PlacedUnit(Unit::Port(port)));
-    // In a switched subnet, routers compute the destination MAC from the IP address. If this port's
-    // MAC is derived from an address that it does not have, it would receive that address's
-    // packets. So that subnet must not be switched.
+    // In a *switched* subnet, which spans nodes, routers compute the destination MAC from the IP
+    // address. If this port's MAC is derived from an address that it does not have, it would
+    // receive that address's packets. So that subnet must not be switched.
     for foreign in switch_port.addresses.iter().filter_map(|(mac, ips)| {
         let encoded = IpAddr::V4(encoded_address(*mac)?);
         (!ips.contains(&encoded)).then_some(encoded)
@@ -60,6 +64,8 @@ pub(crate) fn place(reader: &mut Reader<'_>, port: Uuid) -> Option<Place> {
             reader.put(cell::Underived(switch, subnet.network), port);
         }
     }
+    // A port is *apart* if it needs flows of its own, because its MAC and addresses do not follow
+    // from one number.
     let is_apart = derived_port(reader, &switch_port).is_none();
     let mut is_in_no_subnet = switch_port.ips().next().is_none() || switch_port.takes_unknown;
     for (mac, ip) in switch_port.ips() {

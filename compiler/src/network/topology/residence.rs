@@ -10,7 +10,9 @@
 //! | with `options:chassis` | that node, its *residence* | send all its packets there |
 //! | *split*: with a [gateway port](crate::edge::gateway_port) | the port's candidates | route between the inside switches |
 //!
-//! Any other router on a physical network is split too, but has no homes.
+//! The *candidates* are the nodes that a gateway port lists. The first live one is the *holder*,
+//! and other nodes *redirect* packets to it. Any other router on a physical network is split too,
+//! but has no homes.
 //!
 //! VXLAN cannot carry a redirected packet. With it, the first candidate is the residence.
 
@@ -69,7 +71,8 @@ pub(crate) fn homes_of_port(reader: &mut Reader<'_>, port: &RouterPort) -> Vec<N
     candidates.nodes.clone()
 }
 
-/// Like [`homes_of_port`], with the nodes that translate a floating address of the port.
+/// Like [`homes_of_port`], with the nodes that translate a *floating* address of the port: that of
+/// a `NAT` row with `external_mac` and `logical_port`.
 pub(crate) fn senders_of_port(
     reader: &mut Reader<'_>,
     port: Uuid,

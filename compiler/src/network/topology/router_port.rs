@@ -42,7 +42,9 @@ pub(crate) fn diagnostic(
 pub(crate) struct Addresses {
     /// The first address in each network.
     pub(super) networks: Vec<IpNet>,
+    /// Further addresses in these networks.
     secondary: Vec<IpNet>,
+    /// Addresses without a subnet, on a port with host routes (`routing/host_route/row.rs`).
     gateways: Vec<IpAddr>,
     /// Messages about invalid elements.
     problems: Vec<String>,

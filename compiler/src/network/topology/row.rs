@@ -1,7 +1,8 @@
 //! Feeds northbound rows into the engine.
 //!
-//! Each row becomes an input cell. The engine computes only the cells that something needs, so a
-//! row also has *emissions*, which exist for as long as the row has its content:
+//! Each row becomes an input *cell*: a value under a key in the incremental engine (`engine.rs`).
+//! The engine computes only the cells that something needs, so a row also has *emissions*, which
+//! exist for as long as the row has its content:
 //!
 //! - It puts members into relations. These serve as indexes, such as "switch ports by name" or "the
 //!   switches that list this port".
@@ -9,6 +10,9 @@
 //! - It requests numbers, such as the tunnel key of a datapath.
 //!
 //! Rows are not validated here. The demanded cells do that.
+//!
+//! A `PlacedUnit` is the cell with the flows of one piece of the network, such as a port. Each
+//! `Contribution` here requests a number.
 
 use std::sync::Arc;
 

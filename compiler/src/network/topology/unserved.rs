@@ -3,6 +3,9 @@
 //! [`weft_schema::nb::support`] lists these settings. Each gets one warning, attached to one of the
 //! rows that have it. A warning for each row would flood the log, because clients set the same
 //! options on every port.
+//!
+//! A *cell* is a value that the incremental engine keeps up to date (`engine.rs`). The settings of
+//! each row are an input cell, and the warning about each setting is a computed one.
 
 use std::sync::Arc;
 
@@ -28,6 +31,8 @@ pub(crate) fn unserved_of(row: Uuid, name: &str, settings: Vec<Unserved>) -> (Ke
     (cell::UnservedSettings(row).into(), value)
 }
 
+/// Returns the effects of a row's input cell. For each setting, the row joins the set `RowsWith`,
+/// and makes the engine run `warn`. The engine undoes both when the row loses the setting.
 pub(super) fn emissions(unserved: &UnservedSettings) -> Vec<Emission> {
     let settings = unserved.settings.iter().map(|unserved| unserved.setting);
     settings
@@ -44,6 +49,7 @@ pub(super) fn emissions(unserved: &UnservedSettings) -> Vec<Emission> {
 pub(crate) fn warn(reader: &mut Reader<'_>, setting: &'static Setting) -> Option<Uuid> {
     let rows = || cell::RowsWith(setting);
     // Prefer the row of the previous warning, so that it is not logged again as rows come and go.
+    // Without `is_first_come`, results must not depend on history, so the lowest UUID is taken.
     let is_first_come = reader.options().is_first_come;
     let before = reader.before::<cell::UnservedWarning>().copied();
     let before = before.filter(|row| is_first_come && reader.contains(rows(), *row));
