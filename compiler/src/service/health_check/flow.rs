@@ -1,5 +1,7 @@
-//! The flows of a health check: they send the endpoint's answers to the controller, through the
-//! session of the endpoint's node only.
+//! The flows of a health check: they send an endpoint's replies to probes to the controller.
+//!
+//! The flows are only on the endpoint's node. The controller's *session* with that node reads the
+//! check from their userdata, and sends the probes (`probe.rs`). `source` is the probes' address.
 //!
 //! ```text
 //!   classify       in_port, endpoint → source, port → 49152…49407    controller(userdata = HealthCheck)

@@ -1,4 +1,5 @@
-//! The packets of a health check: the probes that a session sends, and the answers to them.
+//! The packets of a health check: the probes that the controller sends, and the answers to them. A
+//! *session* is the controller's connection to one node.
 //!
 //! ```text
 //!   session ──packet-out: SYN, or a datagram──▶ output of the port ──▶ endpoint
@@ -125,8 +126,8 @@ impl HealthCheck {
         bytes.into()
     }
 
-    /// Decodes userdata. Returns `None` if it is not that of a health check, or of an ICMP error
-    /// about one ([`HealthCheck::icmp_userdata`]).
+    /// Decodes userdata. Returns `None` if it is not that of a health check, or if it is that of an
+    /// ICMP error about one ([`HealthCheck::icmp_userdata`]).
     #[must_use]
     pub fn decode(userdata: &[u8]) -> Option<HealthCheck> {
         let mut rest = Kind::HealthCheck.body(userdata)?;

@@ -1,4 +1,7 @@
 //! The health check rows of a load balancer: which endpoints are checked, and which are offline.
+//!
+//! The controller probes the endpoints, and writes the offline ones into the check's row. They get
+//! no new connections.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -18,6 +18,9 @@
 //! address. It uses the second if it belongs to every set that lists the network row. In all other
 //! cases it has flows of its own, so it is reached from the same switches either way.
 //!
+//! The *hairpin address* replaces the source of a packet if its sender is also the chosen endpoint.
+//! With *affinity*, a client keeps its endpoint (`affinity.rs`).
+//!
 //! Must not: set `reg0[12]` before connection tracking. The datapath's cached flows keep the
 //! registers across it, so new connections would be lost while the network row comes or goes.
 

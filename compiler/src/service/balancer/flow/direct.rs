@@ -1,9 +1,9 @@
 //! Lets one UDP socket use a virtual address and an endpoint's own address at the same time.
 //!
 //! The replies of both exchanges would look the same, and all would get the virtual address as
-//! source. So a datagram to the port number of any endpoint is committed too. Connection tracking
-//! then gives the later exchange another source port. Ports with ACLs commit every connection
-//! anyway, and never reach these flows.
+//! source. So a datagram to the port number of any endpoint is committed to connection tracking
+//! too, like one to the virtual address. Connection tracking then gives the later exchange another
+//! source port. Ports with ACLs commit every connection anyway, and never reach these flows.
 //!
 //! All load balancers with the same port number share its flow.
 //!
@@ -37,6 +37,7 @@ pub(super) fn compile(draft: &mut Draft, scope: &Scope, address: &VirtualAddress
         let table = Stage::LsInPoliced.table();
         draft.physical(scope, physical_flow(table, priority, matches, actions));
     };
+    // `SET` is 0 if the packet's switch lists no load balancers. Such packets are not committed.
     let without_set = Match::new().exact(subfield(SET.whole()).field, 0u8);
     add(priority::NO_BALANCERS, without_set, vec![onwards()]);
     let ports = address.endpoints.iter().map(|it| it.port.unwrap_or(own));

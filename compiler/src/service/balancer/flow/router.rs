@@ -71,7 +71,7 @@ pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router:
     }
 }
 
-/// Adds those flows on one node.
+/// Adds the shared flows on one node. `forced` is the result of `forced_sources`.
 fn compile_home(
     draft: &mut Draft,
     (router, scope): (Uuid, &Scope),
@@ -184,6 +184,8 @@ pub(crate) fn compile_balancer(
             balance(reader, draft, here, (balancer, &read), address);
             reassemble(reader, draft, here, address.vip.address);
         }
+        // With a gateway port, only one home is active. It announces the address, and other nodes
+        // redirect requests and replies to it (`edge/gateway_port.rs`).
         if !homes.is_empty() {
             let vip = address.vip.address;
             announce::translated(reader, draft, (router, vip), Translated::Balancer);
@@ -226,6 +228,7 @@ fn reassemble(
     );
 }
 
+/// Adds the flows and groups of one virtual address on one node.
 fn balance(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
