@@ -4,8 +4,9 @@
 //!   pod ─▶ router ─▶ weft1 ─▶ interface ═══ underlay ═══ interface ─▶ weft1 ─▶ lr_out_locate ─▶ pod
 //! ```
 //!
-//! On the plain path, a routed packet carries only its router's key and its sender's identity
-//! through the tunnel. So one router can do without the tunnel, if ACLs match addresses.
+//! `weft1` is the port of the bridge for this path. On the plain path
+//! (`network/topology/domain.rs`), a routed packet carries only its router's key and its sender's
+//! identity through the tunnel. So one router can do without the tunnel, if ACLs match addresses.
 //!
 //! | file | job |
 //! | --- | --- |

@@ -13,8 +13,11 @@
 //! | `Sending` | marked | both |
 //! | `Enforcing` | marked | marked |
 //!
-//! A kernel without policies ignores the mark, and so does the userspace datapath. A node has a
-//! live guard port only while the mark has its effect. Otherwise the group drops all packets.
+//! A step is a phase of switching encryption on or off, so that nodes need not change at once.
+//!
+//! A kernel without IPsec policies ignores the mark, and so does the userspace datapath. The *guard
+//! port* is a dummy interface that a node has only while the mark has its effect. Otherwise the
+//! group drops all packets.
 //!
 //! Invariant: from `Sending` on, only the group outputs to the tunnel.
 

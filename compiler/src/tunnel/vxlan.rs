@@ -1,13 +1,18 @@
-//! The flows that make up for the missing option if tunnels use VXLAN.
+//! The flows that make up for Geneve's option, which carries a packet's logical ingress and egress
+//! port, if tunnels use VXLAN.
 //!
 //! Senders keep their flows: a switch ignores Geneve's option on a VXLAN port. So a packet arrives
-//! with only the key of its datapath, and `tunnel_in` finds the rest:
+//! with only the *key* of its datapath, the number of its logical switch or router, and `tunnel_in`
+//! finds the rest:
 //!
 //! | key | the receiver |
 //! | --- | --- |
 //! | of a router | continues in its egress pipeline, as with Geneve |
 //! | of a switch | looks the destination MAC up again, which gives the egress port or group |
 //! | 0 | reads the purpose and the ingress port from the source MAC, which such packets do not need |
+//!
+//! Packets with the key 0 belong to no datapath, such as the BFD packets between nodes. In place of
+//! an egress port they have a *purpose* (`edge/holder/flow.rs`).
 //!
 //! Invariant: a node accepts VXLAN only from nodes that report that their host forwards none.
 //! Otherwise a pod could send tunnel packets with the address of its node.
@@ -53,7 +58,8 @@ pub(crate) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
     add(priority::VXLAN_PURPOSE, marked, restore);
 }
 
-/// Adds the flow by which `node` recognizes the packets that location prefixes have sent to it.
+/// Adds the flow by which `node` recognizes the packets that other nodes have routed to it by a
+/// prefix of its addresses. It still has to find their port (`network/topology/domain.rs`).
 pub(crate) fn compile_location(
     reader: &mut Reader<'_>,
     draft: &mut Draft,

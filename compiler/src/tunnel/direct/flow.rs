@@ -9,6 +9,9 @@
 //!                                                                     └─ ICMP error
 //! ```
 //!
+//! `weft1` is the bridge's port for packets without a tunnel. A *neighbour* is a node in the subnet
+//! of this node's tunnel address, and is reached by its MAC. Others are reached by the gateway.
+//!
 //! The first step is the same on all nodes, so they share its flows. It stores the MAC and the
 //! tunnel address of the destination's node. The second step has a few flows for each node.
 //!
@@ -44,7 +47,8 @@ pub fn sends_directly(flow: &LogicalFlow) -> bool {
     flow.stage == STAGE && [priority::TO_NEIGHBOUR, priority::TO_GATEWAY].contains(&flow.priority)
 }
 
-/// Adds the flows that find `node` for the packets to its location prefixes.
+/// Adds the flows that find `node` for the packets to its *location prefixes*, which contain only
+/// addresses of that node and unused ones.
 pub(crate) fn compile_location(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
@@ -213,7 +217,8 @@ impl NodeUnit<'_> {
         self.send(priority::TO_GATEWAY, matches, destination);
     }
 
-    /// Adds a flow that sends packets to `weft1`, and its stand-in for traces.
+    /// Adds a flow that sends packets to `weft1`, and its *stand-in*: a logical flow that only
+    /// listings and traces use.
     fn send(&mut self, priority: u16, (logical, physical): (Expr, Match), address: OfAction) {
         let place = (self.router, STAGE, priority);
         self.draft

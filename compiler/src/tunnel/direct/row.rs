@@ -1,5 +1,5 @@
-//! Finds the router that uses the [direct path](crate::tunnel::direct). Packets there carry no key,
-//! so there is at most one.
+//! Finds the router that uses the [direct path](crate::tunnel::direct). Without a tunnel header, a
+//! packet cannot name its router, so there is at most one.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use super::model::DirectRouter;
 use crate::cells::cell::{self, Reader};
 use crate::network::topology::router_port_diagnostic;
 
-/// Returns the router of the first port with the option, and reports the other ports.
+/// Returns the router of the first port with `options:weft-direct-networks`, and reports the other
+/// ports.
 pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Arc<DirectRouter>> {
     let ports = reader.members(cell::DirectPorts);
     let (port, others) = ports.split_first()?;
