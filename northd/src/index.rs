@@ -9,10 +9,13 @@
 //!                  └─▶ policies   ┘
 //! ```
 //!
-//! Each sub-index owns its state. [`Index`] hands objects to them, and [`Index::translate`] asks
-//! them in this order what follows from the changes. The work is proportional to what changed: a
-//! pod affects its own port, its switch's list of ports, and the router port of its network if it
-//! took or released a block.
+//! Each *sub-index*, a field of [`Index`], owns its state. [`Index`] hands objects to them, and
+//! [`Index::translate`] asks them in this order what follows from the changes. The work is
+//! proportional to what changed: a pod affects its own port, its switch's list of ports, and the
+//! router port of its network if it took or released a block of addresses.
+//!
+//! A *note* is a value that the caller writes on an object, such as a pod's address. A *record* is
+//! such an address from before a restart. A *candidate* is a node that may announce an address.
 //!
 //! | Kubernetes | `OVN_Northbound` |
 //! | --- | --- |
@@ -348,8 +351,9 @@ impl Index {
         let annotations = namespace.metadata.annotations.clone().unwrap_or_default();
         let cluster = &self.settings.router;
         let router = annotations.get(ROUTER);
-        // An invalid router name counts too: the pods of a tenant must not move to the cluster's
-        // router because of a typing error.
+        // A *tenant* is a namespace with its own router. Its pods keep their first interface on the
+        // cluster's router, and get a second one on the network `own`. An invalid router name
+        // counts too: these pods must not move to the cluster's router because of a typing error.
         let is_tenant =
             self.settings.has_hosts() && router.is_some_and(|it| it.trim() != &**cluster);
         let first = NetworkId::Namespace(Arc::clone(&name));
@@ -393,7 +397,8 @@ impl Index {
         }
     }
 
-    /// Applies a pod. A launcher only changes the pod that stands for its machine.
+    /// Applies a pod. A *launcher*, a pod that runs a virtual machine of KubeVirt, only changes the
+    /// one pod that stands for its machine (`index/workloads/machines.rs`).
     fn apply_pod_or_launcher(&mut self, mut pod: Pod) {
         self.guests.complete(&mut pod);
         let (id, machine) = (pod.id(), launcher::machine_of(&pod));
@@ -431,6 +436,7 @@ impl Index {
         }
         self.labels.set_pod(&id, &pod.labels);
         let namespace = NetworkId::Namespace(Arc::clone(&id.namespace));
+        // Until its Namespace arrives, it is unknown whether the pod is a tenant's.
         let is_early = self.settings.has_hosts()
             && self.settings.records != Records::Rows
             && !self.networks.is_declared(&namespace);
@@ -440,6 +446,7 @@ impl Index {
         }
         self.services.observe_pod(&id, &pod, &self.labels);
         self.policies.observe_pod(&id, &pod);
+        // A pod that stays on the pod network that weft replaces gets no port.
         let removed = match self.migration.leaves_out(&id) {
             true => self.pods.remove(&id, &mut self.problems),
             false => self.pods.apply(&pod, &mut self.problems),

@@ -1,4 +1,7 @@
-//! Read access to the sub-indexes that Services and rows build on.
+//! Read access to the sub-indexes that Services, policies and rows build on.
+//!
+//! A *sub-index* is a field of `Index` that stores one aspect of the cluster. Borrowing these
+//! fields one by one leaves the others free to be changed.
 
 use super::ipam::addresses::Addresses;
 use super::settings::Settings;

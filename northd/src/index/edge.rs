@@ -1,4 +1,6 @@
 //! Addresses that the outside reaches or sees: their pools, their holders, and their announcement.
+//!
+//! The *holder* of an address is the node that replies to ARP and neighbour discovery for it.
 
 pub(crate) mod bgp;
 pub(super) mod egress;

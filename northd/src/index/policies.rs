@@ -17,6 +17,9 @@
 //! then recomputes the affected rows, and [`Policies::take_rows`] hands them over.
 //! `docs/reference/policies.md` describes the rows.
 //!
+//! The *flow budget* limits the OpenFlow flows that the NetworkPolicies of one namespace may need
+//! on a node (`policies/budget.rs`). A *tenant* is a namespace with its own router.
+//!
 //! Invariants:
 //!
 //! - A policy that is invalid or too large fails closed: it allows less than it was meant to, never

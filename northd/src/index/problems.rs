@@ -1,4 +1,7 @@
 //! Problems: the diagnostics of all objects, and which of them are new or resolved.
+//!
+//! Each part of the index replaces the whole list of its own `Subject`. The list at the last
+//! translation is kept, so a problem that comes and goes in between is never reported.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

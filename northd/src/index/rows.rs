@@ -2,6 +2,10 @@
 //!
 //! The rows of networks and pods are made here; those of hosts and Services by their sub-indexes.
 //!
+//! A *sub-index* is a part of the index that stores one aspect of the cluster. A *tenant* is a
+//! namespace with its own router, on which its pods have a second port. A *machine* is a virtual
+//! machine of KubeVirt.
+//!
 //! Must not: decide anything; rows only show what the sub-indexes hold.
 
 pub(super) mod network;
@@ -66,6 +70,9 @@ impl Rows {
     }
 
     /// Makes the rows that may have changed. Returns those that have, ascending by UUID.
+    ///
+    /// A row that comes or goes changes the row that lists it. So ports are made before switches
+    /// and routers, and each step adds to `touched` for the later ones.
     pub(crate) fn update(
         &mut self,
         mut touched: Touched,
@@ -98,6 +105,7 @@ impl Rows {
                 touched.ports.insert(PortId::new(network, &interface));
             }
         }
+        // A tenant's port lists the addresses of the pod's first port too (`rows/tenant.rs`).
         let first = touched
             .ports
             .iter()

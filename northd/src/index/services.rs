@@ -345,8 +345,9 @@ impl Services {
             let pod = &port.interface.pod;
             self.mark_pod_dirty(pod, cluster.labels);
             if port.interface.name.is_some() && cluster.pods.is_tenant(&pod.namespace) {
-                // A tenant's Services use the second interface of their pods. EndpointSlices list
-                // only the first, so no changed slice will announce this address.
+                // A tenant, a namespace with its own router, serves Services on the second
+                // interface of its pods. EndpointSlices list only the first, so no changed slice
+                // will announce this address.
                 self.mark_namespace_dirty(&pod.namespace);
             }
         }

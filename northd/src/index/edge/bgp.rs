@@ -16,6 +16,10 @@
 //! | `plan.rs` | resolves the names by which they refer to each other |
 //! | `table.rs` | derives the routes |
 //!
+//! A *rule* is a BGPAdvertisement with its names resolved, and the *plan* is all sessions and
+//! rules. A *block* is a range of pod addresses that one node has. An *egress address* is one of an
+//! EgressIP, with which pods leave the cluster.
+//!
 //! Must not: put a password into a row or a message.
 
 mod plan;

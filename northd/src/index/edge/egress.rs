@@ -13,6 +13,9 @@
 //! Objects are few and change seldom, so a change of one computes all again. A change of a pod
 //! affects only the groups that it joins and leaves.
 //!
+//! One node *holds* an address: it replies to ARP for it. `holders.rs` chooses the *candidates* for
+//! that among the nodes with the label `k8s.ovn.org/egress-assignable`.
+//!
 //! Must not: remove the policy of an address that has no candidate. Its pods would leave with the
 //! addresses of their nodes.
 
@@ -321,7 +324,7 @@ impl Egress {
         let mut names = Vec::from_iter(names.cloned());
         let created = |name: &str| self.objects.get(name).map(|it| it.written.created);
         names.sort_by_key(|name| (created(name), Arc::clone(name)));
-        // A tenant's pod has its default route on the tenant's router.
+        // In a tenant, a namespace with its own router, the pods' default route is on that router.
         let applies = !names.is_empty() && !cluster.pods.is_tenant(&pod.namespace);
         let port = cluster.addresses.row_of(&PortId::first(&pod));
         let now = port.filter(|_| applies).map(|port| (port, names));

@@ -8,7 +8,7 @@
 //!
 //! An address that BGP announces has up to eight candidates, which all take its packets. A router
 //! that accepts only some nodes is an *audience*, and gets a further group among those. Only the
-//! candidates of one group watch each other.
+//! candidates of one group *watch* each other, which means that they check each other's liveness.
 //!
 //! Each pair of an address and a node has a *score*, and the highest scores win (rendezvous
 //! hashing). The score is a hash of both, and ready nodes come before all others. So addresses

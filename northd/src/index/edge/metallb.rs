@@ -77,7 +77,8 @@ impl<C: Default> Written<C> {
         }
     }
 
-    /// With a `refusal`, returns an object without effect that has it as its problem.
+    /// With a `refusal`, the reason why the object is ignored, returns an object without effect
+    /// that has this reason as its problem. Otherwise returns the object unchanged.
     pub(crate) fn unless(self, refusal: Option<String>) -> Self {
         refusal.map_or(self, |message| Self {
             created: None,

@@ -9,6 +9,11 @@
 //!                                                                          └─▶ Domain of its router: a part for each node
 //! ```
 //!
+//! A *domain* is the address space of one router. An assignment is *stored* once it would survive a
+//! restart: in a cluster, when the caller has written its *note* as an annotation of the pod. Only
+//! then does the port get a row. An *identity* is a number for the pods of a network with the same
+//! labels (`workloads/identity.rs`).
+//!
 //! Invariants: no index is in use twice in a domain or subnet. A released index is used again only
 //! when no fresh one is left, the first released one first.
 
@@ -194,7 +199,8 @@ impl Addresses {
         self.unstored.extend(ports);
     }
 
-    /// Takes settings with other records. Looks again at every port without a stored address.
+    /// Takes the new settings after this replica has started or stopped assigning addresses. Looks
+    /// again at every port without a stored address.
     pub(crate) fn change_role(&mut self, settings: &Arc<Settings>, pods: &Pods) {
         self.settings = Arc::clone(settings);
         for (network, space) in &self.networks {

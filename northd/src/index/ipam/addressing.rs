@@ -1,4 +1,7 @@
 //! From an index to addresses, gateways, networks and a MAC address, and back.
+//!
+//! An *index* is the 32-bit number that weft assigns to an interface. It is the IPv4 address, and
+//! the low 32 bits of the IPv6 and the MAC address. A `Span` is a prefix of indices.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

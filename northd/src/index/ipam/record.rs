@@ -3,6 +3,10 @@
 //!
 //! The annotation contains the UID of its pod, because a copied manifest has the same annotation
 //! and is another pod.
+//!
+//! An *index* is the low 32 bits of an address, and a *block* is the prefix of indices that a
+//! network has on a node. An *identity* is a number for the pods of a network with the same labels.
+//!
 //! Must not: be trusted; a record that does not fit the objects is ignored.
 
 use std::borrow::Cow;

@@ -1,4 +1,6 @@
 //! A span: an aligned power of two of indices, that is, a prefix of 32-bit numbers.
+//!
+//! An *index* is the IPv4 address of an interface, and the low 32 bits of its IPv6 address.
 
 use std::{fmt, net::Ipv4Addr};
 

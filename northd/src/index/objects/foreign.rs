@@ -1,4 +1,5 @@
-//! Policies of other networks. weft does not enforce them, so each one is a problem.
+//! Policies of other network plugins, such as Calico. weft does not enforce them, so it reports
+//! each one as a problem.
 //!
 //! A cluster that had another network may still have them, and its users may rely on them.
 

@@ -60,7 +60,8 @@ impl PolicyKind {
     }
 }
 
-/// The way in which an address is announced. An address has separate candidates for each.
+/// The way in which an address is announced. For each way, an address has separate *candidates*:
+/// the nodes that may announce it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Way {
     /// One candidate holds it, and answers ARP and neighbour discovery.
@@ -97,7 +98,8 @@ pub(crate) struct PolicyId {
 pub(crate) enum NetworkId {
     /// The network of the first interfaces of a namespace's pods.
     Namespace(Arc<str>),
-    /// A tenant's own network. [`crate::index::workloads::pods`] describes tenants.
+    /// The second network of a *tenant*, a namespace with its own router. See
+    /// [`crate::index::workloads::pods`].
     Tenant(Arc<str>),
     /// The network of a NetworkAttachmentDefinition.
     Attachment { namespace: Arc<str>, name: Arc<str> },

@@ -1,4 +1,13 @@
-//! The parser and the sub-index of each kind.
+//! Passes each kind of Kubernetes object to its parser, and to its *sub-index*: the field of
+//! `Index` that stores objects of this kind.
+//!
+//! A *machine* is a virtual machine of KubeVirt. It runs in a *launcher* pod, and in two during a
+//! live migration. If it keeps its address, the index replaces its launchers by one stand-in pod
+//! (`workloads/machines.rs`). The *guest* is the system inside a machine. It may have a MAC address
+//! of its own, which its launchers then ask for (`workloads/guests.rs`).
+//!
+//! A *foreign* object is a policy of another network plugin, such as Calico. weft does not enforce
+//! it, and stores only a problem that reports this.
 //!
 //! Invariant: no `match` here has a default arm, so a kind without a place does not compile.
 
@@ -76,7 +85,10 @@ impl Index {
             Resource::Pod(pod) => self.apply_pod_or_launcher(*pod),
             Resource::Node(node) => {
                 self.hosts.apply(&node);
+                // `holders` chooses the nodes that announce an address, and prefers ready ones.
                 self.holders.observe_node(&node);
+                // While weft replaces another pod network, a node's labels and annotations decide
+                // whether its pods get ports. So these pods are applied again.
                 let pods = self.migration.apply_node(&node);
                 pods.into_iter().for_each(|pod| self.apply_pod(pod));
             }
@@ -97,6 +109,8 @@ impl Index {
 
     fn apply_custom(&mut self, object: Custom) {
         let reference = object.reference();
+        // MetalLB's objects count only if weft announces addresses, and only in MetalLB's or weft's
+        // namespace. Any other is stored without effect, with the reason as its problem.
         let refusal = || metallb::refusal(&self.settings, &self.own_namespace, &reference);
         match object.content {
             Content::Pool(written) => self.pools.apply(&reference, written.unless(refusal())),
@@ -110,6 +124,8 @@ impl Index {
 
     /// Removes an object. Does nothing if it does not exist.
     pub fn delete(&mut self, object: &ObjectRef) {
+        // Only references to foreign objects have an `api_version`. It is tested first, because
+        // their kind may have the name of an enforced one, such as `NetworkPolicy`.
         if !object.api_version.is_empty() {
             let subject = Subject::Foreign(object.clone());
             return self.problems.set(subject, Vec::new());
@@ -128,6 +144,8 @@ impl Index {
             BuiltInKind::Pod => {
                 let pod = PodId::new(namespace, name);
                 self.guests.forget(&pod);
+                // If the pod was a launcher, the stand-in pod is derived again from the remaining
+                // launchers, or deleted with the last one.
                 match self.machines.remove(&pod, None) {
                     Some(machine) => self.apply_machine(&machine),
                     None => self.delete_pod(&pod),
@@ -180,16 +198,21 @@ impl Index {
         (self.policies).remove(&policy, &mut self.labels, &mut self.problems);
     }
 
+    /// Sets the MAC address of a `VirtualMachineInstance`, and applies the affected launchers
+    /// again. `None` removes the instance.
     fn set_guest(&mut self, instance: &ObjectRef, mac: Option<GuestMac>) {
         for launcher in self.guests.set(instance, mac, &mut self.problems) {
             self.apply_pod_or_launcher(launcher);
         }
     }
 
-    /// All objects.
+    /// Lists all stored objects, so that a caller can delete those that no longer exist.
     pub(crate) fn references(&self) -> Vec<ObjectRef> {
+        // A Namespace is listed as the source of its network. If it has a router of its own, it
+        // also has a `Tenant` network, which would list it twice.
         let networks = self.networks.declared();
         let networks = networks.filter(|it| !matches!(it, NetworkId::Tenant(_)));
+        // Only stand-in pods have `attached` launchers. They are no objects, but the launchers are.
         let pods = self.labels.pods();
         let pods = pods.filter(|it| self.machines.attached(it).is_none());
         let pods = pods.chain(self.machines.launchers().cloned());

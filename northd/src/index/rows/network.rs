@@ -101,6 +101,7 @@ pub(super) fn router_pair(network: &NetworkId, cluster: &Cluster<'_>) -> Option<
         external_ids: owned([(keys::NAMESPACE, &*name)]),
         ..LogicalSwitchPort::default()
     };
+    // Pod addresses that are in no prefix of this port need a route each.
     let host_routes = cluster.addresses.has_host_routes(network);
     let host_routes = host_routes.then(|| (HOST_ROUTES.to_owned(), "true".to_owned()));
     let router_side = LogicalRouterPort {

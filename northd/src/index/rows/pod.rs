@@ -1,4 +1,9 @@
 //! Rows of pods: the port of an interface.
+//!
+//! A *machine* is a virtual machine of KubeVirt, and its *launchers* are the pods that run it. A
+//! *tenant* is a namespace with its own router. Its pods have their first port on the cluster's
+//! router, and a second one on the tenant's, which also accepts the first one's addresses. These
+//! are the *shown* addresses, which Kubernetes has in the pod's status (`tenant.rs`).
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -46,6 +51,8 @@ pub(super) fn port(
         (keys::ADDRESSES, &assignment.prefixed.join(" ")),
         (keys::GATEWAYS, &list(&assignment.gateways)),
     ]);
+    // The identity is a hash of the labels that the pod had when it got its address. It never
+    // changes, so the row is marked if the labels differ now.
     if let Some(identity) = &assignment.identity {
         let labels = cluster.labels.of_pod(&port.interface.pod);
         if labels.is_none_or(|it| Digest::of(it).identity(&port.network) != *identity) {

@@ -1,4 +1,7 @@
-//! The addresses that Kubernetes shows for a tenant's pod, on the tenant's own network.
+//! Routes the *shown* addresses of a tenant's pod, those in its status, on the tenant's network.
+//!
+//! A *tenant* is a namespace with its own router. Its pods have `tenant0` on that router, and their
+//! first interface, `eth0`, with the shown addresses on the cluster's router.
 //!
 //! ```text
 //!   router red: 10.128.1.9/32 via 10.9.8.5 ─▶ tenant0 (10.9.8.5) ─ pod ─ eth0 (10.128.1.9)

@@ -2,7 +2,8 @@
 //!
 //! Each Service states a [`Wish`] for each of its addresses that weft announces. Several Services
 //! may share an address, and one node announces it for all of them. `holders.rs` of the index
-//! chooses the candidates among the eligible nodes. ARP and BGP have separate wishes.
+//! chooses a few *candidates* among the eligible nodes. ARP and BGP have separate wishes. A
+//! Service's *claim* is its rank among those that want the address (`claim.rs`).
 //!
 //! A node is eligible if it is usable, the pool's advertisements select it, and it has no label
 //! that excludes it. With `externalTrafficPolicy: Local`, it also needs an endpoint of each such
@@ -121,7 +122,8 @@ impl Announcements {
                 self.selected.insert(address.0, rules);
             }
             let (eligible, found) = eligible(wishes, hosts);
-            // A Service may lack local endpoints by intent, so its address is not unheld then.
+            // A Service may lack local endpoints by intent. If all do, the address gets no group of
+            // candidates, instead of an empty one.
             let is_idle = |it: &Wish| it.local.as_ref().is_some_and(BTreeSet::is_empty);
             let first = wishes.first().filter(|_| !wishes.iter().all(is_idle));
             match first.map(Wish::service) {
@@ -182,6 +184,8 @@ impl Wish {
         })
     }
 
+    /// Returns the pairs of a BGPAdvertisement and a session that accept only some nodes as next
+    /// hops, among them this one.
     fn audiences(&self, node: &str, hosts: &Hosts) -> Vec<Audience<'_>> {
         let rules = self.announcers.rules().iter();
         let all = rules.filter_map(|it| Some(it.audiences(&hosts.nodes().get(node)?.labels)));

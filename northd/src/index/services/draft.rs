@@ -1,8 +1,9 @@
 //! Computes the `Load_Balancer` rows of one Service, and the problems that keep parts of it from
 //! being served.
 //!
-//! It finds the virtual addresses that the Service holds (`vip.rs`) and the endpoints of each port
-//! (this file), and then combines both into rows (`row.rs`).
+//! It finds the virtual addresses that the Service *holds*, because no other has a stronger claim
+//! to them (`vip.rs`), and the endpoints of each port (this file). Then it combines both into rows
+//! (`row.rs`). A *wish* asks that nodes announce an address by ARP or BGP (`announce.rs`).
 //!
 //! Different clients may need different endpoints behind the same address. A *view* is a kind of
 //! client together with the endpoints that it uses, and a Service has one row for each protocol and

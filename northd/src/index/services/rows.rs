@@ -1,7 +1,8 @@
 //! The `Load_Balancer` rows of all Services, and the `Load_Balancer_Group` rows that list them.
 //!
-//! Each router has a group for the switches of its pods, and the cluster's router has another for
-//! the switch of its hosts. Switches list only a group, so a new Service changes no switch.
+//! Each router has a group for the switches of its pods. The cluster's router has another for the
+//! switch of the *hosts*, the nodes' own network stacks. Switches list only a group, so a new
+//! Service changes no switch.
 //!
 //! The groups of the cluster's router also list the *network row*. It has no virtual address, and
 //! names the networks of cluster addresses. With it, the compiler writes one flow for a Service

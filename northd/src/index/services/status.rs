@@ -5,6 +5,9 @@
 //!
 //! The index does no IO. It returns a [`Note`] for each status that is outdated. The caller writes
 //! the status to the API server, and confirms that with [`Services::store`].
+//!
+//! A Service *holds* a port of an address if no other has a stronger claim to it (`claim.rs`). weft
+//! *adopts* an address of its pools that another controller has written, and treats it as its own.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -1,5 +1,7 @@
-//! Hosts: the nodes, and the addresses of their hosts in the pod network. Hosts have addresses only
-//! if they take part ([`Config::hosts`](crate::index::Config::hosts)).
+//! Hosts: the nodes, and the addresses of their hosts in the pod network.
+//!
+//! A *host* is a node's own network stack. If hosts are connected to the pod network
+//! ([`Config::hosts`](crate::index::Config::hosts)), each has a port on the *join network*:
 //!
 //! ```text
 //!   router cluster ── cluster_to__join ═ _join_to_cluster ── switch _join ── _join_n1  (weft0 of n1)
@@ -114,8 +116,8 @@ impl Hosts {
         self.nodes.contains_key(name)
     }
 
-    /// Returns a node if it can hold an address: its host has a port, the controller connects to
-    /// it, and it is not being deleted.
+    /// Returns a node if it can announce an address to other machines: its host has a port, the
+    /// controller connects to it, and it is not being deleted.
     pub(crate) fn usable_node(&self, name: &str) -> Option<&Node> {
         let node = self.nodes.get(name)?;
         // Without an API server, the nodes file has the addresses.
@@ -163,6 +165,7 @@ impl Hosts {
                 self.numbers.remove(node);
             }
         }
+        // Hosts with a stored address come first, so that no new host takes it.
         let mut order: Vec<&Arc<str>> = nodes.iter().collect();
         order.sort_by_key(|node| self.stored_number(node).is_none());
         let mut taken: BTreeSet<u64> = self.numbers.values().copied().collect();
@@ -173,6 +176,7 @@ impl Hosts {
             }
             let is_free = |number: u64| !taken.contains(&number.saturating_add(FIRST));
             let stored = self.stored_number(node).filter(|number| is_free(*number));
+            // Another replica assigns addresses. This one waits for the Node's annotation.
             if stored.is_none() && self.settings.records == Records::Others {
                 continue;
             }

@@ -52,7 +52,9 @@ pub(crate) struct Migration {
 
 #[derive(Debug, PartialEq, Eq)]
 struct Node {
+    /// The pod network that the node's label asks for.
     wanted: Stage,
+    /// The stage that the node's set-up has completed, from its annotation.
     reached: Stage,
     /// The parts of the old network in `spec.podCIDRs`, at most one of each family.
     blocks: Vec<IpNet>,

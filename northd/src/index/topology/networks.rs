@@ -6,6 +6,10 @@
 //! addresses in annotations, a network stays until its last pod is gone, because kubelets know the
 //! pods by these addresses.
 //!
+//! An object *declares* a network, and its pods may have *stored* another in their annotations. The
+//! one that running pods keep is *in force*. `Records` says where addresses are stored: in rows, or
+//! in annotations that this replica (`Annotations`) or another (`Others`) writes.
+//!
 //! Invariant: networks on one router do not overlap.
 
 mod check;

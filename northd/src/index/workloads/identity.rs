@@ -5,6 +5,8 @@
 //!               └─ with the network ─▶ identity in the port's row
 //! ```
 //!
+//! Packets carry the identity of their sender, and policies match it on the receiver's node.
+//!
 //! A pod gets its identity with its address, and keeps it. Otherwise its node and all receivers
 //! would have to change at the same moment. The annotation holds the digest, so a user who edits it
 //! stays among the identities of the same network.

@@ -1,6 +1,7 @@
 //! The labels and annotations by which weft recognizes the launcher pods of KubeVirt.
 //!
-//! The names are from `api/core/v1/types.go` of KubeVirt.
+//! A *launcher* is the pod in which a virtual machine runs. The names are from
+//! `api/core/v1/types.go` of KubeVirt. *Derived* annotations exist only in weft's copy of a pod.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 

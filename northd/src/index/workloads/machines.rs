@@ -9,7 +9,9 @@
 //!   shop/virt-launcher-db-9fq4z on n2 ─┘                                  weft-iface-ids=both pods
 //! ```
 //!
-//! The assignment is stored on each launcher, with the launcher's own UID.
+//! The *assignment*, the machine's address, is stored as an annotation of each launcher, with the
+//! launcher's own UID. A *note* asks the caller to write such an annotation. A launcher *attaches*
+//! a port by connecting its interface to it.
 //!
 //! Invariant: the nodes of a port follow from the launchers that exist, in whatever order they
 //! came.
@@ -152,6 +154,7 @@ impl Machines {
         let dirty = std::mem::take(&mut self.dirty);
         for id in &dirty {
             let spec = networks.spec(&NetworkId::Namespace(Arc::clone(&id.namespace)));
+            // Without subnets, an address is from the range of one node.
             let can_move = spec.is_none_or(|spec| !spec.subnets.is_empty());
             let mut found = Vec::new();
             if let Some(machine) = self.machines.get_mut(id) {

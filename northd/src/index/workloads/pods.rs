@@ -10,6 +10,10 @@
 //! of its own is a **tenant**, and its pods have two interfaces. The first one is on the cluster's
 //! router, where only their host and the cluster's DNS can reach them. All other traffic uses
 //! `tenant0`, which also gets the addresses that a pod asks for.
+//!
+//! An *assignment* is the address that an interface got. In a cluster, the pod *stores* it in an
+//! annotation, which a *note* asks the caller to write. With `Records::Others`, another replica
+//! assigns, and this one follows the annotations.
 
 mod interface;
 mod options;

@@ -1,5 +1,5 @@
-//! Turns the objects into sessions and rules, by resolving the names with which they refer to each
-//! other.
+//! Turns MetalLB's objects for BGP into sessions (BGPPeers) and rules (BGPAdvertisements), by
+//! resolving the names with which they refer to each other.
 //!
 //! MetalLB's users often have one BGPPeer for each node and the same router. A router accepts only
 //! one session from a replica, so BGPPeers with the same address and port share the session of the
@@ -69,8 +69,8 @@ impl Rule {
         !self.written.selection.services.0.is_empty()
     }
 
-    /// Returns the audiences in which a node with these labels is a next hop, besides that of all
-    /// nodes.
+    /// Returns the audiences in which a node with these labels is a next hop. An *audience* is a
+    /// rule with one of its sessions, if their selectors accept only some nodes.
     pub(crate) fn audiences<'a>(&'a self, node: &LabelSet) -> impl Iterator<Item = Audience<'a>> {
         let own = &self.written.selection.nodes;
         let sessions = own.matches(node).then_some(&self.sessions);

@@ -1,9 +1,10 @@
 //! Derives the routes of each session.
 //!
-//! A *destination* is a block of pods, or one address, with the nodes that take its packets. northd
-//! sets the blocks, and the replica sets the addresses from what the switches' watches report. A
-//! rule turns a destination into a prefix, which `aggregationLength` may make shorter. The route of
-//! a prefix has the nodes and attributes of all destinations and rules that lead to it.
+//! A *destination* is a node's block of pod addresses, or one address, with the nodes that take its
+//! packets. northd sets the blocks. The replica sets the addresses, with the nodes that the
+//! switches report as alive. A *rule*, a parsed BGPAdvertisement, turns a destination into a
+//! prefix, which `aggregationLength` may make shorter. The route of a prefix has the nodes and
+//! attributes of all destinations and rules that lead to it.
 //!
 //! Invariant: without sessions, the table holds no node and no block.
 

@@ -1,4 +1,8 @@
-//! The rows of egress addresses, except those of their candidates (docs/design/edge.md).
+//! The rows that make the pods of an EgressIP (an *object*) leave the cluster with its addresses.
+//!
+//! A port group has the pods, a router policy reroutes their packets to the addresses, and a `NAT`
+//! row for each address replaces their source. `edge/holders.rs` writes the rows of the nodes that
+//! may have an address (docs/design/edge.md).
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

@@ -1,8 +1,12 @@
-//! Pods that run without a stored assignment, as after weft's removal.
+//! Adopts the addresses of running pods that lack weft's annotation, as after weft's removal.
 //!
-//! Only their address is known, and not their gateway. If the addresses on a node fit into blocks
-//! of namespaces, its pods get these blocks, and the router has both kinds of gateway. Otherwise
-//! they can only have been single addresses.
+//! Pods get addresses in one of two ways (`domain.rs`): from a *block*, a small prefix of one
+//! namespace on one node with its own gateway, or as *single* addresses, which all share one
+//! gateway.
+//!
+//! Only the address of a running pod is known, and not its gateway. If the addresses on a node fit
+//! into blocks, its pods get these blocks, and the router has both kinds of gateway. Otherwise they
+//! can only have been single addresses.
 //!
 //! Must not: give a running pod another address if its own is free.
 
@@ -46,6 +50,7 @@ impl Addresses {
                 && space.spec.subnets.is_empty()
             {
                 let block = Span::containing(index, BLOCK_LENGTH);
+                // No pod of a block has its first or last address, or is of another network.
                 let is_edge = index == block.first() || index == block.last();
                 let is_shared = *blocks.entry(block).or_insert(&port.network) != &port.network;
                 if is_edge || is_shared || domain.has_singles_in(block) {

@@ -8,6 +8,10 @@
 //! If pods store their addresses in annotations, they keep them as long as they live: the
 //! interfaces exist, and kubelets know the pods by these addresses.
 //!
+//! Only one replica assigns. The others (`Records::Others`) only take the addresses that it has
+//! *stored* in these annotations. A *single* address is one outside any block (`domain.rs`), and a
+//! *tenant* is a namespace with its own router.
+//!
 //! Must not: take an address from a port that may keep it.
 
 use std::collections::BTreeSet;
@@ -133,6 +137,8 @@ impl Addresses {
         };
         let uuid = port.interface.port_uuid();
         let pod = &port.interface.pod;
+        // An *identity* is a number for the pods of a network with the same labels, which policies
+        // match. A pod that keeps its address also keeps its identity.
         let identity = match (again, &interface.stored) {
             (Some(_), Some(stored)) => stored.labels.map(Identity::OfLabels),
             (Some(_), None) => self

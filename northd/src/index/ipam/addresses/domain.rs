@@ -1,5 +1,8 @@
 //! The address space of one router, divided among nodes.
 //!
+//! An address is stored as its *index*: the IPv4 address, or the low 32 bits of the IPv6 address. A
+//! `Span` is a prefix of indices.
+//!
 //! ```text
 //!   space                         10.128.0.0/14
 //!     aggregate of a node         10.128.1.0/24
@@ -16,7 +19,8 @@
 //! When no aggregate is left, blocks become smaller, down to a /30. A block is released with its
 //! last address.
 //!
-//! Pods in subnets without IPv4 get indices that no other pod of the domain has or can get.
+//! Pods in subnets without IPv4 get *counted* indices, which no other pod of the domain has or can
+//! get. An index also gives the MAC address, so it must be unique.
 //!
 //! Invariants: a block lies in one aggregate, and an address in at most one block.
 

@@ -1,4 +1,10 @@
 //! The addresses of one network: which interface has which.
+//!
+//! An address is stored as its *index*, the 32 bits from which the IPv4, IPv6 and MAC address
+//! follow. A network with subnets takes indices from these, for all nodes alike. Any other takes
+//! them from the *domain*, its router's address space, in the part of the pod's node (`domain.rs`).
+//! There a pod gets an address in a *block*, a small prefix of this network with its own gateway,
+//! or a *single* address, for which all networks share one gateway.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

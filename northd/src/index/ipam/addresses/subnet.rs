@@ -1,9 +1,9 @@
 //! The addresses of one network with subnets, at most one subnet per family.
 //!
-//! With IPv4 the index is the IPv4 address. Without IPv4, indices are counted from 2 for all such
-//! subnets of the router's domain together, because MAC addresses follow from them and must differ
-//! within a domain. The gateway is the first address of a host: `10.0.0.1`, and the IPv6 address
-//! that belongs to it.
+//! All addresses of an interface follow from one 32-bit number, its *index*. With IPv4 that is the
+//! IPv4 address. Without IPv4, the *domain* (the router's address space) counts indices from 2 for
+//! all such subnets together, because MAC addresses follow from them and must differ on one router.
+//! The gateway is the first address of a host: `10.0.0.1`, and the IPv6 address that belongs to it.
 
 use std::net::IpAddr;
 

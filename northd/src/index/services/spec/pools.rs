@@ -2,6 +2,9 @@
 //!
 //! A pool *admits* a Service unless its `serviceAllocation` reserves it for others. A Service may
 //! also *request* one pool by name, and then gets load balancer addresses from no other.
+//!
+//! A Service *keeps* an address that weft has written into its status earlier. A pool is an
+//! IPAddressPool, or the setting `loadBalancerPools`, which has no name.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -130,8 +130,9 @@ impl Hosts {
         })
     }
 
-    /// The value of [`keys::HOST_PROBES`]. The last address of a network belongs to no pod, because
-    /// the last address of a block is not allocated.
+    /// The value of [`keys::HOST_PROBES`]: the range of node ports, and the source addresses of the
+    /// packets that probe a host. These are the last addresses of the cluster's networks, which no
+    /// pod gets.
     fn probes(&self) -> String {
         let ports = &self.settings.node_ports;
         let mut words = vec![format!("{}-{}", ports.start(), ports.end())];

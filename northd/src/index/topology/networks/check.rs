@@ -1,4 +1,7 @@
 //! Checks of the subnets that a network asks for.
+//!
+//! They must not overlap another network of the router, or addresses that the same pods or their
+//! Services use. *Hosts* are the nodes' own network stacks, which reach only the cluster's router.
 
 use std::net::Ipv4Addr;
 

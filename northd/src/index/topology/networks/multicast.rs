@@ -1,7 +1,8 @@
 //! The annotation `weft.dev/multicast`: whether the floods of a namespace reach other nodes.
 //!
-//! Without it, ovn-kubernetes' annotation can switch them on. Otherwise the cluster's layout
-//! decides, except that the floods of a network with subnets always cross nodes.
+//! *Floods* are broadcast and multicast packets. Without the annotation, that of ovn-kubernetes can
+//! let them cross nodes. Otherwise the cluster's setting decides, except that the floods of a
+//! network with subnets always cross nodes.
 //!
 //! Unlike subnets and router, it takes effect at once, so it is no part of a network's
 //! specification.

@@ -1,7 +1,8 @@
 //! The pods of one namespace by their labels, and the selectors that cover the namespace.
 //!
 //! Pods with equal labels form a group. A selector is compared with a group once, not with each of
-//! its pods.
+//! its pods. Groups and selectors find each other by *anchors*: hashes of a label or of its key. A
+//! group can match a selector only if it has one of the selector's anchors (`selector.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,8 @@
 //! A launcher pod of KubeVirt, and the assignments that weft stores on it.
+//!
+//! A *launcher* runs a virtual machine, which has two of them during a live migration. The rest of
+//! the index sees one stand-in pod for the machine, with a fixed name and UID. An *assignment* is
+//! an annotation with an address and the UID of its pod, so the UID is replaced in both directions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

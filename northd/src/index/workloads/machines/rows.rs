@@ -1,4 +1,7 @@
 //! The parts of rows that only machines have: the launchers of a port, and its DHCP options.
+//!
+//! A *machine* is a virtual machine of KubeVirt, and a *launcher* is a pod that runs it. During a
+//! live migration it has two, source and target, which share its port.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -53,6 +56,7 @@ pub(in crate::index) fn dhcp(
         ("router", gateway.to_string()),
         ("lease_time", LEASE.to_string()),
     ]);
+    // A gateway outside the lease's network needs an on-link route first.
     if !network.contains(&gateway) {
         let routes = format!("{{{gateway}/32,0.0.0.0, 0.0.0.0/0,{gateway}}}");
         options.insert("classless_static_route", routes);

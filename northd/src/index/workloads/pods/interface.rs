@@ -1,4 +1,8 @@
 //! An interface of a pod: what the pod asks for, and what it has stored.
+//!
+//! A pod *asks for* an IP or MAC address by annotation. weft *stores* the address that it has
+//! assigned in another annotation. A *tenant* is a namespace with its own router, on which its pods
+//! have a second interface.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,6 +1,8 @@
 //! The keys of a network selection besides its network and addresses: `default-route`, `bandwidth`,
 //! and those that weft cannot serve.
 //!
+//! A *selection* is one entry of a pod's annotation `k8s.v1.cni.cncf.io/networks`.
+//!
 //! Must not: drop a key without a message, or refuse an interface because of one.
 
 use std::net::IpAddr;

@@ -1,5 +1,8 @@
 //! The secondary networks that each pod has selected: the options of each interface, and the status
 //! that is written on the pod.
+//!
+//! A *selection* is one entry of a pod's annotation `k8s.v1.cni.cncf.io/networks`. A *tenant* is a
+//! namespace with its own router, which its pods reach through the interface `tenant0`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,12 @@
 //! Aggregates: the parts of a router's address space that nodes hold, and the subnets that no node
 //! may hold.
 //!
-//! An unused aggregate stays with its node until another node or a subnet needs it, unless the
-//! node's `spec.podCIDRs` names it.
+//! An *aggregate* is usually a /24. Its node gives single addresses from it to pods, or *blocks*:
+//! smaller prefixes for one network. An address is stored as a 32-bit *index*, and a `Span` is a
+//! prefix of indices.
+//!
+//! An unused aggregate stays with its node until another node or a subnet needs it. If the node's
+//! `spec.podCIDRs` names it, it is *fixed*, and no other can take it.
 //!
 //! Invariants: aggregates overlap neither each other nor reserved subnets.
 

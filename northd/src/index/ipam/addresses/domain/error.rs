@@ -1,4 +1,7 @@
-//! Why an address or a subnet is not available in a domain.
+//! Why an address or a subnet is not available in a *domain*, the address space of one router.
+//!
+//! An *aggregate* is a node's part of it, and a *block* is a network's part of an aggregate. A
+//! *single* address is in no block. An *index* is the low 32 bits of an address.
 
 use std::sync::Arc;
 

@@ -1,4 +1,8 @@
-//! Single addresses: any index of a node's aggregates, for a pod of any network.
+//! Single addresses: any address of a node's aggregates, for a pod of any network.
+//!
+//! An *aggregate* is a node's part of the router's address space, usually a /24. A single address
+//! is in no *block*, a part of an aggregate that is set aside for one network. An *index* is the
+//! low 32 bits of an address.
 //!
 //! All of them have one gateway, and the router has a route to each. So a pod takes one address,
 //! however the namespaces are spread over the nodes.
