@@ -1,5 +1,8 @@
 //! From facts to the answer of a command: the verdict first, then the reason and the remedy.
 //!
+//! A *snapshot* is the merged `Facts` of all replicas. A *finding* is one sentence with a level,
+//! such as problem or warning, and further sentences with the reason and the remedy.
+//!
 //! Must not: report good news that the facts do not prove.
 
 mod changes;

@@ -5,7 +5,8 @@
 //! ```
 //!
 //! A *line* counts the connections between two [ends](End), to one port, with one verdict. A switch
-//! *folds* many entries into one, and the line then lacks the port or an end.
+//! counts them in flows. To limit their number, it *folds* many into one, and the line then lacks
+//! the port or an end.
 //!
 //! Must not: change a field, because users store this JSON. Fields may be added.
 

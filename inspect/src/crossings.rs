@@ -1,4 +1,5 @@
-//! A *crossing* is the way of a packet from one node to another: a tunnel, or the direct path.
+//! A *crossing* is the way of a packet from one node to another: a tunnel, or the *direct path*, on
+//! which the nodes' network carries it without encapsulation.
 //!
 //! The flows do not show whether the nodes' network carries it. So a command probes the crossings
 //! that its answer depends on, and adds the results to the snapshot.
@@ -36,6 +37,7 @@ pub fn crossings_to_probe(query: &Query, snapshot: &Facts) -> BTreeSet<(String, 
             .iter()
             .filter(|it| it.1.pods > 0 && works(it.0));
         let nodes = Vec::from_iter(nodes.map(|it| it.0.as_str()));
+        // Each node of a sample probes the next one, so the probes do not grow with the cluster.
         let ring = nodes
             .iter()
             .copied()
@@ -91,6 +93,7 @@ impl Crossing<'_> {
             None => !self.is_direct && sender == from,
         };
         let probes = exam.probed.iter().filter(|it| it.1 == to && is_own(&it.0));
+        // `false` selects the small probe, and not the one of the full MTU.
         let heard = probes
             .cloned()
             .map(|(a, b)| exam.heard.contains(&(a, b, false)));

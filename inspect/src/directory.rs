@@ -2,6 +2,9 @@
 //!
 //! Rows are shared with the compiler and kept by UUID alone. A change costs one insertion; queries,
 //! which are rare, search.
+//!
+//! A *binding* gives the node and the OpenFlow port of a logical port's interface. Each applied
+//! update is also described in a sentence for `weft changes`.
 
 mod gateways;
 mod grid;
@@ -230,8 +233,9 @@ impl Directory {
         self.by_name.get(name).map(AsRef::as_ref)
     }
 
-    /// For a port of a tenant's pod: its first port, if the pod exchanges packets with one of these
-    /// addresses there.
+    /// Returns the first port of a tenant's pod, if the pod reaches one of `peers` through it. A
+    /// *tenant* is a namespace with its own router. Its pods use their first port only for their
+    /// host and the cluster's DNS.
     pub(crate) fn port_towards(
         &self,
         port: &LogicalSwitchPort,

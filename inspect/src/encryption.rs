@@ -1,5 +1,8 @@
 //! The state of the encryption of tunnels, and the sentences about it.
 //!
+//! Encryption is switched on and off in *steps*, and each step waits for all nodes. *Plain* means
+//! not encrypted.
+//!
 //! Must not: call tunnels encrypted before all nodes have recorded the last step.
 
 use std::collections::BTreeMap;
@@ -19,7 +22,7 @@ pub struct EncryptionFacts {
     pub is_plain: bool,
     /// The nodes that the next step waits for, or that lack the last one.
     pub waiting: Vec<String>,
-    /// The nodes that this replica keeps.
+    /// The nodes that this replica programs.
     #[serde(skip)]
     pub nodes: BTreeMap<String, NodeEncryption>,
 }

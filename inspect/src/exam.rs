@@ -1,7 +1,7 @@
 //! Queries that examine switches, and their facts: flows, dropped packets, captures and tunnels.
 //!
-//! Only the replica that keeps a node examines it. An examination that lasts is a series of queries
-//! with one ID, and ends by itself if they stop.
+//! Only the replica that programs a node's switch examines it. An examination that lasts is a
+//! series of queries with one ID, and ends by itself if they stop.
 //!
 //! Must not: change a field, because a command may be older or newer than the replica.
 

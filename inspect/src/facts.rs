@@ -2,6 +2,9 @@
 //!
 //! Whatever a verdict depends on has a type here. Texts are only shown.
 //!
+//! A *snapshot* is one value of `Facts`. Every replica knows the whole logical network, but only
+//! the switches of the nodes that it *keeps*, which means that it programs them.
+//!
 //! Must not: hold a verdict that depends on the state of a node.
 
 mod network;

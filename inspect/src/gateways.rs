@@ -1,4 +1,7 @@
 //! Translations and watched next hops of routers, in `weft status` and `weft trace`.
+//!
+//! A next hop is *watched* by BFD. A router with a gateway port translates on one node, its
+//! *holder* (`holders.rs`). `directory/routers.rs` collects these facts, and this file words them.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -38,7 +41,8 @@ pub(crate) struct Routers {
     pub(crate) shared: BTreeSet<Front>,
     /// The virtual addresses of load balancers, such as Neutron's port forwardings.
     pub(crate) balanced: BTreeSet<Front>,
-    /// Floating addresses that are disabled, cut off, or have a message of their own.
+    /// Floating addresses that are not listed as working: they are disabled, cut off, or have a
+    /// message of their own.
     pub(crate) unconfirmed: BTreeSet<Floating>,
     /// Those of them without a route to the inside address.
     pub(crate) unrouted: BTreeSet<Floating>,

@@ -1,8 +1,13 @@
 //! Which node holds each announced address, according to what the candidates' switches see.
 //!
-//! No controller decides that. A candidate answers for an address if it sees no preferred candidate
-//! alive, so this file draws the same conclusion from each node's watches. An address that BGP
-//! announces has no single holder: all candidates that most others see alive take its packets.
+//! The *holder* of an address is the node that replies to ARP for it. It is one of the address's
+//! *candidates*, an ordered list of nodes. These *watch* each other through their tunnels, and a
+//! *verdict* is true if the watched node is alive. The *duty* of a group of candidates is the use
+//! of its addresses, such as a router's gateway port, an EgressIP or a BGP route.
+//!
+//! No controller chooses the holder. A candidate answers if it sees no preferred candidate alive,
+//! so this file draws the same conclusion from each node's verdicts. An address that BGP announces
+//! has no single holder: all candidates that most others see alive take its packets.
 //!
 //! Must not: trust the last report of a node that all other candidates see as dead. The controller
 //! notices such a node much later than they do.
@@ -211,6 +216,9 @@ impl Holders {
         if alive.is_empty() { connected } else { alive }
     }
 
+    /// Returns the nodes that take the packets of a group. Without BGP, these are the connected
+    /// candidates that see no preferred one alive. If other nodes see some of them, only those
+    /// count.
     fn holders<'a>(
         &self,
         group: &'a HolderGroup,

@@ -6,10 +6,10 @@
 //!                                             └─▶ metrics
 //! ```
 //!
-//! Every replica knows the whole logical network, but only the switches of the nodes that it keeps.
-//! So a replica returns a snapshot of facts, and verdicts are made after those of all replicas were
-//! merged. A new command is a variant of [`Query`], its facts in `facts.rs`, and a file in
-//! `answer/`.
+//! Every replica knows the whole logical network, but only the switches of the nodes that it
+//! *keeps*, which means that it programs them. So a replica returns a snapshot of facts, and
+//! verdicts are made after those of all replicas were merged. A new command is a variant of
+//! [`Query`], its facts in `facts.rs`, and a file in `answer/`.
 //!
 //! Must not: do IO or read the clock. Times are arguments, in milliseconds since the Unix epoch.
 
@@ -130,7 +130,8 @@ pub mod internal {
         snapshot.network.encryption = Some(facts);
     }
 
-    /// Records a group of candidates for addresses. `None`: it was removed.
+    /// Records a group of *candidates*: the nodes that may announce some addresses (`holders.rs`).
+    /// `None`: it was removed.
     pub fn set_holder_group(observer: &mut Observer, row: Uuid, group: Option<Arc<HolderGroup>>) {
         observer.set_holder_group(row, group);
     }

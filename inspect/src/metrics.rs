@@ -1,8 +1,8 @@
 //! The metrics of a replica, as OpenMetrics text. `docs/reference/metrics.md` lists them.
 //!
-//! Each scrape is written from a snapshot, so the series of a node end with the node. A replica
-//! reports the nodes that it keeps. The leader also reports problems and addresses, which all
-//! replicas know.
+//! Each scrape is written from the current facts, so the series of a node end with the node. A
+//! replica reports the nodes that it programs (`is_kept`). The leader also reports problems and
+//! addresses, which all replicas know.
 //!
 //! Must not: have a pod or an address as a label, or a number of series that grows with the
 //! namespaces.

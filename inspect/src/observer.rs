@@ -1,5 +1,13 @@
 //! Follows the events of a controller, and answers queries from them.
 //!
+//! The controller reports compilations, acknowledgements and counters. `directory` stores the rows,
+//! `journal` the latest changes, and `record` the counted connections. A replica *keeps* a node if
+//! it programs its switch.
+//!
+//! The *candidates* of an address are the nodes that may announce it. They *watch* each other, and
+//! a *verdict* is true if the watched node is alive. `holders.rs` concludes from the verdicts which
+//! node *holds* the address, and so replies for it.
+//!
 //! Invariant: the work for an event is proportional to the event.
 //! Must not: influence the controller.
 
@@ -66,7 +74,7 @@ struct Observed {
     connections: Option<[u64; 2]>,
 }
 
-/// Which conclusions from the watches were taken since their last change.
+/// True for each result of `holders` that the controller has fetched since it may have changed.
 #[derive(Debug, Default)]
 struct Taken {
     next_hops: bool,

@@ -4,6 +4,11 @@
 //!  names or microflow ─ends.rs───▶ Sending ─compiler─▶ tree of events ─┬─paths.rs───▶ where each copy ends, and why
 //!                                                                      └─listing.rs─▶ the forms of ovn-trace
 //! ```
+//!
+//! A *microflow* is a match that describes one packet. A *path* is one way that the packet may
+//! take, and is *open* if the flows do not show its end. The *holder* of an announced address is
+//! the node that replies for it now. The switches choose it, so the compiler gets it as an
+//! argument.
 
 mod denial;
 mod domain_names;
@@ -152,6 +157,7 @@ fn follow(
         let entrance = (&sending.node, sending.switch, from.as_str());
         let outcome = trace_with_holders(compiler, holders(), entrance, packet, &states);
         let mut paths = paths::of(directory, held, sending, &outcome);
+        // A rule with a domain name may still allow the packet, if the sender has resolved it.
         if !paths.iter().any(|path| path.is_delivered) {
             let resolved = trace_domain_names(compiler, holders(), entrance, packet, &states);
             let resolved = resolved.into_iter();

@@ -29,6 +29,8 @@ fn time(change: &Change, now_ms: u64) -> String {
     }
 }
 
+/// Returns the column `nodes`: how many have not acknowledged the change yet, how many were
+/// unreachable, or else how long the slowest took. Empty if no node has had to acknowledge it.
 fn progress(change: &Change) -> String {
     match (change.waiting, change.missed, change.took_ms) {
         (0, 0, None) => String::new(),

@@ -1,4 +1,11 @@
-//! `weft connections`: since when the record knows and what it lacks, then its lines.
+//! `weft connections`: the recorded connections as a table, as lines of text, or as JSON.
+//!
+//! Switches count connections, and each replica sums these counts in its *record* (`record.rs`). A
+//! *line* of it has the connections with one sender, receiver, protocol, port and verdict. The
+//! *selection* is the user's filter, and the *coverage* gives the start of the record and its gaps.
+//!
+//! A switch *folds* many counters into one to limit their number. If a line has lost its receiver
+//! that way, a selection by address or domain name cannot match it, but a wider one shows it.
 //!
 //! Must not: print lines without their coverage.
 
@@ -25,12 +32,14 @@ pub fn connections_of(snapshot: &Facts) -> Result<Connections, String> {
         .ok_or(super::NOT_READY)?;
     all.finish();
     let nodes = snapshot.nodes.iter();
+    // Only the replica that owns a node reads its counts. `is_kept` is false if none of the
+    // replicas that have answered owns it.
     let absent = nodes.filter(|(_, it)| !it.is_kept || it.trouble.is_some());
     all.coverage.absent_nodes = absent.map(|(name, _)| name.clone()).collect();
     Ok(all)
 }
 
-/// Notes that some nodes were not read for the connections in a snapshot.
+/// Adds nodes to the number of those that were not asked for their latest counts.
 pub fn add_unread_nodes(snapshot: &mut Facts, nodes: usize) {
     if let Some(all) = &mut snapshot.network.connections {
         all.coverage.unread_nodes = all.coverage.unread_nodes.saturating_add(nodes);
@@ -132,7 +141,8 @@ impl Coverage {
 }
 
 impl News {
-    /// Returns a line of text for each rise, after the coverage.
+    /// Returns the text of `--follow`: the coverage if it is news, then each *rise*. That is a line
+    /// of the record with the number of its connections since the previous answer.
     #[must_use]
     pub fn text(&self) -> String {
         let coverage = self.coverage.iter().map(|it| it.sentences().join(" "));

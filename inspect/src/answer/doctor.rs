@@ -1,5 +1,9 @@
 //! `weft doctor`: nodes, tunnels, addresses, certificates, clocks and versions, the worst first.
 //!
+//! Nodes have sent each other small probes, and probes of the full MTU. `Examined` has the pairs
+//! that were probed and the probes that were *heard*, which means received. A *crossing* is a
+//! tunnel or a *direct path*, on which packets between nodes are not encapsulated.
+//!
 //! Must not: call a tunnel broken if its receiver did not listen.
 
 use std::collections::BTreeSet;
@@ -84,6 +88,7 @@ fn probed(exam: &Examined, way: &Way) -> Vec<Finding> {
         true => "packets of full size".to_owned(),
         false => format!("packets of {} bytes", exam.mtu),
     };
+    // A broken way has lost the large probe. It is only too narrow if the small one has arrived.
     let (narrow, closed): (Vec<_>, Vec<_>) = (exam.broken_tunnels().filter(is_of_way))
         .partition(|(from, to)| exam.heard.contains(&(from.clone(), to.clone(), false)));
     let kinds = [

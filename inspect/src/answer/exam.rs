@@ -1,5 +1,9 @@
 //! `weft drops` and `weft flows`, and the last words of `weft capture` and `weft bundle`.
 //!
+//! These commands *examine* switches. A *sample* is a set of dropped packets that a switch has
+//! copied to the controller, and *drift* is a difference between its flows and the compiled ones.
+//! An examination *covers* a node if that has answered every step.
+//!
 //! Must not: take a switch that was not asked for one without drops or differences.
 
 use std::cmp::Reverse;

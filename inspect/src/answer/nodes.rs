@@ -19,10 +19,13 @@ pub(super) enum State {
     /// The controller has not come to it yet.
     Pending,
     Refusing,
+    /// It has not acknowledged a change for more than `BEHIND_MS`.
     Behind,
+    /// Its *host*, the node's own network stack, does not answer.
     NoHost,
     Misconfigured,
-    /// The replica that keeps it was not asked, or has not answered. Its database answers.
+    /// The replica that keeps it, and so programs its switch, was not asked or has not answered.
+    /// Its database answers.
     Elsewhere,
     Fine,
 }

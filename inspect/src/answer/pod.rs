@@ -1,5 +1,8 @@
 //! `weft pod`: whether a pod is connected, and its place in the network.
 //!
+//! A pod is *attached* if an interface on a node has its port. A node is *in doubt* if it may lack
+//! the compiled flows: it is unreachable, not read yet, refuses flows, or is behind.
+//!
 //! Must not: call a pod connected while its node is in doubt.
 
 use serde_json::json;

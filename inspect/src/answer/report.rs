@@ -53,6 +53,7 @@ impl Report {
     #[must_use]
     pub fn worst_first(self, facts: Value) -> Answer {
         let mut findings = Vec::from_iter(self.findings.into_iter().enumerate());
+        // Warnings and fine findings share a key, so they stay in the order of their addition.
         findings.sort_by_key(|it| it.1.level.min(Level::Warning));
         let exit = findings
             .iter()

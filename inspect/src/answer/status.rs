@@ -1,4 +1,7 @@
 //! `weft status`: everything to act on, the worst first.
+//!
+//! It turns the merged facts of all replicas into *findings*, sentences with a level. The first one
+//! is the verdict, which counts problems and warnings and gives the exit status.
 
 use serde_json::json;
 
@@ -48,6 +51,8 @@ pub(super) fn answer(snapshot: &Facts) -> Answer {
     let (broken, degraded) = (at(Level::Problem), at(Level::Warning));
     let problems =
         usize::from(snapshot.source_trouble.is_some()) + of_nodes.len() + empty + failures + broken;
+    // The remaining problems of objects and rows are warnings. `failures` are those that leave a
+    // node out or cut it off.
     let refused = snapshot.problem_counts.values().sum::<usize>() - empty;
     let refused = refused.saturating_sub(failures);
     findings.extend(encryption);
@@ -108,6 +113,7 @@ pub(super) fn answer(snapshot: &Facts) -> Answer {
     let verdict = Finding::new(level, format!("{verdict} ({})", size.join(", ")));
     let has_tunnels = level == Level::Fine && nodes > 1;
     findings.insert(0, verdict.with(has_tunnels.then_some(UNPROBED)));
+    // These are revisions of the logical network (`nb_cfg`).
     if let [compiled @ (1..), reached] = snapshot.revisions
         && snapshot.nodes.values().any(|it| it.has_switch)
     {

@@ -1,7 +1,10 @@
 //! `weft trace`: the verdict about a packet, from its paths and the state of the nodes on them.
 //!
-//! A path that the flows end is a problem whatever the nodes do. A path that they deliver counts
-//! only if all of its nodes have them.
+//! A *path* is one way that the packet may take, such as that to one endpoint of a Service. If the
+//! flows drop the packet, that is a problem in any state of the nodes. If they deliver it, that
+//! counts only if no node on the path is *in doubt*, which means that it may lack these flows. A
+//! path is *open* if its end depends on something that the flows do not show, such as a learned
+//! MAC.
 //!
 //! Must not: say "delivered" about a path through a node that is in doubt.
 

@@ -1,6 +1,8 @@
 //! `weft connections --follow`: the news in a series of answers.
 //!
-//! Replicas keep no state for a follower. It remembers the count of each line, and reports rises.
+//! A *line* counts the connections with one sender, receiver, protocol, port and verdict. Replicas
+//! keep no state for a follower. It remembers the count of each line, and reports each *rise* of
+//! it. The *coverage* of an answer gives the start of the recording and its gaps.
 //!
 //! Must not: report a count again because a replica was absent from an answer.
 
@@ -70,6 +72,8 @@ impl Follower {
             let known = self.counts.entry(key).or_insert(first);
             let rise = line.count.saturating_sub(*known);
             if is_complete || rise > 0 {
+                // While nodes are absent, a lower count may only lack their share, so it is not
+                // stored.
                 *known = line.count;
             }
             let age = coverage.now_ms.saturating_sub(line.last_ms);

@@ -1,4 +1,7 @@
 //! Finds floating addresses, watched next hops, and the routers that they belong to.
+//!
+//! A *floating address* is an outside address that a `NAT` row translates to one inside address. A
+//! next hop is *watched* if a `BFD` row has a session with it.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -148,8 +148,8 @@ impl Directory {
         pods.collect()
     }
 
-    /// The node of a pod's port, and whether it is attached. `None` for hosts, and for the port by
-    /// which a tenant's pod only reaches its host.
+    /// The node of a pod's port, and whether an interface there has the port. `None` for hosts, and
+    /// for the first port of a pod in a namespace with its own router: its second port is counted.
     fn place_of<'a>(&'a self, port: &'a LogicalSwitchPort) -> Option<(&'a str, bool)> {
         if port.options.contains_key(keys::HOST) || port.options.contains_key(keys::PEERS) {
             return None;

@@ -52,7 +52,8 @@ impl Name {
 }
 
 impl Directory {
-    /// Finds a pod, a node's host or a port, by name, address or floating address.
+    /// Finds a pod, a node's host or a port: by name, by address, or by the outside address that a
+    /// `NAT` row translates to it.
     pub(crate) fn find_port(&self, name: &Name) -> Result<&LogicalSwitchPort, Failure> {
         let Ok(address) = name.text.parse::<IpAddr>() else {
             let unknown = || self.unknown(name, "pod or port", Vec::new());

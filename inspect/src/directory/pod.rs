@@ -45,6 +45,7 @@ impl Directory {
         bound.or_else(|| requested_node(port).map(str::to_owned))
     }
 
+    /// Returns the switches that share a router with this one, except the switch of the hosts.
     fn routed_to(&self, switch: &LogicalSwitch) -> BTreeSet<String> {
         let gateways = self.gateways(switch);
         let routers = self.routers.values();
@@ -65,6 +66,8 @@ impl Directory {
         joined.map(|other| other.name.clone()).collect()
     }
 
+    /// Returns each Service and port that has the port as an endpoint, with its number of
+    /// endpoints.
     fn served_by(&self, port: &LogicalSwitchPort) -> BTreeMap<String, usize> {
         let ips = ips_of(port);
         let is_own = |endpoint| socket_of(endpoint).is_some_and(|(ip, _)| ips.contains(&ip));

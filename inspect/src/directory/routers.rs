@@ -1,5 +1,12 @@
 //! Lists the translations of routers that clients have written, and finds those without effect.
 //!
+//! Clients are database clients other than northd, such as Neutron. A *front* is an outside address
+//! of a `NAT` row or load balancer, and a *floating address* is one that leads to a single inside
+//! address. A router translates on one node: the one that `options:chassis` *pins* it to, or else
+//! its *holder*, the active one among the *candidates* of its gateway port. It is *cut off* if that
+//! node lacks the physical networks of all its gateway ports, and *isolated* if these ports are
+//! alone on their switches.
+//!
 //! Must not: count a router or a port as a problem because a user has disabled it.
 
 use std::collections::{BTreeMap, BTreeSet};

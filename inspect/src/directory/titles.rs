@@ -1,4 +1,7 @@
 //! Describes changes of routes, NAT and other rows that have no name in queries.
+//!
+//! The sentences are for `weft changes`. The last *title* of each row, such as `meter acl-log`, is
+//! stored, because the update that removes a row has only its UUID.
 
 use uuid::Uuid;
 use weft_schema::internal::RowUpdate;

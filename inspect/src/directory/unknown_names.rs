@@ -3,6 +3,9 @@
 //!
 //! Clients write such a name before its object, and nodes connect after the controller starts. So
 //! the compiler does not log these, and only a query reports those that are left.
+//!
+//! A localnet port is *plugged* on a node if that node has connected its physical network. The
+//! *candidates* of a router are the nodes on which its gateway port may be active.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -59,7 +62,7 @@ impl OfNodes {
 
 impl Directory {
     /// Returns a message for each such port, sorted. `nodes` has true for those that this replica
-    /// keeps. Ports of northd are left out, because their objects have the reason.
+    /// programs. Ports of northd are left out, because their objects have the reason.
     pub(crate) fn unknown_names(&self, nodes: &BTreeMap<&str, bool>) -> BTreeSet<Diagnostic> {
         if nodes.is_empty() {
             return BTreeSet::new();

@@ -37,9 +37,11 @@ pub(crate) struct NetworkFacts {
     /// The egress addresses of a trace whose replies need a route.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) routed_sources: BTreeSet<IpAddr>,
+    /// The addresses that nodes announce by ARP or BGP, each with these nodes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) addresses: Vec<Held>,
-    /// All floating addresses, or those of the port of a query.
+    /// Outside addresses that a router translates to one inside address: all, or those of the port
+    /// of a query.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) floating: Vec<Floating>,
     #[serde(skip_serializing_if = "Routers::is_empty")]
@@ -51,6 +53,7 @@ pub(crate) struct NetworkFacts {
     pub(crate) flooding: BTreeSet<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) sessions: Vec<BgpSession>,
+    /// The ports of virtual machines that are moving to another node.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) migrations: Vec<Migration>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -9,8 +9,8 @@ use crate::snapshot::{Counters, DropReason};
 /// A node.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NodeFacts {
-    /// True if these facts come from the replica that keeps the node. Other replicas only know its
-    /// database.
+    /// True if these facts come from the replica that *keeps* the node, which means that it
+    /// programs its switch. Other replicas only know its Open vSwitch database.
     pub is_kept: bool,
     /// True if its switch is connected.
     pub has_switch: bool,

@@ -1,5 +1,8 @@
 //! The public functions that take or return a [`Snapshot`], or the compiler's public inputs.
 //!
+//! They keep the public API of earlier versions. Each converts to the types that weft uses now,
+//! `Facts` and `Update`, and calls their function.
+//!
 //! Must not: be on the path of `weft run`.
 
 use weft_compiler::internal::Update;

@@ -1,4 +1,8 @@
 //! The observer's part in the [record of connections](crate::record): the calls of the controller.
+//!
+//! Switches count connections, and a *tally* has the new counts of one. They do not report which
+//! policy decides, so a trace through the compiler finds its *rules*. A *selection* is the filter
+//! of a query, and a node is *read* to get its latest counts.
 
 use std::net::IpAddr;
 

@@ -1,6 +1,9 @@
 //! Names in examinations: finds the node and the object of a query, and names the objects behind
 //! flows and packets.
 //!
+//! An *examination* is a query to switches, such as `weft flows` or `weft capture`. A *sample*
+//! describes dropped packets by their addresses and OpenFlow ports.
+//!
 //! Must not: name a pod by an address that several pods have.
 
 use std::collections::BTreeMap;

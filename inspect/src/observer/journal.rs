@@ -3,6 +3,9 @@
 //! A *batch* is the changes of one compilation, or one event of a node. It is complete when every
 //! reachable node that it affects has acknowledged it.
 //!
+//! A node acknowledges a *generation*, a rising number, and with it all earlier ones. A node is
+//! *behind* while it has not acknowledged a change, even if no batch waits for it any more.
+//!
 //! Must not: grow with time, or with the changes that an unreachable node misses.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -89,6 +92,7 @@ impl Journal {
         for node in attached {
             *self.attached.entry(node.clone()).or_default() += 1;
         }
+        // Numbers start at 1, so 0 refers to no batch.
         let number = if batch.texts.is_empty() {
             0
         } else {

@@ -1,4 +1,5 @@
-//! Traffic between nodes, as arcs above the columns of the fabric.
+//! Traffic between nodes, as arcs above the overview's table of pods, in which a column is a node.
+//! A *folded* column stands for several nodes, and gets no arc.
 
 use std::collections::BTreeMap;
 

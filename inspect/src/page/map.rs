@@ -4,7 +4,9 @@
 //!  lines ─graph.rs─▶ cards and arrows ─layout.rs─▶ coordinates ─drawing.rs─▶ SVG
 //! ```
 //!
-//! The parameter `of` is a namespace or a workload. Without it, the cards are namespaces.
+//! A *line* counts the recorded connections between two *ends*, such as workloads, to one port and
+//! with one verdict. A *card* is the box of an end. The parameter `of` is a namespace or a
+//! workload. Without it, the cards are namespaces.
 //!
 //! Must not: depend on counts or times for the layout. Cards would then move at each reload.
 
@@ -60,6 +62,8 @@ pub(super) async fn page(request: &Request<'_, impl Controllers>) -> Content {
     })
 }
 
+/// Lays the map out with one card for each end. If its arrows are then hard to follow, ends get
+/// separate cards as sender and as receiver.
 fn arranged<'a>(lines: &'a [Connection], of: &str) -> (Graph<'a>, Layout) {
     let with = |roles| {
         let graph = Graph::new(lines, of, roles);

@@ -1,5 +1,9 @@
 //! The overview: one sentence, what needs attention, what changed, and the fabric.
 //!
+//! The *fabric* is a table of pods, with a row for each namespace and a column for each node. In a
+//! large cluster, only nodes with a problem stand *alone*, and the others *fold* into their zones.
+//! The *candidates* of an address are the nodes that may announce it, and its *holder* does so now.
+//!
 //! Must not: draw which pods talk to each other. The [map](super::map) does.
 
 use maud::{Markup, html};

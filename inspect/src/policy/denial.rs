@@ -14,6 +14,7 @@ use crate::connections::Transport;
 pub(crate) struct Denial {
     /// True if that pod is the sender.
     pub(crate) is_egress: bool,
+    /// The pod with the denying policies. The new policy selects it.
     pub(crate) subject: Party,
     pub(crate) peer: Party,
     pub(crate) port: (Transport, u16),

@@ -52,6 +52,9 @@ impl<'a> Naming<'a> {
             return None;
         }
         let all = |kind| Arc::new(End::all(kind, ""));
+        // Without an address, only the *identity* is left: the number that packets carry for pods
+        // with the same labels. 0 means none. That is an outside client, unless pods also send
+        // without a tunnel, and so without their identity.
         let sender = match (&from.peer, from.address, pattern.identity) {
             (Some(peer), ..) => group_of(peer, &to),
             (_, Some(it), _) if MESH_PROBES.contains(&it) => Arc::new(End::own_node()),

@@ -1,4 +1,7 @@
 //! The Services and load balancers, by virtual address.
+//!
+//! A switch counts a connection to a Service by address and port. This index gives the record of
+//! connections the Service's name for them.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};

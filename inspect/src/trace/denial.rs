@@ -39,6 +39,7 @@ pub(super) fn of(
         }
         None
     })?;
+    // Only NetworkPolicies have this tier and this key.
     if acl.tier != i64::from(tier::NAMESPACED) || !acl.external_ids.contains_key(keys::POLICY) {
         return None;
     }

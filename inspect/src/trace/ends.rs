@@ -1,5 +1,12 @@
 //! From the names in a request to its packets: one, or one for each pod of a headless Service.
 //!
+//! The controller has only rows. If a receiver needs Kubernetes objects, as a named port does, the
+//! request fails as *unresolved*, and the replica repeats it with the *resolved* receivers.
+//!
+//! A sender that no port has is an outside *client*. Its packet enters from a physical network, or
+//! through a *host*, a node's own network stack. The *holder* of an announced address is the node
+//! that replies for it, and a *note* is a sentence for the user.
+//!
 //! Must not: assume a node or an address without a note that says so.
 
 use std::net::{IpAddr, SocketAddr};
@@ -241,6 +248,7 @@ impl<'a> Ends<'a, '_> {
         subjects.insert(name_of(from));
         match &mut to {
             Named::Port(port) => {
+                // A pod in a namespace with its own router has another port for its host and DNS.
                 *port = directory.port_towards(port, &ips_of(from)).unwrap_or(port);
                 subjects.insert(name_of(port));
                 if whereabouts(&port.kind).is_none() {

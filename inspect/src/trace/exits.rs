@@ -1,4 +1,8 @@
 //! What becomes of a traced packet after the flows have passed it to a host.
+//!
+//! A *host* is a node's own network stack. It refuses the destinations of the setting
+//! `blockedForPods`, except for one port, `Blocked::EXCEPT`. An *egress address* is the source that
+//! an EgressIP gives to packets.
 
 use std::net::IpAddr;
 use std::num::NonZeroU16;

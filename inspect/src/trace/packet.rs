@@ -1,5 +1,5 @@
-//! The packet of a trace: the first one that the sender would send, or the one that a microflow
-//! describes.
+//! The packet of a trace: the first one that the sender would send, or the one that a *microflow*
+//! describes. That is a match with one value for each field, as `ovn-trace` takes it.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

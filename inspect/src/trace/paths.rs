@@ -2,6 +2,10 @@
 //!
 //! A packet that leaves by a port is not always delivered: it may be a reset for the sender, or
 //! reach another tenant's pod with the same address.
+//!
+//! The events form a tree, which branches at each copy of the packet and at each choice, such as
+//! that of an endpoint. A *path* leads from its root to a leaf. It is *open* if the flows do not
+//! show its end. `held` has the addresses that nodes announce, with the objects that own them.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -80,11 +84,11 @@ struct Position<'a> {
     translated: Option<IpAddr>,
     next_hop: NextHop,
     denied_by: Option<&'a Acl>,
-    /// True if a router's policy drops the packet, because its egress address has no candidate.
+    /// True if a router's policy drops the packet, because no node may have its EgressIP's address.
     lacks_holder: bool,
     /// True if a router's policy drops the packet, for that or any other reason.
     has_drop_policy: bool,
-    /// True if the packet reaches the next node on the direct path.
+    /// True if the packet reaches the next node on the direct path, without a tunnel.
     is_direct: bool,
     /// The reply that the controller sends to the sender, if a flow asks for one.
     reply: Option<&'static str>,

@@ -1,4 +1,8 @@
 //! Finds where the packet of a client on a physical network enters weft's network.
+//!
+//! It enters at the node that replies to ARP for the destination. For a port's address, that is the
+//! port's node. For a router's, it is the node with the `external_mac` of the `NAT` row, or else
+//! the router's *holder*: the node on which its gateway port is active.
 
 use std::net::IpAddr;
 
@@ -77,7 +81,7 @@ fn translates(directory: &Directory, router: &LogicalRouter, address: IpAddr) ->
     outside.any(|text| socket_of(text).is_some_and(|it| it.0 == address))
 }
 
-/// Returns the holder of a router according to the watches.
+/// Returns the holder of a router according to the nodes' reports of each other's liveness.
 fn reported_holder(
     directory: &Directory,
     held: &[Held],

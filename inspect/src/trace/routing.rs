@@ -1,4 +1,6 @@
 //! Reads from the flows of a router what they do to a packet: its next hop, and its translations.
+//!
+//! Flows keep the next hop in `reg0` for IPv4, and in `xxreg0` for IPv6.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -1,5 +1,9 @@
 //! Draws a map as SVG. Cards and denied arrows are links, so the keyboard reaches them.
 //!
+//! A *card* is the box of a workload or another end of connections, with a row for each port and
+//! verdict. An arrow stands for *lines*, the recorded connections, from a card to a row. A *lane*
+//! is its straight part through a column of other cards (`layout.rs`).
+//!
 //! Must not: use the attribute `style`, which the page's content security policy forbids.
 
 use std::collections::BTreeSet;

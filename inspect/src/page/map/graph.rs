@@ -1,9 +1,12 @@
 //! From lines to the cards and arrows of a map, of which there are at most [`Roles::cards`] and
 //! [`ARROWS`].
 //!
-//! If there are too many ends, those of other namespaces fold into their namespace. If there are
-//! still too many, those with denials, of the namespace, and with the most neighbours keep their
-//! card, and the others share one.
+//! A *line* counts the recorded connections between two *ends*, such as workloads, to one port and
+//! with one verdict. A *card* is the box of an end.
+//!
+//! If there are too many ends, those of other namespaces *fold* into one card for their namespace.
+//! If there are still too many, those with denials, of the namespace, and with the most neighbours
+//! keep their card, and the others share one.
 //!
 //! If most ends connect to each other, no order lets their arrows run one way. Each end then gets
 //! [two cards](Roles::Apart).

@@ -1,4 +1,5 @@
-//! Places cards in columns, so that arrows run from left to right and seldom cross.
+//! Places *cards*, the boxes of the map of connections, in columns, so that arrows run from left to
+//! right and seldom cross.
 //!
 //! This is Sugiyama's method. An arrow leaves a card on the right, and ends at a row on the left.
 //! In each column that it passes it has a *lane*, which is placed like a thin card, so no arrow
