@@ -13,6 +13,9 @@
 //! events are decoded messages, timers and changes of the desired flows, so a session can be
 //! recorded and replayed.
 //!
+//! A *generation* is the number of the compilation that the desired flows come from. A *ledger*
+//! compares desired and installed entries, and a *layer* is a set of entries that nodes share.
+//!
 //! Invariants:
 //! - At most one bundle is in flight. Later changes are merged by key and sent with the next one.
 //!   The [`record`] of connections has bundles of its own, which follow those of the network.
@@ -175,12 +178,13 @@ pub struct Session {
     wanted: Option<u64>,
     acknowledged: u64,
     phase: Phase,
-    /// Term in which this controller took the node over, if several controllers share the nodes.
+    /// Number that grows with each takeover of the node, if several controllers share the nodes.
     term: Option<u64>,
     /// Idle time after which an echo request is sent.
     probe: Duration,
     next_xid: u32,
     next_bundle: u32,
+    /// Time of the switch's last message.
     heard: Instant,
     echo_asked: bool,
     /// Bytes of answers to the switch's echo requests.
@@ -192,7 +196,8 @@ pub struct Session {
     answered: Instant,
     /// True if another program has changed flows since they were read.
     disturbed: bool,
-    /// True if this connection has had a tap. Before that, entries of taps are leftovers.
+    /// True if this connection has had a *tap*, a temporary flow that copies packets (`taps.rs`).
+    /// Before that, entries of taps are leftovers.
     has_taps: bool,
     turn: Turn,
     start: Start,
@@ -219,6 +224,7 @@ enum Phase {
     Features {
         xid: u32,
     },
+    /// Waits for the switch's map of Geneve options (`session/options.rs`).
     Options {
         xid: u32,
     },
@@ -272,7 +278,7 @@ impl Session {
     /// Handles an event, and returns the actions to execute.
     pub fn handle(&mut self, event: Event, now: Instant) -> Vec<Effect> {
         let mut effects = Vec::new();
-        // A caller that takes no tallies must not make them pile up.
+        // A caller that takes no counts of connections must not make them pile up.
         self.record.tally = None;
         match event {
             Event::Connected => self.connected(now, &mut effects),
@@ -336,8 +342,8 @@ impl Session {
         effects
     }
 
-    /// Returns the news of the record of connections from the last event, if any. The flag is false
-    /// while a requested reading is still to come.
+    /// Returns the new counts of connections from the last event, if any. The flag is false while a
+    /// requested reading is still to come.
     pub(crate) fn take_tally(&mut self) -> Option<(Tally, bool)> {
         Some((self.record.tally.take()?, !self.record.is_requested()))
     }

@@ -18,8 +18,10 @@
 //! If a table is full, the later flows that are new in it count as refused too. Otherwise each
 //! would need a bundle.
 //!
-//! Whole layers come before the single groups and flows. Their messages share one ID, so after
-//! any error in such a bundle the switch is read again, and gets its entries one by one.
+//! A *layer* is a set of flows or groups that many nodes share. A switch that lacks it gets it as a
+//! *whole*, in bytes that are encoded once for all switches. Whole layers come before the single
+//! groups and flows. Their messages share one ID, so after any error in such a bundle the switch is
+//! read again, and gets its entries one by one.
 
 use std::sync::Arc;
 
@@ -35,7 +37,7 @@ use super::{after, group, request};
 /// A bundle in flight.
 #[derive(Debug)]
 pub(super) struct Bundle {
-    /// The generation that it completes.
+    /// The number of the compilation that the switch has after this bundle.
     pub(super) generation: u64,
     /// Transaction ID of the barrier after it.
     pub(super) barrier: u32,
@@ -52,6 +54,7 @@ pub(super) struct Bundle {
     failure: Option<String>,
 }
 
+/// One change of a flow, group or meter in the bundle.
 #[derive(Debug)]
 struct Item {
     /// Transaction ID of its first message.
@@ -120,6 +123,7 @@ pub(super) enum Fault {
     /// A change of single buckets in this group.
     Buckets(Arc<CompiledGroup>),
     Bundle,
+    /// No message of this bundle.
     Stray,
 }
 
@@ -172,6 +176,7 @@ impl Bundle {
             }
             let is_put = |change: &Change<CompiledGroup>| matches!(change, Change::Put { .. });
             let (mut puts, removals): (Vec<_>, Vec<_>) = plan.groups.into_iter().partition(is_put);
+            // A group must exist before another group refers to it.
             puts.sort_by_key(|change| match change {
                 Change::Put { entry, .. } => uses_groups(entry),
                 Change::Remove(_) => false,

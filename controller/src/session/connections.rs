@@ -8,6 +8,9 @@
 //! removed, its translation ends. This is derived from the difference between the switch and the
 //! desired flows, so it also works for removals while no controller was connected.
 //!
+//! The *zone* of a port is its own table of tracked connections. It is *stale* if an earlier port
+//! with the same OpenFlow number may have left connections in it.
+//!
 //! A connection to an address that only later becomes a virtual one would stay untranslated for as
 //! long as its client sends. So a new group ends such connections.
 //!
@@ -59,6 +62,7 @@ struct Ended {
     at: Instant,
     /// Order among flushes that are due.
     order: u64,
+    /// False if the flush will be repeated.
     is_last: bool,
 }
 
@@ -138,6 +142,8 @@ impl Connections {
             };
             self.ending.extend(old.and_then(|old| of_flow(old)));
         }
+        // `begun` has the untranslated connections of new groups. An address that an old group has
+        // served is `known`, and needs no such flush.
         let (mut begun, mut known) = (Vec::new(), FxHashSet::default());
         for change in groups {
             let old = match change {
@@ -157,7 +163,8 @@ impl Connections {
             }
         }
         begun.retain(|it| known.insert(it.clone()));
-        // With more, the switch is new. They would delay the flushes that matter.
+        // A switch with more new groups than this is new itself. Their flushes would delay those
+        // that matter.
         self.ending.extend(begun.into_iter().take(MANY));
         if self.ending.is_empty() && self.ended.is_empty() {
             return;
@@ -188,6 +195,7 @@ impl Connections {
         self.keep(&stays.chain(groups.flat_map(|it| of_group(it))).collect());
     }
 
+    /// Cancels the flushes of translations that the new flows and groups have too.
     fn keep(&mut self, stays: &FxHashSet<CtFlush>) {
         self.ending.retain(|ending| !stays.contains(ending));
         // Cancels flushes for endpoints that are added again, whose new connections are valid.
@@ -302,7 +310,8 @@ fn of_group(group: &CompiledGroup) -> Vec<CtFlush> {
     })
 }
 
-/// Returns the connections to the virtual address of a group that no endpoint has.
+/// Returns the untranslated connections to a group's virtual address: those that expect replies
+/// from that address itself, and not from an endpoint.
 fn untranslated(group: &CompiledGroup) -> Option<CtFlush> {
     let mut connections = group.connections.as_deref()?.clone();
     connections.reply.source = Some(connections.original.destination?);

@@ -1,9 +1,10 @@
 //! Fencing on a switch: of several controllers, only the one with the latest term is master
 //! (OFPT_ROLE_REQUEST, OpenFlow 1.5 §7.3.8).
 //!
-//! A switch refuses a request with an earlier term, and demotes the previous master. So a
-//! controller that was suspended cannot change the switch after another one has taken it over. If
-//! there is only one controller, it does not request a role, and every connection can write.
+//! A *term* is a number that grows with each takeover of the node (`nodes/shares.rs`). A switch
+//! refuses a request with an earlier term, and demotes the previous master. So a controller that
+//! was suspended cannot change the switch after another one has taken it over. If there is only one
+//! controller, it does not request a role, and every connection can write.
 
 use bytes::Bytes;
 use openflow_rs::{ControllerRole, ErrorMessage, Message, Role};

@@ -5,6 +5,9 @@
 //! layer ──────────────────────────▶ the layer's set ───────┴─▶ missing and surplus entries
 //! ```
 //!
+//! A *layer* is a set of flows or groups (*entries*) that many nodes share. In a *read*, a switch
+//! lists all of its entries. Decoding the same ones for each switch would be slow.
+//!
 //! All sessions of a controller share one table, which numbers entries by their contents. An entry
 //! of a layer is decoded for the first switch that lists it. For all others it costs one look-up
 //! and one bit. At the end of a read, the bits are compared with those of the layers, 64 at a time.
@@ -124,8 +127,9 @@ impl<V: Encoded> Seen<V> {
         table.listings.push((place, number));
     }
 
-    /// Removes the visible entries of a layer. Returns the keys of its other entries, or `None` if
-    /// these are all.
+    /// Removes the entries of a layer from those that the read has met, except the hidden ones,
+    /// which the node does not take from this layer. Returns the keys of the layer's other entries,
+    /// or `None` if these are all.
     pub(super) fn take_layer(&mut self, layer: &Layer<V::Key, V>) -> Option<FxHashSet<V::Key>> {
         if self.numbers.is_empty() {
             return None;

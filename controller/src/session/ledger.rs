@@ -6,9 +6,10 @@
 //! installed ┘
 //! ```
 //!
-//! Entries are shared references, so all nodes with the same flow share one copy. Entries of layers
-//! are not even listed for each node (`ledger/layers.rs`). A layer that the switch lacks entirely
-//! is planned as a whole.
+//! Entries are shared references, so all nodes with the same flow share one copy. A *layer* is a
+//! set of entries that many nodes have, and is not even listed for each node (`ledger/layers.rs`).
+//! Keys that a node does not take from a layer are *hidden*, and the others are *visible*. A layer
+//! that the switch lacks entirely is planned as a whole, and everything else key by key.
 //!
 //! Invariants:
 //! - `installed` and `foreign` have no common key.
@@ -116,10 +117,12 @@ where
         self.desire_changed(key);
     }
 
-    /// Sets all layers. Their visible keys differ from each other, and from those of
-    /// [`Ledger::want`].
+    /// Sets all layers. A key may be visible in only one, and then [`Ledger::want`] must not set
+    /// it.
     pub(super) fn want_layers(&mut self, layers: &[Layer<V::Key, V>]) {
         let replaced = self.layers.replace(layers);
+        // The switch still has the entries that left a layer. They are listed as installed, so that
+        // the next plan replaces or removes them.
         let displaced = replaced.displaced.into_iter();
         self.installed.extend(displaced.map(ByKey));
         replaced
@@ -200,11 +203,17 @@ where
     }
 
     /// Returns the layers that the switch lacks entirely, to be sent before the next
-    /// [`Ledger::plan`]. They hide the keys that this plan has. Unless `may_send_whole`, it has all
-    /// their keys.
+    /// [`Ledger::plan`].
     ///
-    /// If the switch does not take all of them, it has to be read again.
+    /// A whole layer only adds entries. So the returned layers hide each key that the switch
+    /// already has or has refused, and the next plan handles these keys one by one.
+    ///
+    /// `may_send_whole` is false after an error in a bundle with whole layers, because such an
+    /// error does not identify its entry. All keys are then planned one by one.
+    ///
+    /// If the switch does not take all returned layers, it has to be read again.
     pub(super) fn plan_layers(&mut self, may_send_whole: bool) -> Vec<Layer<V::Key, V>> {
+        // These entries were read from the switch, and have left their layer since.
         let outdated = self.layers.end_reading();
         self.installed.extend(outdated.into_iter().map(ByKey));
         let held = || self.installed.iter().map(|entry| entry.0.key());
@@ -223,7 +232,7 @@ where
         whole
     }
 
-    /// Ends a bundle.
+    /// Notes that the switch has answered the bundle in flight.
     pub(super) fn landed(&mut self) {
         self.in_flight = 0;
         // After a layer was sent key by key, or has gone, these tables have room for all of it.

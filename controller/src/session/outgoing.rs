@@ -3,8 +3,9 @@
 //! Until then, messages refer to shared flows. So large bundles to many switches at once need the
 //! memory of their flows only once.
 //!
-//! A whole layer is not even encoded again: all switches get the same bytes, because these always
-//! name the bundle [`LAYER_BUNDLE`] and have the transaction ID [`LAYER_XID`].
+//! A *layer* is a set of flows or groups that many nodes share. If it is sent as a whole, it is not
+//! even encoded again: all switches get the same bytes, because these always name the bundle
+//! [`LAYER_BUNDLE`] and have the transaction ID [`LAYER_XID`].
 
 use bytes::Bytes;
 use openflow_rs::internal::append_bundled;
@@ -41,7 +42,8 @@ pub(super) enum WholeLayer {
 }
 
 impl WholeLayer {
-    /// Returns the messages that add the visible entries to a bundle, shard by shard.
+    /// Returns the messages that add the layer's entries to a bundle, except those that are hidden
+    /// for this node. A *shard* is a part of the layer, and caches its encoded messages.
     fn into_messages(self) -> impl Iterator<Item = Bytes> + Send {
         let hidden = match &self {
             WholeLayer::Flows(it) => it.hidden_positions(),

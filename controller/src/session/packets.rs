@@ -5,6 +5,9 @@
 //!   changed flows, the time ────────────────────────▶ Sender ────▶ packet-outs
 //! ```
 //!
+//! The *userdata* of a packet-in are bytes from the flow that has sent it. An *allowance* limits
+//! the packets per second.
+//!
 //! A [`Responder`] handles the packets of one [`Kind`]. A [`Sender`] sends packets on a schedule.
 //! Health checks, probes of the host, announcements, router advertisements, DNS and domain names
 //! are both. Each learns all that it needs from userdata or from flows. A new protocol is a row in
@@ -182,7 +185,8 @@ impl Packets {
         self.standby.observe([&status.port], now);
     }
 
-    /// Handles the end of a false alarm about this node, on the nodes with these watch ports.
+    /// Announces the addresses of routers again, because other gateways had taken this node for
+    /// dead. `ports` are the ports on which this node runs BFD with them.
     pub(super) fn reclaim(&mut self, ports: &BTreeSet<u16>, now: Instant) {
         for port in ports {
             self.announcements.reclaim(*port, now);
@@ -195,7 +199,8 @@ impl Packets {
         self.deadline = self.senders().filter_map(|it| it.deadline()).min();
     }
 
-    /// Notes whether the node should have a meter.
+    /// Notes whether the node should have a meter. The allowance of logs follows the meters for
+    /// ACLs.
     pub(super) fn meter_changed(&mut self, id: u32, is_wanted: bool) {
         let Some(rate) = meter::rate_of_reports(id) else {
             return;

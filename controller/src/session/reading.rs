@@ -1,6 +1,10 @@
 //! Reads the flows, groups and meters of a switch. Each part of a reply is processed at once, so
 //! that no reply is kept as a whole.
 //!
+//! Each entry goes to a *ledger*, which compares it with the desired one. A wrong or undesired
+//! entry is *stale*. An entry that nodes share (in a *layer*) is *known* once a switch has listed
+//! it, and is then recognized without decoding (`session/known.rs`).
+//!
 //! If a part cannot be decoded, for example because another program has added a flow with an
 //! unknown action, single flows can no longer be deleted by key. Then the next bundle deletes
 //! everything first. The same happens if the switch has so many other entries that their keys would
@@ -40,14 +44,15 @@ pub(super) struct Reading {
     stale: usize,
     /// Bytes that are needed to delete the stale entries one by one.
     stale_bytes: usize,
-    /// The flows of addresses that ports have resolved. No ledger has them.
+    /// The flows of addresses that ports have resolved by DNS. No ledger has them, because
+    /// `session/packets/domain_names.rs` writes them.
     pub(super) addresses: Vec<AddressFlow>,
     address_bytes: usize,
     /// True if a part could not be decoded, or the switch has too many stale entries.
     pub(super) is_broken: bool,
-    /// True if flows and meters of taps are not stale.
+    /// True if the temporary flows and meters that copy packets (`taps.rs`) are not stale.
     pub(super) ignores_taps: bool,
-    /// True if the entries of the record of connections are not stale.
+    /// True if the flows that count connections (`session/record.rs`) are not stale.
     pub(super) ignores_entries: bool,
 }
 

@@ -1,5 +1,9 @@
-//! Keeps a node's record of connections: turns the switch's reports into entries, and reads their
-//! counters. [`entries`] decides which entries there are, and this file when messages are sent.
+//! Keeps a node's *record*: the counts of its connections.
+//!
+//! An *entry* is a flow that counts similar connections. A first packet without an entry comes to
+//! the controller as a *report*, and gets one. A *reading* fetches the entries' counters, and a
+//! *tally* passes new counts to the main loop. [`entries`] decides which entries there are, and
+//! this file when messages are sent.
 //!
 //! ```text
 //!   reports ─▶ each second: a tally, and a bundle with new entries
@@ -43,7 +47,7 @@ pub(super) struct Record {
     began: Option<Instant>,
     entries: Entries,
     exchange: Option<Exchange>,
-    /// Reports that the session accepts.
+    /// Limits the reports that the session accepts.
     allowance: Allowance,
     misses: Misses,
     /// Time of the next tally and bundle. `None` if there is nothing for them.
@@ -60,7 +64,7 @@ pub(super) struct Record {
     must_clear: bool,
     /// True if the next reading was requested.
     is_requested: bool,
-    /// The news of the current event.
+    /// The new counts from the current event.
     pub(super) tally: Option<Tally>,
 }
 
@@ -108,7 +112,7 @@ impl Record {
         self.began.is_some()
     }
 
-    /// Notes whether the node should have a meter.
+    /// Switches the record on or off, if `id` is the meter of reports.
     pub(super) fn meter_changed(&mut self, id: u32, is_wanted: bool, now: Instant) {
         if Some(id) == Kind::Connection.meter() && is_wanted != self.is_on() {
             *self = Record {
@@ -327,7 +331,7 @@ fn reading() -> Option<Bytes> {
     Some([entries, meter, request::barrier(XID)].concat().into())
 }
 
-/// Transaction ID of all exchanges, beside that of layers.
+/// Transaction ID of all exchanges, close to `LAYER_XID` in `session/outgoing.rs`.
 const XID: u32 = u32::MAX - 2;
 /// ID of their bundles. Each is sent in one piece, so it is never open together with another one.
 const BUNDLE: u32 = u32::MAX;

@@ -1,4 +1,8 @@
 //! Plans a session's next bundle from its ledgers, and applies the result of the last one to them.
+//!
+//! A *ledger* compares the desired flows, groups or meters with the installed ones. A *layer* is a
+//! set of them that nodes share. A *generation* is the number of a compilation. A *stale zone* may
+//! have tracked connections of an earlier port, and is flushed before the bundle.
 
 use std::time::Instant;
 
@@ -72,6 +76,7 @@ impl Session {
         }
     }
 
+    /// Applies the result of a bundle, once the switch has answered its barrier.
     pub(super) fn landed(&mut self, bundle: Bundle, effects: &mut Vec<Effect>) {
         match bundle.outcome() {
             bundle::Outcome::Committed => {
@@ -84,6 +89,7 @@ impl Session {
                 }
                 self.took_meters(&bundle);
                 if self.start == Start::Blank {
+                    // The bundle has also deleted the flows of resolved domain names.
                     self.packets.domain_names.listed(Vec::new(), self.heard);
                 }
                 self.start = Start::Known;
@@ -110,6 +116,8 @@ impl Session {
                 self.took_meters(&bundle);
             }
             bundle::Outcome::Unknown => {
+                // An error in a whole layer does not identify its entry. So the switch is read
+                // again, and then gets its entries one by one.
                 self.sends_whole_layers = false;
                 self.phase = Phase::Unread;
                 return;

@@ -2,8 +2,8 @@
 //! at regular intervals.
 //!
 //! A read costs time and memory in proportion to the switch's flows. So a controller's sessions
-//! take turns: a session states its [`Need`], and reads once a delivery grants the turn. While it
-//! waits for a later read than the first, it keeps sending changes.
+//! take turns: a session states its [`Need`], and reads once its task grants the turn
+//! (`node/turns.rs`). While it waits for a later read than the first, it keeps sending changes.
 
 use std::time::{Duration, Instant};
 
@@ -41,6 +41,7 @@ impl Session {
     /// Returns why the session waits for a turn. `None` if it does not.
     pub(crate) fn need(&self) -> Option<Need> {
         match (self.turn, &self.phase) {
+            // The conntrack zone of a new port is stale until its first flows are sent.
             (Turn::Awaited, Phase::Unread) if self.connections.has_stale_zones() => {
                 Some(Need::Ports)
             }

@@ -1,5 +1,8 @@
 //! The layers of a ledger, and which of their entries the switch has.
 //!
+//! A *layer* is a set of flows or groups (*entries*) that many nodes share. Its *hidden* keys are
+//! those that this node does not take from it. A *read* lists all entries of the switch.
+//!
 //! A layer is held by reference, in its latest version. Only the keys that the switch lacks in that
 //! version are listed, so a node that is up to date needs no memory for the entries of its layers.
 //!
@@ -189,6 +192,7 @@ impl<K: Clone + Ord + Hash, V> Layers<K, V> {
 }
 
 impl<K: Clone + Ord + Hash, V> Tracked<K, V> {
+    /// Returns whether the switch has the layer's entry of this key, if the layer has one.
     fn may_have(&self, key: &K) -> bool {
         self.missing.as_ref().is_some_and(|it| !it.contains(key))
     }
@@ -210,6 +214,7 @@ impl<K: Clone + Ord + Hash, V> Tracked<K, V> {
         self
     }
 
+    /// Drops a layer that the node no longer has.
     fn leave(self, replaced: &mut Replaced<K, V>) {
         for (key, entry) in self.layer.entries.iter() {
             if self.may_have(key) {

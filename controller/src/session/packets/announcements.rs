@@ -1,6 +1,10 @@
 //! Announces addresses by gratuitous ARP and unsolicited neighbour advertisements. Each is sent
 //! several times, since some may be lost.
 //!
+//! A *held* address has an ordered list of nodes, its *candidates*. The first live one is the
+//! *holder* and answers for it, and the others are *standbys*. A *watch* is a port that is live
+//! while another candidate answers BFD. In a *false alarm*, a standby takes the holder for dead.
+//!
 //! | address | first packet | pauses, in seconds |
 //! | --- | --- | --- |
 //! | of a port on a physical network | when the switch has its flow | 1, 2, 4, 8 |
@@ -17,9 +21,9 @@
 //! they are never passed on.
 //!
 //! The switch drops the announcement of a held address unless it is the holder. Only the first ones
-//! after a change are passed on to the holder, so that it takes its clients back after a false
-//! alarm, of which it knows nothing. A switch reports a watch before its groups follow it, so the
-//! very first one may still go to the dead holder.
+//! after a change are passed on: the holder then sends them. So it takes its clients back after a
+//! false alarm, of which it knows nothing. A switch reports a watch before its groups follow it, so
+//! the very first one may still go to the dead holder.
 
 mod rival;
 
@@ -48,10 +52,12 @@ struct Pending {
     address: Address,
     /// `None` until the switch has the flow.
     due: Option<Instant>,
+    /// Number of announcements in the current series.
     sent: usize,
     /// True if a watch has caused the current series.
     is_after_change: bool,
-    /// Time of the next search for a rival. `None` if this node sends none.
+    /// Time of the next search for a *rival*, another machine with the address. `None` if this node
+    /// sends none.
     search: Option<Instant>,
     rival: Option<Rival>,
 }

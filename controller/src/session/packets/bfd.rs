@@ -1,4 +1,7 @@
 //! Converts the BFD packets between the switch and IPv6 next hops.
+//!
+//! Open vSwitch speaks BFD only over IPv4, and no action changes the family of a packet. So the
+//! controller does, with the addresses and actions in the packet-in's userdata.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +11,7 @@ use weft_untrusted::Allowance;
 
 use super::{Effect, Responder, packet_out};
 
-/// It has an allowance of its own, so that a flood of other packets ends no session.
+/// The relay, with a rate limit of its own, so that a flood of other packets ends no BFD session.
 #[derive(Debug)]
 pub(super) struct Bfd(Allowance);
 

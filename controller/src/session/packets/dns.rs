@@ -1,8 +1,8 @@
 //! Replies to the DNS queries that the switch has paused, or resumes them. The node's flows list
 //! the records.
 //!
-//! While a flow needs it, the session renews its [`Attendance`]. Without that, the switch pauses no
-//! query.
+//! The switch pauses queries only while it has the [`Attendance`] flow, which expires unless the
+//! session renews it. So without a controller, queries go straight to their server.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -20,7 +20,7 @@ pub(in crate::session) struct Dns {
     records: BTreeMap<Name, DnsRecord>,
     /// The names of the flows with a record.
     names: BTreeMap<EncodedKey, Name>,
-    /// The flows that decide about queries.
+    /// The flows that need the attendance. It is renewed only while there is one.
     deciding: BTreeSet<EncodedKey>,
     /// Time of the next renewal. `None` while there are none.
     due: Option<Instant>,
@@ -29,7 +29,7 @@ pub(in crate::session) struct Dns {
     queries: Allowance,
 }
 
-/// The key of a switch, and a name on it.
+/// The number of a logical switch in flows, and a name on it.
 type Name = (u128, String);
 
 impl Dns {

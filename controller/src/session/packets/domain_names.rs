@@ -5,6 +5,8 @@
 //!   denied first packet ──▶ held ───────────────────────────┴─▶ resumed after the flows, or denied
 //! ```
 //!
+//! An address is *open* once the switch has flows that let the port's ACLs match it.
+//!
 //! The pod gets each answer at once, so its first packet may be faster than the flows. The switch
 //! then pauses that packet, and it waits here. A switch executes messages in order, so a packet can
 //! resume right behind its flows.
@@ -56,13 +58,14 @@ struct Port {
     streams: DnsStreams,
     /// In the order of their deadlines.
     held: VecDeque<Held>,
-    /// The latest answers that the record of connections has not got yet, the oldest first.
+    /// The latest answers that were not yet taken for naming counted connections (`record.rs`), the
+    /// oldest first.
     resolved: VecDeque<Resolved>,
-    /// Bytes of copied packets that are parsed.
+    /// Limits the bytes of copied DNS packets that are parsed.
     copies: Allowance,
-    /// Number of paused packets that are accepted.
+    /// Limits the paused packets that are accepted.
     pauses: Allowance,
-    /// Writes without a pause after them.
+    /// Limits the writes of flows that need no pause after them.
     prompt_writes: Allowance,
     /// The end of the pause after the last write.
     next_write: Option<Instant>,
@@ -133,6 +136,8 @@ impl DomainNames {
         Some(())
     }
 
+    /// Resumes a paused packet if its address is open. Otherwise keeps it until the DNS answer
+    /// comes, or denies it if there is no room.
     fn hold(&mut self, paused: &PacketIn2, now: Instant, effects: &mut Vec<Effect>) -> Option<()> {
         let packet = HeldPacket::of(paused)?;
         let port = self.ports.get_mut(&packet.port)?;
@@ -328,7 +333,7 @@ const HOLD: Duration = Duration::from_millis(500);
 const HELD_BYTES: usize = 128 << 10;
 /// Most bytes of copies that are parsed for one port in a second.
 const COPIED_BYTES: usize = 1 << 20;
-/// Most answers of one port that wait for the next tally, and most addresses in them.
+/// Most answers of one port that wait to be taken, and most addresses in them.
 const RESOLVED_ANSWERS: usize = 64;
 const RESOLVED_ADDRESSES: usize = 512;
 /// Most paused packets of one port in a second: the rate of its meter, and the burst.

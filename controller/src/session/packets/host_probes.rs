@@ -6,7 +6,9 @@
 //!                          └── at once, with a ping ──────────┘           └─▶ MISSES in a row: the host does not answer
 //! ```
 //!
-//! `compiler/src/punts/host_probe.rs` has the flows and the packets.
+//! The *host* is the node's own network stack. A probe is a packet to a node port, which the host
+//! must translate and forward back to the switch. The session then sends an answer, which the host
+//! must route back too. `compiler/src/punts/host_probe.rs` has the flows and the packets.
 //!
 //! Invariants: a busy controller or switch is not a silent host. A probe counts as missed only if
 //! the switch has returned its copy, which takes the same path as the answer. Misses are counted
@@ -52,6 +54,7 @@ struct Target {
 
 #[derive(Debug)]
 struct Pending {
+    /// The node port that the probe was sent to, which identifies it.
     port: u16,
     sent: Instant,
     /// True once the switch has returned its copy.
@@ -155,7 +158,7 @@ impl Responder for HostProbes {
         match sighting {
             Sighting::Sent(port) if port == pending.port && !pending.is_executed => {
                 pending.is_executed = true;
-                // Both may have waited in a queue.
+                // The timeout restarts, because the probe and its copy may have waited in a queue.
                 target.next = Some(now + self.timeout);
             }
             Sighting::Forwarded(port)

@@ -1,5 +1,8 @@
-//! Flushes the connections of an egress address on a *standby*: a candidate that sees a preferred
-//! one alive.
+//! Flushes the tracked connections of an egress address on a node that does not hold it.
+//!
+//! An *egress address* replaces the source of pods' packets to the outside. It has an ordered list
+//! of nodes, its *candidates*. The first live one is the *holder*, and translates the packets. A
+//! *standby* is a candidate that sees a preferred one alive, by a *watch*: a port that runs BFD.
 //!
 //! A node that has held the address would keep these entries for days, because the connections end
 //! elsewhere. At its next takeover, another pod may have the source port of such an entry. That
@@ -84,6 +87,7 @@ impl Standby {
         }
     }
 
+    /// Returns the addresses for which this node is a standby now.
     fn held_elsewhere(&self) -> BTreeSet<IpAddr> {
         let defers = |held: &&HeldAddress| held.preferred.iter().any(|it| self.live.contains(it));
         let all = self.deferring.values().filter(defers);

@@ -1,4 +1,7 @@
 //! Collects the parents that announce the addresses of virtual ports, for the main loop.
+//!
+//! A *virtual port* is an address that moves between other ports, its *parents*, as with VRRP. The
+//! switch reports an announcement by a packet-in that names both ports.
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,9 @@
 //! The entries of one node's record: which of them a report creates, and what each has counted.
 //!
+//! The *record* counts connections. An *entry* is a flow that counts those of one *pattern*:
+//! addresses, protocol and port number, at one switch port and *point* (delivered, load-balanced or
+//! denied). A *report* is a first packet that matched no entry. A *reading* fetches the counters.
+//!
 //! ```text
 //!   report ─▶ Pending ──bundle──▶ Sent ──commit──▶ Installed ──idle, old, or its port left──▶ Expired
 //!             counts reports      counts reports   counts in the switch                       is deleted
@@ -34,12 +38,13 @@ struct Entry {
     reports: u32,
     /// The switch's counter at the last reading.
     counter: u64,
-    /// Connections that no tally has had yet.
+    /// Connections that `take_counts` has not returned yet.
     rise: u64,
     /// Time of the last connection.
     last: Instant,
     /// Number of bundles that have left the pending entry out.
     waits: u8,
+    /// True from when the entry is found on the switch until the next `take_counts`.
     is_inherited: bool,
     /// True if the reading in progress has listed it.
     is_listed: bool,
@@ -260,7 +265,7 @@ impl Entries {
 
     fn remove(&mut self, now: Instant, is_it: impl FnMut(&Pattern, &mut Entry) -> bool) {
         for (pattern, mut entry) in self.all.extract_if(.., is_it) {
-            // Tallies pause only while the switch is not ready, or does not answer.
+            // Counts pile up only while the switch is not ready, or does not answer.
             if self.removed.len() < ENTRIES_MAX {
                 self.removed.extend(entry.take_count(&pattern, now));
             }
@@ -334,7 +339,8 @@ impl Fold {
     /// Returns the number of members that stay exact.
     fn limit(self, exact: &Pattern) -> usize {
         match (self, exact.identity) {
-            // Pods on the direct path have no identity either, and lose their names in this fold.
+            // An identity stands for the pods with the sender's labels, and 0 means none. Pods that
+            // send without a tunnel have none either, and lose their names in this fold.
             (Fold::Sources, Some(0)) => ANONYMOUS_MAX,
             _ => MEMBERS_MAX,
         }

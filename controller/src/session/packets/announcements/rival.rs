@@ -1,5 +1,5 @@
-//! A *rival* is another machine that has claimed a held address. It also answers the requests of
-//! clients, and no announcement prevents that. So `weft status` names it.
+//! A *rival* is another machine that has claimed an address that weft announces. It also answers
+//! the requests of clients, and no announcement prevents that. So `weft status` names it.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ pub(super) struct Rival {
 
 impl Rival {
     pub(super) fn report(address: IpAddr, mac: Mac, now: Instant) -> Rival {
-        // Only the replicas of the address's candidates see the other machine.
+        // Only the replicas with a node that may announce the address see the other machine.
         let report = LastingProblems::local(format_args!("Address {address}"));
         report.set([format!(
             "the machine with the MAC {mac} has it too, and may get its clients; remove the address there"

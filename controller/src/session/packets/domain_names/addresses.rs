@@ -18,6 +18,8 @@ use crate::session::packets::SECOND;
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Addresses {
+    /// For each allowed name or wildcard, its *clauses*: the parts of the ACLs' conjunctive matches
+    /// that its addresses satisfy.
     rules: BTreeMap<Pattern, BTreeSet<Clause>>,
     known: BTreeMap<IpAddr, Known>,
     /// The known addresses by the time of their last answer.
