@@ -54,7 +54,8 @@ pub(crate) struct Shared {
 /// Reports of a node's tasks to the main loop.
 #[derive(Debug)]
 pub(crate) enum Report {
-    /// Facts without claims, and the changes of the claims.
+    /// The state of the node's Open vSwitch, and the changes of its *claims*: the interfaces that
+    /// name a logical switch port. The facts themselves list no claims.
     Facts(Arc<Facts>, ClaimChanges),
     OvsdbConnected(bool),
     /// Why the node's database cannot be reached. Empty once it can.
@@ -66,22 +67,24 @@ pub(crate) enum Report {
     /// The networks for which the host passes ARP and neighbour discovery to the switch. Sent
     /// before the facts of the same rows.
     Uplinks(Option<Uplinks>),
-    /// For each gateway that the switch watches: whether it is alive.
+    /// For each gateway node or next hop that the switch watches by BFD: whether it is alive.
     Verdicts(BTreeMap<NodeName, bool>),
     /// The switch had taken this gateway for dead, and sees it again.
     Recovered(NodeName),
     /// What the node's database shows about encryption. Sent before the facts of the same rows.
     Readiness(Readiness),
-    /// The node's offer to a cloud management system. Sent before the facts of the same rows,
-    /// and only for the southbound view.
+    /// The node's physical networks and options. Sent before the facts of the same rows, and only
+    /// if `reports_offers` is set.
     Offer(Offer),
     /// What the encrypted probes of other nodes have shown.
     Hearing(Hearing),
+    /// The OpenFlow session came up or went down.
     Link(Link),
     /// The switch answers, and waits for its first read. Sent once until the link is up.
     Queued,
     /// The switch is connected, but has not answered for this time. `None` once it does.
     Silent(Option<Duration>),
+    /// The switch has the flows of all compilations up to this number.
     Acknowledged(u64),
     /// All flows and groups that the switch refuses. Sent before the acknowledgement of the others.
     Refused(Vec<Refusal>),
@@ -93,7 +96,7 @@ pub(crate) enum Report {
     Host(HostStatus),
     /// The counters of the switch, every few probe intervals.
     Counters(Counters, DroppedRequests),
-    /// News of the record of connections, and the queries that have waited for it.
+    /// New counts of connections (`record.rs`), and the queries that have waited for them.
     Record(Tally, Readers),
     /// The names that pods have resolved. Sent before the counts of their connections.
     Resolved(Vec<Resolved>),
@@ -138,6 +141,7 @@ pub(crate) struct NodeTasks {
     pub(crate) flows: Arc<Mailbox<Delivery>>,
     pub(crate) instructions: Arc<Mailbox<Instructions>>,
     pub(crate) traffic: Arc<Mailbox<TrafficRequests>>,
+    /// Requests of commands that examine the switch (`taps.rs`).
     pub(crate) orders: Arc<Mailbox<Orders>>,
     readers: Arc<Mailbox<Readers>>,
     pub(crate) tls: Option<TlsClient>,
@@ -152,7 +156,7 @@ pub(crate) struct NodeTasks {
 }
 
 impl NodeTasks {
-    /// Starts both tasks. For a node that another controller keeps, starts only the OVSDB task.
+    /// Starts both tasks. For a node that another controller owns, starts only the OVSDB task.
     pub(crate) fn start(
         node: &NodeName,
         incarnation: u64,

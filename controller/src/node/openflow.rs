@@ -1,4 +1,11 @@
 //! The OpenFlow task of a node: connects to the switch, and runs a [`Session`].
+//!
+//! The main loop sends *deliveries*: changes of the desired flows, with the number of their
+//! compilation, the *generation*. The task reports which generation the switch has acknowledged.
+//! The connection also serves counters (`counters.rs`), the *orders* of commands that examine the
+//! switch (`taps.rs`), and the *record*, which counts connections (`session/record.rs`).
+//!
+//! A session reads all flows of its switch only in its *turn* (`node/turns.rs`).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -37,7 +44,7 @@ pub(super) struct Task {
     /// other programs.
     bridge: Option<String>,
     session: Session,
-    /// The session's time.
+    /// The session's time. It leaves out delays of this process, so that they cause no timeout.
     clock: PeerClock,
     probe: Duration,
     mailbox: Arc<Mailbox<Delivery>>,
@@ -57,13 +64,13 @@ pub(super) struct Task {
     /// time gets many.
     bundles: Allowance,
     track: Option<Track>,
-    /// The layers of the last recorded delivery.
+    /// The layers (flows that nodes share) of the last delivery that was written to `track`.
     recorded_layers: Arc<NodeLayers>,
     began: Instant,
     traffic: Arc<Mailbox<TrafficRequests>>,
     orders: Arc<Mailbox<Orders>>,
     readers: Arc<Mailbox<Readers>>,
-    /// The readers that wait for the session's next reading of the record.
+    /// The queries that wait until the session has read the record's counters again.
     waiting: Readers,
     shared: Shared,
     /// The latest generation that the session has received.
@@ -270,7 +277,8 @@ impl Task {
                 .store(self.session.attends(), Ordering::Relaxed);
             verdict = tokio::select! {
                 () = self.reporter.cancel.cancelled(), if self.session.attends() => {
-                    // A recording has no event for this, so it ends here.
+                    // The task is ending, so the switch must stop pausing DNS queries for it. A
+                    // recording has no event for this, so it ends here.
                     self.track = None;
                     queue.extend(self.session.leave().map(Outgoing::from));
                     Verdict::Continue
@@ -584,7 +592,8 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 const GRACE: Duration = Duration::from_secs(2);
 /// Number of log lines about acknowledged bundles in a minute.
 const BUNDLE_LINES: usize = 1_000;
-/// Time for a switch to update its cached flows. Until then, it still sends queries.
+/// Time for a switch to update its cached flows after the session has withdrawn from DNS
+/// (`session/packets/dns.rs`). Until then, it still sends DNS queries.
 const LINGER: Duration = Duration::from_secs(1);
 const QUEUE_MAX: usize = 1024;
 /// Length of the queue to the switch from which answers to packet-ins are dropped.

@@ -1,4 +1,11 @@
 //! The OVSDB task of a node: monitors its database, and executes the transactions of a [`Chassis`].
+//!
+//! The main loop sends instructions, such as *answers*: the addresses, gateways and MTU to write to
+//! interfaces. The task reports *facts*, such as the bridge and the tunnel address, and *claims*:
+//! the interfaces that name a logical switch port.
+//!
+//! A *watch* is a port on which the switch runs BFD with a gateway node or a router's next hop. Its
+//! *verdict* is true while that peer is alive (`chassis/watch.rs`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,13 +41,14 @@ pub(super) struct Task {
     track: Option<Track>,
     /// First line of the recording, until it is written.
     began: Option<recording::OvsdbEvent>,
-    /// The last reports of each kind. `None` before the first, which replaces that of an earlier
-    /// task.
+    /// This field and the next three have the last report of their kind. `None` before the first,
+    /// which replaces that of an earlier task.
     uplinks: Option<Option<Uplinks>>,
     verdicts: Option<BTreeMap<NodeName, bool>>,
     readiness: Option<Readiness>,
     offer: Option<Offer>,
-    /// True if the task sends [`Report::Offer`].
+    /// True if the task sends [`Report::Offer`]: the node's physical networks and options. Only the
+    /// southbound view and a controller that runs alone need them.
     pub(super) reports_offers: bool,
 }
 
@@ -143,11 +151,14 @@ impl Task {
                 instructions = self.instructions.take() => {
                     let answers = (!instructions.answers.is_empty())
                         .then(|| Event::Answers(instructions.answers.into_iter().collect()));
+                    // Nothing is written to a node until its identity is confirmed
+                    // (`cluster/identity.rs`).
                     let is_trusted = instructions.is_trusted.map(Event::Believed);
                     let localnets = instructions.localnets.map(Event::Localnets);
                     let mirrors = self.set_mirrors(instructions.mirrors).await;
                     let watches = self.set_watches(instructions.watches).await;
                     let step = self.set_step(instructions.step).await;
+                    // The three setters return the same `Tick`, which applies all that is set.
                     let all = [step, localnets, answers, is_trusted, watches.or(mirrors)];
                     all.into_iter().flatten().collect()
                 }
@@ -196,6 +207,7 @@ impl Task {
         let connections = self.chassis.connections();
         let has_rows = matches!(event, Event::Database(Snapshot(_) | Changes(_)));
         let (effects, claims) = self.chassis.handle_incrementally(event, now);
+        // These reports depend only on rows, and precede the facts of the same rows.
         if has_rows {
             self.report_holders().await;
             let readiness = self.chassis.readiness();
@@ -261,6 +273,9 @@ impl Task {
     }
 
     /// Reports the uplinks and the verdicts of watches, if they have changed.
+    ///
+    /// Both help to find the *holder* of an address: the gateway that answers for it. *Uplinks* are
+    /// the networks for which the host passes ARP and neighbour discovery to the switch.
     async fn report_holders(&mut self) {
         let uplinks = self.chassis.uplinks().cloned();
         if self.uplinks.as_ref() != Some(&uplinks) {

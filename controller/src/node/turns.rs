@@ -1,5 +1,9 @@
 //! Decides which sessions may read their switches, and fill them afterwards.
 //!
+//! Reading all flows of a switch costs time and memory. So a session first waits for one of a few
+//! *places*, and its *turn* is the time for which it holds that place. The regular read is called
+//! an *audit*.
+//!
 //! | need | at a time | a turn ends |
 //! | --- | --- | --- |
 //! | new ports wait | 4, and any place of the next row | when the switch has its flows |
