@@ -5,6 +5,10 @@
 //!                                        ▲─────deleted chassis────┘
 //! ```
 //!
+//! weft itself needs no southbound database. The view exists for clients that expect OVN's. *News*
+//! are the changes that the main loop has left for it. *Notes* are the `external_ids` that clients
+//! write into its rows (`southbound/notes.rs`).
+//!
 //! The view has a task of its own, and the main loop never waits for it. The database has the only
 //! copy of the rows: the task reads those that may have changed, and writes the differences.
 //!

@@ -1,4 +1,7 @@
-//! Collects the news for the view in the main loop.
+//! Collects in the main loop the *news*: changes for the southbound view (`southbound.rs`).
+//!
+//! A *binding* is the node of a port. A *key* is the number of a switch, router or port in flows.
+//! The *holder* of a router is the node that serves its gateway port now.
 //!
 //! Invariant: rows and bindings arrive together with the keys of their compilation.
 
@@ -130,7 +133,10 @@ impl Feed {
     }
 
     /// Sends the changes of nodes and of the progress. `touched` are the nodes that have reported,
-    /// come or gone. The start lasts while `awaits_holders` returns true.
+    /// come or gone.
+    ///
+    /// The view writes nothing before its first `Global`. That is sent once the cluster has started
+    /// and `awaits_holders` returns false: no node that may be a holder is still pending.
     pub(crate) fn publish(
         &mut self,
         cluster: &Cluster,

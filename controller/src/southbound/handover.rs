@@ -17,7 +17,8 @@ use weft_schema::internal::southbound::PortBinding;
 pub(super) struct Handovers(HashMap<Arc<str>, Uuid>);
 
 impl Handovers {
-    /// Corrects the next state of a row. Returns whether another state has to follow at once.
+    /// Keeps the source in `chassis` of a port's next row, if Neutron would miss the change.
+    /// Returns whether another state has to follow at once.
     pub(super) fn delay(&mut self, name: &Arc<str>, row: Option<&mut PortBinding>) -> bool {
         let source = self.0.remove(name);
         let Some((row, chassis)) = row.and_then(|row| row.chassis.map(|it| (row, it))) else {

@@ -1,4 +1,4 @@
-//! The changes that the main loop has left for the view.
+//! The changes that the main loop has left for the southbound view (`southbound.rs`).
 //!
 //! Invariant: a later change replaces an earlier one of the same key. `None` stands for a removal.
 
@@ -23,9 +23,12 @@ pub(super) struct News {
     pub(super) bindings: BTreeMap<Arc<str>, Option<NodeName>>,
     /// The same for the targets of migrations.
     pub(super) targets: BTreeMap<Arc<str>, Option<NodeName>>,
+    /// For each virtual port, the port that has its address now.
     pub(super) virtual_parents: ParentChanges,
+    /// The compiler's numbers of switches, routers and ports, and the nodes of routers and external
+    /// ports.
     pub(super) assignments: Assignments,
-    /// Nodes that hold routers with a gateway port.
+    /// For each router with a gateway port, the node that serves this port now.
     pub(super) holders: BTreeMap<Uuid, Option<NodeName>>,
     /// `up` of switch ports.
     pub(super) up: BTreeMap<Uuid, bool>,
@@ -37,7 +40,9 @@ pub(super) struct News {
 /// A node that has a chassis.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Node {
+    /// Its `system-id`, its tunnel address, and whether it is connected.
     pub(super) presence: Presence,
+    /// Its physical networks and options.
     pub(super) offer: Offer,
     /// The last `nb_cfg` that it has acknowledged.
     pub(super) progress: Option<Stamp>,

@@ -1,4 +1,4 @@
-//! Keeps what clients write into the view, for the next controller.
+//! Keeps what clients write into the southbound view (`southbound.rs`), for the next controller.
 //!
 //! The *notes* of a row are its `external_ids`. Neutron's metadata agent registers there. Their
 //! copy is JSON in `NB_Global.external_ids`, under the key `weft-notes:UUID`.

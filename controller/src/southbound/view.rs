@@ -1,4 +1,5 @@
-//! The state of the view: takes news, and returns the rows that may have changed.
+//! The state of the southbound view: takes the controller's changes (*news*), and returns the rows
+//! of `OVN_Southbound` that may have changed.
 //!
 //! The UUIDs of chassis and ports follow from their names. So two objects with one name compete for
 //! one row, and never violate an index.
@@ -37,16 +38,20 @@ pub(super) struct View {
     datapath_keys: HashMap<Uuid, u32>,
     /// Routers with `options:chassis`.
     pinned: HashSet<Uuid>,
+    /// Nodes of routers that are on one node alone, and the preferred nodes of external ports.
     residences: HashMap<Uuid, NodeName>,
+    /// For each router with a gateway port, the node that serves this port now.
     holders: HashMap<Uuid, NodeName>,
     ports: HashMap<Uuid, Port>,
-    /// Keys by port and datapath. By mistake, several datapaths may list a port.
+    /// Tunnel keys by port and datapath. By mistake, several datapaths may list a port.
     port_keys: BTreeMap<(Uuid, Uuid), u32>,
+    /// The ports that compete for each `Port_Binding`, by its name. The first one has it.
     names: BTreeSet<(Arc<str>, Role, Uuid)>,
     bindings: HashMap<Arc<str>, NodeName>,
     /// The nodes that ports migrate to.
     targets: HashMap<Arc<str>, NodeName>,
     virtual_parents: HashMap<Arc<str>, Arc<str>>,
+    /// Delays the change of `chassis` after a migration (`southbound/handover.rs`).
     handovers: Handovers,
     up: HashSet<Uuid>,
     /// The dependencies of each `Port_Binding`, by its name.
