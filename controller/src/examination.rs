@@ -1,5 +1,10 @@
 //! One node's part of an examination. It runs in the task of the query.
 //!
+//! An *examination* is a query that asks the switches themselves, such as `weft doctor`, and a
+//! *visit* is one node's part. It sends *orders* over the node's OpenFlow connection, often for a
+//! *tap*: temporary flows that copy packets (`taps.rs`). A capture or a probe spans several queries
+//! with one ID, in *steps* that open, poll and close the tap.
+//!
 //! ```text
 //!  main loop ─Visit─▶ Inspector::ask ─Order─▶ the node's OpenFlow task ─Outcome─▶ Examined
 //! ```
@@ -42,6 +47,7 @@ pub(crate) struct Visit {
 
 #[derive(Debug)]
 pub(crate) enum Job {
+    /// Compares the switch's flows and groups with the compiled ones.
     Compare(Compiled),
     /// Catches dropped packets for this many seconds.
     Sample(u16, Vec<Flow>),
@@ -218,8 +224,8 @@ impl Switch {
         Ok(())
     }
 
-    /// Two orders, because Open vSwitch accepts a flow with a meter that it has refused, and then
-    /// copies without a limit.
+    /// Installs a tap. It takes two orders, because Open vSwitch accepts a flow with a meter that
+    /// it has refused, and then copies without a limit.
     async fn open(
         &self,
         id: u64,

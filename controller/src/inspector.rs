@@ -1,5 +1,9 @@
 //! Queries to a running controller.
 //!
+//! The main loop replies with its *facts*, and the caller then waits for the switches itself. A
+//! *sign of life* is a switch's reply to a request for counters. A *reading* fetches its counts of
+//! connections, and a *visit* examines it (`examination.rs`).
+//!
 //! ```text
 //!  Inspector::ask ─mpsc(QUERIES)─▶ main loop: Observer, and the compiler for a trace ─▶ Facts
 //!                                      └─▶ OpenFlow tasks: signs of life, and traffic ──▶
@@ -36,13 +40,13 @@ pub(crate) struct Request {
 #[derive(Debug, Default)]
 pub(crate) struct Reply {
     pub(crate) snapshot: Facts,
-    /// For each node that the verdict depends on. Its session would notice a silence only after two
-    /// probe intervals.
+    /// One for each node that the query's result depends on. Its session would notice a silence
+    /// only after two probe intervals.
     pub(crate) signs_of_life: Vec<(String, oneshot::Receiver<Traffic>)>,
     /// The traffic of the pod. It is requested first, so it arrives before its node's sign of life.
     pub(crate) traffic: Option<oneshot::Receiver<Traffic>>,
     pub(crate) visits: Vec<Visit>,
-    /// Each completes once the observer has the current counts of a switch's connections.
+    /// Each completes once the main loop has the current counts of a switch's connections.
     pub(crate) readings: Vec<oneshot::Receiver<()>>,
     /// Number of further nodes with selected connections.
     pub(crate) unread_nodes: usize,
@@ -65,6 +69,7 @@ impl Inspector {
         let mut snapshot = self.gather(query).await?;
         add_unread_nodes(&mut snapshot, unread_nodes);
         if !snapshot.exam.samples.is_empty() {
+            // Switches know only ports and addresses. A second query adds the names.
             let identify = Query::Exam(Exam::Identify(snapshot.exam.samples));
             snapshot.exam.samples = self.gather(identify).await?.exam.samples;
         }

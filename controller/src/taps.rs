@@ -1,8 +1,11 @@
-//! Orders of examinations on a session's connection: requests to the switch, and taps that copy
-//! packets.
+//! Executes *orders* on a node's OpenFlow connection: the requests of commands that examine the
+//! switch, such as `weft capture`.
 //!
-//! They share that connection because some switches cannot be dialled. The session only learns that
-//! there are taps, and then ignores their entries in its reads.
+//! A *tap* is a set of temporary flows that copy packets to the controller, with a meter as their
+//! limit. The *session* installs the node's regular flows, and removes unexpected ones as *stale*.
+//!
+//! Orders share the session's connection because some switches cannot be dialled. The session only
+//! learns that there are taps, and then ignores their entries in its reads.
 //!
 //! | event | removes the tap |
 //! | --- | --- |

@@ -28,7 +28,7 @@ use crate::taps::{Order, Orders};
 pub(crate) struct Peers {
     /// All nodes with their tunnel addresses.
     pub(crate) nodes: Vec<(NodeName, IpAddr)>,
-    /// True while the next step of encryption waits for the probes.
+    /// True while the change to encrypted tunnels waits for the probes. Rounds are then shorter.
     pub(crate) is_urgent: bool,
 }
 

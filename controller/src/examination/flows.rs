@@ -1,6 +1,8 @@
 //! Compares the flows and groups of a switch with the compiled ones.
 //!
-//! Must not: rely on the session's ledger. The comparison also checks the session.
+//! A difference is called *drift*. The *object* of a flow names what it was compiled for.
+//!
+//! Must not: rely on the session's list of installed flows. The comparison also checks the session.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -18,9 +20,10 @@ use crate::record::Pattern;
 /// The entries that a node should have, and the selection to return.
 #[derive(Debug, Default)]
 pub(crate) struct Compiled {
-    /// Each with its object.
+    /// Each flow with its object, if it has one.
     pub(crate) flows: Vec<(Arc<CompiledFlow>, Option<String>)>,
     pub(crate) groups: BTreeMap<u32, Arc<CompiledGroup>>,
+    /// If set, only the entries of this object are returned.
     pub(crate) object: Option<String>,
     pub(crate) is_drift_only: bool,
 }
@@ -71,6 +74,8 @@ impl Compiled {
             let drift = match wanted.zip(encoded) {
                 Some((wanted, found)) if lasts && wanted.0.add() == found.add() => None,
                 Some(_) => Some(Drift::Changed),
+                // Not compiled, but expected: learnt flows, and those that the session adds for
+                // counting connections and for domain names.
                 None if table::is_learnt(entry.flow.table) => None,
                 None if Pattern::of_entry(&entry.flow).is_some() => None,
                 None if is_address_flow(&entry.flow) => None,

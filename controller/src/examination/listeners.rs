@@ -1,5 +1,8 @@
 //! Sends the TCP probes of `weft trace --send`, and reads their answers.
 //!
+//! A probe is a SYN. A *tap*, a temporary flow, copies its answer to the controller (`taps.rs`). A
+//! reset then ends the half-open connection.
+//!
 //! Must not: take silence for a closed port.
 
 use std::time::Duration;
