@@ -1,6 +1,8 @@
 //! Flows, groups and layers in a recording, in both directions.
 //!
-//! A layer is recorded as its difference from the version that the session had before.
+//! A *layer* is a set of flows or groups that many nodes share. Its *hidden* keys are those that
+//! one node does not take from it. A layer is recorded as its difference from the version that the
+//! session had before.
 
 use std::hash::Hash;
 use std::sync::Arc;

@@ -1,5 +1,8 @@
 //! The lines of a recording, and their events. serde writes and reads both.
 //!
+//! A *recording* has one JSON line for each event of a node's sessions (`recording.rs`). Events
+//! mirror those of `chassis.rs` and `session.rs`, and `mailbox.rs` explains their fields.
+//!
 //! Must not: rename a key, or add one without a default. Stored recordings must still replay.
 
 use std::net::IpAddr;
@@ -19,6 +22,7 @@ pub(super) struct Line<E> {
     #[serde(default)]
     pub(super) effects: Vec<Value>,
     pub(super) event: E,
+    /// Distinguishes earlier and later sessions with the same node.
     pub(super) life: u64,
     pub(super) node: String,
     pub(super) side: Side,
@@ -55,6 +59,7 @@ pub(crate) enum OvsdbEvent {
     Mirrors(Vec<(bool, std::net::IpAddr, u32)>),
     /// The step of encryption to record.
     Step(String),
+    /// True if the node's identity is confirmed, so that its database may be written.
     Believed(bool),
     /// The error of a transaction, if it has failed.
     Ended(Option<String>),

@@ -1,5 +1,8 @@
 //! Replays a recording: each session gets the recorded events, and must return the recorded
 //! effects.
+//!
+//! A *recording* has one JSON line for each event (`recording.rs`). Each node has two sessions,
+//! which are pure state machines: `Chassis` for OVSDB, and `Session` for OpenFlow.
 
 use std::collections::BTreeMap;
 use std::io::BufRead;
@@ -85,7 +88,7 @@ pub fn replay(recording: impl BufRead) -> Result<usize, Difference> {
 
 enum Player {
     Ovsdb(Box<Chassis>),
-    /// With the layers of its last delivery.
+    /// With its latest layers (flows that nodes share), because a line has only their differences.
     Openflow(Box<Session>, Arc<NodeLayers>),
 }
 
