@@ -6,6 +6,8 @@
 //!                           └─▶ the condition NetworkUnavailable, and the repair of hosts
 //! ```
 //!
+//! The *host* is the node's own network stack. A *snapshot* is the reply to a query of a command.
+//!
 //! Must not: be derived a second time elsewhere from the fields of [`NodeStatus`].
 
 use weft_inspect::internal::{NodeFacts, Trouble};

@@ -1,6 +1,9 @@
 //! Types and methods that only earlier programs use. Each is a view of the one that has replaced
 //! it.
 //!
+//! See `cluster/generation.rs` for generations, `chassis.rs` for facts and answers, and `ports.rs`
+//! for claims and terms.
+//!
 //! Must not: be on the path of `weft run`.
 
 use std::borrow::Borrow;

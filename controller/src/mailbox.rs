@@ -1,7 +1,7 @@
 //! Mailboxes between the main loop and the tasks of a node.
 //!
-//! Each node has two: one with flows for the OpenFlow session, and one with answers and localnet
-//! ports for the OVSDB session. The main loop never waits, so a slow or unreachable node delays no
+//! Each node has two: one with flows for the OpenFlow session, and one with the configuration to
+//! write for the OVSDB session. The main loop never waits, so a slow or unreachable node delays no
 //! other. A new entry replaces the previous one of the same key, so any number of changes to ten
 //! flows is ten entries.
 //!
@@ -63,7 +63,8 @@ impl<T: Default> Mailbox<T> {
 /// Contents for the OpenFlow session.
 #[derive(Debug, Default)]
 pub struct Delivery {
-    /// All layers of the node, if one has changed.
+    /// All *layers* of the node, if one has changed: the flows and groups that it shares with
+    /// others.
     pub(crate) layers: Option<Arc<NodeLayers>>,
     /// The node's own flows to install, or to remove (`None`).
     pub flows: FxHashMap<EncodedKey, Option<Arc<CompiledFlow>>>,
@@ -75,13 +76,14 @@ pub struct Delivery {
     pub stale_zones: BTreeSet<Ofport>,
     /// Connections to flush at once, because another port now has their address.
     pub(crate) inherited: FxHashSet<CtFlush>,
-    /// Addresses that another port now has, for the record of connections.
+    /// Addresses that another port now has, for the counts of connections (`record.rs`).
     pub(crate) reused: BTreeSet<IpAddr>,
-    /// The watch ports for the nodes that had taken this one for dead, and see it again.
+    /// The BFD ports towards the gateways that had taken this one for dead, and see it again.
     pub(crate) recovered: BTreeSet<u16>,
-    /// True if a query waits for the current counters of that record.
+    /// True if a query waits for the current counts of connections.
     pub(crate) reads_record: bool,
-    /// Generation that these changes complete. `None`: hold them back until one is set.
+    /// Number of the compilation that these changes complete. `None`: hold them back until one is
+    /// set.
     pub generation: Option<u64>,
     /// True if the session may read its switch now.
     pub(crate) has_turn: bool,
@@ -124,19 +126,19 @@ impl Delivery {
 /// Contents for the OVSDB session.
 #[derive(Debug, Default)]
 pub(crate) struct Instructions {
-    /// Answers to write to interfaces. `None`: nothing more is written to the interface, which
-    /// keeps its last values.
+    /// Addresses, gateways and MTU to write to interfaces. `None`: nothing more is written to the
+    /// interface, which keeps its last values.
     pub answers: BTreeMap<Uuid, Option<Answer>>,
     /// New value, if changed: true if the node's identity is confirmed, so that its database may be
     /// written.
     pub is_trusted: Option<bool>,
     /// The list of localnet ports, if changed.
     pub localnets: Option<Arc<Localnets>>,
-    /// The gateways to watch, if changed.
+    /// The gateway nodes and next hops to watch by BFD, if changed.
     pub watches: Option<Arc<Watches>>,
     /// The tunnels of mirrors, if changed.
     pub mirrors: Option<Arc<MirrorTunnels>>,
-    /// The step of encryption to record, if changed.
+    /// The node's stage on the way to encrypted tunnels, if changed. It is written to the database.
     pub step: Option<Step>,
 }
 

@@ -66,8 +66,10 @@ pub enum Keeper {
     /// This controller, which is the only one.
     #[default]
     Alone,
-    /// This controller, which took the node over in this term. The node refuses writes of
-    /// controllers that kept it in earlier terms.
+    /// This controller, which took the node over in this term.
+    ///
+    /// A *term* is a number that grows whenever the list of controllers changes. The node refuses
+    /// writes of controllers that kept it in earlier terms.
     Since(u64),
     /// Another controller.
     Others,

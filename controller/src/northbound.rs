@@ -10,6 +10,9 @@
 //! up, sb_cfg, hv_cfg: wanted − rows ──▶ one transaction
 //! ```
 //!
+//! The *terms* of a port say which interface may claim it. Its *answer* is the configuration that
+//! is written to that interface: addresses, gateways, MTU.
+//!
 //! Invariants: an invalid row is reported once and ignored, without effect on others. Columns that
 //! the controller writes itself (`up`, `sb_cfg`, …) are not passed to the compiler, since each
 //! acknowledgement would cause a compilation.
@@ -94,7 +97,8 @@ pub struct Northbound {
     port_names: HashMap<Arc<str>, Uuid>,
     router_ports: BTreeMap<Uuid, Arc<LogicalRouterPort>>,
     router_port_names: BTreeMap<String, Uuid>,
-    /// The networks of the direct path, by the router port that names them.
+    /// The networks in which packets need no tunnel (the *direct path*), by the router port that
+    /// names them.
     direct: BTreeMap<Uuid, Vec<IpNet>>,
     switches: BTreeMap<Uuid, Arc<LogicalSwitch>>,
     /// Each port with a switch that lists it. By mistake, several may.
@@ -692,6 +696,7 @@ fn without_up(port: &Row) -> impl Iterator<Item = (&Arc<str>, &Datum)> {
     columns.filter(|(column, _)| !matches!(&***column, "up" | "_version"))
 }
 
+/// Returns the row without `nb_cfg` and the values that the controller writes.
 fn without_progress(global: &NbGlobal) -> NbGlobal {
     let (mut row, own) = (
         global.clone(),

@@ -7,6 +7,9 @@
 //! Logical_Switch_Port rows ──terms──────▶ └───────┘──▶ refusals (each returned once)
 //! ```
 //!
+//! A *claim* is an interface that names a port, and the *holder* is the interface that gets it. The
+//! *terms* of a port limit its holder to a node, or to one *incarnation*, such as a pod's UID.
+//!
 //! Invariants:
 //! - A node can claim ports only for its own interfaces.
 //! - A logical port has at most one holder, which keeps it as long as its claim is valid. Later

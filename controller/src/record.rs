@@ -6,8 +6,11 @@
 //!                                       └──────── NodeTasks::read_record ──────────┘
 //! ```
 //!
-//! A connection is counted once with its verdict: where it is delivered, or where it is denied.
-//! If it went to a Service, the client's node also counts it under [`Point::Balanced`], because no
+//! The *record* counts connections in the switches. A *reading* fetches their counters, and a
+//! *tally* has the new counts of one node. The *observer* keeps them for queries.
+//!
+//! A connection is counted once with its verdict: where it is delivered, or where it is denied. If
+//! it went to a Service, the client's node also counts it under [`Point::Balanced`], because no
 //! other node knows the Service's address.
 //!
 //! Must not: name pods. Sessions know only addresses and OpenFlow ports.

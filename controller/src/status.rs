@@ -71,13 +71,13 @@ impl Status {
 /// Status of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// True if this controller keeps the node, rather than another one.
+    /// True if this controller installs the node's flows, rather than another one.
     #[serde(default)]
     pub is_kept: bool,
     /// True if the node's OVSDB server is connected and its contents were read.
     pub ovsdb: bool,
     /// Why the OVSDB server cannot be reached, or else the switch. Empty if both can, or if the
-    /// node waits for its turn.
+    /// node waits for its turn to have its flows read.
     #[serde(default)]
     pub trouble: String,
     /// True if the node's switch is connected.
@@ -85,7 +85,7 @@ pub struct NodeStatus {
     /// Whether the node's host works.
     #[serde(default, skip_serializing_if = "HostStatus::is_unknown")]
     pub host: HostStatus,
-    /// Last generation that the node has acknowledged.
+    /// Number of the last compilation that the node has acknowledged.
     pub acknowledged: u64,
     /// Number of flows that the node should have.
     pub flows_desired: usize,

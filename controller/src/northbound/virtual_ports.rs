@@ -1,7 +1,8 @@
 //! The parent that has announced the address of each virtual port last.
 //!
-//! A virtual port is `up` while it has such a parent, lists it, and that parent is up. For the next
-//! controller, `NB_Global.external_ids` has its name under the key `weft-parent:PORT`.
+//! A *virtual port* is an address that moves between other ports, its *parents*, as with VRRP. It
+//! is `up` while it has such a parent, lists it, and that parent is up. For the next controller,
+//! `NB_Global.external_ids` has its name under the key `weft-parent:PORT`.
 //!
 //! Must not: influence a flow. The address moves without the controller.
 
@@ -84,8 +85,8 @@ impl Northbound {
         }
     }
 
-    /// Removes the parents that do not count any more, and sets `up`. A parent that `is_bound` may
-    /// announce before it is up.
+    /// Sets `up`, and removes each parent that is no longer listed, or is neither up nor bound to
+    /// an interface. A bound parent may announce the address before it is up.
     pub(crate) fn settle_virtual_ports(&mut self, is_bound: impl Fn(&str) -> bool) {
         if let Some(global) = &self.global
             && !std::mem::replace(&mut self.virtual_ports.has_read_keys, true)
