@@ -31,6 +31,11 @@
 //!   their addresses.
 //! - A *unit* is a piece of the network with flows that are compiled together, such as a port.
 //! - A *layer* stores the flows that many nodes share.
+//! - The *holder* of an address or router is the first live node among its *candidates*. Nodes
+//!   *watch* each candidate by BFD (`edge/holder.rs`).
+//! - A router with a gateway port is *split*: every node routes between its inside switches, and
+//!   its holder does the rest (`edge/gateway_port.rs`).
+//! - The *direct path* carries packets between pods without a tunnel (`tunnel/direct.rs`).
 
 mod context;
 mod define;
@@ -151,7 +156,7 @@ macro_rules! table {
     input DefaultDrop -> bool;
     /// True if ARP and ND are answered only for ports that are on a node.
     input AnswersBoundOnly -> bool;
-    /// True if switches keep no record of connections.
+    /// True if switches keep no record of connections (`policy/record.rs`).
     input RecordIsOff -> bool;
     /// The columns and options that a row sets, but that weft does not implement. `None` if there
     /// are none.
@@ -506,7 +511,8 @@ macro_rules! table {
     relation NodesOfLocalnet(port: Uuid) -> NodeName;
     /// The localnet port of a switch that is in use on a node: one at most.
     relation Uplink(switch: Uuid, node: NodeName) -> Uuid;
-    /// The node that translates a row with `external_mac`. `None` if the router's holder does.
+    /// The node that translates a *floating* address: a NAT row with `external_mac`. `None` if the
+    /// router's holder does.
     computed Floating(nat: Uuid) -> gateway_port::Floating = gateway_port::floating::read;
     /// Nodes with a floating address of a gateway port.
     relation FloatingNodes(port: Uuid) -> NodeName;

@@ -1,9 +1,10 @@
 //! State that the computations of all cells share: options, the numbers that rows are assigned,
 //! locations of addresses, and counters.
 //!
-//! Cells contribute to it, and other cells change as a result. For example, a row requests a
-//! number, and the cell with its number is set. Or a port contributes its address and node, and the
-//! location prefixes of its router change.
+//! A *cell* is a cached value of the incremental engine; `cell.rs` lists the cells and defines
+//! their terms. Cells contribute to this state, and other cells change as a result. For example, a
+//! row requests a number, and the cell with its number is set. Or a port contributes its address
+//! and node, and the location prefixes of its router change, which map addresses to nodes.
 //!
 //! Must not: depend on the order of contributions.
 
@@ -46,6 +47,7 @@ pub(crate) struct Context {
     gateway_numbers: KeyTable,
     /// By router.
     locations: FxHashMap<Uuid, Locations>,
+    /// Finds the units (pieces of the network) that a traced packet may match.
     pub(crate) units: UnitIndex,
     /// Units that are placed differently since this was last taken.
     pub(crate) replaced: Vec<Replaced>,
@@ -72,9 +74,10 @@ pub(crate) struct Replaced {
 /// Changes for the controller that are no flows. `None` stands for a removal.
 #[derive(Debug, Default)]
 pub struct HolderChanges {
-    /// Groups of candidates, by their row.
+    /// Groups of *candidates*, by their row. The first live one of these nodes holds the group's
+    /// addresses (`edge/holder.rs`).
     pub groups: BTreeMap<Uuid, Option<Arc<HolderGroup>>>,
-    /// The watches of nodes.
+    /// The *watches* of each node: BFD ports that show which candidates are alive.
     pub watches: BTreeMap<NodeName, Option<Arc<Watches>>>,
     /// The nodes that run the session of a `BFD` row.
     pub next_hops: BTreeMap<Uuid, Option<Vec<NodeName>>>,
@@ -116,7 +119,7 @@ pub(crate) enum Contribution {
     Rule(Uuid),
     /// A group of candidates needs a number.
     HolderGroup(Uuid),
-    /// A gateway needs a number.
+    /// A gateway, which is a node that others watch, needs a number.
     Gateway(Uuid),
     /// A fact about the addresses of a router's domain.
     Fact(Uuid, Fact),

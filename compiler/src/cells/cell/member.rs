@@ -51,7 +51,7 @@ impl Claim {
     }
 }
 
-/// A holder of load balancers.
+/// Something that lists load balancers. It is unrelated to the holder of an address.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(crate) enum Holder {
     /// The set of load balancers that a switch lists.
@@ -59,7 +59,8 @@ pub(crate) enum Holder {
     Router(Uuid),
 }
 
-/// Why a switch can be in no plain domain.
+/// Why a switch can be in no *plain domain*: connected switches and routers in which the
+/// destination address alone determines a packet's node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Obstacle {
     /// A port may have hosts with addresses that it does not list.

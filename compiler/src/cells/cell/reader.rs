@@ -1,9 +1,9 @@
 //! Typed access to cells, for the function that computes one of them: the *current cell*.
 //!
-//! `reader.read(cell::SwitchPort(port))` returns the value of another cell. The engine records the
-//! read, and computes the current cell again when that value changes. The effects of `put`,
-//! `demand` and `contribute` last until the current cell is dropped, or is computed again without
-//! that call.
+//! `reader.read(cell::SwitchPort(port))` returns the value of another cell, which the engine caches
+//! (`engine.rs`). A *relation* is a set that cells put members into. The engine records the read,
+//! and computes the current cell again when that value changes. The effects of `put`, `demand` and
+//! `contribute` last until the current cell is dropped, or is computed again without that call.
 //!
 //! Must not: return anything that the engine has not recorded as read.
 
@@ -65,7 +65,8 @@ impl<'a> Reader<'a> {
     }
 
     /// The member of a relation that takes precedence over the others: the lowest. With
-    /// [`Options::is_first_come`] it is the oldest of those with the lowest rank.
+    /// [`Options::is_first_come`] it is the oldest of those with the lowest rank. Ranks only put
+    /// the claims of router ports before those of switch ports.
     pub(crate) fn first<R: Relation>(&mut self, relation: R) -> Option<R::Member> {
         let is_first_come = self.options().is_first_come;
         let members = self.relation(relation.into());
