@@ -1,5 +1,5 @@
-//! The cells, by number, in blocks of fixed size. A single vector of a hundred thousand cells would
-//! be copied when it grows, and reserve space for as many again.
+//! The engine's cells (its cached values), by number, in blocks of fixed size. A single vector of a
+//! hundred thousand cells would be copied when it grows, and reserve space for as many again.
 
 use std::ops::{Index, IndexMut};
 

@@ -1,8 +1,8 @@
 //! A sorted map from members to values: a single entry, a vector while it is small, and a tree once
 //! it is large.
 //!
-//! Most relations have one member. The smallest B-tree reserves space for eleven, which is too much
-//! for a hundred thousand relations.
+//! The engine stores each of its sets, called *relations*, in such a map. Most have one member. The
+//! smallest B-tree reserves space for eleven, which is too much for a hundred thousand relations.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,9 @@
 //! Access to the values of lower levels, which records each value that a computation reads.
 //!
+//! A *cell* is a cached value under a key, and a *relation* is a cell with a set of members. A cell
+//! reads only lower *levels*, and emits members and demands only into higher ones. So the engine
+//! (`engine.rs`) can compute each cell once, level by level, when a value that it has read changes.
+//!
 //! Must not: return a value without recording the read.
 
 use super::{CellId, CellSet, Emission, EmissionOf, Engine, Members, Program, Tally};
