@@ -11,6 +11,9 @@
 //!
 //! `docs/design/punts.md` has the reasons.
 //!
+//! A *note* is an OpenFlow action that only stores bytes, and the *session* is the controller's
+//! connection to a node. The table `attendance` has a flow for as long as a controller renews it.
+//!
 //! Must not: add a flow or a cell for a switch without `dns_records`.
 #![cfg_attr(
     not(test),

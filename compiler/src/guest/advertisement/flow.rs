@@ -1,8 +1,9 @@
 //! The flow that copies a port's router solicitations to the controller, once for each router. Only
-//! the port's node has it. It also defines the port's periodic advertisements.
+//! the port's node has it. Each `controller` action has a router's whole advertisement as its
+//! userdata. So the controller also reads the port's periodic advertisements from this flow.
 //!
-//! The solicitation is still flooded, because a machine on the switch may be a router too. The
-//! flow's logical form describes the replies, for traces.
+//! The solicitation is still flooded, because a machine on the switch may be a router too. Traces
+//! cannot run the controller, so the flow's logical actions describe the replies instead.
 
 use std::net::Ipv6Addr;
 

@@ -44,7 +44,8 @@ pub(crate) fn parse(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<Advertise
 /// Returns the router ports that advertise on a switch, and demands the flows of its ports.
 pub(crate) fn of_switch(reader: &mut Reader<'_>, switch: Uuid) -> Option<Arc<[Uuid]>> {
     let mut ports = reader.by_precedence(cell::AdvertisersOn(switch));
-    // The units below read this cell. If it still demanded them, neither would ever be dropped.
+    // The engine keeps a value while another one reads or demands it. The ports' flows read this
+    // result, so if it still demanded them, neither would ever be dropped.
     if ports.is_empty() {
         return None;
     }

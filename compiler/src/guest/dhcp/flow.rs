@@ -2,7 +2,9 @@
 //! or the nodes that serve an [external port](crate::network::topology::external).
 //!
 //! They are in `ls_in_arp_rsp`, so a request has passed port security and the port's `from-lport`
-//! ACLs, as in OVN. It reaches no other port. Their logical form describes the reply, for traces.
+//! ACLs, as in OVN. It reaches no other port. The flow passes the whole lease to the controller as
+//! userdata. Traces cannot run the controller, so the flow's logical actions describe the reply
+//! instead.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -32,6 +34,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let (Some(row), Some(port)) = (row, port) else {
         return;
     };
+    // An entrance is the name of the port by which requests enter the switch, and its interface.
     let (priority, entrances) = match port.kind {
         PortKind::External => (priority::ANSWER_EXTERNAL, servers(reader, uuid, &port)),
         _ => {
@@ -81,7 +84,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
 }
 
 /// Lets requests skip the `to-lport` ACLs that are evaluated at the sender. A renewal has the
-/// router's MAC, but neither the router nor a port receives it.
+/// router's MAC, but neither the router nor a port receives it. The flow moves the stage from its
+/// first step straight to the sender's own ACLs (`policy/acl/step.rs`).
 fn skip_receivers_acls(draft: &mut Draft, (datapath, here): (Datapath, &Scope), request: Expr) {
     let (stage, matches) = (Stage::LsInAclAfterLb, Step::Connection.matches() & request);
     let own_acls = Step::FIRST_TIER.enter(stage);
@@ -102,7 +106,8 @@ fn leases(
         let message = value::ignored("hostname", text, &remedy);
         reader.diagnose(diagnostic(row, "options", message));
     }
-    // northd does not know the MTU, which follows from the nodes.
+    // Ports that weft's northd has written get the MTU of the tunnels. northd cannot put it into
+    // the row, because it follows from the nodes.
     let is_of_northd = row.external_ids.contains_key(weft_schema::keys::OWNER);
     if is_of_northd
         && column == COLUMN4

@@ -1,7 +1,8 @@
 //! The flow by which a switch knows that a controller replies to DNS queries.
 //!
-//! The session adds this flow again and again. It expires when the controller ends, hangs or is cut
-//! off, and queries then go straight to their server.
+//! The flow sets a flag, and `flow.rs` pauses only queries with that flag. The controller adds the
+//! flow to each node again and again. It expires when the controller ends, hangs or is cut off, and
+//! queries then go straight to their server.
 
 use std::time::Duration;
 

@@ -2,6 +2,11 @@
 //!
 //! A query meets them in `ls_in_arp_rsp`, so it has passed port security and the port's
 //! `from-lport` ACLs. Its logical flow only passes it on, because a trace knows no name.
+//!
+//! A query first visits the table `attendance`, which sets a flag only while a controller is
+//! running (`attendance.rs`). With the flag, the table `dns_query` pauses the query, and the
+//! controller replies or resumes it. Without the flag, the query continues to its server. No packet
+//! meets the flows of records: the controller reads the records from them.
 
 use std::collections::BTreeSet;
 

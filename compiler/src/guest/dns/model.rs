@@ -1,6 +1,8 @@
-//! One entry of `DNS.records`, and the flow that lists it for a node's session.
+//! One entry of `DNS.records`, and the flow that lists it for the controller's connection to a
+//! node.
 //!
-//! The flow's note is the line `NAME owned|shared VALUE…`.
+//! The flow's only action is a `note`, which stores the line `NAME owned|shared VALUE…`. Its match
+//! has a hash of the name, so that each record is a separate flow.
 
 use std::net::IpAddr;
 

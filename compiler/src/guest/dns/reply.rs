@@ -86,6 +86,8 @@ fn message<'a>(
         }
         Value::Pointer(_) => {}
     }
+    // With `options:ovn-owned`, no other server has an address for the name, so an empty reply is
+    // final. Any other query without a result continues to its server.
     let has_none = record.is_owned && (kind == Rtype::A || kind == Rtype::AAAA);
     if reply.counts().ancount() == 0 && !has_none {
         return None;

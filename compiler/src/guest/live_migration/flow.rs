@@ -1,9 +1,11 @@
-//! The flows by which senders reach a migrating port on both of its nodes.
+//! The flows by which senders reach a migrating port on both of its nodes: the *source* that its
+//! virtual machine leaves, and the *target*.
 //!
 //! A packet is copied where its sender's node would choose the port's node: at the look-up of the
-//! MAC, or at the location prefix of a plain domain. Floods reach both nodes anyway, and replies to
-//! the port itself pass neither place. The copies always take tunnels, because a physical network
-//! or the direct path would deliver to one node.
+//! MAC, or at a *location prefix*, a route to the node that has an address
+//! (`network/model/location.rs`). Floods reach both nodes anyway, and replies to the port itself
+//! pass neither place. The copies always take tunnels, because a physical network or the path
+//! without tunnels (`tunnel/direct.rs`) would deliver to one node.
 
 use std::net::IpAddr;
 
@@ -124,6 +126,8 @@ fn switch(
         let flow = physical_flow(stage.table(), priority, matches.clone(), actions);
         draft.physical(scope, flow);
     };
+    // Other nodes only send the copies. The port's two nodes also deliver the frame, and do not
+    // copy one that has come from outside.
     add(&domain, priority::MIGRATING_MAC, &sent_here, copies.clone());
     copies.push(resubmit(table::OUTPUT));
     for node in nodes {

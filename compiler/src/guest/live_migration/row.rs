@@ -1,4 +1,8 @@
 //! Reads the options of a migrating port, and finds its interface on the target node.
+//!
+//! `requested-chassis` lists two nodes during a migration: the *source* and the *target*. The port
+//! can stay closed on the target until its virtual machine sends a packet of a kind that
+//! `activation-strategy` lists. A *nested* port shares the interface of a parent port.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! The flows by which the target of a migration learns the connections of a port with ACLs.
+//! The flows by which the target node of a virtual machine's migration learns the connections of a
+//! port with ACLs.
 //!
 //! Connection tracking does not move with the machine. If the first packet on the target is a
 //! reply, as in a download, the ACLs deny it, and the machine has no reason to send anything. So
@@ -44,6 +45,7 @@ pub(crate) fn compile(
         let switch = Match::new().exact(Field::Metadata, datapath.get());
         switch.exact(Field::Reg(register), port.get())
     };
+    // A copy has one of two reserved keys as its egress port, which gives the target its direction.
     for (key, direction) in [(PortKey::REQUESTS, 0), (PortKey::REPLIES, REPLY)] {
         let copy = OfAction::Clone(vec![
             // A received packet may have come from the tunnel.
