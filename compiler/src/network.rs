@@ -1,4 +1,8 @@
-//! Switches, routers, ports and nodes: their values, their rows, and the units of their flows.
+//! Switches, routers, ports and nodes.
+//!
+//! `topology` parses northbound rows into the values of `model`, and `unit` writes flows from them,
+//! for one piece of the network at a time. `node` has the types that the controller reports, and
+//! `subject` finds the row behind a flow.
 
 pub(crate) mod model;
 pub mod node;

@@ -1,6 +1,9 @@
 //! Finds the northbound row that an OpenFlow flow or group was compiled from, so that a message can
 //! name it, for example when a switch refuses the flow.
 //!
+//! Each flow and group belongs to a *unit*: a piece of the network that is compiled by itself
+//! (`output/compilation/unit.rs`). Most units contain the UUID of their row.
+//!
 //! Must not: be called often, because the search for a group goes through all units.
 
 use std::fmt;

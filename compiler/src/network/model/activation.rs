@@ -1,4 +1,7 @@
 //! The parsed form of `options:activation-strategy`.
+//!
+//! While a virtual machine migrates, its port passes no traffic on the *target* node until the
+//! machine announces itself there (`guest/live_migration.rs`).
 
 /// The kinds of packet that open a port on its target node. Without any, it is open at once.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]

@@ -27,8 +27,8 @@ pub(crate) struct Derived {
 
 impl SwitchPort {
     /// Returns the addresses if this is a derived port. That also requires that port security is
-    /// off or allows exactly these addresses, and that the port has neither `unknown` nor a list of
-    /// peers.
+    /// off or allows exactly these addresses, and that the port has neither `unknown` nor
+    /// `options:weft-peers`, which limits the networks that it may reach.
     pub(crate) fn derived(&self) -> Option<Derived> {
         let [(mac, ips)] = self.addresses.as_slice() else {
             return None;

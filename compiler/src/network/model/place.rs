@@ -1,4 +1,7 @@
 //! Types that describe on which nodes ports and subnets are, and how far a flood reaches.
+//!
+//! A *location prefix* is a route that sends a range of addresses to the node that has them
+//! (`location.rs`).
 
 use std::sync::Arc;
 

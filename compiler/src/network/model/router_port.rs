@@ -83,16 +83,17 @@ pub(crate) enum Link {
     },
 }
 
-/// The domains of a network (see `topology/domain.rs`).
+/// The *domains* of a network: sets of switches and routers that are joined (`topology/domain.rs`).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Domains {
-    /// The domain of each datapath with a link.
+    /// The domain of each switch or router with a link. Its lowest UUID names a domain.
     pub(crate) components: FxHashMap<Uuid, Uuid>,
     /// The router with the lowest UUID in each domain.
     pub(crate) first_routers: FxHashMap<Uuid, Uuid>,
 }
 
-/// The only router of a switch in a plain domain (see `topology/domain.rs`).
+/// The only router of a switch in a *plain* domain, where the destination address alone determines
+/// a packet's node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct PlainRouter {
     pub(crate) router: Uuid,

@@ -19,6 +19,7 @@ pub(crate) struct SwitchPort {
     pub(crate) nest: Option<Nest>,
     pub(crate) localnet: Option<Localnet>,
     pub(crate) addresses: Vec<(Mac, Vec<IpAddr>)>,
+    /// True if `addresses` has `unknown`: the port receives frames to MACs that no port has.
     pub(crate) takes_unknown: bool,
     /// Empty if port security is off.
     pub(crate) security: Vec<Security>,
@@ -31,7 +32,8 @@ pub(crate) struct SwitchPort {
     pub(crate) peers: Option<Vec<IpNet>>,
     /// The networks among `peers` to which the port may only send replies (`options:weft-askers`).
     pub(crate) askers: Vec<IpNet>,
-    /// How the port is opened on the target of a migration. `None` unless it requests two nodes.
+    /// The packets that open the port on the node that its virtual machine migrates to. `None`
+    /// unless it requests two nodes.
     pub(crate) activation: Option<Activation>,
 }
 
@@ -49,7 +51,8 @@ impl SwitchPort {
     }
 }
 
-/// How a host is probed: the option [`HOST_PROBES`](weft_schema::keys::HOST_PROBES).
+/// How the controller checks that a host still forwards node ports (`punts/host_probe.rs`): the
+/// option [`HOST_PROBES`](weft_schema::keys::HOST_PROBES).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ProbeOptions {
     /// First and last node port.

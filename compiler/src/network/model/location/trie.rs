@@ -1,4 +1,5 @@
-//! The binary trie from which [location prefixes](super) are read.
+//! The binary trie from which [location prefixes](super) are read: the shortest prefixes in which
+//! all used addresses are on one cluster node.
 //!
 //! A trie node stands for a prefix, and has two children for its halves. It counts the routes for
 //! exactly that prefix, and a leaf lists the ports that have its address. Each trie node also has a
@@ -50,7 +51,8 @@ enum Decision {
     NoRoute = 0,
     /// A connected network. The packet goes to the node that has the address.
     Connected = 1,
-    /// A static route that forwards, or a switched subnet.
+    /// A static route that forwards, or a *switched* subnet, in which the switch finds the port by
+    /// MAC. Location prefixes must not cover such an address.
     Static = 2,
     /// A static route that discards. A location prefix may cover such an address only if no port
     /// has it.
