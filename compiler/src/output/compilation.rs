@@ -106,8 +106,9 @@ impl CompiledFlow {
         self.is_conjunctive
     }
 
-    /// Returns whether the flow may be in a layer. Each node combines its own conjunctive flows,
-    /// and finds the generation of ACLs and the meters of QoS in its own flows.
+    /// Returns whether the flow may be in a layer. Three kinds may not, because a node looks for
+    /// them only in its own flows: conjunctive flows, which it combines; ACLs, which it hashes
+    /// (`compilation/generation.rs`); and flows that define a meter of QoS.
     pub(crate) fn is_shareable(&self) -> bool {
         let fits = BundleAdd::check_length(self.add()).is_ok();
         fits && !self.is_conjunctive && !generation::counts(self) && self.qos_meter().is_none()
@@ -282,7 +283,7 @@ impl NodeDelta {
 /// The amount of work in a compilation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Statistics {
-    /// Units that were compiled.
+    /// Units that were compiled: pieces of the network, such as a port.
     pub units_compiled: usize,
     /// OpenFlow flows that were encoded.
     pub flows_encoded: usize,

@@ -121,6 +121,7 @@ fn carry_over(contributor: &Contributor, old: &PlacedUnit, new: &PlacedUnit, sta
         let Some(state) = states.change(node) else {
             continue;
         };
+        // An unchanged flow keeps its allocation, so its address in memory identifies it.
         let address = |flow: &&Arc<CompiledFlow>| Arc::as_ptr(flow) as usize;
         let (old, new) = (
             old.get(node).unwrap_or(&nothing),

@@ -31,7 +31,9 @@ impl Generation {
         self.sum = self.sum.wrapping_sub(hash(old)).wrapping_add(hash(new));
     }
 
-    /// Returns the flows of [`table::GENERATION`]. A node without ACLs has none.
+    /// Returns the flows of [`table::GENERATION`]. Both load the generation into a register, and
+    /// the first also marks a connection that has stored the same one. A node without ACLs has
+    /// none.
     pub(super) fn flows(self) -> Vec<Arc<CompiledFlow>> {
         if self.sum == 0 {
             return Vec::new();

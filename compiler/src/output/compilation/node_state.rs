@@ -47,8 +47,8 @@ pub struct NodeState {
     has_moved: bool,
     /// As of the last compilation.
     layers: Arc<NodeLayers>,
-    /// Flows of layers that were copied into `flows`, because the node hides their keys in its
-    /// layers (`overlay.rs`).
+    /// Flows of layers that were copied into `flows`, because the node cannot use them as they are,
+    /// for example if it has an own flow with the same key (`overlay.rs`).
     borrowed: FxHashMap<EncodedKey, (Contributor, Arc<CompiledFlow>)>,
     /// The node's own flows.
     flows: Slots,
@@ -69,6 +69,7 @@ pub struct NodeState {
     /// are not listed: at a start, the lists of all nodes would take more memory than the flows.
     is_compiled: bool,
     touched_groups: BTreeMap<u32, Option<Arc<CompiledGroup>>>,
+    /// A hash of the node's ACL flows, by which connections notice a change (`generation.rs`).
     /// As of the last compilation.
     generation: Generation,
 }

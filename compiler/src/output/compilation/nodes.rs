@@ -1,6 +1,10 @@
 //! The desired state of all nodes that this controller owns: applies the results of a run of the
 //! engine to them and to their layers.
 //!
+//! The engine compiles *units*, pieces of the network such as a port, and reports those with
+//! changed flows or nodes. A unit's flows go to single nodes, or into a *layer*, which stores them
+//! once for many nodes (`layers.rs`). The result is one change for each affected node.
+//!
 //! Must not: visit a node that the run has not affected.
 
 use std::collections::BTreeSet;

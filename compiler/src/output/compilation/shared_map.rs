@@ -1,4 +1,5 @@
-//! A map whose versions share most of their memory, so that each node's session can hold one.
+//! A map with versions that share most of their memory. It stores a *layer*, the flows or groups
+//! that many nodes have, so that the controller can keep a version for each node.
 //!
 //! Entries are divided into [`SHARDS`] sorted lists by the hash of their key. A clone shares all
 //! of them, and a change copies one. Two versions are compared without reading shared shards.

@@ -21,20 +21,21 @@ use crate::policy::acl::model::AddressSet;
 pub(crate) enum Unit {
     /// Flows that every topology has.
     Common,
-    /// A node: the flows of other nodes for packets from its tunnel, and its direct path.
+    /// A node: the flows of other nodes for packets from its tunnel, and its path without tunnels.
     Node(NodeName),
     /// A router port, and the port of the switch or router it is joined to.
     RouterPort(Uuid),
     /// A network of a router port, and the port's address in it. With the UUID of a router, a
     /// gateway of host routes that its ports share.
     Gateway(Uuid, IpNet),
-    /// The flows that bring the packets of a split router to its holder.
+    /// The flows that bring the packets of a router with a gateway port to its *holder*: the first
+    /// live node among the port's candidates (`edge/gateway_port.rs`).
     Redirect(Uuid),
     /// The flows of a `BFD` row.
     NextHop(Uuid),
     /// A static route.
     Route(Uuid),
-    /// The location prefixes of a node in a router's domain.
+    /// A router's routes to the addresses on one node (`network/model/location.rs`).
     Location(Uuid, NodeName),
     /// The multicast groups of a switch on a node. With an empty name, those that its nodes share.
     Groups(Uuid, NodeName),
@@ -70,7 +71,7 @@ pub(crate) enum Unit {
     MacBinding(Uuid),
     /// A group of candidates for addresses, on a node that has to know their holder.
     Holder(Uuid, NodeName),
-    /// The watch of the first node for the second, which is a gateway.
+    /// The flows by which the first node sees whether the second, a candidate, is alive.
     Watch(NodeName, NodeName),
     /// A policy of a router.
     RouterPolicy(Uuid),

@@ -2,6 +2,10 @@
 //!
 //! Moving to another stage becomes `resubmit`. Actions that create a packet, such as an ICMP error,
 //! become a message to the controller that describes the packet.
+//!
+//! A packet's state is in registers (`pipeline/register.rs`), where numeric *keys* stand for
+//! switches, routers and ports. `Names` looks these up. The tables outside the stages are described
+//! in `pipeline/table.rs`.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -346,6 +350,7 @@ fn punt(
 ) -> Result<OfAction, LowerError> {
     let mut request = Request {
         opcode: with.into(),
+        // The default type and code: host unreachable, or address unreachable in IPv6.
         message: match with {
             Replacement::Icmp6 | Replacement::Icmp6Error => (1, 3),
             _ => (3, 1),

@@ -1,7 +1,10 @@
 //! The flows or the groups that units have put into layers, by key.
 //!
-//! An *offer* is one entry from one unit for one layer. Several may have the same key. The layer
-//! then publishes the first in the order of unit and encoded bytes, as a node does with its own.
+//! A *layer* stores flows or groups (*entries*) once for all nodes that have them. A *unit* is a
+//! piece of the network, such as a port. An *offer* is one entry from one unit for one layer.
+//! Several may have the same *key*: a flow's table, priority and match, or a group's number. The
+//! layer then publishes the first in the order of unit and encoded bytes, as a node does with its
+//! own. Nodes see only published entries.
 
 use std::collections::hash_map::Entry;
 use std::fmt::Debug;
@@ -161,7 +164,8 @@ impl<V: Encoded> Offers<V> {
         keys.is_some_and(|keys| keys.contains_key(key))
     }
 
-    /// Returns the keys that several layers have, and those of offers that leave a node out.
+    /// Returns the keys that several layers have, and those of offers that leave a node out. The
+    /// node may need another entry for them than its layers publish.
     pub(crate) fn irregular(&self, node: &NodeName) -> impl Iterator<Item = &V::Key> {
         let excepted = self.excepted.get(node).into_iter().flat_map(|it| it.keys());
         self.contested.iter().chain(excepted)

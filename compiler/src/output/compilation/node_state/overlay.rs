@@ -1,9 +1,11 @@
 //! Combines the layers of a node with its own flows.
 //!
-//! Nearly every flow of a layer holds on all of its nodes as it is. A key is *irregular* on a node
-//! if the node has an own flow with that key, if two of its layers have one, or if a flow's scope
-//! leaves the node out. The node then hides the key in its layers, and *borrows* the first offer
-//! that applies to it. That offer competes with its own flows like any other contribution.
+//! A *layer* stores flows once for many nodes, by *key*: table, priority and match. An *offer* is a
+//! flow that one piece of the network has put into a layer. Nearly every flow of a layer holds on
+//! all of its nodes as it is. A key is *irregular* on a node if the node has an own flow with that
+//! key, if two of its layers have one, or if a flow's scope leaves the node out. The node then
+//! hides the key in its layers, and *borrows* the first offer that applies to it. That offer
+//! competes with its own flows like any other (`slots.rs`).
 //!
 //! Invariant: a node has the same flows as if each layer's flows were placed on it one by one.
 //! Must not: read all flows of a layer.
