@@ -1,4 +1,7 @@
 //! Numbers that identify datapaths, ports, groups and flows in packets and switches.
+//!
+//! A *datapath* is a logical switch or router. A *holder* is the first live node among those that
+//! may serve an address or a router, and an OpenFlow group chooses it (`edge/holder.rs`).
 
 use std::fmt;
 
@@ -46,7 +49,8 @@ impl PortKey {
     /// Key of the group that carries copies of ARP and ND messages to the nodes of a switch's
     /// routers, which learn the MACs of neighbours from them.
     pub(crate) const LEARNERS: PortKey = PortKey(FIRST_MULTICAST_KEY + 3);
-    /// Key of the copies by which the target of a migration tracks the packets of clients.
+    /// Key of the copies by which the target of a migration tracks the packets of clients
+    /// (`guest/live_migration/tracking.rs`).
     pub(crate) const REQUESTS: PortKey = PortKey(FIRST_MULTICAST_KEY + 0x20);
     /// The same for the packets of servers.
     pub(crate) const REPLIES: PortKey = PortKey(FIRST_MULTICAST_KEY + 0x21);

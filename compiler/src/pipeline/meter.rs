@@ -12,9 +12,9 @@
 //! must not rely on such errors anyway. Other kinds of packets, and forwarding, are not affected.
 //!
 //! The table of [kinds](kind) fixes the rates of the meters up to 1,000. The numbers from 1,001 on
-//! are for the meters that ACLs name: the rest is the rate. So a flow that names a meter is enough
-//! to define it. Only ports with domain names, DHCP, router advertisements or DNS records have
-//! meters of their own, from 65,537 on.
+//! are for the meters that ACLs name for their logs: the number is 1,000 plus the rate. So a flow
+//! that names a meter is enough to define it. Only ports with domain names, DHCP, router
+//! advertisements or DNS records have meters of their own, from 65,537 on.
 //!
 //! The number of a meter for QoS has no room for its rate and burst. So each flow with such a meter
 //! has these in a `note` action.

@@ -60,9 +60,10 @@ pub const OPTION_FIELD: u8 = 0;
 /// Group of all ports of a switch, on all nodes. It is the `outport` of broadcast and multicast
 /// packets.
 pub const FLOOD: &str = "_MC_flood";
-/// Group of all *other* nodes that hold ports of a switch. In a plain domain, a node does not know
-/// the MACs of all remote ports, so it sends unicast packets with an unknown MAC to this group.
-/// Each receiver looks up the MAC among its own ports, and drops the packet if none has it.
+/// Group of all *other* nodes that hold ports of a switch. Where routing needs only addresses (a
+/// *plain domain*, see `network/topology/domain.rs`), a node does not know the MACs of all remote
+/// ports, so it sends unicast packets with an unknown MAC to this group. Each receiver looks up the
+/// MAC among its own ports, and drops the packet if none has it.
 pub const ELSEWHERE: &str = "_MC_elsewhere";
 
 /// Group of all ports of a switch that accept packets to unknown MACs, on all nodes. As in OVN.

@@ -5,6 +5,12 @@
 //! same packet with different actions. A priority that follows from a row, such as that of an ACL
 //! or a route, is computed in the file that writes the flow.
 //!
+//! `stage.rs` and `table.rs` describe each stage and table. The rows use terms from other files:
+//! *derived* ports (`network/model/derived.rs`), *holder* and *watch* (`edge/holder.rs`), *central*
+//! and *floating* (`edge/gateway_port/`), *step* and *tier* (`policy/acl/step.rs`), *generation*
+//! (`output/compilation/generation.rs`), *identity* (`policy/identity.rs`), the *record*
+//! (`policy/record.rs`), and the *direct path* (`tunnel/direct.rs`).
+//!
 //! Must not: change a value without need. An upgrade would replace these flows on every node.
 
 /// Defines a constant for each row. The build fails unless each group is in descending order.

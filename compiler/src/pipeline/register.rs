@@ -1,5 +1,9 @@
 //! The layout of the OpenFlow registers, which carry a packet's state from table to table. Where
 //! OVN has a register for the same purpose, weft uses the same one.
+//!
+//! A *key* is the number of a logical switch, router or port. An *identity* is a number that pods
+//! with the same labels share. The *record* counts connections (`policy/record.rs`). A *generation*
+//! is a hash of a node's ACL flows, so a connection with an old one has to be evaluated again.
 
 /// A range of bits in an OpenFlow field that has one meaning in every table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

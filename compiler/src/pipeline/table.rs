@@ -1,4 +1,9 @@
 //! OpenFlow tables outside the logical pipelines.
+//!
+//! The logical pipelines are the stages of switches and routers (`stage.rs`). The tables here carry
+//! packets between them and ports or tunnels, or serve the stages as subroutines. Other files
+//! define *holder* (`edge/holder.rs`), *identity* (`policy/identity.rs`), the *record*
+//! (`policy/record.rs`) and *generation* (`output/compilation/generation.rs`).
 
 use std::fmt;
 

@@ -2,6 +2,10 @@
 //!
 //! A port's zone is its OpenFlow port number. So ports need no allocation of zones, and flows read
 //! the zone from a register.
+//!
+//! Other zones borrow the numbers of *watches*: ports that only check by BFD whether a node is
+//! alive (`edge/holder.rs`). An *egress address* is a source address that pods get towards the
+//! outside.
 
 use weft_expr::NatSide;
 
