@@ -8,10 +8,11 @@
 //!   host:30000     → source:285 ◀───────────── the host works
 //! ```
 //!
-//! The host treats a probe like a pod's packet to a node port. So one exchange needs the address
-//! and the routes of `weft0`, forwarding, and the packet filter, and it needs nothing on the node
-//! that only serves probes. The source is an address of the pods' network that no pod has. Probes
-//! pass no table after the first one.
+//! The *host* is the node's own network stack, and `weft0` its interface to the switch. The
+//! *session* is the controller's connection to that switch. The host treats a probe like a pod's
+//! packet to a node port. So one exchange needs the address and the routes of `weft0`, forwarding,
+//! and the packet filter, and it needs nothing on the node that only serves probes. The source is
+//! an address of the pods' network that no pod has. Probes pass no table after the first one.
 //!
 //! If the exchange is not completed, what does arrive names the cause ([`Sighting`]).
 //!

@@ -4,8 +4,8 @@
 //! Each function returns flows that treat all packets but probes as the pipeline does without them.
 //! The controller puts the action that copies in front, and adds cookie and timeout.
 //!
-//! Must not: return the key of a compiled flow, or repeat actions that depend on rows. Rows may
-//! change while a tap exists.
+//! Must not: return a flow with the table, priority and match of a compiled flow, or repeat actions
+//! that depend on rows. Rows may change while a tap exists.
 
 pub(crate) mod direct_probe;
 mod syn_probe;
@@ -38,6 +38,7 @@ pub fn of_port(ofport: u16, transport_port: Option<u16>) -> Vec<Flow> {
                 .clone()
                 .exact(Field::InPort, ofport)
                 .masked(Field::Reg(FLAGS), 0u8, TAPPED);
+        // A copied packet passes the first table again. The mark keeps it from this tap then.
         let mark = Action::SetField {
             field: Field::Reg(FLAGS),
             value: TAPPED.into(),
@@ -87,8 +88,8 @@ fn with_port(port: u16) -> Vec<Match> {
     [of_family(0x0800), of_family(0x86dd)].concat()
 }
 
-/// Returns the flow for probes of tunnels. They travel under key 0, which no datapath has, so a
-/// node without this flow drops them.
+/// Returns the flow for probes of tunnels. Their tunnel ID is 0, which no logical switch or router
+/// has, so a node without this flow drops them.
 #[must_use]
 pub fn of_probes() -> Flow {
     let probes = Match::new()

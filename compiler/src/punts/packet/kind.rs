@@ -4,9 +4,10 @@
 //!   controller(userdata = VERSION, opcode, …) ──meter, in the switch──▶ limit, in the session ──▶ responder
 //! ```
 //!
-//! The opcode tells the session which responder gets the packet. The bytes after it belong to that
-//! responder. The meter protects the controller from pods. The limit protects it from a node that
-//! ignores its meters. `controller/src/session/packets.rs` has a responder for each row.
+//! The *session* is the controller's connection to one node. The opcode tells it which *responder*
+//! gets the packet: the code that handles this kind. The bytes after it belong to that responder.
+//! The meter protects the controller from pods. The limit protects it from a node that ignores its
+//! meters. `controller/src/session/packets.rs` has a responder for each row.
 //!
 //! Must not: reuse or change an opcode or a meter's number. Installed flows outlive an upgrade.
 
@@ -53,12 +54,13 @@ kinds! {
     HostProbe = 8, Some(PROBES), Own;
     /// An ACL logs the packet. If the ACL names a meter, that one replaces the meter of this row.
     AclLog = 9, Some(LOGS), Logs;
-    /// A tap copies the packet for a command such as `weft capture`. Each tap has its own meter.
+    /// A temporary flow (*tap*) copies the packet for a command such as `weft capture`. Each tap
+    /// has its own meter.
     Tap = 10, None, Own;
-    /// The packet begins a connection that no entry of the record counts.
+    /// The packet begins a connection that no flow counts yet for `weft connections`.
     Connection = 11, Some(CONNECTIONS), Own;
-    /// The packet is a copy of a DNS answer to a port with domain names. Each port has its own
-    /// meter.
+    /// The packet is a copy of a DNS answer to a port with ACLs that allow domain names. Each port
+    /// has its own meter.
     DnsAnswer = 12, None, Own;
     /// ACLs deny the first packet of such a port, and the switch has paused it. Each port has its
     /// own meter.
@@ -70,7 +72,7 @@ kinds! {
     /// The packet is a DNS query on a switch with records, and the switch has paused it. Each port
     /// has its own meter.
     DnsQuery = 20, None, Own;
-    /// Another machine announces a held address.
+    /// Another machine announces an address that a node answers for (`edge/holder/claim.rs`).
     Claim = 21, Some(NEIGHBOURS), Shared;
     /// The packet is a copy, and the MAC of its next hop has to be confirmed.
     StaleNeighbour = 22, Some(STALE_NEIGHBOURS), Own;

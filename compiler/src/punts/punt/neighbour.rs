@@ -1,5 +1,10 @@
 //! Reads the packets that switches send to the controller about the
 //! [neighbours](crate::network::unit::neighbour) of routers.
+//!
+//! A *neighbour* is a next hop that no port lists, so its MAC has to be learned by ARP or ND. If
+//! the MAC is unknown, the packet waits in the controller for the reply, at most once. If the MAC
+//! is only *stale*, the switch forwards the packet and sends a copy, so that the controller asks
+//! again.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -55,6 +60,7 @@ impl Unresolved {
         let stale = Kind::StaleNeighbour.body(&packet.userdata);
         let request = Request::decode(stale.unwrap_or(&packet.userdata)).ok()?;
         let register = |number| value(&packet.metadata, Field::Reg(number));
+        // Routing has left the next hop in `reg0`, or for IPv6 in `reg0` to `reg3`.
         let address = match request.opcode {
             Opcode::Arp => Ipv4Addr::from_bits(register(0).try_into().ok()?).into(),
             Opcode::NeighbourSolicitation => {
@@ -74,8 +80,9 @@ impl Unresolved {
     }
 }
 
-/// A packet from the controller has no connection state. The router's egress pipeline reads two
-/// bits of it, and has a register bit with the same effect for each.
+/// Returns the actions that repeat the look-up of the MAC. A packet from the controller has lost
+/// its connection state, which was `state`. The router's egress pipeline reads two bits of that,
+/// and has a register bit with the same effect for each.
 fn resumption(state: u128) -> Vec<Action> {
     let bits = [
         (true, has_waited()),

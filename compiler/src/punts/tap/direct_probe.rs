@@ -1,8 +1,9 @@
-//! The packets that show whether the [direct path](crate::tunnel::direct) works.
+//! The packets that show whether the [direct path](crate::tunnel::direct) works, on which packets
+//! between pods cross nodes without a tunnel.
 //!
-//! A probe is a datagram from a location prefix of its sender to one of its receiver, so the
-//! nodes' network treats it like a packet between their pods. Its payload is its *label*: the
-//! sender's name, `DIRECTLY`, and the family.
+//! A probe is a datagram from a range of pod addresses of the sending node (a *location prefix*) to
+//! one of the receiving node, so the nodes' network treats it like a packet between their pods. Its
+//! payload is its *label*: the sender's name, `DIRECTLY`, and the family.
 
 use std::net::IpAddr;
 
@@ -42,7 +43,7 @@ pub fn direct_probes(
     let address = |node: &NodeName, network: IpNet| {
         let prefixes = cell::LocationPrefixes(direct.router, node.clone());
         let prefixes = compiler.engine().all(prefixes);
-        // Routers may know only the blocks, which are the largest ones.
+        // The network's routers may know only each node's block of addresses, its largest prefix.
         let within = prefixes.filter_map(|it| common(*it, network));
         Some(within.min_by_key(IpNet::prefix_len)?.network())
     };
@@ -68,7 +69,8 @@ pub fn direct_probes(
     direct.networks.iter().filter_map(probe).collect()
 }
 
-/// Returns the source and the destination MAC of a packet. `None` if it takes the tunnel.
+/// Returns the source and the destination MAC of a packet. It goes straight to a node in the same
+/// subnet, and otherwise to the sender's gateway. `None` if it takes the tunnel.
 fn macs(compiler: &Compiler, [from, to]: [&NodeName; 2], destination: IpAddr) -> Option<[Mac; 2]> {
     let uplinks = |node: &NodeName| compiler.engine().get(cell::Uplinks(node.clone()));
     let (own, other) = (uplinks(from)?.neighbours()?, uplinks(to)?.neighbours()?);

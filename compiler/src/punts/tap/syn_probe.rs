@@ -55,7 +55,8 @@ impl SynProbe {
         })
     }
 
-    /// Returns the tap for its answer.
+    /// Returns the *tap* for its answer: a temporary flow, to which the controller adds the action
+    /// that reports the packet.
     #[must_use]
     pub fn tap(&self) -> Flow {
         let answers = Match::new()

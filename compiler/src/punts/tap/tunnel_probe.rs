@@ -18,7 +18,8 @@ pub fn encrypted_probe(from: &NodeName, to: IpAddr) -> PacketOut {
 
 /// Returns a plain probe with a payload of at least `length` bytes.
 pub(super) fn probe(from: &NodeName, to: IpAddr, length: u16) -> PacketOut {
-    // Unicast, because a multicast source would be read as an identity.
+    // Unicast, because a multicast source would be read as the sending pod's identity, a number
+    // that tunnels carry in the source MAC (`policy/identity.rs`).
     let mac = [2, 0, 0, 0, 0, 0];
     let kind = PROBE_TYPE.to_be_bytes();
     let mut frame = [&mac[..], &mac, &kind, from.as_str().as_bytes()].concat();
