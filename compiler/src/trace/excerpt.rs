@@ -1,9 +1,9 @@
 //! Runs traces in a compiler that keeps no logical flows, as that of a controller does to save
 //! memory.
 //!
-//! For each stage that the packet enters, an index finds the units that may have a matching flow.
-//! The logical flows of only those units are written again. Together they form an *excerpt* of the
-//! network.
+//! For each stage that the packet enters, an index finds the *units* that may have a matching flow:
+//! pieces of the network that are compiled separately, such as a port. The logical flows of only
+//! those units are written again. Together they form an *excerpt* of the network.
 //!
 //! ```text
 //!  interpreter: a packet in a stage ─▶ index.rs, and the ACLs of its ports ─▶ units ─▶ their logical flows
@@ -40,10 +40,15 @@ use crate::trace::view::View;
 pub struct Excerpt<'a> {
     compiler: RefCell<&'a mut Compiler>,
     written: RefCell<BTreeMap<Unit, Rc<[LogicalFlow]>>>,
+    /// Results of connection tracking that the caller imposes, see `Compiler::trace_as`.
     states: &'a [CtState],
+    /// The node that now serves each address that can fail over (`edge/holder.rs`). Switches choose
+    /// it, so the compiler does not know it.
     holders: BTreeMap<IpAddr, NodeName>,
+    /// True if a next hop on a physical network is assumed to exist. Only switches learn its MAC.
     assumes_neighbours: bool,
-    /// The labels of the domain names that the sender has resolved to the destination.
+    /// The labels of the domain names that the sender has resolved to the destination. A *label* is
+    /// the number that a connection allowed by such a name stores in connection tracking.
     resolved: Vec<u32>,
 }
 
@@ -119,7 +124,8 @@ impl Compiler {
 }
 
 /// Like [`Compiler::trace_as`], with the node that holds each egress or gateway address now. For
-/// other addresses, the first candidate is assumed. So are neighbours on physical networks.
+/// other addresses, the first node that may hold them is assumed. Next hops on physical networks
+/// are assumed to exist.
 pub fn trace_with_holders(
     compiler: &mut Compiler,
     holders: BTreeMap<IpAddr, NodeName>,

@@ -1,9 +1,10 @@
 //! Finds the units with logical flows that may match a packet, without keeping the flows.
 //!
-//! The index lists the unit of each flow under one [`TraceKey`]. The key is a hash of the flow's
-//! datapath, of its node if it has only one, and of one equality in its match, such as
-//! `ip4.dst == 10.0.0.7`. A look-up hashes the packet's value for each field and mask that flows of
-//! the stage compare, as the classifier of a switch does.
+//! A *unit* is a piece of the network that is compiled by itself, such as a port, and a *datapath*
+//! is a logical switch or router. The index lists the unit of each flow under one [`TraceKey`]. The
+//! key is a hash of the flow's datapath, of its node if it has only one, and of one equality in its
+//! match, such as `ip4.dst == 10.0.0.7`. A look-up hashes the packet's value for each field and
+//! mask that flows of the stage compare, as the classifier of a switch does.
 //!
 //! Invariant: a look-up may return too many units, and never too few.
 
@@ -119,7 +120,8 @@ impl Equality<'_> {
                 relation: Relation::Equal,
                 operands,
             } => match &operands[..] {
-                // Very many flows ask whether a field is unset.
+                // Very many flows ask whether a field is unset, so the value 0 would select too
+                // many.
                 [Operand::Constant(it)] if it.value() != 0 => {
                     Equality::field(*part, it.mask().unwrap_or(part.mask()), it.value())
                 }

@@ -19,6 +19,8 @@ pub(super) fn describe(engine: &Engine, Owner { table, uuid }: Owner) -> Option<
         return Some(format!("forwarding group {}", row.name));
     }
     if let Some(policy) = engine.get(cell::RouterPolicy(uuid)) {
+        // A router may have only policies for egress addresses, and exceptions to those. A trace
+        // names a policy only if the router has others too (`routing/router_policy/row.rs`).
         let has_own = engine.get(cell::HasOwnPolicies(policy.router)) == Some(&true);
         return policy.describe().filter(|_| has_own);
     }

@@ -3,6 +3,9 @@
 //!
 //! Creating a view sorts all logical flows. It is meant for one trace, listing or test, and borrows
 //! the compiler until it is dropped.
+//!
+//! The view implements the interpreter's `Network` (`interpret/network.rs` describes each method)
+//! by reading the compiler's cached values, which `cells/cell.rs` lists and explains.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -38,8 +41,8 @@ impl Compiler {
     /// Returns a view of the logical flows and the topology, as of the last compilation.
     #[must_use]
     pub fn view(&self) -> View<'_> {
-        // Two units may have flows with the same match and different actions. Nodes get the flow of
-        // the unit that sorts first, so list that one first.
+        // Two units (pieces of the network) may have flows with the same match and different
+        // actions. Nodes get the flow of the unit that sorts first, so list that one first.
         let mut units: Vec<_> = self.engine().units().collect();
         units.sort_by_key(|(unit, _)| *unit);
         let units = units.into_iter();
@@ -165,7 +168,7 @@ impl<'a> View<'a> {
     }
 
     /// Like [`Network::holder`], with the nodes that hold addresses now. For other addresses, the
-    /// first candidate is assumed.
+    /// first node that may hold them is assumed.
     pub(crate) fn holder_among(
         &self,
         router: Uuid,
@@ -193,6 +196,7 @@ impl<'a> View<'a> {
         let Link::Switch { switch, .. } = port.link else {
             return None;
         };
+        // Only the holder runs a gateway port, or a port on a switch with a physical network.
         let is_central = port.is_gateway || self.first(cell::LocalnetsOf(switch)).is_some();
         self.holder_among(port.router, holders)
             .filter(|_| is_central)

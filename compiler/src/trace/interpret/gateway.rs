@@ -1,5 +1,9 @@
-//! The steps of a packet at the edge: to the node that runs a router port, to the holder of a split
-//! router, and into a physical network. Switches take them by physical flows.
+//! The steps of a traced packet to the node that runs a router port, and into a physical network.
+//! They have no logical flows, so the interpreter models them here.
+//!
+//! A router with a gateway port is *split*: every node routes between its inside switches, and
+//! redirects other packets to the *holder*, the first live node that the port lists. A switch's
+//! *uplink* is its `localnet` port to a physical network.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
@@ -51,12 +55,15 @@ impl Run<'_> {
                 (bare(packet), trace.branch(Event::Tunnelled { from, to }))
             }
         };
+        // The bit keeps the packet from being redirected again.
         entering.set(is_held(), 1u8);
         let port = packet.port(PortSymbol::Inport);
         self.enter(&Place { node, ..at.clone() }, port, entering, trace);
     }
 
-    /// Ends a packet that no flow matches, unless physical flows may know its next hop.
+    /// Ends a packet that no flow matches, unless it only lacks the MAC of a next hop on a physical
+    /// network. A real switch learns that MAC. The trace uses that of a router with the address, or
+    /// 0 if it assumes that the next hop exists.
     pub(super) fn miss(&mut self, at: &Place, stage: Stage, packet: &Packet, trace: &mut Trace) {
         let (network, below) = (self.network, trace.branch(Event::Missed(stage)));
         if stage == Stage::LrInArpResolve

@@ -1,8 +1,9 @@
 //! The steps of the interpreter for a port that is on two nodes while it
 //! [migrates](crate::guest::live_migration).
 //!
-//! Only the target's switch knows whether the machine has announced itself. A trace assumes that it
-//! has not.
+//! The port is *closed* on the target node until its virtual machine announces itself there. Only
+//! the target's switch knows whether the machine has announced itself. A trace assumes that it has
+//! not.
 
 use weft_expr::{Packet, PortSymbol};
 
@@ -43,6 +44,7 @@ impl Run<'_> {
             return self.output(at, packet, trace);
         }
         let others = self.other_nodes(at, port);
+        // With fewer than two other nodes, one of the port's interfaces is on this node.
         if others.len() < 2 {
             self.output(at, packet, trace);
         }

@@ -1,4 +1,7 @@
 //! The interpreter's view of a network, and the result of a run.
+//!
+//! The interpreter (`interpret.rs`) follows a packet through logical flows, for `weft trace` and
+//! the tests. A *datapath* is a logical switch or router.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -58,13 +61,15 @@ pub trait Network {
     fn residence(&self, _datapath: DatapathRef) -> Option<NodeName> {
         None
     }
-    /// The node that holds a router with a gateway port. `None` for other routers.
+    /// The *holder* of a router with a gateway port: the one node that runs that port. `None` for
+    /// other routers.
     #[doc(hidden)]
     fn holder(&self, _router: DatapathRef) -> Option<NodeName> {
         None
     }
-    /// The only node on which a port of such a router has this MAC: the holder, or the node of a
-    /// floating address. `None` if it has the MAC on every node, or on none.
+    /// The only node on which a port of such a router has this MAC: the holder, or the node that
+    /// translates a NAT row with this `external_mac`. `None` if it has the MAC on every node, or on
+    /// none.
     #[doc(hidden)]
     fn node_with_mac(&self, _port: &str, _mac: Mac) -> Option<NodeName> {
         None
