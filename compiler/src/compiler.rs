@@ -1,5 +1,9 @@
 //! The public interface of the compiler. [`apply_update`] records inputs, and
 //! [`Compiler::compile`] returns what has to change on each node because of them.
+//!
+//! Each input sets a *cell*, a cached value of the incremental engine (`cells/cell.rs`). It may
+//! also *emit* a member of a set, or a demand that keeps another cell computed. The engine then
+//! compiles the affected *units*: pieces of the network, such as a port.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -33,7 +37,9 @@ use crate::update::Update;
 #[derive(Debug)]
 pub struct Compiler {
     engine: Engine,
+    /// The desired flows, groups and meters of each node that this controller owns.
     nodes: Nodes,
+    /// Detects addresses that pass from one port to another.
     reuse: Reuse,
 }
 
@@ -226,13 +232,14 @@ pub fn host_blocks(compiler: &Compiler, node: &str, what: Blocked) -> bool {
     uplinks.is_some_and(|it| it.blocks(what))
 }
 
-/// Returns the groups of candidates and the watches that have changed since the last call.
+/// Returns the changes since the last call that are no flows, such as the nodes that may hold an
+/// address, and the BFD ports that watch them (`edge/holder.rs`).
 pub fn take_holder_changes(compiler: &mut Compiler) -> HolderChanges {
     std::mem::take(&mut compiler.engine.program_mut().holders)
 }
 
-/// Returns the assignments that have changed since the last call. The compiler records none before
-/// the first call.
+/// Returns the keys of datapaths and ports, and the nodes of routers and external ports, that have
+/// changed since the last call. The compiler records none before the first call.
 pub fn take_assignments(compiler: &mut Compiler) -> Assignments {
     let assignments = &mut compiler.engine.program_mut().assignments;
     std::mem::take(assignments.get_or_insert_default())
@@ -247,14 +254,14 @@ pub fn take_inherited(compiler: &mut Compiler) -> BTreeMap<NodeName, Vec<CtFlush
 }
 
 /// Returns the addresses that the last compilation has found on another port than before, for each
-/// node whose record of connections might confuse the two ports.
+/// node on which the record of connections (`policy/record.rs`) might confuse the two ports.
 pub fn take_reused(compiler: &mut Compiler) -> BTreeMap<NodeName, Vec<IpAddr>> {
     compiler.reuse.take_addresses()
 }
 
 /// Like [`Compiler::compile`], but the deltas have only the nodes' own flows and groups, in no
-/// particular order. Also returns all layers of each node on which one has changed. Such a node
-/// always has a delta.
+/// particular order. Also returns all *layers*, the flows and groups that many nodes share, of each
+/// node on which one has changed. Such a node always has a delta.
 pub fn compile_layered(
     compiler: &mut Compiler,
 ) -> (Compilation, BTreeMap<NodeName, Arc<NodeLayers>>) {

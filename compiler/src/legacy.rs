@@ -1,5 +1,5 @@
-//! Public types and names of methods that private ones have replaced, such as the table in
-//! [`kind`].
+//! Types and method names that remain only so that users of the public API still compile. Private
+//! ones have replaced them, such as the table of packets for the controller in [`kind`].
 //!
 //! Must not: be used by weft itself, or gain a variant.
 
@@ -17,7 +17,8 @@ use crate::punts::packet::kind;
 use crate::service::health_check::{HealthCheck, Token};
 use crate::update::Update;
 
-/// The kinds of units that commit c228228 has. No function takes or returns one.
+/// The kinds of units (separately compiled pieces of the network) that commit c228228 has. No
+/// function takes or returns one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[expect(missing_docs, reason = "kept only for programs that name it")]
 pub enum Unit {

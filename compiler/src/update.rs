@@ -33,8 +33,8 @@ pub enum Update {
     /// The node has this `system-id`, by which routers and gateway ports may name it. `None`: it
     /// has none.
     SystemId(NodeName, Option<Arc<str>>),
-    /// The networks for which a node's host passes ARP and neighbour discovery to its switch.
-    /// `None`: there are none.
+    /// The networks for which a node's host passes ARP and neighbour discovery to its switch, so
+    /// that the switch can answer for addresses there (`edge/holder.rs`). `None`: there are none.
     Uplinks(NodeName, Option<Uplinks>),
     /// The physical networks that a node maps to a bridge without a link.
     DeadNetworks(NodeName, BTreeSet<String>),
