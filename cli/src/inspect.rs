@@ -31,7 +31,8 @@ use crate::terminal::{self, Colour, in_one_line};
 use crate::{kubectl, network, status};
 use replicas::{Replicas, TooOld};
 
-/// How `kubectl weft` was called.
+/// How `kubectl weft` was called: kubectl's own `options`, such as `--context`, and the `words` of
+/// weft's command. Functions get `None` if the program runs as plain `weft`.
 #[derive(Clone, Copy)]
 pub(crate) struct Plugin<'a> {
     pub(crate) options: &'a [OsString],
@@ -73,6 +74,8 @@ async fn run(command: &Inspect, plugin: Option<Plugin<'_>>) -> Result<Exit> {
         Inspect::Pod(it) => (Query::Pod(Name::new(&it.name, &it.namespace)), &it.common),
         Inspect::Trace(it) => (Query::Trace(it.query()), &it.common),
     };
+    // `kubectl::forward` runs the whole command in the leader's pod. This is the fallback for
+    // another database, and for replicas that are too old to answer queries.
     let mut snapshot = match plugin {
         None => ask_here(&common.target, &query).await,
         Some(plugin) if common.target.names_other_database() => {
@@ -124,6 +127,8 @@ async fn ask(socket: &Path, query: &Query) -> Result<Facts> {
         .context("the controller's reply")
 }
 
+/// `weft __query`: passes queries to the controller on this machine, and prints its replies.
+/// `kubectl weft` runs it in each replica.
 async fn relay(arguments: &Relay) -> Result<()> {
     let socket = arguments.target.socket();
     let lines = arguments.query.is_none().then(|| std::io::stdin().lines());

@@ -82,6 +82,8 @@ async fn answer(connection: &Connection, invocation: &Invocation) -> Result<Stri
             reads => Need::list(reads, call.operands.first()),
         });
     }
+    // Only `wait-until` repeats the loop: it returns `NotYet` until its conditions hold. The rows
+    // are read again once the monitor has started, and after each of its events.
     let mut monitor = None;
     loop {
         let rows = with_hint(remote, Rows::read(connection, &needs).await)?;

@@ -6,6 +6,10 @@
 //!  replicas, or --record ──────▶ Record ──┘
 //! ```
 //!
+//! `preview` shows which connections a change of objects would break or allow. `suggest` writes
+//! policies for a namespace. Both use the *record*: the connections that the controllers have seen.
+//! An `Err(Answer)` is a failure that is ready to print, with its exit status.
+//!
 //! Must not: change the cluster.
 
 mod files;

@@ -96,8 +96,8 @@ fn serve_status(sessions: &mut Sessions, database: Option<&Path>) {
     }
 }
 
-/// Returns the configuration of the southbound view. Its clients have the same CA as those of the
-/// northbound database, or that of the nodes.
+/// Returns the configuration of the view of `OVN_Southbound` that `--sb-listen` serves. Its clients
+/// have the same CA as those of the northbound database, or that of the nodes.
 fn southbound(sessions: &Sessions, certificates: &Certificates) -> Result<SouthboundConfig> {
     let listen = sessions.sb_listen.clone();
     let tls =

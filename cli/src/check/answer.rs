@@ -1,5 +1,8 @@
 //! From the objects of a cluster to the answer of `weft check`.
 //!
+//! The *values* are those of the Helm chart to install with (`values.rs`). Some checks add to them.
+//! The *profile* is the kind of cluster, such as k3s (`profile.rs`).
+//!
 //! Invariant: if the answer has no problem, the printed values need no change.
 //!
 //! Must not: do IO, or report good news that the objects do not prove.
@@ -15,7 +18,8 @@ use super::networks::join;
 use super::values::Values;
 use super::{balancers, networks, nodes, platform, rivals, taints, webhooks};
 
-/// Returns the answer for a cluster. `given` has the values of `--set`.
+/// Runs all checks, and returns their findings with the commands that install weft. `given` has the
+/// values of `--set`.
 pub(super) fn of_cluster(cluster: &Cluster, given: &BTreeMap<String, String>) -> Answer {
     let mut values = Values::new(cluster, given);
     let (profile, mut report) = (values.profile, Report::default());

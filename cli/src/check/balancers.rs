@@ -1,4 +1,7 @@
 //! Other programs that assign or announce load balancer addresses.
+//!
+//! These are kube-vip, MetalLB, and a distribution's built-in load balancer. `values` are the Helm
+//! values to install with (`values.rs`). Their `profile` describes the distribution.
 
 use std::net::IpAddr;
 

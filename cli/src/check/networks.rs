@@ -3,6 +3,8 @@
 //! The controller's own functions complete and validate the settings. If a default network is
 //! taken, the check chooses another one. It never changes a network that the user has named or
 //! that an installed weft uses.
+//!
+//! The choices go into `values`, the Helm values to install with (`values.rs`).
 
 use std::net::IpAddr;
 
@@ -25,6 +27,8 @@ pub(super) fn check(
     result.inspect_err(refused).ok()
 }
 
+/// Checks the Service networks, then chooses those of pods and of hosts (`joinCIDRs`). `taken`
+/// collects the networks in use, each with its owner, so that later choices avoid them.
 fn choose_all(
     cluster: &Cluster,
     values: &mut Values,

@@ -9,6 +9,8 @@ use weft_inspect::internal::Report;
 use super::cluster::{Cluster, addresses, is_linux, items, text, tunnel_address};
 use super::values::Values;
 
+/// Reports nodes that weft cannot use, or that need a manual step. `values` are the Helm values to
+/// install with.
 pub(super) fn check(cluster: &Cluster, values: &Values, report: &mut Report) {
     if cluster.nodes.is_empty() {
         let advice = "weft starts when a node joins. Check again then.";

@@ -1,4 +1,9 @@
 //! What a distribution or cloud does that gets in the way of weft's networks.
+//!
+//! The *profile* describes the distribution (`manifests/chart/profiles.yaml`). Some distributions
+//! take the lowest address of any interface as a node's own, and `lowest_address` is then the
+//! remedy. This address could be the one of `weft0`, the host's interface to the pods, which comes
+//! from the *join* networks.
 
 use serde_json::Value;
 use weft_inspect::internal::Report;
@@ -8,6 +13,7 @@ use weft_schema::internal::settings::Features;
 use super::cluster::{Cluster, addresses, full_name, name, networks, text};
 use super::values::Values;
 
+/// `values` are the Helm values to install with, and `used` is the configuration that they give.
 pub(super) fn check(cluster: &Cluster, values: &Values, used: &Configuration, report: &mut Report) {
     let profile = values.profile;
     for caveat in &profile.caveats {

@@ -31,6 +31,7 @@ pub(super) struct Profile {
     pub(super) caveats: Vec<String>,
 }
 
+/// Marks by which a cluster is recognized as this kind. Any one of them is enough.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 struct Signs {

@@ -17,7 +17,7 @@ use crate::kubectl::NAMESPACE;
 use crate::terminal::in_one_line;
 
 /// Reads everything that the check needs. Fails without the version or the Nodes. Other requests
-/// that fail become gaps.
+/// that fail are listed in `gaps`, and their objects count as missing.
 pub(super) async fn cluster(arguments: &Check) -> Result<Cluster> {
     let (client, server) = arguments.kubeconfig.client().await?;
     let version = get(&client, "/version").await.context(server.clone())?;

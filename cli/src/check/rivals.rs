@@ -1,4 +1,8 @@
 //! Programs that already do weft's job: another pod network, and kube-proxy.
+//!
+//! They are found by the names of DaemonSets, or in a distribution that has them built in, such as
+//! k3s. Its *profile* (`profile.rs`) names the Node annotation with the command line, and has the
+//! advice for removing them. A *server* is a node that runs that program as `server`.
 
 use std::net::IpAddr;
 

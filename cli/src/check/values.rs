@@ -2,6 +2,8 @@
 //!
 //! A value comes from the first of these that has one: `--set`, the installed weft, the check's own
 //! choice, the profile. Those of the profile are not printed, because `profile` stands for them.
+//!
+//! The *profile* is the kind of cluster, such as k3s, with its defaults (`profile.rs`).
 
 use std::collections::BTreeMap;
 
@@ -127,7 +129,7 @@ fn installed(cluster: &Cluster) -> BTreeMap<String, String> {
     let is_switch =
         |it: &&Value| (text(it, "/metadata/namespace"), name(it)) == (NAMESPACE, "openvswitch");
     let switch = cluster.daemon_sets.iter().find(is_switch);
-    // With a gap, the DaemonSet may exist and be unknown.
+    // If a request has failed, the DaemonSet may exist and be unknown.
     if cluster.has_weft() && switch.is_none() && cluster.gaps.is_empty() {
         values.insert("openvswitch.install".to_owned(), "false".to_owned());
     }

@@ -23,6 +23,8 @@ pub(super) fn check(cluster: &Cluster, report: &mut Report) {
     }
 }
 
+/// Returns whether a webhook, while it is unreachable, blocks weft's pods, Jobs or Leases. Its
+/// selectors are compared with the labels of weft's namespace and pods.
 fn can_refuse(webhook: &Value) -> bool {
     let applies = |operation, (group, kind)| {
         items(webhook, "/rules").iter().any(|rule| {

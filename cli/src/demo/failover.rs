@@ -1,6 +1,9 @@
 //! `--failover`: a client on the nodes' network keeps reaching a Service, although the node that
 //! announces its address is cut off.
 //!
+//! The *holder* is the node that announces the address. *Watches* are the ports by which nodes see
+//! that another is alive (`docs/design/edge.md`).
+//!
 //! Must not: tell the client or the other nodes about the cut.
 
 use std::net::SocketAddr;

@@ -9,6 +9,8 @@
 //!
 //! The matrix fits a given width: with many pods the cells shrink to a mark, then the columns are
 //! split into blocks.
+//!
+//! `report.refused` lists the parts of the manifests that weft has refused.
 
 use std::{collections::HashMap, fmt::Write};
 

@@ -1,4 +1,8 @@
 //! Which packets the policies in the manifests let through.
+//!
+//! This is the result that the demo expects of its probes. It follows from the manifests and the
+//! pods' addresses, not from weft's flows. Pods are named `namespace/name`, and a `Subject` is a
+//! pod as policies see it: its labels, addresses and named ports.
 
 use std::{collections::BTreeMap, sync::Arc};
 

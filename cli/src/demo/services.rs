@@ -5,6 +5,10 @@
 //! rows of the northbound database ─▶ addresses ─┴▶ 20 attempts for each pod and port ─▶ pods that answered
 //! ```
 //!
+//! A *silent* endpoint does not listen on the target port. A Service serves only the pods on the
+//! router of its namespace. If the result depends on the endpoint that a connection gets, any
+//! result is accepted, unless a pod answers that is no endpoint.
+//!
 //! Must not: guess the address of a Service; it comes from the database.
 
 mod slices;

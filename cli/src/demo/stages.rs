@@ -5,6 +5,10 @@
 //! ```
 //!
 //! A signal or a failure ends the current stage. The shutdown follows in any case.
+//!
+//! The *fabric* is the set of simulated nodes, each with a real Open vSwitch. The *kubelet* is a
+//! stand-in that starts a pod for each pod's port in the northbound database. Both come from the
+//! crate `weft-fabric`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

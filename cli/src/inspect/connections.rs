@@ -1,4 +1,8 @@
-//! `weft connections`: one answer, or with `--follow` the news of an answer every few seconds.
+//! `weft connections`: prints the connections that the controllers have recorded.
+//!
+//! A *line* of the record counts the connections between two ends. With `--follow`, the query is
+//! repeated every few seconds. A `Follower` compares the counts, and returns the *news*: the lines
+//! with connections since the last answer.
 
 use std::io::{ErrorKind, Write as _};
 use std::time::Duration;

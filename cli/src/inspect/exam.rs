@@ -1,5 +1,8 @@
 //! `weft drops`, `flows`, `capture`, `doctor` and `bundle`: queries that reach the switches.
 //!
+//! An *examination* reads a switch's flows or counters, or installs temporary flows that copy
+//! packets to the controller. One that lasts has an ID and three steps: open, poll and close.
+//!
 //! Must not: be needed for cleaning up. The controller and the switch end an examination by
 //! themselves; a last step only saves the wait.
 
@@ -70,6 +73,7 @@ async fn answer(command: &Examine, plugin: Option<Plugin<'_>>, target: &Target) 
     }
 }
 
+/// Returns a random ID, which links the steps of one examination.
 fn new_id() -> u64 {
     uuid::Uuid::new_v4().as_u64_pair().0
 }

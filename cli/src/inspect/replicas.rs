@@ -81,6 +81,7 @@ impl Replicas {
             (name.clone(), reply.context("kubectl").flatten())
         }));
         let merged = merge(replies.await.into_iter())?;
+        // A replica has not answered, or a node's owner is not among those that have.
         if !merged.gaps.is_empty() || merged.nodes.values().any(|node| !node.is_kept) {
             relays.until = relays.until.min(Instant::now() + RETRY);
         }

@@ -1,4 +1,8 @@
 //! The controllers that a command asks: the one on this machine, or all replicas of a cluster.
+//!
+//! A command that lasts, such as `weft capture`, sends its query in steps: open, repeated polls,
+//! and close. After a missing close, the temporary flows on the switches expire by themselves.
+//! `Query::Crossings` has the steps of probes between pairs of nodes.
 
 use std::path::PathBuf;
 

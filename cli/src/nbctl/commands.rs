@@ -1,4 +1,9 @@
-//! The table of commands. It drives the parser, the help, completion and the transaction.
+//! The table of the read-only commands of `ovn-nbctl`. It drives the parser, the help, completion
+//! and the transaction.
+//!
+//! In the tables that a command reads, `=` and `?` select the row that the first operand names, `>`
+//! the rows that selected rows refer to, and `<` the rows that contain the named port. `+` reads a
+//! table only if the first one has rows.
 
 use anyhow::Result;
 

@@ -1,5 +1,8 @@
 //! Output of the commands about rows that belong to no single switch or router.
 //!
+//! The text imitates `ovn-nbctl`. A command gets the rows of one transaction and its `Call`, and
+//! returns lines. `follow` returns the rows that a column refers to.
+//!
 //! Must not: use a column that `commands.rs` does not list for the command.
 
 use std::net::{IpAddr, SocketAddr};

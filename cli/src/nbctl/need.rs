@@ -1,4 +1,4 @@
-//! Selects only the rows that a command prints.
+//! Selects only the rows that a command prints. Each `Need` names a table, columns and rows.
 //!
 //! Which rows those are may depend on others: the ports of a switch follow from its row. So the
 //! selects are planned from the last results, and all are repeated until the plan stays the same.
@@ -50,9 +50,10 @@ pub(crate) enum Selection {
 type Selected = Vec<(Uuid, Row)>;
 
 impl Need {
-    /// Parses words of the form `[SIGN]TABLE[:COLUMN,...]`. With a subject, the signs `=`, `?`, `>`
-    /// and `<` stand for [`Selection::Named`], [`Selection::Either`], [`Selection::Referenced`] and
-    /// [`Selection::Containing`]. `+` stands for [`Selection::Beside`] the first table.
+    /// Parses words of the form `[SIGN]TABLE[:COLUMN,...]`. With a `subject`, which is the
+    /// command's first operand, the signs `=`, `?`, `>` and `<` stand for [`Selection::Named`],
+    /// [`Selection::Either`], [`Selection::Referenced`] and [`Selection::Containing`]. `+` stands
+    /// for [`Selection::Beside`] the first table.
     pub(crate) fn list(text: &str, subject: Option<&String>) -> Vec<Need> {
         let need = |word: &str| {
             let mut parts = word

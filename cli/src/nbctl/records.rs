@@ -20,6 +20,7 @@ impl fmt::Display for NotYet {
     }
 }
 
+/// Returns the rows and columns that a call has to read. The first operand names the table.
 pub(super) fn needs(schema: &DatabaseSchema, call: &Call) -> Result<Vec<Need>> {
     let (name, table) = table(schema, call)?;
     let operands = &call.operands[1..];
@@ -41,6 +42,7 @@ pub(super) fn needs(schema: &DatabaseSchema, call: &Call) -> Result<Vec<Need>> {
                 .map(|condition| condition.field.column);
             need.columns = Some(printed.chain(compared).map(Arc::from).collect());
         }
+        // `identify` also finds DHCP options by the name of a port that uses them.
         _ if name == DHCP.table => return Ok(Need::list("DHCP_Options Logical_Switch_Port", None)),
         ("list", [record]) | ("get" | "wait-until", [record, ..])
             if table.column("name").is_some() =>

@@ -1,5 +1,9 @@
 //! Output of the commands about routers and gateways.
 //!
+//! The text imitates `ovn-nbctl`. A command gets the rows of one transaction and its `Call`, and
+//! returns lines. `call.subject()` is its first operand, and `follow` returns the rows that a
+//! column refers to.
+//!
 //! Must not: use a column that `commands.rs` does not list for the command.
 
 use std::{cmp::Reverse, net::IpAddr};

@@ -1,5 +1,8 @@
 //! Reads the present objects and the record of connections, from a cluster or from files.
 //!
+//! The *record* is what `weft connections` lists. Each of its *lines* counts the connections
+//! between two ends, which are workloads or single pods.
+//!
 //! Invariant: every request to the API server is a GET. The record needs `kubectl exec`.
 
 use std::collections::BTreeSet;

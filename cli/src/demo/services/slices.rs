@@ -1,5 +1,9 @@
 //! The endpoints that EndpointSlices in the manifests give a port of a Service.
 //!
+//! As in Kubernetes, terminating endpoints count only for an address family without any other
+//! endpoint. An endpoint is *silent* if no pod on the Service's router listens there. Probes of the
+//! Service may then fail.
+//!
 //! Must not: use northd's reading of them, which the demo tests.
 
 use std::{

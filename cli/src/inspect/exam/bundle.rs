@@ -115,6 +115,7 @@ impl Parts {
                 .flat_map(|it| &it.nodes)
                 .filter(|it| it.1.has_switch && it.1.trouble.is_none()),
         );
+        // Unless nodes are named, the archive has the flows of the `NODES` nodes that look worst.
         known.sort_by_key(|(_, it)| Reverse((it.flows_refused, it.behind_ms, it.drops_per_minute)));
         let chosen = Vec::from_iter(known.iter().take(NODES).map(|it| it.0.clone()));
         self.add_answer(

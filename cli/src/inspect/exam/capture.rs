@@ -1,5 +1,8 @@
 //! `weft capture`: opens a capture, polls it until a limit or a signal, and closes it.
 //!
+//! The pod's switch copies its packets to the controller. `Step::Open` installs the flows for that,
+//! each `Step::Poll` fetches the packets since the last step, and `Step::Close` removes the flows.
+//!
 //! Must not: write a packet's bytes to a terminal, or create a file that other users can read.
 
 use std::io::{self, IsTerminal as _};
@@ -82,6 +85,7 @@ pub(super) async fn run(source: &Source, arguments: &Capture) -> Result<Answer> 
                 break;
             };
             sink.take(&polled).await?;
+            // The reply does not cover the pod's node, so the capture cannot continue.
             if !polled.exam.covers(&capture.node) && !cancel.is_cancelled() {
                 return Ok(Some(polled));
             }

@@ -1,6 +1,10 @@
 //! Probes between nodes: all of `weft doctor`, and the few that a trace or the status needs.
 //!
 //! The two ends of a tunnel may belong to different replicas. So all nodes listen before any sends.
+//!
+//! `Step::Open` installs the flows by which nodes listen, each `Step::Poll` is a round of probes,
+//! and `Step::Close` removes the flows. A *crossing* is a pair of nodes to probe: sender and
+//! receiver.
 
 use std::time::Duration;
 
@@ -55,6 +59,8 @@ pub(in crate::inspect) async fn complete(source: &Source, query: &Query, snapsho
     }
 }
 
+/// Probes until no tunnel seems broken, for at most `ROUNDS` rounds. Closes the examination even
+/// after Ctrl-C.
 async fn probe(
     source: &Source,
     query: &impl Fn(Step) -> Query,
@@ -87,6 +93,7 @@ async fn listen(
     loop {
         let before = now_ms();
         let mut all = source.ask(&query(Step::Open)).await?;
+        // A replica has read its clock between `before` and now. A time outside that span is skew.
         let clocks = all.exam.replicas.iter().map(|it| it.now_ms);
         let skews = clocks.map(|it| before.saturating_sub(it).max(it.saturating_sub(now_ms())));
         all.exam.skew_ms = skews.max().unwrap_or(0);
