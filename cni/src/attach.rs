@@ -8,6 +8,10 @@
 //! The host end's name is derived from sandbox and interface, so a repeated call finds what an
 //! earlier one created. The functions here run in the network namespace of the node.
 //!
+//! The *host end* is the node's end of the veth pair. The *answer* is the MAC, addresses and MTU
+//! that the controller writes into the interface's row (`answer.rs`). It sets `ovn-installed` there
+//! once the port's flows are installed.
+//!
 //! Invariants:
 //! - Only one port keeps an `iface-id`: the transaction that adds a port removes older ones, and a
 //!   second transaction removes those that concurrent calls have added.

@@ -13,6 +13,11 @@
 //! controller answers with addresses. Open vSwitch does the load balancing, so the host side is
 //! static: it does not change with Services, and needs no running process.
 //!
+//! *Pools* are the networks of load balancer addresses. Their packets take a *detour* through the
+//! switch before the node's own routes apply (`link/detour.rs`). The *record of uplinks* is
+//! `external_ids:weft-uplinks` in the local OVSDB. From it the controller learns which interface
+//! reaches each pool (`host/uplinks.rs`), and other facts about the host.
+//!
 //! Invariants:
 //! - A second set-up changes nothing, and the removal restores the node's previous state.
 //! - No route of another program is removed or replaced.
@@ -265,8 +270,8 @@ async fn set_up_filter(
     firewall::apply(&rules).await
 }
 
-/// Creates or removes the direct path, and returns its entries for the record of uplinks. If the
-/// node cannot have one, it keeps its tunnels and reports a problem.
+/// Creates or removes the path without a tunnel (`host/direct.rs`), and returns its entries for the
+/// record of uplinks. If the node cannot have one, it keeps its tunnels and reports a problem.
 async fn set_up_direct_path(
     setup: &HostSetup,
     options: &HostOptions,

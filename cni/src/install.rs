@@ -1,6 +1,9 @@
 //! The plugin's files on a node: its program, and the network configuration that makes container
 //! runtimes use it.
 //!
+//! `Chosen` has the directories that the user has set, and `Place` selects the configuration's file
+//! name, which orders it among other networks. *Stock* plugins are `loopback` and `portmap`.
+//!
 //! Invariant: the program exists for as long as the network configuration does. It is written first
 //! and removed last.
 //!
@@ -66,8 +69,8 @@ pub(crate) struct Installation {
 }
 
 impl Installation {
-    /// Reads this program, and the stock plugins in the directory `stock`. The plugin will keep
-    /// packets for `networks` on the node.
+    /// Reads this program, and the stock plugins in the directory `stock`. The plugin will add
+    /// `unreachable` routes for `networks`, so that their packets never follow the default route.
     pub(crate) fn read(
         ovsdb: &Path,
         networks: Vec<IpNet>,
@@ -100,6 +103,8 @@ impl Installation {
             let found = paths.find(|path| path.exists());
             found.unwrap_or_else(|| files.programs.join(name))
         };
+        // Plugins are run below to read their versions. Those in an untrusted directory get no
+        // privileges.
         let user = (!chosen.trusts(&files.programs, runtime)).then_some(NOBODY);
         if let Some(stock) = &self.stock {
             stock.install(&files.programs, &searched)?;

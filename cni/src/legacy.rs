@@ -1,4 +1,5 @@
-//! Methods that only earlier programs call. Each is a view of the one that has replaced it.
+//! Deprecated names of methods of `Links`, which keep the public API compatible. Each calls the
+//! method that has replaced it.
 
 use std::net::IpAddr;
 

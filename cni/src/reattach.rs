@@ -28,7 +28,8 @@ use crate::{
     ovs::{LocalOvsdb, State},
 };
 
-/// Writes onto each pod's interface which port it has.
+/// Stores each pod's port in the alias of the node's end of its veth pair. An alias is free text
+/// that the kernel keeps for an interface.
 ///
 /// It leaves out pods with a bandwidth limit, because the alias has no place for it, and they must
 /// not run without. It also leaves out pods with secondary interfaces: after the removal, only the

@@ -52,6 +52,8 @@ async fn attach_secondary(
     };
     let mut all = vec![(first.interface.clone(), attached)];
     for (interface, iface_id) in secondary {
+        // `list` is the controller's list of secondary interfaces, with their limits and default
+        // routes.
         let settings = Settings::read(list, &interface);
         let limit = |(rate, burst)| Limit { rate, burst };
         let of_pod = std::mem::take(&mut bandwidth);

@@ -1,5 +1,9 @@
 //! The steps of the commands `setup`, `restore` and `uninstall`, in their order.
 //!
+//! The *host side* is the interface `weft0` with its routes and packet filter (`host.rs`).
+//! `--host-root` is the node's root directory as this process sees it, and `within` runs code with
+//! that root. During a migration, the *old* network is the pod network that weft replaces.
+//!
 //! Must not: look at the node's container runtime or firewall without `--host-root`.
 
 use std::{io, path::Path, time::Duration};
@@ -40,6 +44,7 @@ pub(super) async fn restore(root: &Path) -> Result<(), Error> {
         return Ok(());
     }
     let _alone = restore::lock(root).await?;
+    // Checked again, because a set-up may have run while this call waited for the lock.
     let Some(words) = restore::due(root).await? else {
         return Ok(());
     };

@@ -2,7 +2,10 @@
 //!
 //! Open vSwitch reports the interface by which a tunnel leaves, and its carrier. So each uplink
 //! gets a tunnel port to the node's own address there. No flow uses it. The interface of the real
-//! tunnel needs none, because watches notice its failure.
+//! tunnel needs none, because the nodes watch each other through the tunnel and notice its failure.
+//!
+//! An *uplink* here is an interface with a subnet around a *pool*, a network of load balancer
+//! addresses. The port's `LINK_OF` key lists that interface's name and its pools.
 
 use std::collections::BTreeMap;
 

@@ -68,7 +68,8 @@ impl DirectPath {
         Ok(path)
     }
 
-    /// Returns the entries for `external_ids:weft-uplinks`.
+    /// Returns the entries for `external_ids:weft-uplinks`, from which the controller learns of the
+    /// path: `SUBNET MAC neighbours`, and `0.0.0.0/0 MAC gateway` or the like for each gateway.
     pub(super) fn record(&self) -> String {
         let mut text = format!("{} {} {NEIGHBOURS}", self.subnet, self.mac);
         for gateway in &self.gateways {

@@ -53,6 +53,11 @@
 //! only known traffic. So if iptables has a `FORWARD` chain, rules at its beginning accept packets
 //! from and to weft0.
 //!
+//! `weft0` is the host's interface to the switch. *Cluster* addresses are those of pods, and *join*
+//! addresses are those of the hosts' `weft0`. A *count address* encodes the answer to a health
+//! check (`schema/src/node_health.rs`). *Mesh probes* are the kubelet's probes, with the source
+//! address that Istio's ambient mode gives them.
+//!
 //! Must not: depend on a Service, a pod or a node; change more of another table than these rules.
 
 mod blocked;
@@ -120,6 +125,8 @@ pub(super) async fn apply(rules: &Rules<'_>) -> Result<(), Error> {
     };
     let table = |sockets| deletion() + &text(rules, sockets) + &diversion(rules) + &beside;
     let what = "creation of the packet filter table";
+    // An older kernel refuses the rules that find sockets. The table then has only the list of
+    // ports.
     let create = async |more: String| match nft(what, &(table(Sockets::Found) + &more)).await {
         Ok(()) => Ok(()),
         Err(_) => nft(what, &(table(Sockets::Listed) + &more)).await,

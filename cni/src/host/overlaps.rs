@@ -10,6 +10,10 @@
 //! | a route to a part of any network | problem: it hides that part |
 //!
 //! An address is *additional* if the node does not need it to reach its neighbours.
+//!
+//! An error stops the set-up, and a problem is only reported. *Join* networks have the addresses of
+//! the hosts' `weft0`. The file also finds the interfaces that reach the *pools*, which are the
+//! networks of load balancer addresses.
 
 use std::{collections::BTreeSet, net::IpAddr};
 
@@ -115,6 +119,7 @@ impl Underlay {
     }
 
     /// Returns the pools in the subnets of other interfaces than that of the tunnel.
+    /// `host/carriers.rs` lets the controller see the links of these interfaces.
     pub(super) fn apart(&self, pools: &[IpNet]) -> Vec<ConnectedPool<'_>> {
         let of_pool = |pool: &IpNet| {
             let interface = self.interface_around(*pool)?;
@@ -148,8 +153,9 @@ impl Underlay {
         Some(interface)
     }
 
-    /// Returns the interfaces with the tunnel address or a default route, and the other Ethernet
-    /// interfaces with a subnet. The hub of a VPN has no load balancer as its neighbour.
+    /// Returns the interfaces at which packets of another load balancer may arrive: those with the
+    /// tunnel address or a default route, and the other Ethernet interfaces with a subnet. The hub
+    /// of a VPN has no load balancer as its neighbour.
     pub(super) fn uplinks(&self) -> Vec<&str> {
         let defaults = self.routes.iter().filter(|it| it.0.prefix_len() == 0);
         let mut all = Vec::from_iter(defaults.map(|it| &*it.1).chain(self.interface_of_tunnel()));

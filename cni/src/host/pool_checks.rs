@@ -8,6 +8,12 @@
 //! | of a pool | not to `weft0` | the routing rules are gone |
 //! | of an uplink's subnet | to that name, with another index | a new interface, which passes no ARP |
 //!
+//! A *pool* is a network of load balancer addresses, which the host routes to the switch through
+//! `weft0`. Its *uplink* is the interface that passes its ARP (`host/uplinks.rs`). A *probe* is a
+//! UDP packet from the source port `PROBES`, by which the controller tests the host. It reaches
+//! these checks with the virtual address of node ports as its destination, and gets that back
+//! afterwards.
+//!
 //! Must not: check a route that is wrong already. Another set-up would not repair it.
 
 use std::net::IpAddr;

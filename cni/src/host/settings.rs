@@ -178,6 +178,7 @@ pub(super) fn restore(record: &Path) -> Result<(), Error> {
     remove(record)
 }
 
+/// Adds a setting's current value to the record, unless that has an earlier one.
 fn note(before: &mut Record, path: &str) -> Result<(), Error> {
     if let Some(value) = read(path)? {
         before.entry(path.to_owned()).or_insert(value);

@@ -1,5 +1,6 @@
 //! Passes ARP and neighbour discovery for the networks of load balancers between the node's
-//! interfaces and its switch, which answers for the addresses that the node holds.
+//! interfaces and its switch, which answers for the addresses that the node holds, which are those
+//! that it currently announces (`docs/design/edge.md`).
 //!
 //! ```text
 //! table netdev weft
@@ -16,8 +17,8 @@
 //! An interface receives solicitations only for multicast groups that it has joined, and the host
 //! has none of these addresses. So an uplink of IPv6 receives all multicast.
 //!
-//! The table also tags the controller's probes of the host, and `inet weft` translates only tagged
-//! ones. So the controller notices if this table is gone.
+//! The table also tags the UDP probes by which the controller tests the host, and `inet weft`
+//! translates only tagged ones. So the controller notices if this table is gone.
 //!
 //! Must not: depend on an address of a Service, or on which node holds it.
 
@@ -124,6 +125,9 @@ impl Uplinks {
             let networks = IpNet::aggregate(networks);
             let (ipv4, ipv6): (Vec<_>, Vec<_>) =
                 networks.iter().partition(|it| it.addr().is_ipv4());
+            // A `request` asks for an address, and a `claim` states that its sender has one. Both
+            // go to the switch. The switch's `answer` goes out, and so does its own search for
+            // duplicates.
             let mut add = |request: String, claim: String, answer: String| {
                 for frames in [&request, &claim] {
                     *requests.entry(interface).or_default() +=

@@ -1,4 +1,6 @@
 //! Chooses the directories of the plugin's files, from the settings and the container runtime.
+//!
+//! `programs` is the directory of CNI plugins, and `networks` that of network configurations.
 
 use std::{
     fs,

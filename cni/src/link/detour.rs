@@ -76,6 +76,8 @@ impl Links {
             Err(error) if is_missing(&error) => return Ok(()),
             rules => rules?,
         };
+        // Only stale rules of the detour are removed. A listed rule may have more attributes than
+        // it was added with, so `is_like` ignores those.
         let own = [&fixed(table, is_ipv4)[..], &[skip(is_ipv4)]].concat();
         for rule in rules {
             let is_like = |other: &RuleMessage| {

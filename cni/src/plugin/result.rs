@@ -29,6 +29,7 @@ pub(super) fn of(
     let mut result = configuration.previous.clone().unwrap_or_default();
     result.insert("cniVersion".to_owned(), json!(version));
     let mut interfaces = take(&mut result, "interfaces");
+    // Index of the pod's interface in the list. It follows the node's end, which is appended first.
     let own = interfaces.len().saturating_add(1);
     let netns = attachment
         .netns()

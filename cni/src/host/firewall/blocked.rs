@@ -1,4 +1,6 @@
 //! Refuses the connections of pods to destinations that only nodes may reach (`blockedForPods`).
+//!
+//! Packets of pods reach the host through `weft0`. Replies and DNS are exempt.
 
 use weft_schema::internal::settings::Blocked;
 

@@ -6,6 +6,9 @@
 //! Another node may know a Service that this switch does not have yet. It would take a pod's packet
 //! for that of a client outside, and other policies would apply. So returned packets leave with a
 //! TTL that no other sender uses, and no node passes them to its switch. That also prevents loops.
+//!
+//! The rules extend chains of `host/firewall.rs`: `returns` sees forwarded packets, and `answers`
+//! sees the node's own. `weft0` is the host's interface to the switch.
 
 use std::ops::RangeInclusive;
 

@@ -8,6 +8,9 @@
 //! input    to such a server, at another address    remember it, by client and ports
 //! output   to that client                          replace the source, before connection tracking
 //! ```
+//!
+//! `weft0` is the host's interface to the pods, and the *join address* is its address. *Pools* are
+//! the networks of load balancer addresses.
 
 use std::fmt::Write as _;
 

@@ -12,9 +12,10 @@ use weft_schema::internal::OFFERED_TTL;
 use super::{TABLE, TRANSLATION};
 
 /// Returns the commands that give stray packets from these interfaces a mark, which routes them to
-/// `weft0`.
+/// `weft0`, the host's interface to the switch.
 pub(super) fn text(uplinks: &[&str], mark: u32) -> String {
-    // A tunnel packet is routed by the mark of the packet inside it, so the mark ends at `weft0`.
+    // The chain `segments` of `host/firewall.rs` runs at postrouting. A tunnel packet is routed by
+    // the mark of the packet inside it, so the mark ends at `weft0`.
     let mut text = format!(
         "add chain inet {TABLE} strays {{ type filter hook prerouting priority {PRIORITY}; }}
 add rule inet {TABLE} strays ct status dnat return
