@@ -8,6 +8,9 @@
 //! With several servers, the task tries one after the other until it finds their leader. It ends
 //! when the last handle is dropped.
 //!
+//! The `Session` is the protocol's state machine (`client/session.rs`). A `Mailbox` queues the
+//! events of one monitor, and `Members` chooses the next server to try.
+//!
 //! Must not: stop retrying before that.
 
 mod end;
@@ -218,6 +221,8 @@ impl Task {
                     self.members.begin_round();
                 }
             }
+            // The next member of a cluster is tried at once. The pause follows only a full round of
+            // failures.
             let Some(reason) = self.members.fail(reason) else {
                 continue;
             };

@@ -56,7 +56,7 @@ pub struct Database {
     /// Identity of the last transaction: random in its upper half, a counter in its lower half.
     last_id: Uuid,
     history: History,
-    /// If set, it replaces the counted identities.
+    /// If set, a transaction's identity is a hash of the rows instead (`database/fingerprint.rs`).
     fingerprint: Option<fingerprint::Fingerprint>,
 }
 

@@ -1,5 +1,9 @@
 //! The tables, columns and conditions of a monitor. Turns changes into its updates, for the wire
 //! (update, update2, update3) and in process.
+//!
+//! A `Watch` is that selection, by the number of each table. A `Delta` has the rows that
+//! transactions changed, before and after. A watch *shows* a row if one of its conditions holds for
+//! it.
 
 mod any_of;
 mod rows;

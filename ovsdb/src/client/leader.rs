@@ -43,6 +43,7 @@ impl Leader {
         let is_wanted = |row: &&Value| {
             has(row, "name", database.into()) && has(row, "model", "clustered".into())
         };
+        // A database that is not clustered has no leader, so any server will do.
         let Some(row) = rows.find(is_wanted) else {
             return Ok(());
         };

@@ -11,6 +11,9 @@
 //! reader gets a snapshot if the server no longer has them. With an older server, which has no
 //! `monitor_cond_since`, the session uses `monitor_cond` or, if that is missing too, `monitor`. A
 //! monitor with conditions needs one of the first two.
+//!
+//! A monitor's *replica* is its copy of the rows (`client/replica.rs`), and its *mailbox* queues
+//! events for the reader. If the session has the only reference to a mailbox, the reader is gone.
 
 mod answer;
 

@@ -1,5 +1,9 @@
 //! A connection to a server in the same process: it calls the server's core, without JSON.
 //!
+//! The *core* is the server's state behind a mutex (`server/core.rs`). A transaction returns at
+//! once, unless it waits for a condition or for the disk. This connection has no task, so the
+//! waiting caller itself runs the timeouts.
+//!
 //! Must not: hold the core across an await.
 
 use std::sync::Arc;

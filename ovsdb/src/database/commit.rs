@@ -5,6 +5,9 @@
 //! deletes non-root rows without a strong reference, which may leave others without one. Then it
 //! refuses strong references to missing rows, and removes weak ones.
 //!
+//! The transaction has changed the rows in place already. `before` has the old version of each
+//! *touched* row, and a `RowKey` is a table's number with a row's UUID.
+//!
 //! Must not: change counts or indexes before every check has passed.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -34,6 +37,8 @@ impl Transaction<'_> {
     pub(super) fn commit(mut self) -> Result<Option<Arc<Delta>>, Refusal> {
         let mut counts = Counts::default();
         loop {
+            // Deleting garbage and removing weak references both change rows, so the counts are
+            // updated until neither finds more.
             self.count_references(&mut counts);
             if self.collect_garbage(&counts) {
                 continue;
@@ -363,6 +368,8 @@ impl Transaction<'_> {
                 database.weak.remove(&target);
             }
         }
+        // All old index entries are removed before any new one is added, because rows may swap
+        // values.
         let mut rows = Vec::with_capacity(before.len());
         for (key, old) in &before {
             let table = database.table_mut(key.0);

@@ -1,5 +1,5 @@
 //! Limits for the work of one transaction, during which all other clients wait. Work is counted
-//! before it is done.
+//! before it is done, in comparisons of one value.
 //!
 //! Must not: count what the size of the request limits already.
 
@@ -36,7 +36,7 @@ impl Effort {
         self.step(rows.saturating_mul(COPY))
     }
 
-    /// Counts a pass over all elements of a value.
+    /// Counts a pass over all elements of a value. Eight elements count as one comparison.
     pub(super) fn pass_over(&self, value: &Datum) -> Result<(), Refusal> {
         self.step((value.len() >> 3).max(1))
     }

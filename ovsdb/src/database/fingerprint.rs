@@ -1,4 +1,5 @@
-//! Identities of transactions that follow from the rows, for a database that each start derives.
+//! Identities of transactions that follow from the rows, for a *derived* database: one that each
+//! process computes again from other data.
 //!
 //! A client that reconnects names its last transaction. If a new process has had the same rows, it
 //! knows that identity, and the client receives no row again. A process that starts with the file
@@ -104,6 +105,8 @@ impl Fingerprint {
         Uuid::new_v5(&of.uuid, &text).as_u128()
     }
 
+    /// Returns the row with placeholders as counters, so that the difference to the current row has
+    /// them all.
     fn with_unknown_counters(self, table: &str, stored: &StoredRow) -> StoredRow {
         let forget = |row: Row, column| row.with(column, i64::MIN);
         StoredRow {

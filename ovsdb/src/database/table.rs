@@ -58,6 +58,7 @@ pub(crate) struct StoredRow {
 #[derive(Clone, Debug)]
 pub(crate) struct ReferenceColumn {
     pub(crate) column: Arc<str>,
+    /// The number of the table that the keys reference, and how. `None` if they are no references.
     pub(crate) key: Option<(usize, RefType)>,
     pub(crate) value: Option<(usize, RefType)>,
 }

@@ -1,9 +1,10 @@
 //! The state that all sessions of a server share: databases, locks, transactions that wait, and
 //! pending messages of each session.
 //!
-//! A commit passes its delta, shared, to every session that watches the database, and wakes the
-//! session. The session turns it into its own updates once its client reads. Deltas that pile up
-//! are merged into one, so a slow client takes at most the memory of the rows that changed.
+//! A commit passes its *delta*, the changed rows before and after, shared, to every session that
+//! watches the database, and wakes the session. The session turns it into its own updates once its
+//! client reads. Deltas that pile up are merged into one, so a slow client takes at most the memory
+//! of the rows that changed.
 //!
 //! With a database in a file, a transaction is answered once it is on disk (`saving.rs`). Other
 //! clients see its changes at once.
@@ -54,7 +55,8 @@ pub(crate) struct Core {
 }
 
 /// Returns the reason for which a client over the wire may not use an operation. It gets the
-/// client's certificate if that is a guest of the listener.
+/// client's certificate if that is a *guest*: signed by a further CA that the listener accepts,
+/// such as that of the nodes.
 pub(super) type Permission =
     fn(&Operation, &Database, Option<&PeerCertificate>) -> Result<(), String>;
 
@@ -114,6 +116,7 @@ pub(crate) struct Outcome {
     pub(crate) refusal: Option<Refusal>,
 }
 
+/// A transaction with a `wait` that is not satisfied. It is retried whenever `table` changes.
 #[derive(Debug)]
 struct Blocked {
     request: Request,

@@ -2,7 +2,8 @@
 //!
 //! Short ones are text at once. An update, or an answer with many rows, stays a list of rows, which
 //! are shared with the database, and is turned into text piece by piece as the client reads. So the
-//! text of a long answer is never in memory as a whole, and is written without the core.
+//! text of a long answer is never in memory as a whole, and is written without the *core*, the
+//! state that all clients share behind a mutex.
 //!
 //! Must not: need the core, after a message was added.
 

@@ -14,6 +14,9 @@
 //! The writer is a thread, not a task: the disk would block an async worker. Lock order: core, then
 //! backlog.
 //!
+//! The *core* is the server's state behind a mutex (`server/core.rs`). A *delta* is the rows that a
+//! transaction changed. The log is *broken* if an error has left the file's content unknown.
+//!
 //! Must not: hold the core while the disk works.
 
 use std::collections::{HashMap, VecDeque};

@@ -3,6 +3,10 @@
 //!
 //! Pending updates are written before any answer. So a client has seen a change before it gets the
 //! answer to the request that made it, or to a later one.
+//!
+//! The *core* has the databases and locks that all sessions share (`server/core.rs`). It collects
+//! changes and *notices*, about locks and delayed transactions, for each session. A `Watch` is the
+//! tables, columns and conditions of a monitor.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,7 +34,8 @@ use crate::watch::{Notation, Watch};
 pub(crate) struct Session {
     id: SessionId,
     access: Access,
-    /// The certificate of a guest of the listener.
+    /// The client's certificate if it is a *guest*: signed by a further CA that the listener
+    /// accepts, such as that of the nodes. A guest may take no lock.
     pub(super) guest: Option<PeerCertificate>,
     monitors: Vec<Monitor>,
     /// Messages for the client.
@@ -369,6 +374,9 @@ impl Session {
         let watch =
             Watch::from_json(database, requests, notation != Notation::Update).map_err(refused)?;
         jsonrpc::write_result_start(self.out.text(), request);
+        // `monitor_cond_since` answers `[found, last id, updates]`. If the history has the client's
+        // last transaction, the updates are only the changes since then. Otherwise they are all
+        // rows.
         let missed = since.map(|since| database.missed(since));
         if let Some(missed) = &missed {
             let out = self.out.text();

@@ -1,5 +1,5 @@
-//! Updates of monitors. They are written once their client reads, without the core, so they delay
-//! no other client.
+//! Updates of monitors. They are written once their client reads, without locking the server's
+//! shared state (the *core*), so they delay no other client.
 //!
 //! ```text
 //! commit ─▶ Published ─┬─▶ Update of a monitor ─▶ outbox of its client ─┐
@@ -27,6 +27,7 @@ pub(crate) struct Published {
 /// The `<table-updates>` of a change for monitors with the same tables, columns and conditions.
 #[derive(Clone, Debug)]
 struct Text {
+    /// The tables, columns and conditions.
     watch: Arc<Watch>,
     /// See [`Notation::has_differences`].
     has_differences: bool,

@@ -7,6 +7,9 @@
 //!               └─────────▶ fails: the content of the file is unknown, so it is rewritten from memory
 //! ```
 //!
+//! A *delta* is the rows that one transaction changed, and becomes at most one record of the file.
+//! The log is *broken* while the file's content is unknown.
+//!
 //! Invariant: the file holds the records of all deltas that were reported saved. It holds no part
 //! of any other, except while the log is broken.
 

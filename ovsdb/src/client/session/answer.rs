@@ -1,4 +1,9 @@
-//! Handles the answers to a client session's requests.
+//! Handles the answers to a client session's requests. `Pending` names the request that was
+//! answered.
+//!
+//! A refusal of a caller's request goes to that caller. An `Err` of these functions is the reason
+//! to close the connection. A monitor's first answer updates its *replica*, the copy of the rows,
+//! and becomes an event in its *mailbox*, the queue to the reader.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -145,6 +150,8 @@ impl Session {
         let result = match answer {
             Ok(result) => result,
             Err(error) => {
+                // An older server lacks the newer methods, so the next older one is tried. Plain
+                // `monitor` has no conditions.
                 let is_unknown = error.to_string().contains("unknown method");
                 let next = match method {
                     Method::Since if is_unknown => Some(Method::Conditional),
