@@ -7,6 +7,9 @@
 //! A method that returns an error has ended the session, and the error is the reason for operators.
 //! The caller then sends the rest of [`Session::output`] and closes the connection.
 //!
+//! The *terms* are the result of both OPEN messages (`wire/open.rs`). The `Table` has the routes to
+//! announce, and builds the UPDATE messages (`table.rs`).
+//!
 //! Invariant: with graceful restart, a session that ends for silence sends no NOTIFICATION, because
 //! that would make the peer drop the routes.
 //!
@@ -42,6 +45,7 @@ pub struct Session {
     last_received: Instant,
     /// When the connection last took bytes, or an empty `output` was filled.
     last_progress: Instant,
+    /// True once the table has started to send its routes to this session.
     is_exporting: bool,
     /// Families that the peer has asked for since the last [`Session::fill`].
     refresh: BTreeSet<Family>,
@@ -178,6 +182,7 @@ impl Session {
 
     /// Ends the session so that the peer drops the routes at once.
     pub(crate) fn end_for_good(&mut self) {
+        // With RFC 8538, the peer keeps the routes after any NOTIFICATION but a hard reset.
         let is_graceful = self.agreed().is_some_and(|it| it.has_graceful_notification);
         let (cease, deconfigured) = (6, 3);
         self.notify(Notification::CeaseError(if is_graceful {

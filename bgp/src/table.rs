@@ -51,7 +51,8 @@ impl Table {
         true
     }
 
-    /// Makes all routes last resorts. Returns whether a session has to send that.
+    /// Makes all routes last resorts, so that routers prefer those of another speaker. Returns
+    /// whether a session has to send that.
     pub(crate) fn demote(&mut self) -> bool {
         for (prefix, route) in self.routes.clone() {
             let route = Route {
@@ -119,6 +120,8 @@ impl Table {
     }
 }
 
+/// The routes that the current session has sent, and the prefixes that it still has to send.
+/// `terms` are the capabilities that both sides have agreed on.
 #[derive(Debug)]
 struct Export {
     terms: Terms,

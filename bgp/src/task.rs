@@ -198,6 +198,8 @@ impl Task {
                     written.map_err(|error| lost(session, error))
                 }
                 () = changed(&mut self.settings) => {
+                    // The same router may keep the routes until the next session. Any other must
+                    // drop them now.
                     let is_same_router = self.settings.borrow().as_ref().is_some_and(|new| {
                         (new.address.ip(), new.source) == (peer.address.ip(), peer.source)
                     });

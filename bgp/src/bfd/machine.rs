@@ -25,6 +25,7 @@ pub struct BfdSession {
     has_news: bool,
     /// True if the peer has yet to confirm a new interval.
     is_polling: bool,
+    /// True if the peer has sent a Poll, which the next packet answers with the Final bit.
     owes_final: bool,
     failures: u64,
 }
