@@ -1,5 +1,8 @@
 //! Keeps `NB_Global` in line with the settings `encryption` and `connections`.
 //!
+//! `encryption` sets the column `ipsec`. `connections` sets the option `weft-record`: with `off`,
+//! switches keep no record of the connections that they see.
+//!
 //! Invariant: the row is written with northd's first rows. A controller that found those rows
 //! without it would switch encryption off.
 //! Must not: write anything else. The row belongs to the controller and to users too.
@@ -17,6 +20,7 @@ use weft_schema::nb::NbGlobal;
 #[derive(Debug)]
 pub(crate) struct GlobalSettings {
     ipsec: Option<bool>,
+    /// False turns the record of connections off. True removes the option, which turns it on.
     records: Option<bool>,
     /// The monitored columns of each row. There is one at most.
     known: BTreeMap<Uuid, NbGlobal>,

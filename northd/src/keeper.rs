@@ -7,7 +7,8 @@
 //!                            rows of the index
 //! ```
 //!
-//! The task that feeds the index owns a keeper, and calls it after each change of the index.
+//! The *index* (`index.rs`) translates Kubernetes objects into the `desired` rows. The task that
+//! feeds it owns a keeper, and calls it after each change of the index.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -45,7 +46,7 @@ pub(crate) struct Keeper {
     nb: Connection,
     monitor: Monitor,
     northbound: Northbound,
-    /// `None` if the row is left to users.
+    /// The settings in `NB_Global`. `None` if that row is left to users.
     global: Option<GlobalSettings>,
     /// Receives `true` once the database has all rows.
     synchronized: Option<watch::Sender<bool>>,
@@ -114,6 +115,7 @@ impl Keeper {
         }
     }
 
+    /// Updates the known rows from an event. A retry marks all rows for comparison instead.
     pub(crate) fn observe(&mut self, wake: Wake, desired: &BTreeMap<Uuid, Row>) {
         let mut event = match wake {
             Wake::Event(event) => event,

@@ -7,7 +7,9 @@
 //!                └────────────────│──────────┘ written: the pod gets its port                  ─┘
 //! ```
 //!
-//! No whole object is kept: the index stores the parts that it uses.
+//! The index translates objects into rows, and keeps only the fields that it uses. `Listing` finds
+//! the objects that were deleted while a watch was interrupted. *Notes* are the annotations and
+//! status fields that weft writes, such as a pod's address.
 //!
 //! Invariants:
 //! - Nothing is translated before every kind was listed once. Otherwise a new pod could get an

@@ -1,5 +1,8 @@
 //! Public types that are views of the types which have replaced them.
 //!
+//! They remain so that the public API stays compatible. Inside northd, `Row` (`index/row.rs`) has
+//! replaced `NbRow`, and `Resource` has replaced `Object`.
+//!
 //! Must not: gain an item.
 
 mod objects;

@@ -1,6 +1,7 @@
 //! The rows of the database, and the operations that bring them in line with the index.
 //!
-//! northd owns the rows that it has marked, and in these the columns that it writes. Everything
+//! The *index* (`index.rs`) computes the `desired` rows from Kubernetes objects. northd owns the
+//! rows that it has marked in `external_ids`, and in these the columns that it writes. Everything
 //! else stays: a port that a user adds to a switch of northd, `up` from the controller, or another
 //! key in `external_ids`. If a user changes or removes a row of northd, it is repaired.
 //!
@@ -142,7 +143,8 @@ impl Northbound {
         })
     }
 
-    /// The identities of pods by UUID of the port, from the rows that northd wrote.
+    /// The identities of pods by UUID of the port, from the rows that northd wrote. An identity is
+    /// the number that the pods of a namespace with the same labels share.
     pub(crate) fn identities(&self) -> impl Iterator<Item = (Uuid, String)> {
         self.own_rows(Row::identity).into_iter()
     }
@@ -257,6 +259,8 @@ impl Northbound {
     }
 
     /// Returns the desired row, with everything that other programs have added to the actual one.
+    /// It does not refer to the `clashing` rows, which are not written because their names are
+    /// taken.
     fn adopt(&self, desired: &Row, actual: Option<&Row>, clashing: &BTreeSet<Uuid>) -> Row {
         // References to other rows: those that northd wants, and those that other programs have
         // added.

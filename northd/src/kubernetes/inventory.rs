@@ -26,6 +26,8 @@ use crate::inventory::workload::{self, Written};
 /// # Errors
 /// A message for the user, with the path of the request that has failed.
 pub async fn list_cluster(client: &Client, features: &Features) -> Result<Inventory, String> {
+    // An *enforced* kind configures the network. weft works without the permission to read a
+    // *dispensable* API, and previews do not read it.
     let kinds = Kind::enforced().filter(|it| it.is_watched(features) && !it.api.is_dispensable);
     let objects = try_join_all(kinds.map(|kind| objects(client, kind)));
     let workloads = try_join_all(workload::KINDS.map(async |(kind, api, plural)| {
@@ -129,7 +131,8 @@ struct Body {
     spec: Value,
 }
 
-/// Selects the slices that do not follow from selectors. A trial derives the others itself.
+/// Selects the slices that do not follow from selectors. A preview derives the others from the
+/// pods.
 const NOT_DERIVED: &str = "endpointslice.kubernetes.io/managed-by!=endpointslice-controller.k8s.io";
 /// Objects in one reply.
 const PAGE: u32 = 2_000;

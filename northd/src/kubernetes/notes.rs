@@ -41,6 +41,7 @@ pub(super) struct Notes {
     client: Client,
     /// The latest note for each place, until it is written.
     wanted: BTreeMap<Place, Note>,
+    /// Places that are written next, when fewer than `AT_A_TIME` writes run.
     waiting: VecDeque<Place>,
     writing: FuturesUnordered<BoxFuture<'static, (Note, Outcome)>>,
     /// Back-off of failed writes. Each future ends when its place can be tried again.
@@ -235,7 +236,7 @@ where
         },
     });
     // A patch replaces all fields of its manager, so the annotation of each secondary interface has
-    // a manager of its own.
+    // a manager of its own. The interface's name follows the second dot of the key.
     let manager = match note
         .key
         .split_once('.')

@@ -6,7 +6,8 @@
 //!          └─ not served ──▶ empty list ─▶ wait until the catalog has it ─▶ watch
 //! ```
 //!
-//! A kind that is missing costs nothing, because all of them share the requests of the [`Catalog`].
+//! A kind that is missing costs nothing, because all of them share the requests of the [`Catalog`],
+//! the API server's list of its kinds.
 
 use std::time::Duration;
 
@@ -76,6 +77,9 @@ impl Optional {
         changes.boxed()
     }
 
+    /// Returns the version to watch, or `None` if the kind is not served. An `Enforced` kind
+    /// configures the network. A `Reported` one is another network's policy, which weft only warns
+    /// about.
     async fn ask(
         &self,
         client: &Client,
@@ -127,6 +131,7 @@ impl Optional {
     }
 
     fn version_in(&self, catalog: &Catalog) -> Option<&'static str> {
+        // `original` is another API that may serve the same objects. They are read only there.
         if catalog.has(self.0.api.original, self.0.plural) {
             return None;
         }

@@ -2,7 +2,9 @@
 //!
 //! It wakes up for changes of objects, written notes and events of the database. Each time it
 //! translates what has changed, and submits what is missing. Changes that arrive together are one
-//! step.
+//! step. The *index* translates objects into rows, and the *keeper* writes them to the database. A
+//! *note* is an annotation or a status that the leader writes to an object, such as a pod's
+//! address.
 //!
 //! ```text
 //!  follows ─gets the Lease─▶ catches up (`catch_up`) ─▶ leads ─loses the Lease─▶ follows
@@ -185,6 +187,8 @@ fn listing(features: &Features) -> Listing {
     Listing::new(kinds.map(|kind| kind.name))
 }
 
+/// Returns how the index gets addresses. The leader assigns them and stores them in annotations.
+/// Other replicas only read those.
 fn records_of(is_leader: bool) -> index::Records {
     match is_leader {
         true => index::Records::Annotations,
@@ -265,6 +269,8 @@ impl Task {
                 }
                 Wake::Changes(changes) => self.apply(changes),
             }
+            // A list is not ordered by revision. So it shows that this replica has caught up only
+            // when it is complete.
             if !self.listing.is_listing("Pod") && self.catch_up.take_done() {
                 self.start_leading();
             }
@@ -351,6 +357,8 @@ impl Task {
         }
     }
 
+    /// Translates the pending changes, and passes on the results: rows, notes, problems, nodes and
+    /// routes.
     fn translate(&mut self) {
         let translation = self.index.step();
         if !translation.changes.is_empty() {

@@ -91,8 +91,8 @@ fn custom(
 ) -> BoxStream<'static, Revised> {
     let api = Api::<DynamicObject>::all_with(client, resource);
     let events = until_removed(watcher(api, watcher::Config::default()));
-    // The refusal is reported, and the list ends empty so that northd does not wait for it. That
-    // resets the back-off.
+    // weft works without the permission to list a *dispensable* kind. The refusal is reported, and
+    // the list ends empty so that northd does not wait for it. That resets the back-off.
     let events = events.flat_map(|event| {
         if !(kind.api.is_dispensable && is_forbidden(&event)) {
             return stream::iter([event]).boxed();

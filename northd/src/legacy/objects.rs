@@ -1,4 +1,7 @@
 //! [`Object`], the view of a `Resource`, and the methods that take it.
+//!
+//! `Resource` (`index/resource.rs`) is northd's own type for a Kubernetes object. `Object` is its
+//! public predecessor, which lacks the variant `Custom`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -75,7 +75,8 @@ struct Parsed {
     /// Objects of kinds that stand-alone mode does not use.
     ignored: Vec<ObjectRef>,
     problems: Vec<Diagnostic>,
-    /// `None` in stand-alone mode.
+    /// The workloads and default namespace of a file that `weft preview` reads. `None` in
+    /// stand-alone mode.
     repository: Option<Repository>,
 }
 
@@ -150,7 +151,8 @@ impl Manifests {
         (objects.collect(), problems)
     }
 
-    /// Like [`Manifests::objects`], for any kind in the table.
+    /// Like [`Manifests::objects`], including the custom resources that `Object` has no variant
+    /// for.
     pub(crate) fn inputs(&self) -> (Vec<Sourced<Resource>>, Vec<Diagnostic>) {
         let mut collected = Collected::default();
         for (file, parsed) in &self.files {

@@ -1,4 +1,5 @@
-//! Nodes: those of the nodes file, with the details from manifests of kind Node.
+//! Nodes: those of the nodes file, with the details from manifests of kind Node. The *nodes file*
+//! lists the switches that the controller connects to.
 //!
 //! Must not: let a manifest add a node. Pods can only run on nodes of the nodes file.
 

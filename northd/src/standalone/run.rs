@@ -1,7 +1,8 @@
 //! The task that keeps a northbound database in line with a directory of manifests.
 //!
 //! It wakes up for changes of files and nodes, and for events of the database. Each time it
-//! translates what has changed, and submits what is missing.
+//! translates what has changed, and submits what is missing. The *index* translates objects into
+//! rows, and the *keeper* writes them to the database.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -205,6 +206,8 @@ impl Task {
 
     /// Brings the index up to date with manifests and nodes.
     fn update_index(&mut self) {
+        // The first update reads the previous run's assignments from the rows, so that pods keep
+        // their nodes and addresses.
         let records = match std::mem::replace(&mut self.is_restored, true) {
             true => Vec::new(),
             false => {

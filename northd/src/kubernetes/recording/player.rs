@@ -201,6 +201,7 @@ impl Player {
     }
 }
 
+/// Returns whether a request is for an API that weft works without.
 fn is_dispensable(uri: &str) -> bool {
     let group = uri.split('/').nth(2);
     let mut apis = KINDS.iter().map(|kind| &kind.api);

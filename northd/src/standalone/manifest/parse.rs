@@ -1,6 +1,8 @@
 //! Parsing of one file: its documents become manifests, or problems with their place in the file.
 //!
-//! A `List`, or a list of one kind such as `PodList`, counts as its items.
+//! A `List`, or a list of one kind such as `PodList`, counts as its items. A file belongs to
+//! stand-alone mode, or to a *repository*: the manifests that `weft preview` reads. There workloads
+//! are collected, and do not become pods.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -120,6 +122,7 @@ fn add_object(
     let metadata = head.metadata.unwrap_or_default();
     let kind = head.kind.unwrap_or_default();
     let api_version = head.api_version.unwrap_or_default();
+    // A *foreign* kind is a policy of another network plugin, which weft does not enforce.
     let is_foreign = ForeignKind::find(&api_version, &kind).is_some();
     let reference = ObjectRef {
         kind,
@@ -156,6 +159,8 @@ fn add_object(
             if let Err(fault) = written.check_metadata(json) {
                 parsed.problems.push(*diagnostic(path, at, fault));
             }
+            // A faulty policy is replaced by one that allows nothing, so that no error opens its
+            // pods.
             let read = written.check_places(json, "it allows nothing");
             let read = read.and_then(|()| policy::complete(json.read()?, &written.spec));
             Resource::NetworkPolicy(Box::new(read.unwrap_or_else(|fault| {

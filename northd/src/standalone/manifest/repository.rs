@@ -1,4 +1,7 @@
 //! Reads the manifests of a repository into an [`Inventory`].
+//!
+//! A *repository* is a set of manifest files that `weft preview` reads. Unlike in stand-alone mode,
+//! workloads such as Deployments do not become pods.
 
 use std::num::NonZero;
 use std::path::Path;

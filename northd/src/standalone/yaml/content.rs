@@ -3,6 +3,9 @@
 //! Kubernetes' types are large, and the program already contains the code that reads them from
 //! JSON, for the API server. So a document is written as JSON. If the JSON does not fit the type,
 //! the position of the error in it identifies the value in the YAML.
+//!
+//! An *ambiguous* value, such as an unquoted `no` or `0440`, is text in YAML 1.2 and a boolean or a
+//! number for kubectl. It is first read as kubectl does, and as text if its field refuses that.
 
 use std::borrow::Cow;
 use std::fmt::{self, Write as _};
