@@ -25,12 +25,16 @@ pub async fn run_alone(
     view: SouthboundConfig,
     cancel: CancellationToken,
 ) -> Result<(), Error> {
+    // With files as the source, users may write rows too. With an API server only northd does.
     let has_rows_by_hand = matches!(config.source, Source::Files { .. });
     let access = match has_rows_by_hand {
         true => Access::ReadWrite,
         false => Access::ReadOnly,
     };
     let database = Northbound::start(config.northbound, access).await?;
+    // The southbound view is a database in OVN's schema for Neutron and `ovn-sbctl`. Its *progress*
+    // is `nb_cfg`. With Kubernetes that changes with each object, and would write a row of every
+    // node.
     let link = match has_rows_by_hand {
         true => Southbound::with_progress(database.connect()),
         false => Southbound::without_progress(),

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! A replica connects to every node: it installs the flows of those that it keeps, and only reads
-//! the databases of the others.
+//! the databases of the others. The *term* is a number that grows whenever the list of replicas
+//! changes. A node refuses a replica with an earlier term.
 
 use weft_compiler::NodeName;
 use weft_controller::nodes::{Nodes, Shares};

@@ -5,8 +5,9 @@
 //!  controller ─live nodes of addresses──▶            Secrets ─passwords─▶   └─▶ status, Events
 //! ```
 //!
-//! The speaker has a thread and a runtime of its own, so that no long computation delays its
-//! keepalives or its BFD packets.
+//! An address's *candidates* are the nodes that may take its packets. The controller reports the
+//! live ones, which become the next hops of its route. The speaker has a thread and a runtime of
+//! its own, so that no long computation delays its keepalives or its BFD packets.
 //!
 //! Invariant: no session starts before northd and the controller know all routes. A router would
 //! otherwise remove those that it has kept during a restart.
@@ -130,6 +131,7 @@ impl Task {
             tokio::select! {
                 () = cancel.cancelled() => {}
                 () = self.speak(&mut speaker, table.clone()) => {}
+                // This replica stood in for a hung one on the same host, which runs again.
                 () = place.keep() => continue,
             }
             break (speaker, place);
@@ -192,7 +194,9 @@ impl Task {
         }
     }
 
-    /// Copies the addresses with other live nodes into the table.
+    /// Copies into the table the addresses for which the live nodes have changed. Nodes are
+    /// *assumed* to be alive if none reports to this controller. Routers then prefer another
+    /// replica's route.
     fn take_next_hops(&mut self) {
         let now = self.next_hops.borrow_and_update().clone();
         let now = now.unwrap_or_default();
@@ -204,6 +208,8 @@ impl Task {
             }
             let changed = now.iter().filter(|it| before.get(it.0) != Some(it.1));
             for (address, hops) in changed {
+                // `duty` is the use of the address. Routes distinguish only egress addresses from
+                // all others.
                 let origin = match hops.duty {
                     Duty::Egress => Origin::Egress,
                     Duty::Answer | Duty::Route | Duty::Gateway => Origin::Pools,
@@ -255,6 +261,8 @@ impl Task {
         Ok(peer)
     }
 
+    /// Returns the status of each session. An address counts as `routed` only in the first working
+    /// session that has a route for it.
     fn describe(&self, statuses: &BTreeMap<String, SessionStatus>) -> Vec<BgpSession> {
         let (mut all, table) = (Vec::new(), self.table.borrow());
         let mut unrouted = Vec::from_iter(self.known_hops.keys().copied());

@@ -162,6 +162,8 @@ async fn run_parts(
     // The database starts empty. This replica changes no node before northd has filled it.
     let (synchronized, is_synchronized) = watch::channel(false);
     let (problems, known_problems) = watch::channel(Vec::new());
+    // The latest `nb_cfg` that this replica's nodes have acknowledged, and that of the other
+    // replicas' nodes. The replicas exchange these numbers through their Leases.
     let (own_sender, own) = watch::channel(0);
     let (theirs_sender, theirs) = watch::channel(0);
     let membership = Membership::start(
@@ -174,6 +176,7 @@ async fn run_parts(
         tasks.cancel(),
     );
     let leads = membership.leads.clone();
+    // northd tells node setup which networks of accepted objects, such as pools, nodes must route.
     let (external, accepted) = watch::channel(None);
     let nodes_tls = cluster
         .start_operator(&mut tasks, in_force.clone(), leads.clone(), accepted)
@@ -263,7 +266,8 @@ impl Cluster<'_> {
         Ok(Cluster { client, config })
     }
 
-    /// Returns a future that creates the candidate with a client, and so connections, of its own.
+    /// Returns a future that creates this replica's candidate for the leader election, with a
+    /// client, and so connections, of its own.
     fn candidate(&self) -> impl Future<Output = Result<Candidate, Error>> + Send + use<> {
         let config = self.config.clone();
         async move {
@@ -395,7 +399,8 @@ fn assign_nodes(
         loop {
             let current = role.borrow_and_update().clone();
             let assigned = assignment.assign(&current.standing, nodes.borrow_and_update().clone());
-            // In this order, so that the controller resumes with the nodes of the new term.
+            // In this order, so that the controller resumes with the nodes of the new term (the
+            // number of the current list of replicas).
             publish(&sender, assigned);
             publish(&pause, current.is_paused);
             tokio::select! {

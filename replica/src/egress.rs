@@ -1,4 +1,7 @@
 //! Keeps the `status` of EgressIPs in line with the holders that the switches report.
+//!
+//! An EgressIP gives pods fixed source addresses for packets that leave the cluster. The *holder*
+//! of such an address is the node that currently answers for it.
 
 use std::time::Duration;
 
@@ -29,6 +32,8 @@ pub(crate) async fn report(
     }
 }
 
+/// Returns the preferred live node of each egress address. Leaves out an address if its nodes are
+/// only assumed to be alive, because none of them reports to this controller.
 fn holders(all: &NextHops) -> EgressHolders {
     let mut holders = EgressHolders::new();
     for (address, hops) in all.iter().filter(|it| !it.1.is_assumed) {

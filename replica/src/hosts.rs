@@ -1,5 +1,8 @@
 //! The state of the hosts of this replica's nodes, from the controller's status to the operator,
 //! which repairs them.
+//!
+//! A *host* is a node's own network stack, which has a port in the pod network. The controller
+//! probes that port.
 
 use std::time::Duration;
 

@@ -6,7 +6,8 @@
 //!  GET /metrics ─┘                  └─▶ leadership, API server, certificates, lasting problems
 //! ```
 //!
-//! The listeners outlive the parts. So a replica that waits for its API server still reports that.
+//! The answer is a *snapshot* of type `Facts`, to which each part adds. The listeners outlive the
+//! parts. So a replica that waits for its API server still reports that.
 
 mod metrics;
 mod objects;
@@ -92,6 +93,7 @@ impl Parts {
         tasks.spawn_background(async move {
             loop {
                 let answer = tokio::time::timeout(PROBE, client.apiserver_version()).await;
+                // Failed requests have a common cause now, which is reported once, below.
                 if !matches!(answer, Ok(Ok(_))) {
                     weft_stream::internal::forget_retries();
                 }
@@ -134,6 +136,8 @@ impl Parts {
     }
 
     async fn ask(self, query: Query) -> Facts {
+        // The first step of `weft doctor` also gets each replica's version, clock and expiry of
+        // certificates.
         let is_about_replicas = matches!(query, Query::Exam(Exam::Doctor(_, Step::Open)));
         let certificates = self.certificates.clone();
         let certificates = certificates.filter(|_| matches!(query, Query::Status));

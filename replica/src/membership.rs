@@ -26,7 +26,8 @@ pub(crate) struct Membership {
 /// The default value applies until the Leases are read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Role {
-    /// During a pause, the replicas and the term are those from before it.
+    /// Leadership, the list of replicas, and the *term*, which numbers that list. During a pause,
+    /// the replicas and the term are those from before it.
     pub(crate) standing: Standing,
     /// True if this replica has lost its Lease, so that another one may have its nodes.
     pub(crate) is_paused: bool,
@@ -35,7 +36,9 @@ pub(crate) struct Role {
 impl Membership {
     /// Joins the other replicas once `is_ready` is true, because a member is given nodes to keep.
     ///
-    /// `candidate` is awaited on the new runtime. Cancels `everything` when the membership ends.
+    /// `candidate`, this replica's part in the election, is awaited on the new runtime.
+    /// `acknowledged` exchanges with the other replicas the `nb_cfg` that their nodes have applied.
+    /// Cancels `everything` when the membership ends.
     pub(crate) fn start(
         candidate: impl Future<Output = Result<Candidate, Error>> + Send + 'static,
         is_ready: watch::Receiver<bool>,

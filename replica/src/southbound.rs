@@ -1,8 +1,9 @@
 //! The server of the southbound view, which derives its rows again at each start.
 //!
-//! Its file has the rows that clients received last. So a client that reconnects receives only what
-//! has changed while no controller ran. Neutron takes a chassis that it receives again for a new
-//! one, and moves routers.
+//! The *view* is a database in OVN's southbound schema, for Neutron and `ovn-sbctl`. Its file has
+//! the rows that clients received last. So a client that reconnects receives only what has changed
+//! while no controller ran. Neutron takes a chassis that it receives again for a new one, and moves
+//! routers.
 //!
 //! Invariant: it listens only once the view is filled. Neutron would take the missing rows of a
 //! controller that starts for removed nodes, and move their gateways.
@@ -29,7 +30,8 @@ use crate::{Error, northbound};
 pub struct SouthboundConfig {
     /// Addresses to listen on. Without any, there is no view.
     pub listen: Vec<Passive>,
-    /// Certificates for `pssl:` addresses. Their guests are nodes.
+    /// Certificates for `pssl:` addresses. Nodes may connect too, but can write only their own
+    /// rows.
     pub tls: Option<Tls>,
     /// File that keeps the rows for the next start. The view also runs if it cannot be used.
     pub file: Option<PathBuf>,
@@ -45,6 +47,8 @@ impl SouthboundConfig {
         }
         let problem = LastingProblems::of("Southbound view");
         let server = open(self.file.clone(), &problem).await;
+        // Clients own `external_ids` in these tables. The size is limited, because the northbound
+        // database stores a copy.
         for table in southbound::WITH_NOTES {
             server.constrain(table, southbound::limit_notes);
         }

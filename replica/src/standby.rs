@@ -5,8 +5,9 @@
 //! ```
 //!
 //! A controller that loses its only server keeps running, since that server is probably down and
-//! gives the lock to no other. A cluster may have a new leader that only the others reach, so there
-//! it keeps running for [`ELECTION`]. The others leave the lock to it for that time.
+//! gives the lock to no other. A cluster of database servers may have a new leader that only the
+//! others reach, so there it keeps running for [`ELECTION`]. The others leave the lock to it for
+//! that time.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -144,6 +145,8 @@ impl Controller {
                     .then_some(())
                     .ok_or(weft_ovsdb::Error::Closed);
             }
+            // The connection broke during the wait. The request is withdrawn for one election, so
+            // that the new leader gives the lock to the running controller.
             let election = sleep(ELECTION);
             while let Err(weft_ovsdb::Error::Timeout { .. }) = self.northbound.unlock(LOCK).await {}
             election.await;

@@ -4,8 +4,9 @@
 //!  Status ─every 10 s─▶ Reports::due ─▶ Events to write
 //! ```
 //!
-//! A node that starts is unreachable for a while, so the first Event waits. It is repeated, because
-//! an API server deletes Events after an hour.
+//! A replica *keeps* the nodes on which it installs the flows. A node that starts is unreachable
+//! for a while, so the first Event waits. It is repeated, because an API server deletes Events
+//! after an hour.
 
 use std::{
     collections::BTreeMap,

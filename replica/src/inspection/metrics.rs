@@ -47,7 +47,8 @@ pub(super) async fn serve(listener: TcpListener, parts: watch::Receiver<Parts>) 
             }
         }
     };
-    // The places limit the clients. Silent ones lose theirs, so a scraper never waits.
+    // Each connection takes one of a limited number of `places`. If none is free, an old connection
+    // loses its place and is closed, so a scraper never waits.
     serve_clients(usize::MAX, || listener.accept(), converse).await;
 }
 

@@ -1,6 +1,9 @@
 //! Adds to a snapshot what only northd knows: problems of objects, why Services have no endpoints,
 //! the labels of pods, and the use of addresses.
 //!
+//! A *snapshot* (`Facts`) is a replica's answer to a query. Its `subjects` are the objects that the
+//! query is about, or `None` for all. Its `gaps` are sentences about what the answer lacks.
+//!
 //! Must not: lose the controller's facts if northd is busy.
 
 use std::time::Duration;
@@ -35,7 +38,8 @@ pub(super) async fn add(northd: &mpsc::Sender<Inquiry>, snapshot: &mut Facts) {
     snapshot.nodes = nodes;
 }
 
-/// Resolves the receiver of a trace. `None` if no object describes it.
+/// Resolves the receiver of a trace: a node's address, a Service, or a pod with a named port.
+/// `None` if no object describes it.
 pub(super) async fn resolve(
     northd: &mpsc::Sender<Inquiry>,
     wanted: Unresolved,

@@ -1,5 +1,5 @@
-//! Adds to a snapshot the lasting problems of this process: its files, its configuration, and
-//! requests that keep failing.
+//! Adds to a snapshot, the answer to a query, the lasting problems of this process: its files, its
+//! configuration, and requests that keep failing.
 //!
 //! Must not: wait for a part of the replica.
 
@@ -26,6 +26,7 @@ pub(super) async fn add(snapshot: &mut Facts, certificates: Option<TlsFiles>) {
         let (name, is_local) = ("Certificates".to_owned(), false);
         problems.push((Owner { name, is_local }, message));
     }
+    // `is_local` marks a problem that the leading replica may not see.
     for (Owner { name, is_local }, message) in problems {
         snapshot.add_problem(ProblemKind::Other, || ProblemFact {
             is_local,
