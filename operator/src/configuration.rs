@@ -143,6 +143,7 @@ impl Settings {
             *reported = None;
             return Ok(None);
         };
+        // Keys with a default that depends on the cluster's age keep their last value if missing.
         let data = remembered::data_of(&map);
         let problem = match self.check_new(&data, &map).await? {
             Ok(all) => {

@@ -1,4 +1,7 @@
 //! Writes the holders of egress addresses into the `status` of their EgressIPs.
+//!
+//! An EgressIP gives pods fixed source addresses for packets that leave the cluster. The *holder*
+//! of such an address is the node that currently answers for it.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -7,7 +7,9 @@
 //!                                                       └▶ the node's finished setup Job is deleted ─▶ the leader creates another one
 //! ```
 //!
-//! Each replica does this for the nodes that it keeps, because it alone has their sessions.
+//! A *host* is a node's own network stack, which the controller probes through the pod network.
+//! Each replica repairs the nodes that it *keeps* (installs flows on), because it alone has their
+//! sessions.
 //!
 //! A host may have a packet filter that drops probes and nothing else. So the condition becomes
 //! true only if the host has answered before: this replica has seen it, or the node's condition

@@ -157,6 +157,8 @@ struct Setup<'a, Needs> {
 }
 
 impl<Needs: Clone + Into<SetupNeeds>> Setup<'_, Needs> {
+    /// Watches the objects that setups depend on. After each relevant change, the leader writes the
+    /// nodes' conditions, and creates and deletes Jobs. Returns when a change of the CAs has ended.
     async fn run(self, client: Client, mut leads: watch::Receiver<bool>) {
         let all = watcher::Config::default;
         let api_nodes = Api::<core::Node>::all(client.clone());
@@ -318,6 +320,8 @@ impl<Needs: Clone + Into<SetupNeeds>> Setup<'_, Needs> {
                 .is_some()
                 .then(|| ("ENCRYPTION", "ipsec".to_owned())),
         );
+        // A change of `settings` sets all nodes up at once. Any other change of `version`, below,
+        // sets them up in turn.
         let settings = variables
             .iter()
             .map(|(name, value)| format!("{name}={value}\n"));

@@ -55,7 +55,7 @@ pub struct StrandedPods {
     restarts: DnsRestarts,
     /// After a refused eviction, the time of the next attempt.
     retry_at: Option<Instant>,
-    /// Time of the next look at a pod.
+    /// Time at which a pod is next read from the API server (a *look*), by namespace and name.
     next_looks: BTreeMap<(String, String), Instant>,
     /// Pods that were running without a network at their last look.
     stranded: BTreeSet<(String, String)>,

@@ -144,6 +144,7 @@ impl Trust {
     pub async fn keep(&self, folder: &Path) {
         tokio::select! {
             () = self.renew(folder) => {}
+            // Moves the Secret out of the namespace in which earlier versions stored it.
             never = self.storage.take_over() => match never {},
         }
         info!("CA certificates changed; this replica restarts with the new ones");

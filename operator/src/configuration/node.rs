@@ -1,6 +1,7 @@
 //! Keys of the ConfigMap that reach the set-up of nodes as they are.
 //!
-//! Their values are taken from the saved configuration, so an invalid one has no effect.
+//! Their values are taken from the saved configuration, the last valid one, which an annotation of
+//! the ConfigMap holds. So an invalid one has no effect.
 //!
 //! Must not: return a variable without a value. The variables are part of the hash that decides
 //! whether all nodes are set up at once, and an upgrade must not change it.

@@ -2,7 +2,8 @@
 //!
 //! A new cluster gets the values that scale. One that an earlier version has run keeps that
 //! version's behaviour, so that its floods still work and a rollback finds only pods that it can
-//! serve. The saved configuration tells the two apart.
+//! serve. The two differ in the *saved configuration*: the last valid one, in an annotation of the
+//! ConfigMap. A new cluster has none.
 //!
 //! Must not: save these keys in an upgraded cluster unless its user has set them. The first release
 //! refuses a saved configuration with unknown keys.

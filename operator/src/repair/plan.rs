@@ -6,7 +6,10 @@
 //!  Works   ──────▶ cleared. After 10 min the pauses start from the beginning
 //! ```
 //!
-//! The caller takes the steps and reports what it has done. A step without a report is due again.
+//! The condition is `NetworkUnavailable`, and a fault is *shown* once it is written there. A node's
+//! *host*, its own network stack, is `Missing` if it is not connected to the pod network, and
+//! `Silent` if it does not answer probes. The caller takes the steps and reports what it has done.
+//! A step without a report is due again.
 
 use std::collections::BTreeMap;
 
@@ -95,6 +98,8 @@ impl Repairs {
             let is_missing = *state == HostState::Missing;
             let is_old = |at: Instant, period| now.saturating_duration_since(at) >= period;
             let step = match node.shown {
+                // A packet filter may drop the probes to a host that has never answered. So it is
+                // only reported.
                 Shown::Ignored(at) if !is_missing => {
                     is_old(at, REPORT_PERIOD).then(|| Step::Show(name.clone(), fault))
                 }

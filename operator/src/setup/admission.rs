@@ -1,5 +1,5 @@
 //! Checks that the admission policy `weft-setup` is in force: the API server must refuse a Job that
-//! differs from the template.
+//! differs from the template, the CronJob `weft-setup`.
 //!
 //! An API server stops following CronJobs when the last policy with one as its parameter is
 //! deleted, and starts again only with its own restart. After a reinstallation it may therefore

@@ -7,8 +7,9 @@
 //! | only nodes that are down, or that cannot be set up | at the deadline. They are set up again when they return |
 //! | others | when they are set up, or when a user ends the change |
 //!
-//! Anybody with a key of the old CAs can use it until then. So an Event on each missing Node says
-//! what ends it earlier.
+//! A node's setup Job gives it a certificate of the new CA. A node is *missing* until that Job has
+//! succeeded, and *stuck* in the cases of the second row. Anybody with a key of the old CAs can use
+//! it until then. So an Event on each missing Node says what ends it earlier.
 
 use std::collections::BTreeMap;
 

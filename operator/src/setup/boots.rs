@@ -2,8 +2,9 @@
 //! changes.
 //!
 //! A boot removes what the setup did on the host. So a Job counts only for the boot in which it was
-//! created, and a Job of an earlier boot shows that the host is missing. Both follow from the
-//! objects alone, so a leader that has not seen the boot happen decides the same.
+//! created, and a Job of an earlier boot shows that the host is *missing*: not connected to the pod
+//! network. Both follow from the objects alone, so a leader that has not seen the boot happen
+//! decides the same.
 //!
 //! Each change is written once, because [`repair`](crate::repair) writes the condition too.
 

@@ -10,6 +10,7 @@
 //! The messages of `WeftHostMissing` and `WeftIsSetUp` record whether the host has answered before,
 //! so that a boot does not erase it.
 //!
+//! The *host* is the node's own network stack, which the controller probes through the pod network.
 //! Some clouds create nodes with this condition set to true. A taint keeps pods away while it is
 //! true.
 //!

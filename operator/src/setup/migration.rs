@@ -1,5 +1,8 @@
 //! Records on each Node how far a migration from another network has taken it. Users wait for this
 //! annotation before they let pods start on a node again, and `weft status` counts it.
+//!
+//! The *stage* is `Installing` until a set-up has succeeded. Then new pods start on the `Old`
+//! network or on `Weft`. A label of the Node asks for the `wanted` stage.
 
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
@@ -36,6 +39,7 @@ pub(super) async fn record<'a>(
 pub(super) fn reached(node: &SetupNode, plan: &Plan<'_>) -> Option<Stage> {
     let wanted = node.wanted?;
     Some(
+        // A node keeps its stage until its current set-up has succeeded.
         match node.boot.is_empty() || plan.missing.contains_key(&*node.name) {
             true => node.reached.unwrap_or(Stage::Installing),
             false => wanted,

@@ -46,7 +46,8 @@ pub(super) struct SetupNode {
     pub(super) has_lost_host: bool,
     /// True if it has the condition `NetworkUnavailable` with the status false.
     pub(super) is_available: bool,
-    /// The stage of a migration that its label asks for. `None` without a migration.
+    /// The stage of a migration that its label asks for: new pods start on the old network, or on
+    /// weft. `None` without a migration.
     pub(super) wanted: Option<Stage>,
     /// The stage in its annotation.
     pub(super) reached: Option<Stage>,
@@ -366,6 +367,8 @@ pub(super) fn plan<'a>(
             plan.missing.insert(&node.name, missing);
         }
     }
+    // The number of waiting nodes that begin now. Their old Jobs are deleted, and a later plan
+    // creates the new ones.
     let turn = match (is_first, is_proven) {
         _ if !plan.awaited.is_empty() => 0,
         (true, _) => 1,
