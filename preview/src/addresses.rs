@@ -1,5 +1,6 @@
-//! The ranges of addresses that rules distinguish. No rule treats two addresses of a range
-//! differently, so one address stands for all.
+//! The ranges of addresses that the rules of policies and Services distinguish, before or after the
+//! previewed change. No rule treats two addresses of a range differently, so one address stands for
+//! all.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -15,6 +16,7 @@ use crate::cluster::Cluster;
 /// Ranges that cover all addresses of both families, numbered in ascending order.
 #[derive(Debug)]
 pub(crate) struct Ranges {
+    /// The first address of each range, IPv4 before IPv6. A range ends where the next one starts.
     firsts: Vec<IpAddr>,
     /// Networks with no machine outside the cluster.
     inside: Vec<IpNet>,

@@ -1,4 +1,10 @@
-//! `weft preview`: runs the comparison, and words its three lists.
+//! `weft preview`: runs the comparison, and words its three lists: the recorded connections that
+//! break, and the possible ones that close or open.
+//!
+//! The *record* is the list of connections that the switches have seen, as in `weft connections`. A
+//! *possible* connection is one that the network allows, whether or not a program uses it. The two
+//! *worlds* are the network before and after the change. An *end* is a sender or a receiver
+//! (`ends.rs`).
 //!
 //! Must not: report that nothing breaks without the period that the record covers.
 
@@ -67,6 +73,8 @@ impl<'a> Preview<'a> {
     pub fn answer(&self, record: &Record, guard: Guard, gaps: &[String]) -> Answer {
         let ranges = Ranges::new(self.cluster, &self.edits);
         let is_partial = self.cluster.origin == Origin::Manifests;
+        // Manifests seldom have all pods. Without invented *stand-ins*, a rule for the others would
+        // seem to open nothing.
         let has_stand_ins = is_partial && guard.opening;
         let mut sample = match Sample::new(self.cluster, &self.edits, &ranges, has_stand_ins) {
             Ok(sample) => sample,
@@ -79,6 +87,7 @@ impl<'a> Preview<'a> {
             Record::None | Record::Unreadable(_) => &[],
         };
         let domains = Domains::new(&mut ends, lines);
+        // Pairs of ends that no trace can distinguish share a *situation*, which is traced once.
         let mut situations = Situations::new(&ends);
         // The record comes first, because the number of traces is limited.
         let recorded = Recorded::new(&ends, &domains, lines, &mut situations);
@@ -294,7 +303,7 @@ fn line_facts(line: &Line, ends: &Ends, names: &Names<'_>) -> Value {
     })
 }
 
-/// Returns the ends among a line's receivers, and the names of the fronts.
+/// Returns the ends among a line's receivers, and the names of the *fronts*: ports of Services.
 fn receivers(line: &Line, ends: &Ends) -> (Vec<usize>, Vec<String>) {
     let (mut own, mut fronts) = (Vec::new(), Vec::new());
     for receiver in &line.to {

@@ -143,7 +143,8 @@ impl Group {
         self.pods.iter().chain(declared.map(|it| &it.template))
     }
 
-    /// Returns its declared ports that a switch records only if the pod has a policy: `udp:51820`.
+    /// Returns its declared ports to which a switch records connections only if the pod has a
+    /// policy: `udp:51820`.
     pub(crate) fn unrecorded_ports(&self) -> BTreeSet<String> {
         let ports = self.examples().flat_map(|it| &it.ports);
         let high = ports.filter(|it| it.number >= FIRST_UNRECORDED);

@@ -2,6 +2,10 @@
 //!
 //! Such a rule applies to the addresses that its sender has resolved. So each name of a rule is an
 //! end of its own, and so is each address of the record that has such a name.
+//!
+//! An *end* is a sender or a receiver that the preview compares (`ends.rs`). The *record* is the
+//! list of connections that the switches have seen, as in `weft connections`. The two *worlds* are
+//! the network before and after the change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -81,10 +85,13 @@ pub(crate) fn is_named_by(ends: &Ends, sender: &End, domain: &End) -> bool {
         return false;
     };
     let states = sender.states.iter().flatten();
+    // `rules[0]` are the rules for the packets that it sends.
     let mut rules = states.flat_map(|it| &it.main.rules[0]);
     rules.any(|it| ends.rules.all[*it].domain.as_ref() == Some(name))
 }
 
+/// Adds an end that is the same in both worlds. A rule treats a name like a group of peers, so the
+/// end becomes a member of the group of each name.
 fn add(ends: &mut Ends, kind: Kind, mut main: Interface, names: Vec<Pattern>) -> usize {
     main.groups = Vec::from_iter((names.iter()).map(|it| ends.rules.texts.number(&it.to_string())));
     main.groups.sort_unstable();

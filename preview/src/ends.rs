@@ -1,5 +1,11 @@
 //! The ends of connections: classes of pods, nodes, ranges of addresses outside the cluster, and
 //! the domain names of rules.
+//!
+//! A *world* is the network before (0) or after (1) the change. Arrays of two values have one for
+//! each world, or for IPv4 and IPv6 if they hold addresses. A *class* is a set of pods of one
+//! workload that no rule can distinguish. One pod stands for it, and a second one, its *twin*,
+//! receives the connections within the class (`sample.rs`). A *front* is a port of a Service
+//! (`services.rs`).
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -50,7 +56,8 @@ pub(crate) enum Kind {
     Outside(usize),
     /// Any outside address that a sender has resolved this name to. It only receives.
     Domain(Pattern),
-    /// An outside address of the record, with the names that its sender has resolved to it.
+    /// An outside address of a recorded connection, with the names that its sender has resolved to
+    /// it.
     Resolved,
 }
 
@@ -58,7 +65,8 @@ pub(crate) enum Kind {
 pub(crate) struct State {
     /// The interface with the default route.
     pub(crate) main: Interface,
-    /// The other interface of a tenant's pod.
+    /// The first interface of a tenant's pod, which has two. It is *restricted* to a few peers,
+    /// such as the kubelet and the cluster's DNS.
     pub(crate) first: Option<Interface>,
 }
 
@@ -163,6 +171,8 @@ impl Ends {
                 .eq(after.groups.iter().filter(lasts))
     }
 
+    /// Takes the interfaces of a port out of both worlds. If the port is restricted, the pod's main
+    /// interface is the first entry of its list of secondary ones: `net1=PORT …`.
     fn take(&mut self, port: &str) -> [Option<State>; 2] {
         self.worlds.each_mut().map(|world| {
             let first = world.take(port)?;

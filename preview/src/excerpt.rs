@@ -2,6 +2,9 @@
 //!
 //! Compiling a large cluster takes much longer than a preview may. A port that is no end of a trace
 //! has no effect on it, so its row is left out, with the rows that only it needs.
+//!
+//! A *world* is the network before or after the previewed change. An `Opening` is the first packet
+//! of a connection, and its `Fate` tells whether it is delivered, and which ACLs match it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,6 +29,7 @@ pub(crate) struct Excerpt<'a> {
     nodes: BTreeSet<&'a str>,
     /// Ports and ACLs.
     rows: FxHashSet<Uuid>,
+    /// The port groups that these ACLs name as peers, by their numbers in `Rules::texts`.
     groups: FxHashSet<u32>,
     /// True if a port has an egress address, which any node may hold.
     has_egress: bool,
@@ -65,6 +69,7 @@ impl<'a> Excerpt<'a> {
         let is_used = |node: Option<&String>| {
             self.has_egress || node.is_none_or(|it| self.nodes.contains(it.as_str()))
         };
+        // The switch ports that lead to a router, each with the name of the router's port.
         let mut joining = BTreeSet::new();
         for row in rows {
             let is_needed = match row {

@@ -1,4 +1,8 @@
 //! The names of sets of ends: complete for scripts, and short for a terminal.
+//!
+//! An *end* is a sender or a receiver, given by its position in `Ends::all` (`ends.rs`). A *class*
+//! is a set of pods of one workload that no rule can distinguish. A set with all classes of a
+//! workload is named after the workload, and any other by its pods.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,9 @@
 //! The possible connections that a change closes or opens, whether or not a program uses them.
 //!
-//! Each changed end is paired with every other end. Pairs with the same effect and the same rule
-//! become one line.
+//! An *end* is a class of like pods, a node, a range of outside addresses or a domain name
+//! (`ends.rs`). A *front* is a port of a Service. Each changed end is paired with every other end.
+//! Pairs that no trace can distinguish share a *situation* (`situations.rs`), which is traced once.
+//! Pairs with the same effect and the same rule become one line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -27,7 +29,8 @@ pub(crate) struct Effect {
     pub(crate) opens: bool,
     pub(crate) reason: Reason,
     pub(crate) ports: Rc<[Ports]>,
-    /// `None` if the effect is the same in all families that the ends share.
+    /// 0 for IPv4, 1 for IPv6. `None` if the effect is the same in all families that the ends
+    /// share.
     pub(crate) family: Option<usize>,
 }
 
@@ -107,6 +110,8 @@ impl<'a> Possible<'a> {
                 }
             }
         });
+        // Senders with the same effect on a receiver are joined above. Now receivers with the same
+        // senders and effect are.
         let mut receivers = BTreeMap::<_, Vec<Receiver>>::new();
         for ((effect, to, _), mut from) in senders {
             from.sort_unstable();
@@ -125,7 +130,7 @@ impl<'a> Possible<'a> {
     }
 
     /// Visits each sender with its receiver, and with the receiver that a line names. These differ
-    /// for a twin.
+    /// for a *twin*: the second pod of a class, which receives the connections within the class.
     fn each_pair(&self, mut visit: impl FnMut(usize, Receiver, Receiver)) {
         let ends = self.ends;
         for changed in self.changed.iter().copied() {

@@ -1,8 +1,13 @@
 //! The recorded connections that a change breaks.
 //!
-//! A line of the record may stand for several pairs and ports, such as all clients outside the
-//! cluster. It *breaks* if the change closes all of those that are open, and *may break* if it
-//! closes only some.
+//! The *record* is the list of connections that the switches have seen, as in `weft connections`.
+//! Each *line* counts those between two ends, to one port. A line may stand for several pairs and
+//! ports, such as all clients outside the cluster. It *breaks* if the change closes all of those
+//! that are open, and *may break* if it closes only some.
+//!
+//! A *pair* is a sender and a receiver of the preview: an end (`ends.rs`), or a *front*, which is a
+//! port of a Service. Pairs that no trace can distinguish share a *situation* (`situations.rs`).
+//! `states[0]` is an end before the change, and `states[1]` after it.
 
 use std::collections::BTreeMap;
 
@@ -38,6 +43,7 @@ pub(crate) struct Recorded<'a> {
     exposed: Vec<&'a Connection>,
 }
 
+/// A line with the pairs that it stands for: to the receiver itself, and to its Services.
 struct Candidate<'a> {
     line: &'a Connection,
     direct: Vec<Pair>,
@@ -54,6 +60,7 @@ struct Finder<'a> {
     workloads: BTreeMap<(&'a str, &'a str), Vec<usize>>,
     nodes: Vec<usize>,
     outside: Vec<usize>,
+    /// The ends that stand for the domain names of rules.
     named: Vec<usize>,
 }
 
@@ -248,6 +255,8 @@ impl<'a> Finder<'a> {
             let is_all = !is_partial || is_changed(&from);
             for to in (if is_all { &receivers } else { &changed }).iter().copied() {
                 let has_pod = ends.all[from].is_pods() || ends.all[to].is_pods();
+                // One end stands for a class of like pods. A second pod, its *twin*, receives the
+                // connections within the class.
                 let to = match ends.all[to].kind {
                     _ if !has_pod || ends.are_local(from, to) != is_local => continue,
                     _ if from != to => to,
@@ -348,6 +357,8 @@ impl<'a> Finder<'a> {
         Some(found).filter(|it| !it.is_empty())
     }
 
+    /// Returns the classes of the named workload, or of the whole namespace if the name is empty.
+    /// Narrows them by the owner's kind and by the pod's name, if these fit any.
     fn pods(&self, end: &connections::End) -> Vec<usize> {
         let (namespace, name) = (end.namespace.as_str(), end.name.as_str());
         let workloads = self.workloads.range((namespace, name)..);

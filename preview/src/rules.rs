@@ -1,7 +1,9 @@
-//! The ACLs of both worlds, each split into its peers and its shape.
+//! The ACLs of both *worlds*, the network before and after the change, each split into its peers
+//! and its shape.
 //!
-//! The *shape* is everything that a trace sees of an ACL once its peers match: direction, tier,
-//! priority, action and ports. Packets that meet the same shapes have the same verdict.
+//! The *peers* are the ACL's condition on the other end's address. The *shape* is everything that a
+//! trace sees of an ACL once its peers match: direction, tier, priority, action and ports. Packets
+//! that meet the same shapes have the same verdict.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -143,6 +145,7 @@ impl Rules {
             match operand {
                 Operand::Constant(network) => networks.push(*network),
                 Operand::AddressSet(set) => {
+                    // The address sets of a port group are named `GROUP_ip4` and `GROUP_ip6`.
                     let group = set.rsplit_once('_').map_or(&**set, |it| it.0);
                     groups.push(self.texts.number(group));
                 }

@@ -1,4 +1,5 @@
-//! A small cluster that behaves like the real one, and its rows in both worlds.
+//! A small cluster that behaves like the real one, and its northbound rows in both *worlds*: before
+//! and after the change.
 //!
 //! A *class* is a set of pods of one workload that no rule can distinguish in either world. The
 //! sample has one pod of each class. A workload without pods gets some from its template.
@@ -56,7 +57,8 @@ struct Sampling<'a> {
 }
 
 impl Sample {
-    /// `has_stand_ins`: the cluster may have more pods than are known.
+    /// `has_stand_ins`: the cluster may have more pods than are known. A *stand-in* is then
+    /// invented for each selector of an applied policy that no pod fits.
     pub(crate) fn new(
         cluster: &Cluster,
         edits: &Edits,
@@ -90,6 +92,8 @@ impl Sample {
                 pod.node.get_or_insert_with(|| Arc::clone(&default)),
             ));
         }
+        // A trial is northd's translation without any writes. It runs before the edits, and after
+        // them.
         let mut trial = Trial::new(cluster.config.clone(), cluster.features.clone())?;
         sampling.add_objects(&mut trial, cluster, &nodes);
         let mut changed = Vec::new();
@@ -193,6 +197,8 @@ impl Sampling<'_> {
             let name = (Arc::clone(&pod.namespace), Arc::clone(&pod.name));
             edits.pods.get_key_value(&name)
         };
+        // Pods share a class if they agree in all that rules can see, and the change treats them
+        // alike.
         let mut classes = BTreeMap::<_, Vec<&Pod>>::new();
         for pod in &group.pods {
             let ports = pod

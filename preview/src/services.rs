@@ -1,4 +1,5 @@
-//! The ways into Services, in both worlds.
+//! The ways into Services, read from the load balancer rows of both *worlds*: before and after the
+//! change.
 //!
 //! A *front* is one port of a Service for one kind of clients. Its virtual address may differ
 //! between the worlds.
@@ -61,6 +62,7 @@ pub(crate) fn fronts(worlds: [&[Row]; 2], cluster: &Cluster) -> Vec<Front> {
             let Row::LoadBalancer(row) = row else {
                 continue;
             };
+            // A row `@health` serves the health checks of an external load balancer, not clients.
             let Some(service) = service_of(row).filter(|_| !row.name.ends_with("@health")) else {
                 continue;
             };
@@ -114,6 +116,8 @@ fn way_of(address: IpAddr, config: &Config) -> Way {
         .load_balancer_pool
         .iter()
         .chain(&config.external_cidrs);
+    // The reserved networks are those of cluster addresses. Some of them are also listed as
+    // external.
     let is_reserved = config.reserved_cidrs.iter().any(|it| it.contains(&address));
     if address == NODE_PORTS.0 || address == NODE_PORTS.1 {
         Way::NodePort

@@ -4,6 +4,11 @@
 //! way between them, and the shapes of the ACLs that have the other end as a peer. A changed
 //! workload has a pair with each of thousands of others, but these have only a few situations.
 //!
+//! A *world* is the network before (0) or after (1) the change. An *end* is a sender or a receiver
+//! (`ends.rs`), and a *front* is a port of a Service. An ACL's *shape* is all of it except its
+//! peers (`rules.rs`). A *restricted* interface is the first of a tenant's pod, and reaches only a
+//! few peers.
+//!
 //! Invariant: in the pairs of a situation, the rules at the same position have the same shape. So
 //! the position of the deciding rule holds for all of them.
 
@@ -19,7 +24,7 @@ use crate::excerpt::Excerpt;
 use crate::ports::Ports;
 use crate::world::Interface;
 
-/// A sender and a receiver, in one address family.
+/// A sender and a receiver, in one address family: 0 for IPv4, 1 for IPv6.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pair {
     pub(crate) from: usize,
@@ -60,6 +65,7 @@ pub(crate) struct Situations<'a> {
     examples: Vec<(Pair, Vec<Ports>)>,
     /// For each situation, the effect on each range. Empty before [`Situations::trace`].
     pub(crate) shifts: Vec<Vec<(Ports, Shift)>>,
+    /// Number of the ranges of ports in `examples`.
     ranges: usize,
     /// The situation of the pair that was described last.
     key: Vec<u32>,
@@ -217,6 +223,8 @@ impl<'a> Situations<'a> {
         endpoints.collect()
     }
 
+    /// Appends to `key` all that can decide about the pair's packets in one world. Equal keys mean
+    /// the same situation, so the key has the shapes of rules and not the rules themselves.
     fn describe_in(&mut self, pair: Pair, world: usize) {
         self.met[world].clear();
         let route = match self.route(pair, world) {
@@ -272,6 +280,8 @@ impl<'a> Situations<'a> {
         self.key.push(0);
     }
 
+    /// Traces the examples that exist in a world. Returns a fate for each of their ranges, in
+    /// order.
     fn trace_in(&self, world: usize) -> Vec<Fate> {
         let (ends, mut excerpt) = (self.ends, Excerpt::default());
         let hosts = ends.all.iter().filter(|it| it.is_node());

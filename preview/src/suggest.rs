@@ -1,6 +1,9 @@
 //! `weft suggest`: a NetworkPolicy for each workload of a namespace, from its allowed connections.
 //!
-//! A connection that no narrow rule can allow becomes a comment.
+//! The *record* is the list of connections that the switches have seen, as in `weft connections`. A
+//! *line* of it is *folded* if it stands for many ports or ends, and a *sweep* is a scan of ports
+//! or addresses (`suggest/sweeps.rs`). Neither gets a rule. A connection that no narrow rule can
+//! allow becomes a comment.
 //!
 //! Must not: allow more than the record shows, except for the cluster's DNS.
 
@@ -178,6 +181,7 @@ impl Suggesting<'_> {
         notes: &mut BTreeSet<String>,
     ) -> Result<Vec<Peer>, &'static str> {
         let config = &self.cluster.config;
+        // The join networks have the addresses of the nodes' hosts within the pod network.
         let join = config.hosts.iter().flat_map(|it| &it.join_cidrs);
         let whole = |network: IpNet| Peer::Network(network, Vec::new());
         let peers = match (end.kind, end.address) {

@@ -1,4 +1,5 @@
-//! The rows of one world, and for each port what decides about its connections.
+//! The northbound rows of one *world*, the network before or after the change. For each port, an
+//! `Interface` has the facts that decide about its connections.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -34,13 +35,15 @@ pub(crate) struct Interface {
     pub(crate) addresses: [Option<IpAddr>; 2],
     /// The groups that have it, in ascending order.
     pub(crate) groups: Vec<u32>,
-    /// The rules for the packets that it sends and for those that it receives, ordered by shape.
+    /// The rules for the packets that it sends and for those that it receives, as positions in
+    /// `Rules::all`. They are ordered by *shape*: all of an ACL except its peers.
     pub(crate) rules: [Vec<usize>; 2],
     /// The domain names that a sender has resolved to it. `groups` has their numbers.
     pub(crate) domains: Vec<Pattern>,
-    /// Its egress addresses; 0 without any.
+    /// The number of a text that describes the routing of its EgressIP; 0 without one.
     pub(crate) egress: u32,
-    /// True for the first interface of a tenant's pod.
+    /// True for the first interface of a tenant's pod, which reaches only a few peers, such as the
+    /// kubelet and the cluster's DNS.
     pub(crate) is_restricted: bool,
 }
 

@@ -8,8 +8,8 @@ use weft_northd::index::Pod;
 use crate::cluster::{Cluster, Group, WorkloadId};
 
 /// Returns a selector for the pods of a workload that leaves out the other workloads, as far as
-/// labels can. Adds a note for each one that it cannot leave out. `None` if the pods have no
-/// labels.
+/// labels can. Adds a note, a comment for the YAML, for each one that it cannot leave out. `None`
+/// if the pods have no labels.
 pub(super) fn of(
     cluster: &Cluster,
     id: &WorkloadId,

@@ -1,7 +1,9 @@
 //! Finds the lines of a record that may be part of a sweep over ports or addresses.
 //!
-//! A switch folds the entries of a sweep, but the first ones are lines of their own, and look like
-//! real connections. So once a sender sweeps, none of the lines that it starts from then on counts.
+//! The *record* lists the connections that the switches have seen, in one *line* for each sender,
+//! receiver and port. A switch *folds* the many entries of a sweep into one, which lacks the port
+//! or an end. But the first entries are lines of their own, and look like real connections. So once
+//! a sender sweeps, none of the lines that it starts from then on counts.
 //!
 //! A line is *stray* if it is folded, or if its receiver neither declares the port nor was reached
 //! through a Service. A sender *sweeps* if its ports or receivers were folded, or if it has more
@@ -51,7 +53,8 @@ impl Sweeps {
                 ports.or_default().insert(line.port_text());
             }
             let mut known = line.clone();
-            // Many senders to one port are no sweep.
+            // Many senders to one port are no sweep. So the copy gets a definite sender, and only a
+            // folded port or receiver counts.
             (known.from.kind, known.from.name) = (EndKind::Node, String::new());
             strays.is_folded |= known.is_folded();
         }
