@@ -19,7 +19,7 @@ use weft_schema::Table;
 use weft_schema::internal::encryption::Step;
 use weft_schema::internal::holder::{InterfaceBfd, InterfaceLink};
 use weft_schema::internal::mirror::Tunnel;
-use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, OpenVSwitch, Port};
+use weft_schema::vswitch::{Bridge, Controller, FlowTable, Interface, Manager, OpenVSwitch, Port};
 
 use super::entries::{Recorded as _, read_layers};
 use super::format::{self, Change, Delivered, Hex, Line, OpenflowEvent, OvsdbEvent, Side};
@@ -290,6 +290,7 @@ fn schema(table: &str) -> Result<TableSchema, String> {
             schema.columns.extend(InterfaceLink::schema().columns);
             schema
         }
+        Manager::NAME => Manager::schema(),
         OpenVSwitch::NAME => OpenVSwitch::schema(),
         Port::NAME => Port::schema(),
         _ => return Err(format!("table {table} is not monitored")),
@@ -297,3 +298,19 @@ fn schema(table: &str) -> Result<TableSchema, String> {
 }
 
 const BEGAN_TWICE: &str = "only the first line of a session may have \"began\"";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replay_reads_every_monitored_column() {
+        for monitored in Chassis::monitored() {
+            let schema = schema(&monitored.table).unwrap();
+            for column in monitored.columns.unwrap() {
+                let table = &monitored.table;
+                assert!(schema.columns.contains_key(&column), "{table}: {column}");
+            }
+        }
+    }
+}
