@@ -202,7 +202,7 @@ impl Directory {
     }
 
     /// Returns the load balancers that a router lists itself, and those of its groups.
-    fn balancers_of<'a>(
+    pub(crate) fn balancers_of<'a>(
         &'a self,
         router: &'a LogicalRouter,
     ) -> impl Iterator<Item = &'a LoadBalancer> {

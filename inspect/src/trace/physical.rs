@@ -74,8 +74,7 @@ pub(super) fn arrival<'a>(
 
 /// Returns whether a `NAT` row or a load balancer of a router has an outside address.
 fn translates(directory: &Directory, router: &LogicalRouter, address: IpAddr) -> bool {
-    let balancers = router.load_balancer.iter();
-    let balancers = balancers.filter_map(|it| directory.balancers.get(it));
+    let balancers = directory.balancers_of(router);
     let outside = directory.nats_of(router).map(|it| &it.external_ip);
     let mut outside = outside.chain(balancers.flat_map(|it| it.vips.keys()));
     outside.any(|text| socket_of(text).is_some_and(|it| it.0 == address))
@@ -92,4 +91,38 @@ fn reported_holder(
     let mut addresses = ports.flat_map(|it| networks_of(it));
     let held = addresses.find_map(|own| held.iter().find(|it| it.address == own.addr()))?;
     Some(held.holders.first()?.as_str().into())
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+    use weft_compiler::internal::Update;
+    use weft_schema::internal::RowUpdate;
+    use weft_schema::nb::{LoadBalancer, LoadBalancerGroup};
+
+    use super::*;
+
+    #[test]
+    fn a_router_translates_the_addresses_of_its_groups_of_balancers() {
+        let balancer = LoadBalancer {
+            uuid: Uuid::from_u128(1),
+            vips: [("192.0.2.9:81".into(), "10.0.0.9:80".into())].into(),
+            ..LoadBalancer::default()
+        };
+        let group = LoadBalancerGroup {
+            uuid: Uuid::from_u128(2),
+            load_balancer: vec![balancer.uuid],
+            ..LoadBalancerGroup::default()
+        };
+        let router = LogicalRouter {
+            load_balancer_group: vec![group.uuid],
+            ..LogicalRouter::default()
+        };
+        let mut directory = Directory::default();
+        for row in [balancer.into(), group.into()] {
+            directory.apply(&Update::Nb(RowUpdate::from_change(row)));
+        }
+        assert!(translates(&directory, &router, [192, 0, 2, 9].into()));
+        assert!(!translates(&directory, &router, [192, 0, 2, 8].into()));
+    }
 }
