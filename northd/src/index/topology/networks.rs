@@ -252,8 +252,8 @@ impl Networks {
     ) -> Option<Arc<str>> {
         let wanted = self.wanted(network, pods);
         let entry = self.entries.get_mut(network)?;
-        let is_wanted = |spec: &mut NetworkSpec| !matches!(&wanted, Some(Ok(it)) if it == spec);
-        let removed = entry.spec.take_if(is_wanted);
+        let is_stale = |spec: &mut NetworkSpec| !matches!(&wanted, Some(Ok(it)) if it == spec);
+        let removed = entry.spec.take_if(is_stale);
         if wanted.is_none() {
             self.entries.remove(network);
         }
