@@ -102,8 +102,12 @@ impl Crate {
                     module.import(Path::new(), tree, is_export);
                     tail
                 }
-                // A field or a method.
-                (_, [TokenTree::Ident(_), tail @ ..]) if is(first, ".") => tail,
+                // A field, a method, or a name that is being defined.
+                (_, [TokenTree::Ident(_), tail @ ..])
+                    if [".", "fn", "mod"].iter().any(|it| is(first, it)) =>
+                {
+                    tail
+                }
                 (TokenTree::Ident(start), mut tail) => {
                     let mut path = vec![start.to_string()];
                     while let [one, two, TokenTree::Ident(next), after @ ..] = tail
