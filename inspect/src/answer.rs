@@ -22,7 +22,7 @@ use weft_untrusted::printable;
 use crate::document::{Block, Finding, Layout, Level, render};
 use crate::facts::Facts;
 use crate::query::Query;
-use crate::snapshot::Failure;
+use crate::shared::Failure;
 use crate::words::list;
 
 pub(crate) use nodes::last_heard;

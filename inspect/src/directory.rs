@@ -29,7 +29,7 @@ use weft_schema::keys;
 use weft_schema::nb::{self, LoadBalancer, LogicalSwitchPort};
 
 use crate::gateways::NextHop;
-use crate::snapshot::ChangeKind;
+use crate::shared::ChangeKind;
 use crate::words::{count, list};
 
 pub(crate) use gateways::networks_of;

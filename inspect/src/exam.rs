@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::query::Name;
-use crate::snapshot::DropReason;
+use crate::shared::DropReason;
 
 /// A question to switches.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -17,9 +17,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::exam::Examined;
 use crate::grid::Grid;
-use crate::metrics::Totals;
 use crate::query::Unresolved;
-use crate::snapshot::{Change, Failure, LISTED, Pod, ProblemKind};
+use crate::shared::{Change, Failure, LISTED, Pod, ProblemKind};
+use crate::totals::Totals;
 
 pub(crate) use network::NetworkFacts;
 pub use node::{Fault, NodeFacts, Trouble};

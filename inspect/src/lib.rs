@@ -37,7 +37,9 @@ mod policy;
 pub mod query;
 mod record;
 mod reply;
+mod shared;
 pub mod snapshot;
+mod totals;
 mod trace;
 mod words;
 

@@ -34,7 +34,7 @@ use crate::directory::{Directory, Named, name_of};
 use crate::facts::{Entrance, Facts, PathFacts, TraceFacts};
 use crate::holders::Held;
 use crate::query;
-use crate::snapshot::Failure;
+use crate::shared::Failure;
 use crate::words::whereabouts;
 
 /// A packet, and the port that sends it.

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{Answer, Exit};
 use crate::document::Block;
 use crate::facts::Facts;
-use crate::snapshot::Change;
+use crate::shared::Change;
 use crate::words::{duration, time_of_day};
 
 pub(super) fn answer(snapshot: &Facts, limit: usize, now_ms: u64) -> Answer {

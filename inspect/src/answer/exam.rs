@@ -14,7 +14,7 @@ use super::{Answer, doctor};
 use crate::document::{Block, Finding, Level};
 use crate::exam::{CAPTURE_RATE, Drift, End, Exam, Flows, Sample};
 use crate::facts::Facts;
-use crate::snapshot::DropReason;
+use crate::shared::DropReason;
 use crate::words::{count, list};
 
 pub(super) fn answer(exam: &Exam, snapshot: &Facts, now_ms: u64) -> Answer {

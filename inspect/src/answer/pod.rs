@@ -11,7 +11,7 @@ use super::{Answer, warnings};
 use crate::document::{Block, Finding, Level};
 use crate::facts::Facts;
 use crate::legacy::snapshot as for_scripts;
-use crate::snapshot::Pod;
+use crate::shared::Pod;
 use crate::words::{duration, list};
 
 pub(super) fn answer(pod: &Pod, snapshot: &Facts, now_ms: u64) -> Answer {

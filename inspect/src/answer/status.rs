@@ -9,7 +9,7 @@ use super::nodes::{self, State};
 use super::{Answer, NOT_READY, caveats, doctor, exam, warnings};
 use crate::document::{Finding, Level};
 use crate::facts::Facts;
-use crate::snapshot::ProblemKind;
+use crate::shared::ProblemKind;
 use crate::words::{count, list};
 use crate::{bgp, gateways, holders, live_migration};
 

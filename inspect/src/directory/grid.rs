@@ -12,7 +12,7 @@ use weft_schema::{keys, service};
 
 use super::{Directory, ips_of, name_of};
 use crate::grid::{Cell, Column, Grid, NAMED, Row};
-use crate::snapshot::{LISTED, Pod};
+use crate::shared::{LISTED, Pod};
 
 impl Directory {
     /// Counts pods. The nodes in `alone` have a column each, and all others fold into zones. The

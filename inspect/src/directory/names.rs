@@ -10,7 +10,7 @@ use weft_schema::{keys, service};
 
 use super::{Directory, addresses_of, balancer_name, name_of, service_of};
 use crate::query::Name;
-use crate::snapshot::Failure;
+use crate::shared::Failure;
 use crate::words::list;
 
 /// The receiver of a packet.

@@ -8,7 +8,7 @@ use weft_schema::nb::{LogicalSwitch, LogicalSwitchPort};
 use weft_schema::{keys, service};
 
 use super::{Directory, balancer_name, endpoints, ips_of, name_of, policy_of, socket_of};
-use crate::snapshot::Pod;
+use crate::shared::Pod;
 
 impl Directory {
     pub(crate) fn describe(&self, port: &LogicalSwitchPort) -> Pod {

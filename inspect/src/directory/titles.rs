@@ -9,7 +9,7 @@ use weft_schema::internal::holder::addresses_in;
 use weft_schema::keys;
 
 use super::{CHANGED, Directory};
-use crate::snapshot::ChangeKind;
+use crate::shared::ChangeKind;
 
 impl Directory {
     pub(super) fn apply_other(&mut self, change: &RowUpdate) -> Option<(ChangeKind, String)> {

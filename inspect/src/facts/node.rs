@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::snapshot::{Counters, DropReason};
+use crate::shared::{Counters, DropReason};
 
 /// A node.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -14,7 +14,7 @@ use crate::facts::Facts;
 use crate::observer::Observer;
 use crate::page::{Controllers, render_page};
 use crate::query::Query;
-use crate::snapshot::ProblemKind;
+use crate::shared::ProblemKind;
 
 impl Snapshot {
     /// Returns the snapshot of a replica that has not read its source yet.

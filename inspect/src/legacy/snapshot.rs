@@ -14,9 +14,9 @@ use crate::facts::{
     Trouble,
 };
 use crate::grid::Grid;
-use crate::metrics::Totals;
 use crate::query::Unresolved;
-use crate::snapshot::{Change, Counters, DropReason, Failure, Pod, ProblemKind};
+use crate::shared::{Change, Counters, DropReason, Failure, Pod, ProblemKind};
+use crate::totals::Totals;
 
 /// The facts with which a replica answers a query. Parts that the query does not need are empty.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

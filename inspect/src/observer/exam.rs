@@ -14,7 +14,7 @@ use weft_compiler::{NodeName, Subject};
 use super::Observer;
 use crate::directory::{balancer_title, ips_of, name_of, policy_of, title_of};
 use crate::exam::{Capture, Exam, Examined, Flows, Sample, Step};
-use crate::snapshot::Failure;
+use crate::shared::Failure;
 
 impl Observer {
     /// Returns the object behind a flow, as users know it. `None` for flows that every network has.

@@ -14,8 +14,8 @@ use rustc_hash::FxHashMap;
 use weft_compiler::NodeName;
 use weft_untrusted::printable;
 
-use crate::metrics::{Totals, seconds};
-use crate::snapshot::{Change, ChangeKind};
+use crate::shared::{Change, ChangeKind};
+use crate::totals::{Totals, seconds};
 use crate::words::count;
 
 #[derive(Debug, Default)]

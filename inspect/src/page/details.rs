@@ -12,7 +12,7 @@ use crate::document::{Finding, Level};
 use crate::exam::Exam;
 use crate::facts::Facts;
 use crate::query::Name;
-use crate::snapshot::{DropReason, Failure, LISTED};
+use crate::shared::{DropReason, Failure, LISTED};
 use crate::words::{count, duration, list, size};
 use crate::{Answer, Query};
 

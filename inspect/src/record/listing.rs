@@ -17,7 +17,7 @@ use crate::connections::{Connection, Connections, Detail, End, EndKind, Selectio
 use crate::directory::Directory;
 use crate::directory::names::near;
 use crate::query::Name;
-use crate::snapshot::Failure;
+use crate::shared::Failure;
 
 impl Record {
     pub(crate) fn list(

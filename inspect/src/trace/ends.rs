@@ -24,7 +24,7 @@ use crate::directory::{
 };
 use crate::facts::{Entrance, Facts};
 use crate::query::{self, Name, Receiver, Unresolved};
-use crate::snapshot::{Failure, LISTED};
+use crate::shared::{Failure, LISTED};
 use crate::words::{count, whereabouts};
 
 pub(super) struct Ends<'a, 'b> {

@@ -17,7 +17,7 @@ use crate::directory::{
     Directory, Named, addresses_of, balancer_title, ips_of, name_of, networks_of, socket_of,
 };
 use crate::query::Name;
-use crate::snapshot::Failure;
+use crate::shared::Failure;
 use crate::words::list;
 
 /// A destination address, with the name of the protocol and the port. ICMP has port 0.
