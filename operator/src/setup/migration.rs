@@ -1,8 +1,9 @@
 //! Records on each Node how far a migration from another network has taken it. Users wait for this
 //! annotation before they let pods start on a node again, and `weft status` counts it.
 //!
-//! The *stage* is `Installing` until a set-up has succeeded. Then new pods start on the `Old`
-//! network or on `Weft`. A label of the Node asks for the `wanted` stage.
+//! A *set-up* is the Job that installs weft on a node (`plan.rs`). The *stage* is `Installing`
+//! until one has succeeded. Then new pods start on the `Old` network or on `Weft`. A label of the
+//! Node asks for the `wanted` stage.
 
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
@@ -39,7 +40,8 @@ pub(super) async fn record<'a>(
 pub(super) fn reached(node: &SetupNode, plan: &Plan<'_>) -> Option<Stage> {
     let wanted = node.wanted?;
     Some(
-        // A node keeps its stage until its current set-up has succeeded.
+        // A node keeps its stage until its current set-up has succeeded. `missing` lists the nodes
+        // that still wait for that, and a node without a boot ID gets no Job yet.
         match node.boot.is_empty() || plan.missing.contains_key(&*node.name) {
             true => node.reached.unwrap_or(Stage::Installing),
             false => wanted,
