@@ -178,8 +178,7 @@ pub(super) async fn a_holder_takes_its_mac_back_after_a_false_alarm_of_its_stand
         // The standby's series outlasts the holder's first one. Otherwise there is one a minute.
         for (state, hearer, count) in [("false", 0, 6), ("normal", 1, 3)] {
             let wire = segment.wire(hearer)?;
-            let words = ["bfd/set-forwarding", state];
-            standby.run("ovs-appctl", &words).await?;
+            standby.appctl("bfd/set-forwarding", &[state]).await?;
             for number in 0..count {
                 let heard = wire.receive(PATIENCE, is_announcement).await;
                 heard.with_context(|| format!("announcement {number} after {state}"))?;
