@@ -214,8 +214,11 @@ pub(super) async fn a_router_leaves_a_node_whose_physical_network_has_no_link() 
         is_seen(nodes[2].netns(), Over::Tcp, to_a, host).await?;
 
         set_link(1, "down").await?;
-        let cut_off = ["No node translates for router gw", "no link on n1 and n2"];
+        let cut_off = ["No node translates for router gw", "no link on n1, n2"];
         answers("status", 0, &cut_off).await?;
+        let status = Command::from(lab::weft(&["status"])).output().await?.stdout;
+        let status = String::from_utf8(status)?;
+        ensure!(!status.contains("announces"), "{status}");
         answers(outwards, 1, &["the physical network of ln has no link"]).await?;
 
         set_link(0, "up").await?;

@@ -30,10 +30,15 @@ pub(super) fn answer(snapshot: &Facts) -> Answer {
         .copied()
         .unwrap_or(0);
     let failures = snapshot.failures();
-    let mut of_addresses =
-        holders::findings(&snapshot.network.addresses, &snapshot.network.sessions);
-    of_addresses.extend(bgp::findings(&snapshot.network.sessions));
     let network = &snapshot.network;
+    // A router that is cut off still has a holder, but its announcements reach no network.
+    let mut heard = network.addresses.clone();
+    heard.retain(|held| {
+        let router = held.owner.strip_prefix("router ");
+        router.is_none_or(|it| !network.routers.cut_off.contains(it))
+    });
+    let mut of_addresses = holders::findings(&heard, &network.sessions);
+    of_addresses.extend(bgp::findings(&network.sessions));
     of_addresses.extend(gateways::findings(
         &network.routers,
         &network.floating,
