@@ -94,7 +94,7 @@ pub(crate) fn findings(
         (!names.is_empty()).then(|| Finding::new(level, format!("{start} {names}.")))
     };
     let unheld = held.iter().filter(|it| it.holders.is_empty());
-    let unheld = BTreeSet::from_iter(unheld.filter_map(|it| it.owner.strip_prefix("router ")));
+    let unheld = BTreeSet::from_iter(unheld.filter_map(Held::router));
     let is_held = |router: &str| !unheld.contains(router) && !routers.unreachable.contains(router);
     let translated = |wanted| {
         let all = floating

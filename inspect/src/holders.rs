@@ -266,6 +266,11 @@ fn sees_no_preferred(
 }
 
 impl Held {
+    /// Returns the name of the router that owns the address. `None` for any other owner.
+    pub(crate) fn router(&self) -> Option<&str> {
+        self.owner.strip_prefix("router ")
+    }
+
     pub(crate) fn state(&self) -> State {
         match &self.holders[..] {
             [] => State::Unheld,
@@ -288,9 +293,12 @@ impl Held {
 }
 
 /// Returns a finding for each state that an address has.
-pub(crate) fn findings(all: &[Held], sessions: &[BgpSession]) -> Vec<Finding> {
+pub(crate) fn findings<'a>(
+    all: impl IntoIterator<Item = &'a Held>,
+    sessions: &[BgpSession],
+) -> Vec<Finding> {
     let routed = BTreeSet::from_iter(sessions.iter().flat_map(|it| &it.routed));
-    let (unrouted, all): (Vec<_>, Vec<_>) = all.iter().partition(|held| {
+    let (unrouted, all): (Vec<_>, Vec<_>) = all.into_iter().partition(|held| {
         held.state() == State::OnFirst && held.needs_route && !routed.contains(&held.address)
     });
     let unrouted = (!unrouted.is_empty()).then(|| {

@@ -32,12 +32,10 @@ pub(super) fn answer(snapshot: &Facts) -> Answer {
     let failures = snapshot.failures();
     let network = &snapshot.network;
     // A router that is cut off still has a holder, but its announcements reach no network.
-    let mut heard = network.addresses.clone();
-    heard.retain(|held| {
-        let router = held.owner.strip_prefix("router ");
-        router.is_none_or(|it| !network.routers.cut_off.contains(it))
-    });
-    let mut of_addresses = holders::findings(&heard, &network.sessions);
+    let cut_off = &network.routers.cut_off;
+    let heard = network.addresses.iter();
+    let heard = heard.filter(|held| held.router().is_none_or(|it| !cut_off.contains(it)));
+    let mut of_addresses = holders::findings(heard, &network.sessions);
     of_addresses.extend(bgp::findings(&network.sessions));
     of_addresses.extend(gateways::findings(
         &network.routers,
