@@ -20,7 +20,7 @@ use weft_fabric::patience::scaled;
 
 use super::egress::exchange;
 use super::errors::output_of;
-use super::inspect::{answers, eventually};
+use super::inspect::{answer_with, answers, eventually};
 use super::lab::{self, Lab, PATIENCE, sh};
 use super::localnet::{Segment, nothing_is_connected};
 use super::model::{joined, pod, quoted, without};
@@ -215,9 +215,7 @@ pub(super) async fn a_router_leaves_a_node_whose_physical_network_has_no_link() 
 
         set_link(1, "down").await?;
         let cut_off = ["No node translates for router gw", "no link on n1, n2"];
-        answers("status", 0, &cut_off).await?;
-        let status = Command::from(lab::weft(&["status"])).output().await?.stdout;
-        let status = String::from_utf8(status)?;
+        let status = answer_with(&["status"], 0, &cut_off).await?;
         ensure!(!status.contains("announces"), "{status}");
         answers(outwards, 1, &["the physical network of ln has no link"]).await?;
 
@@ -238,9 +236,8 @@ pub(super) async fn a_router_leaves_a_node_whose_physical_network_has_no_link() 
         lab.nbctl("lr-route-add gw 10.77.0.0/16 10.84.0.2").await?;
         answers("status", 0, &[translated, "10.81.0.13 to 10.77.0.5"]).await?;
         lab.nbctl("lsp-set-enabled ln disabled").await?;
-        answers("status", 0, &["Users have disabled port ln"]).await?;
-        let status = Command::from(lab::weft(&["status"])).output().await?.stdout;
-        ensure!(!String::from_utf8(status)?.contains(translated));
+        let status = answer_with(&["status"], 0, &["Users have disabled port ln"]).await?;
+        ensure!(!status.contains(translated), "{status}");
         lab.nbctl("lsp-del ln").await?;
         answers("status", 0, &["Nothing is outside router gw"]).await?;
         without(lab, &["inner", "other", "outer"], &["gw"]).await?;
