@@ -8,6 +8,7 @@ mod distributions;
 mod domain_names;
 mod faults;
 mod features;
+mod flow_cache;
 mod guides;
 mod high_availability;
 mod hosts;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 
 use super::faults::configure;
+use super::flow_cache;
 use super::shop::{self, Place};
 use super::strangers::Strangers;
 use crate::cluster::{Cluster, eventually};
@@ -366,8 +367,7 @@ pub(crate) fn late_pod_answers(cluster: &Cluster, from: &Place) -> Result<()> {
     let has_port = || anyhow::Ok(!cluster.on_node(&node, port)?.trim().is_empty());
     ensure!(has_port()?, "{node} has no port of the pod");
     cluster.kubectl("delete pod -n shop late")?;
-    // The kubelet removes the port later, and the userspace datapath may then lose a packet that
-    // the case counts.
+    // The kubelet removes the port later, which must not disturb the next case.
     eventually(|| {
         ensure!(!has_port()?, "{node} still has the port of the pod");
         Ok(())
@@ -408,10 +408,17 @@ pub(crate) fn has_no_gap(
     Strangers::start(cluster)?.stay_out(|| loses_nothing(cluster, from, to, happens))
 }
 
-/// Fails if a ping between pods is lost during `happens` or shortly after it. `happens` must not
-/// add or remove ports: the userspace datapath of kind's nodes may then lose packets of other ports
-/// (docs/reference/datapaths.md).
+/// Fails if a ping between pods is lost during `happens` or shortly after it.
 pub(crate) fn loses_nothing(
+    cluster: &Cluster,
+    from: &Place,
+    to: &str,
+    happens: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    flow_cache::without(cluster, || all_pings_return(cluster, from, to, happens))
+}
+
+fn all_pings_return(
     cluster: &Cluster,
     from: &Place,
     to: &str,
