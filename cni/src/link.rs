@@ -269,6 +269,10 @@ impl Links {
     /// # Errors
     /// The kernel's error.
     pub async fn set_mac(&self, name: &str, mac: Mac) -> Result<(), Error> {
+        // Even for the same address, the kernel forgets all neighbours, also the permanent ones.
+        if self.find(name).await?.is_some_and(|it| it.mac == Some(mac)) {
+            return Ok(());
+        }
         self.set(name, &format!("Ethernet address {mac}"), |message| {
             message.address(mac.0.to_vec())
         })
