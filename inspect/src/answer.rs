@@ -8,6 +8,7 @@
 mod changes;
 pub(crate) mod connections;
 mod doctor;
+mod edge;
 mod exam;
 mod nodes;
 mod pod;

@@ -350,14 +350,7 @@ impl Observer {
             (Query::Status, _) => {
                 self.count_pods(&mut snapshot);
                 self.add_services(&mut snapshot, LISTED);
-                snapshot.network.floating = self.directory.floating();
-                let is_reachable = |node: &NodeName| self.is_reachable(node);
-                let holders = self.holders.of_routers(is_reachable);
-                snapshot.network.routers =
-                    self.directory
-                        .router_facts(&holders, &self.diagnostics, is_reachable);
-                let hops = self.directory.watched_hops().into_iter();
-                snapshot.network.next_hops = hops.cloned().collect();
+                self.add_routers(&mut snapshot);
                 snapshot.network.flooding = self.flooding_ports();
             }
             (Query::Metrics, _) => {
@@ -410,7 +403,8 @@ impl Observer {
                     match &facts.node {
                         Some(node) => snapshot.nodes.retain(|name, _| name == node),
                         None if matches!(exam, Exam::Doctor(_, Step::Open)) => {
-                            self.count_pods(&mut snapshot)
+                            self.count_pods(&mut snapshot);
+                            self.add_routers(&mut snapshot);
                         }
                         None => {}
                     }
@@ -429,6 +423,15 @@ impl Observer {
         }
         self.add_problems(query, &mut snapshot);
         snapshot
+    }
+
+    fn add_routers(&self, snapshot: &mut Facts) {
+        let (network, directory) = (&mut snapshot.network, &self.directory);
+        let is_reachable = |node: &NodeName| self.is_reachable(node);
+        let holders = self.holders.of_routers(is_reachable);
+        network.routers = directory.router_facts(&holders, &self.diagnostics, is_reachable);
+        network.floating = directory.floating();
+        network.next_hops = directory.watched_hops().into_iter().cloned().collect();
     }
 
     fn nodes(&self, now_ms: u64) -> BTreeMap<String, NodeFacts> {

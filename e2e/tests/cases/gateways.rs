@@ -217,6 +217,8 @@ pub(super) async fn a_router_leaves_a_node_whose_physical_network_has_no_link() 
         let cut_off = ["No node translates for router gw", "no link on n1, n2"];
         let status = answer_with(&["status"], 0, &cut_off).await?;
         ensure!(!status.contains("announces"), "{status}");
+        let doctor = answer_with(&["doctor"], 1, &cut_off[..1]).await?;
+        ensure!(!doctor.contains("announces"), "{doctor}");
         answers(outwards, 1, &["the physical network of ln has no link"]).await?;
 
         set_link(0, "up").await?;

@@ -12,12 +12,11 @@ use serde_json::json;
 use weft_compiler::internal::read_direct_label;
 
 use super::exam::unknown_nodes;
-use super::{Answer, Exit, caveats, nodes};
+use super::{Answer, Exit, caveats, edge, nodes};
 use crate::document::{Finding, Level};
 use crate::exam::Examined;
 use crate::facts::Facts;
 use crate::words::{count, duration, list};
-use crate::{bgp, holders};
 
 pub(super) fn answer(snapshot: &Facts, now_ms: u64) -> Answer {
     let exam = &snapshot.exam;
@@ -34,11 +33,9 @@ pub(super) fn answer(snapshot: &Facts, now_ms: u64) -> Answer {
     }
     findings.extend(crossings(exam));
     findings.extend(snapshot.network.encryption.as_ref().map(|it| it.finding()));
-    findings.extend(holders::findings(
-        &snapshot.network.addresses,
-        &snapshot.network.sessions,
-    ));
-    findings.extend(bgp::findings(&snapshot.network.sessions));
+    findings.extend(edge::announcements(&snapshot.network));
+    let of_routers = edge::routers(&snapshot.network).into_iter();
+    findings.extend(of_routers.filter(|it| it.level != Level::Fine));
     if exam.replicas.is_empty() {
         let summary =
             "Certificates, clocks and versions: not known, because no replica has reported them.";

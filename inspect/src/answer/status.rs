@@ -6,12 +6,12 @@
 use serde_json::json;
 
 use super::nodes::{self, State};
-use super::{Answer, NOT_READY, caveats, doctor, exam, warnings};
+use super::{Answer, NOT_READY, caveats, doctor, edge, exam, warnings};
 use crate::document::{Finding, Level};
 use crate::facts::Facts;
+use crate::live_migration;
 use crate::shared::ProblemKind;
 use crate::words::{count, list};
-use crate::{bgp, gateways, holders, live_migration};
 
 pub(super) fn answer(snapshot: &Facts) -> Answer {
     let mut findings = Vec::from_iter(caveats(snapshot));
@@ -31,18 +31,8 @@ pub(super) fn answer(snapshot: &Facts) -> Answer {
         .unwrap_or(0);
     let failures = snapshot.failures();
     let network = &snapshot.network;
-    // A router that is cut off still has a holder, but its announcements reach no network.
-    let cut_off = &network.routers.cut_off;
-    let heard = network.addresses.iter();
-    let heard = heard.filter(|held| held.router().is_none_or(|it| !cut_off.contains(it)));
-    let mut of_addresses = holders::findings(heard, &network.sessions);
-    of_addresses.extend(bgp::findings(&network.sessions));
-    of_addresses.extend(gateways::findings(
-        &network.routers,
-        &network.floating,
-        &network.next_hops,
-        &network.addresses,
-    ));
+    let mut of_addresses = edge::announcements(network);
+    of_addresses.extend(edge::routers(network));
     of_addresses.extend(floods(snapshot));
     // The probes are a sample, so their success is no finding.
     of_addresses.extend(doctor::crossings(&snapshot.exam).filter(|it| it.level != Level::Fine));

@@ -72,6 +72,7 @@ fn of_the_edge() -> Vec<(&'static str, &'static str, Value)> {
     vec![
         ("The preferred node", "/fabric/addresses/0/holders", json!([])),
         ("The preferred node", "/fabric/addresses/0/needs_route", json!(true)),
+        ("The preferred node", "/fabric/routers/cut_off", json!(["r"])),
         ("All next hops", "/fabric/addresses/1/candidates", json!(["n1", "n2"])),
         ("All next hops", "/fabric/sessions/0/routed", json!([])),
         ("BGP announces 1", "/fabric/sessions/0/is_established", json!(false)),
