@@ -11,8 +11,8 @@
 //!                       └─────────────────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! Invariants: the objects are a pure function of the files' contents; a file that cannot be parsed
-//! counts with its last good contents. Each batch of changes is one transaction.
+//! Invariants: the objects are a pure function of the files' contents; an object that cannot be
+//! parsed counts with its last good version. Each batch of changes is one transaction.
 //!
 //! Must not: stop because of a bad file. Only a missing directory is an error, and only at the
 //! start.

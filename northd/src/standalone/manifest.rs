@@ -1,7 +1,8 @@
 //! Manifests: objects from the text of files, each with the file that it came from.
 //!
-//! A file is a list of documents. If an edit makes one of them unreadable, the version before the
-//! edit stays in force, so that a half-written file changes nothing. A Deployment becomes its pods.
+//! A file is a list of documents. While one of them has an error, the file's objects that are
+//! faulty or missing keep their last good version, so a half-written file removes nothing. All
+//! other changes apply. A Deployment becomes its pods.
 
 mod parse;
 mod policy;
@@ -70,14 +71,36 @@ pub struct Manifests {
 struct Parsed {
     /// The latest contents, or why they cannot be read.
     contents: Result<String, String>,
-    /// The objects of the last good contents.
+    /// The objects in force.
     manifests: Vec<Manifest>,
+    /// The policies with an error, which were replaced by ones that fail closed.
+    faulty: BTreeSet<ObjectRef>,
     /// Objects of kinds that stand-alone mode does not use.
     ignored: Vec<ObjectRef>,
     problems: Vec<Diagnostic>,
     /// The workloads and default namespace of a file that `weft preview` reads. `None` in
     /// stand-alone mode.
     repository: Option<Repository>,
+}
+
+impl Parsed {
+    /// Takes the objects that are faulty or missing from the file's previous state. A document that
+    /// cannot be read may be any of the missing ones.
+    fn fall_back_to(&mut self, before: &Parsed) {
+        let mut good = BTreeSet::from_iter(self.manifests.iter().map(Manifest::reference));
+        good.retain(|it| !self.faulty.contains(it));
+        let kept = before.manifests.iter();
+        let kept = Vec::from_iter(kept.filter(|it| !good.contains(&it.reference())).cloned());
+        if kept.is_empty() {
+            return;
+        }
+        let replaced = BTreeSet::from_iter(kept.iter().map(Manifest::reference));
+        (self.manifests).retain(|it| !replaced.contains(&it.reference()));
+        self.manifests.extend(kept);
+        for problem in &mut self.problems {
+            problem.message += "; faulty or missing objects keep their last good version";
+        }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -127,13 +150,7 @@ impl Manifests {
             self.parse_count = self.parse_count.saturating_add(1);
             let mut parsed = parse(path, contents.clone());
             if let Some(before) = before.filter(|_| !parsed.problems.is_empty()) {
-                parsed.manifests.clone_from(&before.manifests);
-                parsed.ignored.clone_from(&before.ignored);
-                for problem in &mut parsed.problems {
-                    problem
-                        .message
-                        .push_str("; the file's last good version stays in force");
-                }
+                parsed.fall_back_to(before);
             }
             self.files.insert(Arc::clone(path), parsed);
         }

@@ -4,6 +4,7 @@
 //! stand-alone mode, or to a *repository*: the manifests that `weft preview` reads. There workloads
 //! are collected, and do not become pods.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -43,6 +44,7 @@ pub(super) fn parse_in(
         repository,
         contents,
         manifests: Vec::new(),
+        faulty: BTreeSet::new(),
         ignored: Vec::new(),
         problems: Vec::new(),
     };
@@ -90,8 +92,12 @@ fn add(
             .metadata
             .as_ref()
             .is_some_and(|it| it.namespace.is_some());
-        let first = parsed.manifests.len();
+        let (first, problems) = (parsed.manifests.len(), parsed.problems.len());
         add_object(path, json, head, parsed)?;
+        if parsed.problems.len() > problems {
+            let faulty = parsed.manifests.get(first).map(Manifest::reference);
+            parsed.faulty.extend(faulty);
+        }
         if let Some(repository) = parsed.repository.as_ref().filter(|_| !has_namespace)
             && let Some(Manifest::Object(object)) = parsed.manifests.get_mut(first)
         {

@@ -113,7 +113,7 @@ fn a_half_written_file_keeps_the_last_good_version_in_force() {
     let (objects, problems) = names(&manifests);
     assert_eq!(objects, ["Pod shop/web-0", "Pod shop/web-1"]);
     assert!(
-        problems[0].ends_with("the file's last good version stays in force"),
+        problems[0].ends_with("faulty or missing objects keep their last good version"),
         "{problems:?}"
     );
     assert!(manifests.update(&files(&[("a.yaml", &whole)])));
@@ -123,6 +123,43 @@ fn a_half_written_file_keeps_the_last_good_version_in_force() {
         !manifests.update(&files(&[("a.yaml", &whole)])),
         "the same contents again"
     );
+}
+
+#[test]
+fn an_error_in_an_edited_file_harms_only_its_object_and_a_new_policy_fails_closed() {
+    let policy = |name: &str, rule: &str| {
+        format!(
+            "kind: NetworkPolicy\nmetadata: {{name: {name}, namespace: shop}}\nspec: {{podSelector: {{}}, ingress: [{rule}]}}\n"
+        )
+    };
+    let mut manifests = Manifests::default();
+    let mut write = |documents: &[&str]| {
+        manifests.update(&files(&[("a.yaml", &documents.join("---\n"))]));
+        let objects = manifests.inputs().0.into_iter().map(|it| match it.value {
+            Resource::NetworkPolicy(policy) => {
+                let rules = policy.spec.and_then(|it| it.ingress).unwrap_or_default();
+                format!("{}: {} rules", policy.metadata.name.unwrap(), rules.len())
+            }
+            other => other.reference().name,
+        });
+        Vec::from_iter(BTreeSet::from_iter(objects)).join(", ")
+    };
+    let (old, misspelt) = (policy("old", "{}"), "{form: []}");
+    assert_eq!(
+        write(&[&old, &deployment("1"), POD]),
+        "a, old: 1 rules, web-0"
+    );
+    let (bad_old, bad_new) = (policy("old", misspelt), policy("new", misspelt));
+    assert_eq!(
+        write(&[&bad_old, &bad_new, &deployment("2")]),
+        "a, new: 0 rules, old: 1 rules, web-0, web-1"
+    );
+    let new = policy("new", "{}, {}");
+    assert_eq!(
+        write(&[&bad_old, &new, &deployment("many")]),
+        "a, new: 2 rules, old: 1 rules, web-0, web-1"
+    );
+    assert_eq!(write(&[&new]), "new: 2 rules");
 }
 
 #[test]
