@@ -87,12 +87,13 @@ fn check_migration(cluster: &Cluster, old: &str, has_proxy: bool, report: &mut R
             &format!("migrateFrom, {old}, lacks {address} of the pod {namespace}/{pod}."),
             &["Set config.migrateFrom to all networks of the present pods."],
         ),
-        None if cluster.pods.is_empty() && !cluster.has_weft() => report.warning(
+        None if cluster.has_weft() => {}
+        None if cluster.pods.is_empty() => report.warning(
             &format!("Not known whether {old} is the old pod network: no running pod was seen."),
             &["Compare it with the settings of that network."],
         ),
         None => report.fine(
-            &format!("weft runs next to the pod network {old}."),
+            &format!("migrateFrom, {old}, has the addresses of the pods that were seen."),
             &["docs/guide/migration.md describes how to move the nodes."],
         ),
     }

@@ -138,8 +138,8 @@ fn each_confirmation_ends_with_its_condition() {
     fn pod(cluster: &mut Cluster, address: &str) {
         cluster.pods = vec![json!({"status": {"podIPs": [{"ip": address}]}})];
     }
-    let (beside, old) = ("✓ weft runs next to", "config.migrateFrom=10.244.0.0/16");
-    let rows: [(&str, &str, Change, Change); 6] = [
+    let (beside, old) = ("✓ migrateFrom", "config.migrateFrom=10.244.0.0/16");
+    let rows: [(&str, &str, Change, Change); 7] = [
         ("✓ No problems", "", |_| (), |it| it.version.clear()),
         (
             "✓ No problems",
@@ -161,6 +161,7 @@ fn each_confirmation_ends_with_its_condition() {
             |it| pod(it, "10.7.0.5"),
         ),
         (beside, old, |it| pod(it, "10.244.0.5"), |_| ()),
+        (beside, old, |it| pod(it, "10.244.0.5"), install),
     ];
     for (line, set, holds, fails) in rows {
         check(holds, set, line, true);
