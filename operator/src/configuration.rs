@@ -587,6 +587,13 @@ mod tests {
             ("cniConfDir", "/etc/cni net", "cniConfDir: \"/etc/cni net\""),
             ("firewall", "off", "firewall: \"off\""),
             ("mtu", "900", "mtu: \"900\""),
+            ("dnsService", "kube-dns", "dnsService: \"kube-dns\""),
+            (
+                "egressExceptions",
+                "10.0.0.0",
+                "egressExceptions: \"10.0.0.0\"",
+            ),
+            ("blockedForPods", "22623,ssh", "blockedForPods: "),
             ("apiServer", "10.0.0.1:6443", "apiServer: \"10.0.0.1:6443\""),
         ] {
             let error = parse(&data(&[(key, value)])).unwrap_err();
