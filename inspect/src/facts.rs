@@ -156,6 +156,7 @@ impl Facts {
                 }
             }
             all.network.sessions.extend(other.network.sessions);
+            all.network.duplicates.extend(other.network.duplicates);
             all.network.flooding.extend(other.network.flooding);
             if let Some(theirs) = other.network.connections {
                 // A workload that has ended is only known to the replicas that have its lines.

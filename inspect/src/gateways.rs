@@ -52,6 +52,9 @@ pub(crate) struct Routers {
     pub(crate) cut_off: BTreeSet<String>,
     /// Routers with translations whose gateway ports are alone on their switches.
     pub(crate) isolated: BTreeSet<String>,
+    /// Routers whose announcements reach no machine: each gateway port is cut off, is alone on its
+    /// switch, or has only disabled localnet ports there.
+    pub(crate) unheard: BTreeSet<String>,
     /// Routers whose only node is not reachable.
     pub(crate) unreachable: BTreeSet<String>,
 }

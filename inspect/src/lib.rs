@@ -63,7 +63,7 @@ pub mod internal {
     pub use crate::legacy::snapshot::PENDING;
     pub use crate::live_migration::Migration;
     pub use crate::observer::floods::{DroppedRequests, dropped_requests};
-    pub use crate::observer::set_migrations;
+    pub use crate::observer::{set_duplicates, set_migrations};
     pub use crate::page::{Controllers, render_page};
     pub use crate::placement::with_nodes;
     pub use crate::trace::offline::{Fate, Opening, trace_all};

@@ -17,6 +17,7 @@ pub(crate) mod floods;
 mod journal;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -509,4 +510,9 @@ impl Observer {
 pub fn set_migrations(snapshot: &mut Facts, migrations: impl Iterator<Item = Migration>) {
     snapshot.network.migrations = migrations.collect();
     snapshot.network.migrations.sort();
+}
+
+/// Sets the announced addresses that other machines have too.
+pub fn set_duplicates(snapshot: &mut Facts, addresses: impl Iterator<Item = IpAddr>) {
+    snapshot.network.duplicates = addresses.collect();
 }

@@ -11,6 +11,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -29,28 +30,45 @@ pub struct Owner {
     pub name: String,
     /// True if the leading replica may not see its problems.
     pub is_local: bool,
+    /// The object itself, if it is an address that another machine has too.
+    pub duplicate: Option<IpAddr>,
+}
+
+impl Owner {
+    /// Returns an object with problems that every replica sees.
+    #[must_use]
+    pub fn named(name: impl Display) -> Owner {
+        Owner {
+            name: name.to_string(),
+            is_local: false,
+            duplicate: None,
+        }
+    }
 }
 
 impl LastingProblems {
     /// Starts without problems. `object` is a name for users, such as `ConfigMap weft`.
     #[must_use]
     pub fn of(object: impl Display) -> LastingProblems {
-        LastingProblems::new(object, false)
+        LastingProblems::new(Owner::named(object))
     }
 
-    /// Like [`LastingProblems::of`], for problems that the leading replica may not see.
+    /// Like [`LastingProblems::of`], for an address that another machine has too. Only the replicas
+    /// with a node that may announce the address see that machine.
     #[must_use]
-    pub fn local(object: impl Display) -> LastingProblems {
-        LastingProblems::new(object, true)
+    pub fn of_duplicate(address: IpAddr) -> LastingProblems {
+        LastingProblems::new(Owner {
+            name: format!("Address {address}"),
+            is_local: true,
+            duplicate: Some(address),
+        })
     }
 
-    fn new(object: impl Display, is_local: bool) -> LastingProblems {
+    fn new(owner: Owner) -> LastingProblems {
         let mut list = list();
         let id = list.next_id;
         list.next_id = id.saturating_add(1);
-        let name = object.to_string();
-        list.owned
-            .insert(id, (Owner { name, is_local }, Vec::new()));
+        list.owned.insert(id, (owner, Vec::new()));
         LastingProblems { id }
     }
 
@@ -100,10 +118,7 @@ pub fn lasting_problems() -> Vec<(Owner, String)> {
         .values()
         .flat_map(|(object, messages)| messages.iter().map(|it| (object.clone(), it.clone())));
     let retries = list.retries.lasting(Instant::now());
-    let controller = Owner {
-        name: "Controller".to_owned(),
-        is_local: false,
-    };
+    let controller = Owner::named("Controller");
     owned
         .chain(retries.map(|it| (controller.clone(), it)))
         .collect()

@@ -240,6 +240,7 @@ pub(super) async fn a_router_leaves_a_node_whose_physical_network_has_no_link() 
         lab.nbctl("lsp-set-enabled ln disabled").await?;
         let status = answer_with(&["status"], 0, &["Users have disabled port ln"]).await?;
         ensure!(!status.contains(translated), "{status}");
+        ensure!(!status.contains("announces"), "{status}");
         lab.nbctl("lsp-del ln").await?;
         answers("status", 0, &["Nothing is outside router gw"]).await?;
         without(lab, &["inner", "other", "outer"], &["gw"]).await?;

@@ -14,7 +14,7 @@ use weft_fabric::patience::scaled;
 use weft_fabric::{host::OUTSIDE, pod::Pod, tap::Tap};
 
 use super::host::await_lines;
-use super::inspect::{answers, eventually};
+use super::inspect::{answer_with, answers, eventually};
 use super::lab::{self, Lab, PATIENCE, sh, underlay};
 use super::packet::{ARP, BROADCAST, IPV6, arp, ethernet, icmpv6, multicast_mac};
 use super::programs::Setting;
@@ -102,8 +102,15 @@ pub(super) async fn a_silent_machine_with_the_address_of_a_service_is_reported()
         )?;
         lab.restart_weft()?;
         let [_pod] = lab.pods(["default/web"]).await?;
-        let [ipv4, ipv6] = [ipv4, ipv6].map(|it| format!("! Address {it}"));
-        answers("status", 0, &[&ipv4, &ipv6, "02:00:00:00:00:09"]).await?;
+        let [four, six] = [ipv4, ipv6].map(|it| format!("! Address {it}"));
+        let status = answer_with(&["status"], 0, &[&four, &six, "02:00:00:00:00:09"]).await?;
+        let both = format!("! Another machine may get the clients of {ipv4}");
+        let doctor = answer_with(&["doctor"], 0, &[&both, &ipv6.to_string()]).await?;
+        for text in [status, doctor] {
+            ensure!(!text.contains("announces"), "{text}");
+        }
+        let trace = format!("trace 172.30.0.231 {ipv4}:{PORT}");
+        answers(&trace, 3, &["Not known", "another machine has"]).await?;
         lab.write("web", None)?;
         lab.fabric.nodes()[0].uninstall_host(scaled(PATIENCE)).await
     })

@@ -34,6 +34,7 @@ pub(super) fn answer(snapshot: &Facts, now_ms: u64) -> Answer {
     findings.extend(crossings(exam));
     findings.extend(snapshot.network.encryption.as_ref().map(|it| it.finding()));
     findings.extend(edge::announcements(&snapshot.network));
+    findings.extend(edge::duplicates(&snapshot.network));
     let of_routers = edge::routers(&snapshot.network).into_iter();
     findings.extend(of_routers.filter(|it| it.level != Level::Fine));
     if exam.replicas.is_empty() {

@@ -174,6 +174,11 @@ fn unseen(path: &PathFacts, snapshot: &Facts) -> Option<Finding> {
     if entrance.is_some_and(|it| it.is_unannounced || it.routed.iter().any(lacks_route)) {
         return Some(unknown("the packet reaches a node".to_owned()));
     }
+    let mut announced = entrance.into_iter().flat_map(|it| &it.announced);
+    if let Some(address) = announced.find(|it| snapshot.network.duplicates.contains(it)) {
+        let doubt = format!("the packet reaches a node, because another machine has {address} too");
+        return Some(unknown(doubt).with([super::edge::DUPLICATE]));
+    }
     let mut sources = snapshot.network.routed_sources.iter();
     let unrouted = sources.find(|it| lacks_route(it));
     crossings::doubt(path, snapshot).or(unrouted.map(|source| {

@@ -108,6 +108,9 @@ impl Directory {
             let is_unused = |it: &LogicalRouterPort| {
                 is_gateway(it) && (is_lost(it) || is_closed(&it.name) || is_empty(&it.name))
             };
+            if !gateways.is_empty() && gateways.iter().all(|it| is_unused(it)) {
+                all.unheard.insert(router.name.clone());
+            }
             let unused = off.iter().chain(on.iter().filter(|it| is_unused(it)));
             let unused = Vec::from_iter(unused.flat_map(|it| networks_of(it)));
             self.add_fronts(router, &mut all, |row, ends| {

@@ -40,6 +40,9 @@ pub(crate) struct NetworkFacts {
     /// The addresses that nodes announce by ARP or BGP, each with these nodes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) addresses: Vec<Held>,
+    /// Those of them that another machine has too.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) duplicates: BTreeSet<IpAddr>,
     /// Outside addresses that a router translates to one inside address: all, or those of the port
     /// of a query.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -29,6 +29,8 @@ pub(crate) struct Entrance {
     pub(crate) is_unannounced: bool,
     /// The destinations that ARP and neighbour discovery do not find.
     pub(crate) routed: BTreeSet<IpAddr>,
+    /// The destinations that a node announces. Another machine may answer for them too.
+    pub(crate) announced: BTreeSet<IpAddr>,
 }
 
 /// One way that a packet may take.

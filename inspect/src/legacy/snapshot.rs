@@ -340,6 +340,7 @@ impl Traced {
             address.parse().ok()
         });
         let entrance = Entrance {
+            announced: BTreeSet::new(),
             is_unannounced: self.notes.iter().any(|it| it.starts_with(UNANNOUNCED)),
             routed: routed.collect(),
         };

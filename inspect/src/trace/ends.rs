@@ -293,6 +293,7 @@ impl<'a> Ends<'a, '_> {
             self.entrance.is_unannounced = true;
             self.notes.push(format!("No node announces {address}, so only a route brings packets there. For the reason, run: weft status"));
         }
+        (self.entrance.announced).extend(held.clone().map(|it| it.address));
         // Unless the user names the node, an address that weft does not announce needs a route too.
         let is_assumed = self.request.via.is_none()
             && !matches!(to, Named::Port(_))

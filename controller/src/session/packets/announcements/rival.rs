@@ -16,8 +16,7 @@ pub(super) struct Rival {
 
 impl Rival {
     pub(super) fn report(address: IpAddr, mac: Mac, now: Instant) -> Rival {
-        // Only the replicas with a node that may announce the address see the other machine.
-        let report = LastingProblems::local(format_args!("Address {address}"));
+        let report = LastingProblems::of_duplicate(address);
         report.set([format!(
             "the machine with the MAC {mac} has it too, and may get its clients; remove the address there"
         )]);
