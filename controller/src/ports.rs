@@ -504,6 +504,11 @@ impl Terms {
         nodes.into_iter().flatten()
     }
 
+    /// Returns whether the port migrates to this node.
+    pub(crate) fn has_target(&self, node: &NodeName) -> bool {
+        self.nodes().nth(1) == Some(node.as_str())
+    }
+
     fn objection(&self, node: &NodeName, claim: &Claim) -> Option<Reason> {
         if let Some(wanted) = &self.requested_chassis
             && self.nodes().all(|it| it != node.as_str())

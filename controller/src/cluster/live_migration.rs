@@ -40,6 +40,7 @@ impl Cluster {
             let before = self.targets.remove(&port);
             if let Some(before) = &before {
                 self.forget_answer(&before.bound);
+                self.memory.mark_dirty(&before.bound.node);
             }
             let known = self.bound.get(&port).cloned().into_iter().chain(before);
             let known = known.filter(|it| matches!(it.stage, Stage::Installed(_)));
@@ -61,6 +62,7 @@ impl Cluster {
                 );
             }
             self.take_zone(&port, &bound);
+            self.memory.mark_dirty(&bound.node);
             let stage = installed.stage_of(&port, &bound);
             self.targets.insert(port, BoundPort { bound, stage });
         }

@@ -66,6 +66,7 @@ impl Cluster {
             Some(interfaces) => interfaces.get(node).map(|bound| bound.ofport),
             None => (self.members.get(node)).and_then(|it| it.plugs.get(port).copied()),
         };
+        self.memory.mark_dirty(node);
         self.compilations
             .inputs
             .push(Update::Plug(node.clone(), port.clone(), ofport));

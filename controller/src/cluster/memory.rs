@@ -30,8 +30,12 @@ pub(super) struct Record {
     pub(super) encap_ip: IpAddr,
     pub(super) underlay_mtu: u16,
     pub(super) offer: Offer,
-    /// Its ports whose rows request no node, each with its incarnation.
+    /// Its ports whose rows request no node, or request it as the target of a migration. Each has
+    /// its incarnation.
     pub(super) ports: BTreeMap<String, Option<String>>,
+    /// The localports that it has an interface for.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) localports: BTreeSet<String>,
 }
 
 /// The records that may have to be written.
@@ -101,16 +105,17 @@ impl Cluster {
         let member = self.members.get(node);
         let member = member.filter(|it| it.is_trusted && it.spec.charge == Keeper::Alone)?;
         let (facts, offer) = (member.facts.as_ref()?, member.offer.clone()?);
-        let ports = self.bound.on_node(node).filter_map(|(port, _)| {
-            let terms = self
-                .ports
-                .terms(port)
-                .filter(|it| it.requested_chassis.is_none())?;
+        let ports = self.bound.on_node(node).chain(self.targets.on_node(node));
+        let ports = ports.filter_map(|(port, _)| {
+            let terms = self.ports.terms(port);
+            let terms = terms.filter(|it| it.requested_chassis.is_none() || it.has_target(node))?;
             Some((
                 port.to_string(),
                 terms.version.as_deref().map(str::to_owned),
             ))
         });
+        let localports = self.localports.iter();
+        let localports = localports.filter(|(_, interfaces)| interfaces.contains_key(node));
         let system_id = facts.system_id.as_deref().filter(|it| it.len() <= ID_MAX);
         Some(Record {
             system_id: system_id.map(str::to_owned),
@@ -118,6 +123,7 @@ impl Cluster {
             underlay_mtu: facts.underlay_mtu,
             offer,
             ports: ports.collect(),
+            localports: localports.map(|(port, _)| port.to_string()).collect(),
         })
     }
 }

@@ -2,7 +2,8 @@
 //! so other nodes must keep their flows to them.
 //!
 //! The state of such a node is assumed: it has the ports that `options:requested-chassis` reserves
-//! for it, its address in the nodes file, and all that its [record](super::memory) has. The
+//! for it, its address in the nodes file, and all that its [record](super::memory) has. With a
+//! record, a reserved port counts only if the previous controller has seen its interface. The
 //! assumption ends with the node's first report. Nothing is sent to the node before that.
 //!
 //! Must not: assume anything about a node that has reported.
@@ -69,8 +70,11 @@ impl Cluster {
         }
     }
 
-    fn assume_ports(&mut self, name: &NodeName, wanted: Requested) {
+    fn assume_ports(&mut self, name: &NodeName, mut wanted: Requested) {
         let record = self.recall(name);
+        if let Some(record) = &record {
+            wanted.retain(|(port, _)| self.had_interface(name, record, port));
+        }
         let own = record.as_ref().map(|it| it.encap_ip);
         let own = own.or(self.identities.address_of(name));
         let Some(member) = self.members.get_mut(name) else {
@@ -93,6 +97,9 @@ impl Cluster {
         });
         let recorded =
             recorded.map(|(port, it)| (Arc::from(&**port), it.as_deref().map(Arc::from)));
+        let localports = record.iter().flat_map(|it| &it.localports);
+        let localports = localports.filter(|port| self.northbound.is_localport(port));
+        let recorded = recorded.chain(localports.map(|port| (Arc::from(&**port), None)));
         // A recorded port counts as installed, so that no old interface on another node takes it.
         let wanted = wanted.into_iter().map(|it| (it, false));
         let claims: BTreeMap<Uuid, Claim> = (1..)
@@ -126,6 +133,15 @@ impl Cluster {
         self.set_uplinks(name, Some(Uplinks::Unknown));
         if let Some(record) = record {
             self.assume_record(name, record, ofport);
+        }
+    }
+
+    /// Returns whether a node had the interface of a port that is reserved for it. `up` covers
+    /// most ports, so the record need not change with each of them.
+    fn had_interface(&self, name: &NodeName, record: &Record, port: &str) -> bool {
+        match self.ports.terms(port).is_some_and(|it| it.has_target(name)) {
+            true => record.ports.contains_key(port),
+            false => self.northbound.is_up(port) == Some(true),
         }
     }
 

@@ -227,10 +227,27 @@ pub(super) async fn only_the_machine_of_an_external_port_reaches_a_localport() -
 pub(super) async fn a_restart_while_a_node_is_silent_changes_no_flow_of_the_others() -> Result<()> {
     let mac = "0a:00:00:00:81:21";
     let rows = format!(
-        "lsp-add outer vm\nlsp-set-addresses vm {mac}\nlsp-set-options vm requested-chassis=n2"
+        "lsp-add outer vm\nlsp-set-addresses vm {mac}\nlsp-set-options vm requested-chassis=n2
+        lsp-add outer meta\nlsp-set-type meta localport\nlsp-set-addresses meta 0a:00:00:00:81:09"
     );
     with_router(&rows, async |lab, _, [a, _]| {
-        let nodes = lab.fabric.nodes().to_vec();
+        let (nodes, mut servers) = (lab.fabric.nodes().to_vec(), Vec::new());
+        for node in &nodes[..2] {
+            servers.push(Machine::plug(node, "meta", "0a:00:00:00:81:09", &[]).await?);
+        }
+        // n1 serves the external port, and has no interface for the two that are reserved for it.
+        lab.nbctl(
+            "lsp-add outer metal\nlsp-set-type metal external
+            lsp-set-addresses metal 0a:00:00:00:81:50
+            --id=@n1 create HA_Chassis chassis_name=n1 priority=2
+            --id=@n2 create HA_Chassis chassis_name=n2 priority=1
+            --id=@group create HA_Chassis_Group name=rack ha_chassis=@n1,@n2
+            set Logical_Switch_Port metal ha_chassis_group=@group
+            lsp-add inner off\nlsp-set-addresses off 0a:00:00:00:83:09
+            lsp-set-options off requested-chassis=n1
+            lsp-set-options hand_a requested-chassis=n3,n1",
+        )
+        .await?;
         let has_mark = async |node: usize, relation: &str| {
             let condition = format!("external_ids:ovn-installed{{{relation}}}true");
             nodes[node]
@@ -264,7 +281,7 @@ pub(super) async fn a_restart_while_a_node_is_silent_changes_no_flow_of_the_othe
         lab.restart_weft()?;
         lab.await_log(&["no session yet", "node=n1"]).await?;
         lab.nbctl_with(&["--wait=hv"], "sync").await?;
-        southbound::shows("id-1 cr-gw-outer, id-1 vm, n2 hand_b, n3 hand_a").await?;
+        southbound::shows("id-1 cr-gw-outer, id-1 metal, id-1 vm, n2 hand_b, n3 hand_a").await?;
         let changed = &before ^ &flows().await?;
         ensure!(changed.is_empty(), "{changed:#?}");
         // Only the host can begin, because no controller asks for the neighbours of n1.
@@ -273,8 +290,12 @@ pub(super) async fn a_restart_while_a_node_is_silent_changes_no_flow_of_the_othe
         eventually(async || sh(nodes[2].netns(), "ping -c1 -W1 10.81.0.1")).await?;
         is_seen(a.netns(), Over::Tcp, (hosts, PORT), ips(["10.81.0.1"])).await?;
         write_nodes(&all)?;
-        old.unplug().await?;
-        new.unplug().await
+        for machine in servers.into_iter().chain([old, new]) {
+            machine.unplug().await?;
+        }
+        lab.nbctl("lsp-del metal\nha-chassis-group-del rack")
+            .await
+            .map(drop)
     })
     .await
 }
