@@ -195,9 +195,12 @@ pub(super) async fn a_router_leaves_a_node_whose_physical_network_has_no_link() 
     lab::run(3, "", async |lab| {
         let segment = Segment::build(lab).await?;
         lab.nbctl(&rows()).await?;
-        let [a, ..] = &lab.pods(["hand/a", "hand/b", "hand/c"]).await?;
+        let [a, b, _] = &lab.pods(["hand/a", "hand/b", "hand/c"]).await?;
         let nodes = lab.fabric.nodes().to_vec();
-        let _witness = Witness::start(a.netns(), "a", PORT)?;
+        let _witnesses = [
+            Witness::start(a.netns(), "a", PORT)?,
+            Witness::start(b.netns(), "b", PORT)?,
+        ];
         let (to_a, host) = ((ips(["10.81.0.12"]), PORT), ips(["10.81.0.50"]));
         let set_link = async |node: usize, state| {
             let words = ["link", "set", SEGMENT_INTERFACE, state];
@@ -222,7 +225,11 @@ pub(super) async fn a_router_leaves_a_node_whose_physical_network_has_no_link() 
         answers(outwards, 1, &["the physical network of ln has no link"]).await?;
 
         set_link(0, "up").await?;
+        // Meanwhile the holder translates the floating address of the pod on n2.
+        let to_b = (ips(["10.81.0.11"]), PORT);
+        is_seen(nodes[2].netns(), Over::Tcp, to_b, host).await?;
         set_link(1, "up").await?;
+        is_seen(nodes[2].netns(), Over::Tcp, to_b, host).await?;
         answers("status", 0, &["No problems", "(router gw) on n1"]).await?;
         is_seen(nodes[2].netns(), Over::Tcp, to_a, host).await?;
         lab.audit().await?;

@@ -11,6 +11,7 @@ use std::net::{IpAddr, UdpSocket};
 
 use anyhow::{Context as _, Result, ensure};
 use weft_cni::netns::Netns;
+use weft_fabric::fabric::SEGMENT_INTERFACE;
 use weft_fabric::patience::scaled;
 use weft_fabric::pod::Pod;
 
@@ -207,6 +208,22 @@ pub(super) async fn only_the_machine_of_an_external_port_reaches_a_localport() -
         for to in server {
             let (name, _) = eventually(async || answerer(to).await.context(to)).await?;
             ensure!(name == "n2", "{name} has answered");
+        }
+        for (state, node, bound) in [
+            ("down", "n1", "id-1 metal, n2 hand_b"),
+            ("up", "n2", "n2 hand_b, n2 metal"),
+        ] {
+            let link = ["link", "set", SEGMENT_INTERFACE, state];
+            nodes[1].run("ip", &link).await?;
+            southbound::shows(&format!("id-1 cr-gw-outer, {bound}, n3 hand_a")).await?;
+            // The physical network finds the localport's new place from its reply to this request.
+            eventually(async || {
+                sh(nodes[2].netns(), "ip neighbour flush to 10.81.0.9")?;
+                let (name, _) = answerer(server[0]).await.context(state)?;
+                ensure!(name == node, "with the link {state}, {name} has answered");
+                Ok(())
+            })
+            .await?;
         }
         lab.nbctl("lsp-set-addresses metal 0a:00:00:00:81:77")
             .await?;

@@ -27,6 +27,7 @@ use crate::cells::cell::{self, Reader};
 use crate::network::model::Link;
 use crate::network::topology::connected_to;
 use crate::network::topology::disabled;
+use crate::network::topology::localnet::is_dead_on;
 use crate::network::topology::residence::{homes_of_port, split};
 use crate::network::unit::draft::{
     Draft, cross, datapath_key, port_flow, port_key, tunnel_address, tunnel_to,
@@ -70,6 +71,9 @@ pub(crate) fn read(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Floating> {
     let node = reader.read(cell::Place(inside))?.node.clone();
     // The node must be connected to a physical network of the outside switch.
     reader.first(cell::Uplink(switch, node.clone()))?;
+    if is_dead_on(reader, switch, &node) {
+        return None;
+    }
     reader.put(cell::FloatingNodes(port), node.clone());
     reader.put(cell::FloatingMac(port, mac), node.clone());
     Some(Floating { port, node, mac })

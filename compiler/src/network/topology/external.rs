@@ -9,6 +9,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::domain::nodes_of_domain;
+use super::localnet::is_dead_on;
 use super::localport::interface;
 use super::switch_port::diagnostic;
 use crate::cells::cell::{self, Reader};
@@ -17,7 +18,8 @@ use crate::network::model::{Place, SwitchPort};
 use crate::network::node::NodeName;
 
 /// Returns the known nodes of a port's group, and adds them to the nodes of its *domain*: the
-/// switches and routers that are connected to its switch.
+/// switches and routers that are connected to its switch. Nodes on which the physical network has
+/// no link come last.
 pub(crate) fn nodes(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[NodeName]>> {
     let row = &reader.read(cell::SwitchPortRow(uuid)).cloned()?;
     let switch = reader.read(cell::SwitchPort(uuid))?.switch;
@@ -27,7 +29,8 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, uuid: Uuid) -> Option<Arc<[NodeName
     let group = row.ha_chassis_group;
     let group = group.and_then(|it| reader.read(cell::HaChassisGroupRow(it)).cloned());
     let members = group.map_or_else(Vec::new, |it| holder::row::members(reader, &it));
-    let nodes = holder::row::ranked(reader, members, report);
+    let mut nodes = holder::row::ranked(reader, members, report);
+    nodes.sort_by_cached_key(|node| is_dead_on(reader, switch, node));
     if nodes.is_empty() {
         let message = "the port gets no DHCP reply: name a group of nodes on its physical network";
         report(reader, message.to_owned());
