@@ -50,6 +50,9 @@ pub(crate) struct Routers {
     pub(crate) disabled: BTreeSet<String>,
     /// Routers with translations that no node can serve.
     pub(crate) cut_off: BTreeSet<String>,
+    /// Routers without translations on a node that lacks the physical networks of their gateway
+    /// ports.
+    pub(crate) stranded: BTreeSet<String>,
     /// Routers with translations whose gateway ports are alone on their switches.
     pub(crate) isolated: BTreeSet<String>,
     /// Routers whose announcements reach no machine: each gateway port is cut off, is alone on its
@@ -132,6 +135,12 @@ pub(crate) fn findings(
             Level::Problem,
             "No node translates for router",
             list(&routers.cut_off),
+        )
+        .map(|it| it.with([NO_NODE])),
+        line(
+            Level::Problem,
+            "No packet from outside reaches router",
+            list(&routers.stranded),
         )
         .map(|it| it.with([NO_NODE])),
         line(

@@ -347,7 +347,12 @@ pub(super) async fn the_status_lists_what_a_router_serves_and_accepts_a_disabled
         )
         .await?;
         ensure!(!text.contains("Routers"), "{text}");
-        lab.nbctl("lb-del web").await.map(drop)
+        lab.nbctl("lb-del web\nlr-nat-del gw").await?;
+        let cut_off = ["No packet from outside reaches router gw"];
+        let text = answer_with(&["status", "--check"], 1, &cut_off).await?;
+        ensure!(!text.contains("announces"), "{text}");
+        lab.nbctl("lsp-set-addresses ln").await?;
+        answers("status", 0, &["ln: addresses: is empty"]).await
     })
     .await
 }

@@ -100,6 +100,9 @@ impl Directory {
             if is_on && is_cut_off && has_fronts {
                 all.cut_off.insert(router.name.clone());
             }
+            if is_on && is_cut_off && !has_fronts && node.is_some() {
+                all.stranded.insert(router.name.clone());
+            }
             let is_isolated = !gateways.is_empty() && gateways.iter().all(|it| is_empty(&it.name));
             if is_on && is_isolated && has_fronts {
                 all.isolated.insert(router.name.clone());

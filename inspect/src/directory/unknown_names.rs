@@ -93,7 +93,20 @@ impl Directory {
                 message,
             })
         });
-        found.collect()
+        found.chain(self.localnets_without_addresses()).collect()
+    }
+
+    /// Returns a message for each localnet port to which its switch sends no unicast.
+    fn localnets_without_addresses(&self) -> impl Iterator<Item = Diagnostic> {
+        let ports = self.ports.values().filter(|it| it.enabled != Some(false));
+        let ports = ports.filter(|it| it.kind == "localnet" && it.addresses.is_empty());
+        ports.map(|port| Diagnostic {
+            table: LogicalSwitchPort::NAME,
+            uuid: port.uuid,
+            name: port.name.clone(),
+            column: "addresses",
+            message: "is empty, so no machine of its physical network gets a packet for its MAC; write unknown".to_owned(),
+        })
     }
 
     /// Returns a message for each router port on a physical network that a node of its router
