@@ -118,7 +118,7 @@ fn addresses(all: &[Held]) -> Markup {
                     }
                 }
             }
-            @if all.len() > FINDINGS { p.sub { code { "weft status --json" } " lists all " (all.len()) "." } }
+            @if all.len() > FINDINGS { p.sub { code { "weft status --check --json" } " lists all " (all.len()) "." } }
         }
     }
 }
@@ -138,7 +138,7 @@ fn floating(all: &[Floating]) -> Markup {
                     }
                 }
             }
-            @if all.len() > FINDINGS { p.sub { code { "weft status --json" } " lists all " (all.len()) "." } }
+            @if all.len() > FINDINGS { p.sub { code { "weft status --check --json" } " lists all " (all.len()) "." } }
         }
     }
 }
