@@ -16,6 +16,7 @@ fn add(network: &mut Network, name: &str, kind: &str, (key, value): (&str, &str)
         uuid: Uuid::new_v5(&Uuid::nil(), name.as_bytes()),
         name: name.to_owned(),
         kind: kind.to_owned(),
+        addresses: Vec::from_iter((kind == "localnet").then(|| "unknown".to_owned())),
         options: [(key.to_owned(), value.to_owned())].into(),
         ..LogicalSwitchPort::default()
     };
