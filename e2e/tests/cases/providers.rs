@@ -262,9 +262,15 @@ pub(super) async fn a_restart_while_a_node_is_silent_changes_no_flow_of_the_othe
             set Logical_Switch_Port metal ha_chassis_group=@group
             lsp-add inner off\nlsp-set-addresses off 0a:00:00:00:83:09
             lsp-set-options off requested-chassis=n1
-            lsp-set-options hand_a requested-chassis=n3,n1",
+            lsp-add inner moving\nlsp-set-addresses moving 0a:00:00:00:83:08
+            lsp-set-options moving requested-chassis=n3,n1",
         )
         .await?;
+        servers.push(Machine::plug(&nodes[2], "moving", "0a:00:00:00:83:08", &[]).await?);
+        let is_bound = "external_ids:ovn-installed=true";
+        nodes[2]
+            .vsctl(&["wait-until", "Interface", "moving", is_bound])
+            .await?;
         let has_mark = async |node: usize, relation: &str| {
             let condition = format!("external_ids:ovn-installed{{{relation}}}true");
             nodes[node]
@@ -298,7 +304,8 @@ pub(super) async fn a_restart_while_a_node_is_silent_changes_no_flow_of_the_othe
         lab.restart_weft()?;
         lab.await_log(&["no session yet", "node=n1"]).await?;
         lab.nbctl_with(&["--wait=hv"], "sync").await?;
-        southbound::shows("id-1 cr-gw-outer, id-1 metal, id-1 vm, n2 hand_b, n3 hand_a").await?;
+        southbound::shows("id-1 cr-gw-outer, id-1 metal, id-1 vm, n2 hand_b, n3 hand_a, n3 moving")
+            .await?;
         let changed = &before ^ &flows().await?;
         ensure!(changed.is_empty(), "{changed:#?}");
         // Only the host can begin, because no controller asks for the neighbours of n1.
