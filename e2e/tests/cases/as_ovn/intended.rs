@@ -42,8 +42,20 @@ pub(super) fn reason(
         .filter(|it| it.1.gateways > 0)
         .map(|it| it.1.nodes[0]);
     let is_apart = !cloud.is_distributed && holder.is_some_and(|it| it != NODE_OF_METAL);
+    let is_balanced_at_sender = network_of(from) < PUBLIC && cloud.is_near(to, network_of(from));
+    let member = addresses_of(to, OWN)[usize::from(probe.at.is_ipv6())];
+    let may_send_to_member = allows(cloud, (from, false), probe.over, (member, PORTS[0]));
     let only_weft = ovn.is_none();
     [
+        (
+            // OVN evaluates the sender's rules again for each packet, after the translation.
+            "TCP to a balancer with a denied member",
+            only_weft
+                && probe.over == Over::Tcp
+                && is_balanced
+                && is_balanced_at_sender
+                && !may_send_to_member,
+        ),
         (
             "TCP on a balanced VLAN",
             only_weft && probe.over == Over::Tcp && [from, to].into_iter().any(is_on_balanced_vlan),
@@ -89,31 +101,39 @@ fn is_allowed(cloud: &Cloud, probe: Probe, (server, source): &Reply) -> bool {
     } else {
         probe.at.port()
     };
-    let protocol = if probe.over == Over::Tcp {
-        "tcp"
-    } else {
-        "udp"
-    };
-    let allows = |machine: u8, is_ingress: bool, peer: IpAddr, port: u16| {
-        let group = cloud
-            .ports
-            .get(usize::from(machine))
-            .and_then(|it| it.group);
-        // No switch sees the packets of a physical machine at its port.
-        let group = group.filter(|_| machine != METAL);
-        group.is_none_or(|group| {
-            cloud.groups[usize::from(group)].iter().any(|it| {
-                let is_served = it.service == "ip"
-                    || it.service.starts_with(protocol)
-                        && (port == 80 || !it.service.ends_with("== 80"));
-                it.is_ingress == is_ingress && is_served && includes(cloud, it.remote, peer)
-            })
-        })
-    };
     *server == format!("m{}:{port}", probe.to)
-        && allows(probe.from, false, probe.at.ip(), probe.at.port())
-        && (allows(probe.to, true, *source, port)
+        && allows(
+            cloud,
+            (probe.from, false),
+            probe.over,
+            (probe.at.ip(), probe.at.port()),
+        )
+        && (allows(cloud, (probe.to, true), probe.over, (*source, port))
             || probe.from == probe.to && probe.kind >= FORWARDED)
+}
+
+/// Returns whether the group of a machine allows a request. `port` is the server's.
+fn allows(
+    cloud: &Cloud,
+    (machine, is_ingress): (u8, bool),
+    over: Over,
+    (peer, port): (IpAddr, u16),
+) -> bool {
+    let protocol = if over == Over::Tcp { "tcp" } else { "udp" };
+    let group = cloud
+        .ports
+        .get(usize::from(machine))
+        .and_then(|it| it.group);
+    // No switch sees the packets of a physical machine at its port.
+    let group = group.filter(|_| machine != METAL);
+    group.is_none_or(|group| {
+        cloud.groups[usize::from(group)].iter().any(|it| {
+            let is_served = it.service == "ip"
+                || it.service.starts_with(protocol)
+                    && (port == 80 || !it.service.ends_with("== 80"));
+            it.is_ingress == is_ingress && is_served && includes(cloud, it.remote, peer)
+        })
+    })
 }
 
 fn includes(cloud: &Cloud, remote: Remote, peer: IpAddr) -> bool {
