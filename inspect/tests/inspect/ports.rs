@@ -1,5 +1,7 @@
 //! What `status` says about single ports: unknown names in their options, and floods.
 
+use std::collections::BTreeSet;
+
 use uuid::Uuid;
 use weft_compiler::{Input, Ofport};
 use weft_inspect::document::Layout;
@@ -16,7 +18,7 @@ fn add(network: &mut Network, name: &str, kind: &str, (key, value): (&str, &str)
         uuid: Uuid::new_v5(&Uuid::nil(), name.as_bytes()),
         name: name.to_owned(),
         kind: kind.to_owned(),
-        addresses: Vec::from_iter((kind == "localnet").then(|| "unknown".to_owned())),
+        addresses: BTreeSet::from_iter((kind == "localnet").then(|| "unknown".to_owned())),
         options: [(key.to_owned(), value.to_owned())].into(),
         ..LogicalSwitchPort::default()
     };
