@@ -406,6 +406,8 @@ const HOST6: Ipv6Addr = Ipv6Addr::new(0xfd81, 0, 0, 0, 0, 0, 0, 0x50);
 pub(super) async fn answers_keep_their_source_address_despite_other_nat_rules() -> anyhow::Result<()>
 {
     lab::run(2, "", async |lab| {
+        // A router's node is reported as unknown until its switch has a tunnel port.
+        lab.flows_are_as_computed().await?;
         let mut text = String::from("ls-add s1\nls-add s2\nlr-add r\n");
         text += "set Logical_Router r options:chassis=n1\n";
         text += &joined("r", "s1", INSIDE_TEXT, "10.83.0.1/24");
