@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use weft_compiler::pipeline::Stage;
+use weft_compiler::internal::Stage;
 use weft_compiler::{Compiler, NodeName};
 use weft_northd::index::{Config, Index, NbRow};
 use weft_northd::standalone;

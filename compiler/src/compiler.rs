@@ -21,6 +21,7 @@ use crate::cells::cell::{
 };
 use crate::diagnostic::Diagnostic;
 use crate::input::Options;
+use crate::legacy::flows::FrozenFlows;
 use crate::network::node::NodeName;
 use crate::network::topology;
 use crate::output::compilation::change::NodeChange;
@@ -41,6 +42,8 @@ pub struct Compiler {
     nodes: Nodes,
     /// Detects addresses that pass from one port to another.
     reuse: Reuse,
+    /// Empty unless a user of the public API has asked for logical flows.
+    pub(crate) frozen_flows: FrozenFlows,
 }
 
 impl Compiler {
@@ -53,6 +56,7 @@ impl Compiler {
             engine,
             nodes: Nodes::default(),
             reuse: Reuse::default(),
+            frozen_flows: FrozenFlows::default(),
         }
     }
 
@@ -93,6 +97,7 @@ impl Compiler {
         &mut self,
         mut delta: impl FnMut(&NodeName, NodeChange) -> Option<NodeDelta>,
     ) -> Compilation {
+        self.frozen_flows = FrozenFlows::default();
         self.engine.run();
         self.reuse.compare(&self.engine);
         let engine = &mut self.engine;

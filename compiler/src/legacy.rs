@@ -3,6 +3,11 @@
 //!
 //! Must not: be used by weft itself, or gain a variant.
 
+pub(crate) mod flows;
+pub mod interpret;
+pub mod logical_flow;
+pub mod lowering;
+
 use ipnet::IpNet;
 use openflow_rs::Action;
 use std::sync::Arc;

@@ -42,7 +42,8 @@ pub use compiler::Compiler;
 pub use diagnostic::Diagnostic;
 pub use edge::announcement;
 pub use input::{Input, Options};
-pub use legacy::Unit;
+pub use legacy::flows::LogicalFlow;
+pub use legacy::{Unit, interpret, logical_flow, lowering};
 pub use network::node;
 pub use network::node::{Binding, Node, NodeName, Ofport};
 pub use network::subject::Subject;
@@ -51,16 +52,12 @@ pub use output::compilation::{
     Compilation, CompiledFlow, CompiledGroup, CompiledMeter, FlowChange, GroupChange, MeterChange,
     NodeDelta, NodeState, Statistics,
 };
-pub use output::logical_flow;
-pub use output::logical_flow::LogicalFlow;
-pub use output::lowering;
 pub use policy::acl_log;
 pub use punts::host_probe;
 pub use punts::punt;
 pub use punts::tap;
 pub use service::health_check;
 pub use trace::excerpt::Excerpt;
-pub use trace::interpret;
 pub use trace::view::View;
 
 /// Items that only weft's other crates use. They may change in any release.
@@ -87,6 +84,8 @@ pub mod internal {
         FlowLayer, GroupLayer, Layer, LayerId, NodeLayers, uses_groups,
     };
     pub use crate::output::compilation::shared_map::{Difference, Packed, SHARDS, SharedMap};
+    pub use crate::output::logical_flow::LogicalFlow;
+    pub use crate::pipeline::stage::Stage;
     pub use crate::policy::domain_name::address::{AddressFlow, is_address_flow};
     pub use crate::policy::domain_name::answer::DnsAnswer;
     pub use crate::policy::domain_name::held::HeldPacket;
@@ -105,6 +104,7 @@ pub mod internal {
     pub use crate::routing::next_hop::relay::relayed_bfd;
     pub use crate::routing::router_policy::translation::may_translate_egress;
     pub use crate::trace::excerpt::{assume_resolved, trace_domain_names, trace_with_holders};
+    pub use crate::trace::interpret::{Event, Outcome, Trace, interpret, interpret_among};
     pub use crate::tunnel::direct::flow::sends_directly;
     pub use crate::tunnel::encryption::{GUARD_OFPORT, encrypted, plain};
     pub use crate::tunnel::vxlan::tunnel_fault;

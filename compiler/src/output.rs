@@ -1,5 +1,5 @@
 //! From logical flows to the OpenFlow of each node.
 
 pub mod compilation;
-pub mod logical_flow;
-pub mod lowering;
+pub(crate) mod logical_flow;
+pub(crate) mod lowering;

@@ -11,6 +11,6 @@
 
 pub(crate) mod excerpt;
 pub(crate) mod index;
-pub mod interpret;
+pub(crate) mod interpret;
 mod rule;
 pub(crate) mod view;

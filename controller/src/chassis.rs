@@ -179,7 +179,7 @@ impl Configuration {
             meeting,
             tunnel_ofport: Ofport::new(pipeline::TUNNEL_OFPORT)
                 .expect("the pipeline's port number is valid"),
-            prefix_tables: pipeline::Stage::ALL
+            prefix_tables: weft_compiler::internal::Stage::ALL
                 .iter()
                 .map(|stage| stage.table().get())
                 .chain([crate::record::Pattern::TABLE])

@@ -16,8 +16,8 @@ use openflow_rs::internal::Statistics;
 use openflow_rs::{
     ALL_METERS, FlowRequest, Message, MultipartReply, MultipartRequest, Part, PortNo,
 };
-use weft_compiler::internal::{is_bandwidth_meter, ofport_of_meter};
-use weft_compiler::pipeline::{Stage, TUNNEL_OFPORT, table};
+use weft_compiler::internal::{Stage, is_bandwidth_meter, ofport_of_meter};
+use weft_compiler::pipeline::{TUNNEL_OFPORT, table};
 use weft_inspect::internal::DroppedRequests;
 use weft_inspect::snapshot::{Counters, DropReason, PacketKind, Traffic};
 

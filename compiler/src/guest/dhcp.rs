@@ -3,7 +3,7 @@
 //! ```text
 //!   DHCP_Options ──row.rs──▶ Subnet ──flow.rs, for each port──▶ controller(userdata = Lease)
 //!                                                                          │ request
-//!   the port ◀── ls_out_check_port_sec ◀── reply ◀──v4.rs, v6.rs── the node's session
+//!   the port ◀── ls_out_qos ◀───────────── reply ◀──v4.rs, v6.rs── the node's session
 //! ```
 //!
 //! A flow cannot lengthen a packet, so the controller builds the reply. The flow's userdata has all

@@ -16,7 +16,8 @@ use uuid::Uuid;
 use weft_expr::{Action, Expr};
 
 use crate::network::node::NodeName;
-use crate::pipeline::{Cookie, DatapathKind, Stage};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{Cookie, DatapathKind};
 
 /// The datapath a logical flow belongs to.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -25,6 +26,13 @@ pub enum Datapath {
     Every(DatapathKind),
     /// One datapath.
     One(DatapathRef),
+}
+
+impl Datapath {
+    /// Returns whether a flow with this datapath applies in `one`.
+    pub(crate) fn includes(self, one: DatapathRef) -> bool {
+        self == Datapath::One(one) || self == Datapath::Every(one.kind)
+    }
 }
 
 /// One logical switch or router.

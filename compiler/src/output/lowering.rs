@@ -115,7 +115,7 @@ pub struct Conjunction {
 ///
 /// # Errors
 /// If the match is invalid or too large, or if an action names something that does not exist.
-pub fn lower(
+pub(crate) fn lower(
     flow: &LogicalFlow,
     names: &mut dyn Names,
     sets: &dyn Sets,

@@ -4,9 +4,10 @@ use std::fmt::Write as _;
 
 use weft_expr::Pipeline;
 
+use super::stage::Stage;
 use super::{
     DatapathKind, FIRST_BALANCER_GROUP, FIRST_MULTICAST_KEY, OPTION_CLASS, OPTION_LENGTH,
-    OPTION_TYPE, PortKey, Stage, TUNNEL_OFPORT, meter, register, table, zone,
+    OPTION_TYPE, PortKey, TUNNEL_OFPORT, meter, register, table, zone,
 };
 use crate::punts::packet::kind::{Meter, PORT_METERS, meters};
 

@@ -25,15 +25,16 @@ mod markdown;
 pub mod meter;
 pub(crate) mod priority;
 pub mod register;
-mod stage;
+pub(crate) mod stage;
 pub mod table;
 pub mod zone;
 
+pub use crate::legacy::flows::Stage;
 pub use key::{Cookie, DatapathKey, FIRST_BALANCER_GROUP, FIRST_MULTICAST_KEY, GroupId, PortKey};
 pub use markdown::markdown;
 pub use meter::Punt;
 pub use register::RegisterField;
-pub use stage::{DatapathKind, Stage};
+pub use stage::DatapathKind;
 pub use table::{PhysicalTable, TableId};
 
 /// OpenFlow port of the tunnel. The controller requests it with `ofport_request` on every node, so

@@ -27,10 +27,16 @@ priorities! {
     }
 
     // Switches.
-    "the stages with rules that let a packet pass the stage again, above all their other flows" {
+    "ls_in_qos, ls_out_qos, lr_in_qos and lr_in_policy" {
         QOS                1000 "applies a QoS rule; plus the rule's priority";
-        PORT_RATE           900 "limits the rate of a port";
+        POLICY             1000 "applies a policy of the router; plus the policy's priority";
+    }
+    "ls_in_mirror and ls_out_mirror" {
         MIRROR              300 "copies a packet for a mirror; up to 500 more for its rules";
+    }
+    "ls_in_check_port_sec and ls_out_check_port_sec, above the flows that check addresses" {
+        PORT_RATE           900 "limits the rate of a port, and repeats the stage";
+        TO_MIRRORS          300 "sends a packet through the mirrors of its port";
     }
     "ls_in_check_port_sec and lr_in_admission" {
         ACTIVATE           1010 "opens a port on the target of a migration";
@@ -174,10 +180,7 @@ priorities! {
         TAGGED_UNANSWERED   120 "passes all frames with a VLAN tag";
         ND_UNANSWERED       110 "passes a solicitation without a MAC to its target";
         ANSWER_NETWORK      105 "answers a physical network, for a router on this node";
-        ANSWER_EXTERNAL     105 "sends the DHCP requests of an external port to the controller";
         UNANSWERED          100 "passes requests from a physical network, or for the sender itself";
-        ANSWER_DHCP          70 "sends a port's DHCP requests to the controller";
-        ASK_DNS              70 "sends DNS queries there, if the switch has records";
         ADVERTISE            70 "copies its router solicitations to the controller";
         ND_COMPLETE          60 "completes an advertisement";
         ANSWER               50 "answers for a port or a router";
@@ -220,7 +223,6 @@ priorities! {
     "lr_in_admission and lr_in_chk_pkt_len" {
         TO_FLOATING          95 "keeps a packet to a floating address on this node";
         FROM_CENTRAL         90 "redirects a packet from a central port to the holder";
-        POLICY_HOP           60 "applies the next hop that a policy has selected";
         LENGTH_BYPASS        55 "exempts packets from `gateway_mtu`";
         LENGTH               50 "measures packets against `gateway_mtu`";
         MASQUERADED           1 "skips the check for packets that return to the host";
@@ -269,7 +271,7 @@ priorities! {
         LOCATION           1000 "forwards to a node; plus the prefix length, and above all routes";
     }
     "lr_in_ip_routing_ecmp" {
-        POLICY             1000 "applies a policy of the router; plus the policy's priority";
+        POLICY_HOP          140 "applies the next hop that a policy has selected";
         MASQUERADE          130 "masquerades the host's load-balanced packets back to the host";
         UNUSED_ADDRESS      125 "does the same if no Service has an address of a pool";
         BACK_TO_HOST        120 "sends other load-balanced packets back to the host";
@@ -413,7 +415,7 @@ priorities! {
         LONG_SWITCHED       110 "does the same on its way to a port";
         LONG_SENT           100 "reports the MTU to a port with a larger one";
     }
-    "announce, copy, dns_query, generation, learn, request, sample and translated" {
+    "ls_in_dhcp_options, ls_in_dns_lookup, announce, copy, dns_query, generation, learn, request, sample and translated" {
         ENTRY               100 "is the only kind of flow above the default";
     }
 }

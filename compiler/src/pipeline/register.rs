@@ -427,12 +427,10 @@ uses! {
     "reg0[10..11]" "switch, stages with ACLs"                     "the packet is a reply with the fields of the client's packets, and is at the client's port";
     "reg0[20]"     "switch, ls_in_policed to ls_in_stateful"      "the sender has domain names, and the controller has not held the packet yet";
     "reg0[21]"     "switch, ls_out_policed"                       "the controller has a copy of this DNS answer";
-    "reg0[31]"     "switch, after ls_in_arp_rsp"                  "a controller replies to DNS queries";
-    "reg0[16..18]" "switch, ls_out_check_port_sec"                "number of the port's mirrors that have been evaluated";
-    "reg0[28..30]" "switch, ls_in_check_port_sec"                 "the same";
+    "reg0[31]"     "switch, ls_in_dns_lookup"                     "a controller replies to DNS queries";
+    "reg0[16..18]" "switch, ls_out_mirror"                        "number of the port's mirrors that have been evaluated";
+    "reg0[28..30]" "switch, ls_in_mirror"                         "the same";
     "reg1[0..15]"  "switch, ls_in_l2_lkup"                        "number of the selected port of a forwarding group";
-    "reg0[24]"     "switch, ls_in_arp_rsp"                        "a QoS rule has been applied";
-    "reg0[25]"     "switch, ls_out_check_port_sec"                "a QoS rule has been applied";
     "reg0[26]"     "switch, ls_in_check_port_sec"                 "the packet has passed the meter of its port";
     "reg0[27]"     "switch, ls_out_check_port_sec"                "the packet has passed the meter of a localnet port";
     "reg2"         "switch, stages with ACLs"                     "current generation of the node's ACLs";
@@ -449,8 +447,8 @@ uses! {
     "reg4"         "router, lr_in_arp_resolve"                    "key of the switch on which a neighbour is looked up; 0 once the MAC is found, or bit 31 if it is also confirmed";
     "reg5"         "router, lr_in_arp_resolve"                    "the same key, also after the MAC is found";
     "reg9[18]"     "router, lr_in_arp_resolve"                    "the packet has waited in the controller for its neighbour";
-    "reg5"         "router, lr_in_chk_pkt_len"                    "number of the policy that has selected a next hop in `reg8[16..31]`";
-    "reg6"         "router, lr_in_ip_routing_ecmp"                "number of the chain of policies that is evaluated; 0 if there is none";
+    "reg5"         "router, lr_in_ip_routing_ecmp"                "number of the policy that has selected a next hop in `reg8[16..31]`";
+    "reg6"         "router, lr_in_policy"                         "number of the chain of policies that is evaluated; 0 if there is none";
     "reg7"         "router, lr_in_ip_routing to lr_in_ip_routing_ecmp" "route table; 0 is the main one";
     "reg8[0..15]"  "router, lr_in_ip_routing_ecmp"                "group of routes for the same prefix; 0 if the packet's route belongs to no group";
     "reg8[16..31]" "router, lr_in_ip_routing_ecmp"                "number of the selected route in the group; 0xffff is the route that only this node has";
@@ -461,8 +459,7 @@ uses! {
     "reg9[4]"      "router"                                       "the packet came from an inside host and went to the outside address of another";
     "reg9[5]"      "router"                                       "connection tracking knows the packet as an answer, so its source is not translated";
     "reg9[6]"      "router"                                       "the destination was translated without connection tracking";
-    "reg9[7]"      "router, lr_in_ip_routing_ecmp"                "the main chain of the router's policies has been evaluated";
-    "reg9[17]"     "router, lr_in_admission"                      "a QoS rule of the previous switch has been applied";
+    "reg9[7]"      "router, lr_in_policy"                         "the main chain of the router's policies has been evaluated";
     "reg9[8]"      "router, lr_in_ip_routing"                     "the destination's node has a direct path; `xxreg0` holds its tunnel address";
     "reg9[9..15]"  "router with a gateway port"                   "with `reg9[4]`: the position of the gateway port that has this outside address";
     "reg9[16]"     "router with a gateway port"                   "the packet is on the node that may translate it: the holder, or that of its floating address";

@@ -260,7 +260,7 @@ pub const ALL: &[PhysicalTable] = &[
     PhysicalTable {
         id: REROUTE,
         name: "reroute",
-        job: "after lr_in_ip_routing_ecmp, for ports with an egress address: chooses its holder; replies to clients outside return to that stage",
+        job: "after lr_in_policy, for ports with an egress address: chooses its holder; replies to clients outside keep their route",
     },
     PhysicalTable {
         id: TRANSLATED,
@@ -300,7 +300,7 @@ pub const ALL: &[PhysicalTable] = &[
     PhysicalTable {
         id: ATTENDANCE,
         name: "attendance",
-        job: "called from ls_in_arp_rsp for a DNS query: has a flow while a controller replies to queries; that controller renews it, or else it expires",
+        job: "called from ls_in_dns_lookup for a DNS query: has a flow while a controller replies to queries; that controller renews it, or else it expires",
     },
     PhysicalTable {
         id: DNS_QUERY,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::stage::Stage;
 use super::*;
 
 #[test]

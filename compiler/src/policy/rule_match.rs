@@ -7,12 +7,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_expr::{Action, Expr, PortOperand, PortSymbol, parse_match};
+use weft_expr::{Expr, PortOperand, PortSymbol, parse_match};
 
 use crate::cells::cell::{self, Reader};
 use crate::network::topology::residence::{nodes_of, residence};
 use crate::output::logical_flow::{NodeSet, Scope};
-use crate::pipeline::Stage;
 use crate::policy::acl::row::listed_sets;
 
 /// Parses a match. The error is a message for the user.
@@ -122,14 +121,6 @@ pub(crate) fn nodes_of_router(reader: &mut Reader<'_>, router: Uuid) -> Scope {
 pub(crate) const fn on(nodes: NodeSet) -> Scope {
     let except = None;
     Scope::On { nodes, except }
-}
-
-/// Returns the action that sends a packet into its stage again.
-///
-/// `Stage` is public and gains no variant, so rules have high priorities in a stage with another
-/// job. A rule that applies changes a register, which all rules match, and ends with this action.
-pub(crate) const fn again(stage: Stage) -> Action {
-    Action::next_stage(stage.pipeline(), stage.number())
 }
 
 fn names(operands: &[PortOperand]) -> impl Iterator<Item = &Arc<str>> {

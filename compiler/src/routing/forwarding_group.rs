@@ -25,7 +25,8 @@ use crate::network::node::NodeName;
 use crate::network::unit::draft::{Draft, NewFlow, Target};
 use crate::network::unit::gateway::resolve;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet};
-use crate::pipeline::{Stage, priority};
+use crate::pipeline::priority;
+use crate::pipeline::stage::Stage;
 use crate::policy::rule_match::on;
 
 /// Indexes a group by its address and its MAC. If two groups on a switch share one, only the first

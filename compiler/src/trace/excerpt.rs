@@ -26,11 +26,12 @@ use weft_schema::internal::domain_name::Pattern;
 
 use crate::cells::cell;
 use crate::compiler::Compiler;
+use crate::legacy::flows as frozen;
 use crate::network::node::NodeName;
 use crate::network::unit::{self, is_on};
 use crate::output::compilation::unit::Unit;
-use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner};
-use crate::pipeline::Stage;
+use crate::output::logical_flow::{DatapathRef, LogicalFlow, Owner};
+use crate::pipeline::stage::Stage;
 use crate::policy::acl::model::PortSet;
 use crate::routing::router_policy::flow::follow_holder;
 use crate::trace::interpret::{Connections, CtState, Network, Outcome, Outlet, interpret_among};
@@ -71,30 +72,6 @@ impl Compiler {
             assumes_neighbours: false,
             resolved: Vec::new(),
         }
-    }
-
-    /// Sends `packet` into `port` of `datapath` on `node`, in an [`Excerpt`].
-    pub fn trace(
-        &mut self,
-        node: &NodeName,
-        datapath: DatapathRef,
-        port: &str,
-        packet: &Packet,
-    ) -> Outcome {
-        self.trace_as(node, datapath, port, packet, &[])
-    }
-
-    /// Like [`Compiler::trace`], but overrides the results of connection tracking. Ingress
-    /// pipelines see the first of `states`, and egress pipelines the last.
-    pub fn trace_as(
-        &mut self,
-        node: &NodeName,
-        datapath: DatapathRef,
-        port: &str,
-        packet: &Packet,
-        states: &[CtState],
-    ) -> Outcome {
-        self.excerpt().send((node, datapath, port), packet, states)
     }
 
     /// Returns the ACLs that can apply to a switch port. Its node may have thousands of others,
@@ -174,7 +151,9 @@ pub fn assume_resolved(excerpt: &mut Excerpt<'_>, patterns: impl IntoIterator<It
 }
 
 impl<'a> Excerpt<'a> {
-    fn send(
+    /// Sends `packet` into a port. Ingress pipelines see the first of `states` as the result of
+    /// connection tracking, and egress pipelines the last.
+    pub(crate) fn send(
         &mut self,
         (node, datapath, port): (&NodeName, DatapathRef, &str),
         packet: &Packet,
@@ -225,12 +204,24 @@ impl Excerpt<'_> {
 }
 
 impl Network for Excerpt<'_> {
-    /// Returns no flows. They are written only for a given packet, by `matching`.
-    fn flows(&self, _: &NodeName, _: DatapathRef, _: Stage) -> Vec<&LogicalFlow> {
+    /// Returns no flows. They are written only for a given packet.
+    fn flows(&self, _: &NodeName, _: DatapathRef, _: frozen::Stage) -> Vec<&frozen::LogicalFlow> {
         Vec::new()
     }
 
     fn matching(
+        &self,
+        node: &NodeName,
+        datapath: DatapathRef,
+        stage: frozen::Stage,
+        packet: &Packet,
+    ) -> Vec<Cow<'_, frozen::LogicalFlow>> {
+        let flows = self.look_up(node, datapath, stage.private(), packet);
+        let flows = flows.iter().filter_map(|it| frozen::LogicalFlow::of(it));
+        flows.map(Cow::Owned).collect()
+    }
+
+    fn look_up(
         &self,
         node: &NodeName,
         datapath: DatapathRef,
@@ -247,7 +238,6 @@ impl Network for Excerpt<'_> {
             units.extend(compiler.acls_about(packet.port(*symbol)));
         }
         drop(compiler);
-        let datapaths = [Datapath::One(datapath), Datapath::Every(datapath.kind)];
         // The address of a domain name counts like a connection with its label.
         let labelled = |label: &u32| {
             let mut packet = packet.clone();
@@ -261,7 +251,7 @@ impl Network for Excerpt<'_> {
         let labelled = Vec::from_iter(labels.map(labelled));
         let applies = |flow: &&LogicalFlow| {
             flow.stage == stage
-                && datapaths.contains(&flow.datapath)
+                && flow.datapath.includes(datapath)
                 && is_on(&flow.scope, node, self.compiler.borrow().engine())
                 && labelled
                     .iter()

@@ -18,7 +18,7 @@ use weft_expr::{Expr, Operand, Packet, Part, PortOperand, PortSymbol, Relation};
 use crate::network::node::NodeName;
 use crate::output::compilation::unit::{TraceKey, Unit};
 use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Scope};
-use crate::pipeline::Stage;
+use crate::pipeline::stage::Stage;
 
 /// The units that have logical flows, by the keys of these flows.
 #[derive(Debug, Default)]

@@ -35,10 +35,12 @@ use weft_expr::{Action, Applied, Backend, Field, NatSide, Packet, Pipeline, Port
 pub use self::connections::{Connections, CtState};
 pub use self::network::{Delivery, Network, Outcome, Outlet};
 pub use self::probe::{NotAProbe, Probe};
+pub(crate) use self::trace::in_order;
 pub use self::trace::{Event, Trace};
 use crate::network::node::NodeName;
 use crate::output::logical_flow::{DatapathRef, LogicalFlow};
-use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, HOLDER, Stage, UNKNOWN};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, HOLDER, UNKNOWN};
 
 /// Sends `packet` into `port` of `datapath` on `node`. Ignores the logical ports, registers and
 /// flags in `packet`.
@@ -189,7 +191,7 @@ impl Run<'_> {
         stage: Stage,
         packet: &Packet,
     ) -> Option<(Cow<'b, LogicalFlow>, bool)> {
-        let mut best = network.matching(&at.node, at.datapath, stage, packet);
+        let mut best = network.look_up(&at.node, at.datapath, stage, packet);
         best.retain(|flow| Action::prerequisites(&flow.actions).holds(packet, network.sets()));
         let highest = best.iter().map(|flow| flow.priority).max()?;
         best.retain(|flow| flow.priority == highest);
@@ -203,7 +205,7 @@ impl Run<'_> {
 
     fn run(&mut self, at: &Place, flow: &LogicalFlow, packet: &Packet, trace: &mut Trace) {
         if flow.actions.iter().all(|action| *action == Action::Drop) {
-            trace.leaf(Event::Dropped("drop".to_owned()));
+            trace.leaf(Event::DroppedByFlow);
         }
         self.run_actions(at, (flow.stage, &flow.actions), packet, trace);
     }

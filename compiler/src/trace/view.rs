@@ -7,23 +7,26 @@
 //! The view implements the interpreter's `Network` (`interpret/network.rs` describes each method)
 //! by reading the compiler's cached values, which `cells/cell.rs` lists and explains.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_expr::{Constant, Mac, Sets};
+use weft_expr::{Constant, Mac, Packet, Sets};
 use weft_schema::keys;
 
 use crate::cells::cell::{self, Holding, Relation};
 use crate::compiler::Compiler;
+use crate::legacy::flows as frozen;
 use crate::network::model::{Link, SwitchPort};
 use crate::network::node::NodeName;
 use crate::network::topology::constant;
 use crate::network::unit::{is_on, nodes_of};
 use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner, Scope};
-use crate::pipeline::{DatapathKind, Stage};
+use crate::pipeline::DatapathKind;
+use crate::pipeline::stage::Stage;
 use crate::routing::route::model::Side;
 use crate::trace::interpret::{Network, Outlet};
 
@@ -57,11 +60,7 @@ impl Compiler {
 }
 
 fn sort_key(flow: &LogicalFlow) -> impl Ord + '_ {
-    let stage = (
-        flow.stage.kind(),
-        flow.stage.pipeline(),
-        flow.stage.number(),
-    );
+    let stage = (flow.stage.kind(), flow.stage.pipeline(), flow.stage);
     (
         &flow.datapath,
         stage,
@@ -84,15 +83,14 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Every logical flow, in the order of a listing.
-    pub fn flows(&self) -> impl Iterator<Item = &'a LogicalFlow> + '_ {
-        self.flows.iter().copied()
+    /// Returns the nodes of a scope.
+    pub(crate) fn nodes_of(&self, scope: &Scope) -> BTreeSet<NodeName> {
+        nodes_of(scope, self.compiler.engine())
     }
 
-    /// The nodes a logical flow is placed on.
-    #[must_use]
-    pub fn nodes(&self, flow: &LogicalFlow) -> BTreeSet<NodeName> {
-        nodes_of(&flow.scope, self.compiler.engine())
+    /// Returns the flows of the public API. Only the first call after a compilation converts them.
+    pub(crate) fn frozen_flows(&self) -> &'a [frozen::LogicalFlow] {
+        self.compiler.frozen_flows.get_or_convert(&self.flows)
     }
 
     /// The logical switches and routers, by name.
@@ -115,7 +113,7 @@ impl<'a> View<'a> {
     pub fn lflow_list(&self, of: Option<DatapathRef>) -> String {
         let mut text = String::new();
         let mut last = None;
-        for flow in self.flows() {
+        for flow in &self.flows {
             if let (Some(of), Datapath::One(datapath)) = (of, &flow.datapath)
                 && of != *datapath
             {
@@ -271,15 +269,32 @@ impl<'a> View<'a> {
 }
 
 impl Network for View<'_> {
-    fn flows(&self, node: &NodeName, datapath: DatapathRef, stage: Stage) -> Vec<&LogicalFlow> {
-        let of = |datapath| {
-            let scopes = self.by_stage.get(&(datapath, stage)).into_iter().flatten();
-            let here = scopes.filter(|(scope, _)| is_on(scope, node, self.compiler.engine()));
-            here.flat_map(|(_, flows)| flows).copied()
-        };
-        of(Datapath::One(datapath))
-            .chain(of(Datapath::Every(datapath.kind)))
-            .collect()
+    fn flows(
+        &self,
+        node: &NodeName,
+        datapath: DatapathRef,
+        stage: frozen::Stage,
+    ) -> Vec<&frozen::LogicalFlow> {
+        let flows = self.frozen_flows().iter();
+        let flows = flows.filter(|flow| flow.stage == stage && flow.datapath.includes(datapath));
+        Vec::from_iter(flows.filter(|flow| is_on(&flow.scope, node, self.compiler.engine())))
+    }
+
+    fn look_up(
+        &self,
+        node: &NodeName,
+        datapath: DatapathRef,
+        stage: Stage,
+        packet: &Packet,
+    ) -> Vec<Cow<'_, LogicalFlow>> {
+        let datapaths = [Datapath::One(datapath), Datapath::Every(datapath.kind)].into_iter();
+        let scopes = datapaths.filter_map(|it| self.by_stage.get(&(it, stage)));
+        let here = scopes
+            .flatten()
+            .filter(|it| is_on(it.0, node, self.compiler.engine()));
+        let flows = here.flat_map(|(_, flows)| flows).copied();
+        let matching = flows.filter(|flow| flow.matches.holds(packet, self));
+        matching.map(Cow::Borrowed).collect()
     }
 
     fn datapath(&self, name: &str) -> Option<DatapathRef> {

@@ -30,7 +30,8 @@ use crate::network::node::NodeName;
 use crate::network::unit::draft::{Draft, datapath_key, physical_flow, tunnel};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
-use crate::pipeline::{PortKey, Stage, TUNNEL_OFPORT, priority, register, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{PortKey, TUNNEL_OFPORT, priority, register, table};
 
 /// Returns whether tunnels use VXLAN.
 pub(crate) fn is_used(reader: &mut Reader<'_>) -> bool {

@@ -1,8 +1,10 @@
 //! The direct path: which packets leave the tunnels, what that costs, and bad rows.
 
 use weft_compiler::Compiler;
-use weft_compiler::internal::{Update, Uplinks, apply_update, sends_directly};
-use weft_compiler::interpret::{Connections, Event, Outlet, Trace, interpret};
+use weft_compiler::internal::{
+    Event, Trace, Update, Uplinks, apply_update, interpret, sends_directly,
+};
+use weft_compiler::interpret::{Connections, Outlet};
 use weft_expr::Action;
 use weft_schema::internal::direct::NETWORKS;
 use weft_schema::internal::encryption::Step;

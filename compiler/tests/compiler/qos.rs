@@ -1,5 +1,6 @@
 //! `QoS` rows and the rate options of ports: marks, meters, their nodes, and bad rows.
 
+use weft_compiler::internal::interpret;
 use weft_compiler::{Compiler, MeterChange, Options};
 use weft_expr::Symbol;
 use weft_schema::nb::Qos;
@@ -116,11 +117,10 @@ fn a_trace_of_a_controller_names_rules_and_the_rate_of_a_port() {
     assert!(meters(&compiler)[0].contains(&(9, 64)));
     let switch = weft_compiler::logical_flow::DatapathRef::switch(rules.switch("a").uuid);
     let packet = routed("a1", "10.2.0.17", 9);
-    let trace = compiler
-        .trace(&node_name(1), switch, "a1", &packet)
-        .trace
-        .to_string();
+    let outcome = interpret(&compiler.excerpt(), &node_name(1), switch, "a1", &packet);
+    let trace = outcome.trace.to_string();
     for part in [
+        "ls_in_qos: ",
         "qos_max_rate of a1, at most 9 kbit/s",
         "QoS rule with priority 7, mark 9, at most 30 kbit/s",
     ] {

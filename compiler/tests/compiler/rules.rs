@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use uuid::Uuid;
-use weft_compiler::internal::{Update, apply_update};
-use weft_compiler::interpret::{Outcome, Outlet, interpret};
+use weft_compiler::internal::{Outcome, Update, apply_update, interpret};
+use weft_compiler::interpret::Outlet;
 use weft_compiler::{Compilation, Compiler, Options};
 use weft_expr::Packet;
 use weft_ovsdb::{Row, RowChange};

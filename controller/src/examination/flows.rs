@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use openflow_rs::{Action, EncodedFlow, Flow, FlowDesc, Group, MultipartReply};
 use rustc_hash::FxHashMap;
-use weft_compiler::internal::is_address_flow;
-use weft_compiler::pipeline::{Stage, table};
+use weft_compiler::internal::{Stage, is_address_flow};
+use weft_compiler::pipeline::table;
 use weft_compiler::{CompiledFlow, CompiledGroup};
 use weft_inspect::exam::{Drift, Entry};
 

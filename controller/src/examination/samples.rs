@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use openflow_rs::{Field, PacketIn2};
 use weft_compiler::acl_log::describe;
-use weft_compiler::internal::Ethernet;
-use weft_compiler::pipeline::{Stage, register};
+use weft_compiler::internal::{Ethernet, Stage};
+use weft_compiler::pipeline::register;
 use weft_inspect::exam::{End, Sample};
 use weft_inspect::snapshot::DropReason;
 

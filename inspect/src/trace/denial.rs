@@ -4,7 +4,7 @@
 
 use std::net::IpAddr;
 
-use weft_compiler::interpret::{Event, Outcome};
+use weft_compiler::internal::{Event, Outcome};
 use weft_expr::{Pipeline, Symbol};
 use weft_schema::internal::WORKLOAD;
 use weft_schema::nb::LogicalSwitchPort;

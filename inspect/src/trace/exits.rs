@@ -8,8 +8,7 @@ use std::net::IpAddr;
 use std::num::NonZeroU16;
 
 use weft_compiler::Compiler;
-use weft_compiler::internal::host_blocks;
-use weft_compiler::interpret::Outcome;
+use weft_compiler::internal::{Outcome, host_blocks};
 use weft_expr::{Packet, Symbol};
 use weft_schema::internal::settings::Blocked;
 

@@ -3,9 +3,7 @@
 //!
 //! Must not: pass on control characters in names.
 
-use weft_compiler::LogicalFlow;
-use weft_compiler::internal::sends_directly;
-use weft_compiler::interpret::{Event, Outcome, Trace};
+use weft_compiler::internal::{Event, LogicalFlow, Outcome, Trace, sends_directly};
 use weft_compiler::pipeline::{FLOOD, UNKNOWN};
 use weft_expr::{Action, Expr, NoSets, Packet, Pipeline, PortSymbol, Symbol, inport};
 use weft_untrusted::printable;
@@ -159,7 +157,7 @@ impl Listing<'_> {
                 );
             }
             Event::Missed(_) => return self.line(inner, "drop;"),
-            Event::Dropped(reason) if reason == "drop" => return,
+            Event::DroppedByFlow => return,
             Event::Dropped(reason) => format!("dropped: {reason}"),
             Event::Ambiguous => "other flows of this priority match too".to_owned(),
             Event::Chosen { number, choices } => format!("choice {number} of {choices}"),

@@ -3,8 +3,7 @@
 use std::net::IpAddr;
 
 use uuid::Uuid;
-use weft_compiler::internal::{apply_update, assume_resolved};
-use weft_compiler::interpret::{Event, Outcome, interpret};
+use weft_compiler::internal::{Event, Outcome, apply_update, assume_resolved, interpret};
 use weft_compiler::{Compiler, Options};
 use weft_schema::internal::RowUpdate;
 use weft_schema::internal::domain_name::Pattern;

@@ -10,10 +10,10 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::IpNet;
-use weft_compiler::LogicalFlow;
-use weft_compiler::internal::{advertises, sends_directly};
-use weft_compiler::interpret::{Event, Outcome, Trace};
-use weft_compiler::pipeline::{DatapathKind, Stage};
+use weft_compiler::internal::{
+    Event, LogicalFlow, Outcome, Stage, Trace, advertises, sends_directly,
+};
+use weft_compiler::pipeline::DatapathKind;
 use weft_compiler::tap::SynProbe;
 use weft_expr::{Action, Backend, NatSide, Packet, Pipeline, Replacement, Symbol};
 use weft_schema::internal::{PASSTHRU, SOURCE_RANGES};
@@ -176,7 +176,7 @@ impl<'a> Walk<'a> {
                 notes.extend(self.virtual_port(at));
                 return Some(at.open(cause, notes));
             }
-            Event::Dropped(_)
+            Event::Dropped(_) | Event::DroppedByFlow
                 if at.stage == Some(Stage::LsInL2Lkup)
                     && let Some(note) = self.virtual_port(at) =>
             {
@@ -187,10 +187,8 @@ impl<'a> Walk<'a> {
                 at.stage = Some(*stage);
                 return Some(self.stopped(at, "Dropped", None));
             }
-            Event::Dropped(reason) => {
-                let reason = Some(reason.as_str()).filter(|it| *it != "drop");
-                return Some(self.stopped(at, "Dropped", reason));
-            }
+            Event::DroppedByFlow => return Some(self.stopped(at, "Dropped", None)),
+            Event::Dropped(reason) => return Some(self.stopped(at, "Dropped", Some(reason))),
             _ => {}
         }
         None

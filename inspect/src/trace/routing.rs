@@ -4,7 +4,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use weft_compiler::LogicalFlow;
+use weft_compiler::internal::LogicalFlow;
 use weft_expr::{Action, Field, NatSide, Symbol};
 
 /// The next hop that a route or a policy chooses.

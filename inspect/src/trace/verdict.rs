@@ -8,8 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use weft_compiler::Compiler;
-use weft_compiler::internal::{trace_domain_names, trace_with_holders};
-use weft_compiler::interpret::{Event, Outcome};
+use weft_compiler::internal::{Event, Outcome, trace_domain_names, trace_with_holders};
 use weft_expr::Symbol;
 use weft_schema::internal::domain_name::Pattern;
 use weft_schema::keys;

@@ -35,8 +35,8 @@ use crate::network::unit::draft::{
 use crate::network::unit::location::{destined_to, sent_from};
 use crate::network::unit::{announce, neighbour, tunnel_entry};
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
-use crate::pipeline::{DatapathKind, Stage, priority, register, table};
-use crate::policy::rule_match::again;
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{DatapathKind, priority, register, table};
 use crate::routing::nat::model::{Nat, Others};
 use crate::routing::nat::row::{gateway_port, remark};
 
@@ -131,11 +131,11 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, nat: &Nat, flo
         stage,
         priority::TO_FLOATING,
         matches,
-        vec![hold(), again(stage)],
+        vec![hold(), stage.enter()],
     );
     let stage = Stage::LrInArpResolve;
     let matches = outport(gateway.clone()) & is_held().is(0) & sent_from(nat.logical);
-    let actions = vec![hold(), Symbol::EthSrc.set(*mac), again(stage)];
+    let actions = vec![hold(), Symbol::EthSrc.set(*mac), stage.enter()];
     add(stage, priority::FROM_FLOATING, matches, actions);
     drop(add);
     let own = (*mac, nat.external);

@@ -33,7 +33,8 @@ use crate::network::unit::draft::{
 use crate::network::unit::tunnel_entry;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::output::lowering::{resubmit, subfield};
-use crate::pipeline::{HOLDER, PortKey, Stage, priority, register, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{HOLDER, PortKey, priority, register, table};
 
 /// Why a node may not route a packet by itself. The first reason that matches decides.
 #[derive(Clone, Copy)]

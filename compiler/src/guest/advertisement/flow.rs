@@ -20,7 +20,8 @@ use crate::network::unit::responder::to_asker;
 use crate::output::compilation::CompiledFlow;
 use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Scope};
 use crate::output::lowering::resubmit;
-use crate::pipeline::{Stage, priority, register, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{priority, register, table};
 use crate::punts::packet::kind::{PortMeters, REQUESTS};
 
 /// Adds the flow of a switch port.

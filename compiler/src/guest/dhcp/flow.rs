@@ -1,10 +1,10 @@
 //! The flows that send a port's DHCP requests to the controller. Only the port's node has them,
 //! or the nodes that serve an [external port](crate::network::topology::external).
 //!
-//! They are in `ls_in_arp_rsp`, so a request has passed port security and the port's `from-lport`
-//! ACLs, as in OVN. It reaches no other port. The flow passes the whole lease to the controller as
-//! userdata. Traces cannot run the controller, so the flow's logical actions describe the reply
-//! instead.
+//! They are in `ls_in_dhcp_options`, so a request has passed port security and the port's
+//! `from-lport` ACLs, as in OVN. It reaches no other port. The flow passes the whole lease to the
+//! controller as userdata. Traces cannot run the controller, so the flow's logical actions describe
+//! the reply instead.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -23,7 +23,8 @@ use crate::network::topology::switch_port::diagnostic;
 use crate::network::unit::draft::{Draft, NewFlow, Target};
 use crate::network::unit::responder::to_asker;
 use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
-use crate::pipeline::{Stage, priority};
+use crate::pipeline::priority;
+use crate::pipeline::stage::Stage;
 use crate::policy::acl::step::Step;
 use crate::punts::packet::kind::REQUESTS;
 
@@ -35,12 +36,11 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
         return;
     };
     // An entrance is the name of the port by which requests enter the switch, and its interface.
-    let (priority, entrances) = match port.kind {
-        PortKind::External => (priority::ANSWER_EXTERNAL, servers(reader, uuid, &port)),
+    let entrances = match port.kind {
+        PortKind::External => servers(reader, uuid, &port),
         _ => {
             let places = places(reader, uuid).into_iter();
-            let entrances = places.map(|place| (port.name.clone(), place));
-            (priority::ANSWER_DHCP, entrances.collect())
+            places.map(|place| (port.name.clone(), place)).collect()
         }
     };
     for (column, options) in [(COLUMN4, row.dhcpv4_options), (COLUMN6, row.dhcpv6_options)] {
@@ -71,8 +71,8 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
             skip_receivers_acls(draft, (datapath, &here), request.clone());
             let flow = NewFlow {
                 datapath,
-                stage: Stage::LsInArpRsp,
-                priority,
+                stage: Stage::LsInDhcpOptions,
+                priority: priority::ENTRY,
                 matches: request,
                 actions: reply,
                 scope: &here,

@@ -1,6 +1,6 @@
 //! The flows that list the records of a switch, and pause the queries of its ports.
 //!
-//! A query meets them in `ls_in_arp_rsp`, so it has passed port security and the port's
+//! A query meets them in `ls_in_dns_lookup`, so it has passed port security and the port's
 //! `from-lport` ACLs. Its logical flow only passes it on, because a trace knows no name.
 //!
 //! A query first visits the table `attendance`, which sets a flag only while a controller is
@@ -20,7 +20,8 @@ use crate::cells::cell::{self, Reader};
 use crate::network::unit::draft::{Draft, datapath_key, from_port, physical_flow};
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::output::lowering::resubmit;
-use crate::pipeline::{Stage, priority, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{priority, table};
 use crate::punts::packet::kind::{DNS_QUERIES, Kind};
 use crate::punts::packet::{IP4, IP6};
 
@@ -51,8 +52,8 @@ pub(crate) fn compile_switch(reader: &mut Reader<'_>, draft: &mut Draft, switch:
             mask: Attendance::FLAG.into(),
         };
         let [look_up, decide] = [table::ATTENDANCE, table::DNS_QUERY].map(resubmit);
-        let (stage, actions) = (Stage::LsInArpRsp.table(), vec![clear, look_up, decide]);
-        let flow = physical_flow(stage, priority::ASK_DNS, query, actions);
+        let (stage, actions) = (Stage::LsInDnsLookup.table(), vec![clear, look_up, decide]);
+        let flow = physical_flow(stage, priority::ENTRY, query, actions);
         draft.physical(&scope, flow);
     }
     let pass = vec![resubmit(Stage::LsInL2Lkup.table())];
@@ -88,7 +89,7 @@ pub(crate) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uui
     draft.physical(&here, pause);
     let datapath = Datapath::One(DatapathRef::switch(port.switch));
     let query = inport(port.name.clone()) & Symbol::UdpDst.is(PORT);
-    let at = (datapath, Stage::LsInArpRsp, priority::ASK_DNS);
+    let at = (datapath, Stage::LsInDnsLookup, priority::ENTRY);
     draft.stand_in(&here, at, query, vec![Action::next()]);
 }
 

@@ -18,7 +18,8 @@ use crate::network::unit::draft::{Draft, physical_flow};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
 use crate::pipeline::register::{self, CLOSED};
-use crate::pipeline::{Cookie, Stage, priority, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{Cookie, priority, table};
 use crate::punts::packet::IP6;
 
 /// Returns the actions that load the OpenFlow port of a place, before a pipeline starts.

@@ -24,7 +24,8 @@ use crate::network::unit::draft::{
 use crate::network::unit::location::destined_to;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::output::lowering::resubmit;
-use crate::pipeline::{Stage, priority, register, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{priority, register, table};
 use crate::punts::packet::{IP4, IP6};
 use crate::routing::host_route::row::{Reach, reach};
 use crate::tunnel::direct;

@@ -19,7 +19,8 @@ use crate::network::unit::draft::{Draft, physical_flow, set_tunnel, tunnel_addre
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
 use crate::pipeline::register::{COPIED, FLAGS, INPORT, NATTED, OUTPORT};
-use crate::pipeline::{DatapathKey, PortKey, Stage, priority, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{DatapathKey, PortKey, priority, table};
 use crate::punts::packet::{IP4, IP6};
 use crate::tunnel::vxlan;
 

@@ -14,16 +14,38 @@ use weft_expr::{Action, Constant, Expr, Pipeline, Predicate, Replacement, Symbol
 use super::draft::{Draft, physical_flow, tunnel};
 use super::{echo_reply, packet_length};
 use crate::output::logical_flow::{Datapath, Scope};
-use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, PortKey, Stage, priority, register, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{DatapathKind, ELSEWHERE, FLOOD, PortKey, priority, register, table};
+
+/// The stages that pass a packet on if no other flow matches, and share no further flow.
+const PASSING: &[Stage] = &[
+    Stage::LsInQos,
+    Stage::LsInDhcpOptions,
+    Stage::LsInDnsLookup,
+    Stage::LsOutUnsnat,
+    Stage::LsOutPreLb,
+    Stage::LsOutQos,
+    Stage::LrInQos,
+    Stage::LrInUnsnat,
+    Stage::LrInDefrag,
+    Stage::LrInDnat,
+    Stage::LrInPolicy,
+    Stage::LrOutUndnat,
+    Stage::LrOutSnat,
+];
 
 /// `before_delivery` has the actions that precede the output to a port.
 pub(crate) fn compile(draft: &mut Draft, before_delivery: Vec<OfAction>) {
     switch_port_security(draft);
-    switch_balancing(draft);
+    // Switches without load balancers skip the stages of load balancing.
+    shared(draft, Stage::LsInPreLb).otherwise(vec![Stage::LsInPoliced.enter()]);
     switch_forwarding(draft);
     router_ingress(draft);
     router_local(draft);
     router_egress(draft);
+    for stage in PASSING {
+        shared(draft, *stage).otherwise(next());
+    }
     physical(draft, before_delivery);
 }
 
@@ -117,18 +139,6 @@ pub(super) fn unreadable() -> Expr {
     Predicate::Nd & Symbol::NdTarget.is(Ipv6Addr::UNSPECIFIED)
 }
 
-/// Lets packets skip the stages of load balancing, on switches without load balancers.
-fn switch_balancing(draft: &mut Draft) {
-    let past = Stage::LsInHairpin.following();
-    let past = past.map_or(Action::Drop, |stage| {
-        Action::next_stage(Pipeline::Ingress, stage.number())
-    });
-    shared(draft, Stage::LsInPreLb).otherwise(vec![past]);
-    for stage in [Stage::LsOutUnsnat, Stage::LsOutPreLb] {
-        shared(draft, stage).otherwise(next());
-    }
-}
-
 fn switch_forwarding(draft: &mut Draft) {
     let mut stage = shared(draft, Stage::LsInArpRsp);
     let bare = reply::nd_bare_solicitation();
@@ -179,15 +189,6 @@ fn router_ingress(draft: &mut Draft) {
     let routing = &mut shared(draft, Stage::LrInIpRouting);
     router_error(routing, priority::DEFAULT, &Expr::True, [(3, 0), (1, 0)]);
 
-    for stage in [
-        Stage::LrInUnsnat,
-        Stage::LrInDefrag,
-        Stage::LrInDnat,
-        Stage::LrOutUndnat,
-        Stage::LrOutSnat,
-    ] {
-        shared(draft, stage).otherwise(next());
-    }
     let onwards = vec![packet_length::check_or_skip(None)];
     shared(draft, Stage::LrInIpRoutingEcmp).otherwise(onwards);
 
@@ -200,7 +201,7 @@ fn router_ingress(draft: &mut Draft) {
 /// Handles packets to the router's own addresses: replies to pings, and rejects TCP and UDP.
 fn router_local(draft: &mut Draft) {
     let mut stage = shared(draft, Stage::LrInLocal);
-    let route = || Action::next_stage(Pipeline::Ingress, Stage::LrInIpRouting.number());
+    let route = || Stage::LrInIpRouting.enter();
     let ping4 = Symbol::Icmp4Type.is(8) & Symbol::Icmp4Code.is(0);
     let ping6 = Symbol::Icmp6Type.is(128) & Symbol::Icmp6Code.is(0);
     for (ping, mut answer) in [

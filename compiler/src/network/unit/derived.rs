@@ -26,7 +26,8 @@ use super::draft::{Draft, NewFlow, Target};
 use crate::network::model::Derived;
 use crate::network::node::NodeName;
 use crate::output::logical_flow::{Datapath, Scope};
-use crate::pipeline::{Stage, priority};
+use crate::pipeline::priority;
+use crate::pipeline::stage::Stage;
 
 pub(super) use shared::{can_store_source, compile, store_source};
 

@@ -29,9 +29,10 @@ use crate::output::compilation::unit::CompiledUnit;
 use crate::output::compilation::{CompiledFlow, CompiledGroup};
 use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Names, Owner, Scope};
 use crate::output::lowering;
+use crate::pipeline::stage::Stage;
 use crate::pipeline::{
-    DatapathKey, DatapathKind, ELSEWHERE, FLOOD, GroupId, HOLDER, PortKey, Stage, TUNNEL_OFPORT,
-    TableId, UNKNOWN, priority, register, zone,
+    DatapathKey, DatapathKind, ELSEWHERE, FLOOD, GroupId, HOLDER, PortKey, TUNNEL_OFPORT, TableId,
+    UNKNOWN, priority, register, zone,
 };
 use crate::tunnel::encryption;
 

@@ -11,7 +11,8 @@ use openflow_rs::{Action as OfAction, Ct};
 use weft_expr::{Action, Field};
 
 use crate::output::lowering::resubmit;
-use crate::pipeline::{Stage, TableId, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{TableId, table};
 
 /// If `actions` make an echo reply, replaces the jump at the end of their lowered form.
 pub(super) fn divert(actions: &[Action], lowered: &mut [OfAction]) {

@@ -28,7 +28,8 @@ use openflow_rs::{Action as OfAction, Ct, Field, Match, Nat, Subfield, Zone};
 use super::draft::{Draft, physical_flow};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::{port_zone, resubmit};
-use crate::pipeline::{Stage, priority, register, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{priority, register, table};
 use crate::punts::packet::{IP4, IP6};
 
 /// The stages that need whole datagrams, in the order in which packets pass them.

@@ -24,7 +24,8 @@ use crate::cells::cell::{self, Reader};
 use crate::output::logical_flow::{NodeSet, Scope};
 use crate::output::lowering::{resubmit, subfield};
 use crate::pipeline::register::{INPORT, ORIGIN, OUTPORT, PHYSICAL};
-use crate::pipeline::{PortKey, Stage, priority, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{PortKey, priority, table};
 use crate::punts::packet::{IP4, IP6};
 use crate::punts::punt::{Opcode, Request};
 

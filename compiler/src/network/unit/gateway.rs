@@ -30,7 +30,8 @@ use crate::network::node::NodeName;
 use crate::network::topology::residence::{homes_of_port, zone_of};
 use crate::network::topology::router_port::address_in;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
-use crate::pipeline::{Stage, priority};
+use crate::pipeline::priority;
+use crate::pipeline::stage::Stage;
 use crate::routing::route::flow::{Rank, route_priority, towards_destination};
 
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid, network: IpNet) {
@@ -180,7 +181,7 @@ pub(super) fn own_errors(
         ),
     };
     let stage = Stage::LrOutLocate;
-    let again = Action::next_stage(stage.pipeline(), stage.number());
+    let again = stage.enter();
     let matches = outport(port) & open & destined_to(network);
     let mut add = draft.flows(router, scope);
     add(stage, priority::ERROR_SOURCE, matches, vec![fill, again]);
@@ -255,7 +256,7 @@ pub(crate) fn local(
             outport("") & matches,
         ),
     };
-    let answer = Action::next_stage(Pipeline::Ingress, Stage::LrInLocal.number());
+    let answer = Stage::LrInLocal.enter();
     let router = Datapath::One(DatapathRef::router(router));
     let mut add = draft.flows(router, &scope);
     if translates {

@@ -37,7 +37,8 @@ use super::location::{destined_to, sent_from};
 use super::packet_length::check_or_skip;
 use crate::network::model::RouterPort;
 use crate::output::logical_flow::{Datapath, Scope};
-use crate::pipeline::{Stage, priority};
+use crate::pipeline::priority;
+use crate::pipeline::stage::Stage;
 
 /// Adds the switch's flows for one address of the host, `own`. They make it the source of
 /// load-balanced packets from other clients, and restore the client's address in the replies.

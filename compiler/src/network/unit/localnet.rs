@@ -36,9 +36,8 @@ use crate::network::model::{Link, Localnet, RouterPort};
 use crate::network::node::{NodeName, Ofport};
 use crate::network::topology::residence::{homes_of_port, senders_of_port};
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
-use crate::pipeline::{
-    DatapathKey, DatapathKind, PortKey, Stage, UNKNOWN, priority, register, table,
-};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{DatapathKey, DatapathKind, PortKey, UNKNOWN, priority, register, table};
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
     let read = reader.read(cell::SwitchPort(port)).cloned();

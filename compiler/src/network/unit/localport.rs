@@ -22,7 +22,8 @@ use crate::network::topology::localport::interface;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::output::lowering::resubmit;
 use crate::pipeline::register::{FLAGS, FROM_OUTSIDE, INPORT, LOOPBACK, OFPORT};
-use crate::pipeline::{DatapathKey, PortKey, Stage, TUNNEL_OFPORT, priority, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{DatapathKey, PortKey, TUNNEL_OFPORT, priority, table};
 
 /// Adds the flows for all nodes of the switch. A node without an interface also looks the port's
 /// MAC up, so that it does not flood the frame as unknown.

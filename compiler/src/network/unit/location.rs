@@ -12,7 +12,8 @@ use super::draft::{Draft, NewFlow, Target};
 use crate::cells::cell::{self, Reader};
 use crate::network::node::NodeName;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
-use crate::pipeline::{Stage, priority};
+use crate::pipeline::priority;
+use crate::pipeline::stage::Stage;
 
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, node: &NodeName) {
     // Only in a plain domain does the destination address alone determine a packet's node.

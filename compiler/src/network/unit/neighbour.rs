@@ -37,9 +37,8 @@ use crate::network::node::NodeName;
 use crate::network::topology::residence::senders_of_port;
 use crate::output::logical_flow::{NodeSet, Scope};
 use crate::output::lowering::resubmit;
-use crate::pipeline::{
-    DatapathKey, DatapathKind, PortKey, Stage, TableId, priority, register, table,
-};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{DatapathKey, DatapathKind, PortKey, TableId, priority, register, table};
 use crate::punts::packet::kind::Kind;
 use crate::punts::packet::{IP4, IP6};
 use crate::punts::punt::{Opcode, Request};

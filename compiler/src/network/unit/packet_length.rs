@@ -33,9 +33,7 @@ use std::sync::Arc;
 
 use openflow_rs::Match;
 use uuid::Uuid;
-use weft_expr::{
-    Action, Expr, Part, Pipeline, Predicate, Symbol, inport, outport, parse_match, reply,
-};
+use weft_expr::{Action, Expr, Part, Predicate, Symbol, inport, outport, parse_match, reply};
 
 use super::draft::{Draft, physical_flow};
 use super::fragments::families;
@@ -44,7 +42,8 @@ use crate::network::model::RouterPort;
 use crate::network::topology::router_port_diagnostic;
 use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, NodeSet, Scope};
 use crate::output::lowering::subfield;
-use crate::pipeline::{Stage, priority, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{priority, table};
 
 /// Adds the checks for packets that enter or leave by a router port with an MTU.
 pub(crate) fn compile(
@@ -106,7 +105,7 @@ pub(crate) fn compile(
 pub(crate) fn check_or_skip(mtu: Option<u16>) -> Action {
     match mtu {
         Some(_) => Action::next(),
-        None => Action::next_stage(Pipeline::Ingress, Stage::LrInArpResolve.number()),
+        None => Stage::LrInArpResolve.enter(),
     }
 }
 
@@ -121,7 +120,7 @@ pub(super) fn of_sender(
 ) {
     let stage = Stage::LsInCheckPortSec;
     let is_seen = Symbol::Reg9.bit(0);
-    let again = || Action::next_stage(stage.pipeline(), stage.number());
+    let again = || stage.enter();
     let look = vec![
         is_seen.set(1u8),
         Action::check_larger(is_larger(), mtu.saturating_add(ETHERNET)),

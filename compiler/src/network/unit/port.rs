@@ -45,9 +45,8 @@ use crate::network::model::{
 };
 use crate::network::topology::derived_port;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
-use crate::pipeline::{
-    DatapathKey, DatapathKind, PortKey, Stage, UNKNOWN, priority, register, table,
-};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{DatapathKey, DatapathKind, PortKey, UNKNOWN, priority, register, table};
 use crate::policy::{acl, identity, record};
 use crate::punts::host_probe;
 use crate::routing::host_route;

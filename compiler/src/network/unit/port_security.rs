@@ -20,7 +20,8 @@ use super::draft::Draft;
 use crate::network::model::SwitchPort;
 use crate::network::model::address::{Security, link_local};
 use crate::output::logical_flow::{Datapath, Scope};
-use crate::pipeline::{Stage, priority};
+use crate::pipeline::priority;
+use crate::pipeline::stage::Stage;
 use crate::service::balancer::flow::{ACK, RST};
 
 pub(super) fn compile(draft: &mut Draft, datapath: Datapath, port: &SwitchPort, here: &Scope) {
@@ -76,7 +77,7 @@ impl Flows<'_> {
         let (port, stage) = (self.port, Stage::LsInCheckPortSec);
         if port.security.is_empty() {
             let behind = Stage::LsInPreAcl;
-            let past = Action::next_stage(behind.pipeline(), behind.number());
+            let past = behind.enter();
             let all = inport(port.name.clone()) & self.to_peers() & frames.clone();
             self.add(stage, priority, all, vec![past]);
         }

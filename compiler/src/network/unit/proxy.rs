@@ -16,7 +16,8 @@ use crate::network::model::address::{parse_mac, parse_prefix};
 use crate::network::model::{Link, RouterPort};
 use crate::network::topology::switch_port::diagnostic;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
-use crate::pipeline::{Stage, priority};
+use crate::pipeline::priority;
+use crate::pipeline::stage::Stage;
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPort) {
     let Link::Switch { switch, port, name } = &router_port.link else {

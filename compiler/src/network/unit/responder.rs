@@ -19,7 +19,8 @@ use crate::network::model::{Link, SwitchPort};
 use crate::network::topology::connected_to;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::output::lowering::resubmit;
-use crate::pipeline::{Stage, priority, register};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{priority, register};
 use crate::service::balancer::model::{Balancer, Responder};
 
 /// Adds the reply for one address of a port, on the nodes of `askers`. `here` is the port's node,
@@ -117,8 +118,7 @@ pub(crate) fn virtual_addresses(
 /// Returns the actions that send the controller's reply out of the port that has asked for it. The
 /// reply skips the port's ACLs, and passes its port security.
 pub(crate) fn to_asker() -> [Action; 3] {
-    let stage = Stage::LsOutCheckPortSec;
-    let deliver = Action::next_stage(stage.pipeline(), stage.number());
+    let deliver = Stage::LsOutQos.enter();
     [Action::turn_back(), Symbol::FlagsLoopback.set(1), deliver]
 }
 
@@ -129,7 +129,7 @@ pub fn back_to_asker() -> Vec<OfAction> {
     let port = |register| Subfield::whole(Field::Reg(register));
     vec![
         OfAction::copy(port(register::INPORT), port(register::OUTPORT)),
-        resubmit(Stage::LsOutCheckPortSec.table()),
+        resubmit(Stage::LsOutQos.table()),
     ]
 }
 

@@ -26,7 +26,8 @@ use crate::network::topology::owns_mac;
 use crate::network::topology::residence::{homes_of_port, residence};
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::output::lowering::resubmit;
-use crate::pipeline::{DatapathKind, PortKey, Stage, priority, register, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{DatapathKind, PortKey, priority, register, table};
 use crate::routing::{host_route, route};
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
@@ -89,8 +90,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, port: Uuid) {
                     switch_side,
                     outward,
                 );
-                let answer = Stage::LsInArpRsp;
-                let past = Action::next_stage(answer.pipeline(), answer.number());
+                let past = Stage::LsInQos.enter();
                 let datapath = Datapath::One(DatapathRef::switch(*switch));
                 let (stage, from) = (Stage::LsInCheckPortSec, inport(name.clone()));
                 let mut add = draft.flows(datapath, outward);
@@ -225,7 +225,7 @@ fn own_errors(reader: &mut Reader<'_>, draft: &mut Draft, router_port: &RouterPo
     let connected = reader.read(cell::Connected(port)).cloned();
     let Some(networks) = connected else { return };
     let stage = Stage::LrOutLocate;
-    let again = Action::next_stage(stage.pipeline(), stage.number());
+    let again = stage.enter();
     let gateways = router_port.gateways.iter().copied();
     let mut addresses = gateways.chain(networks.iter().map(IpNet::addr));
     let first4 = addresses.clone().find_map(|own| match own {

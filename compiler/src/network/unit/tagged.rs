@@ -12,7 +12,8 @@ use crate::cells::cell::{self, Reader};
 use crate::network::topology::derived_port;
 use crate::network::topology::localport::places;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
-use crate::pipeline::{FLOOD, Stage, priority};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{FLOOD, priority};
 
 /// Adds the flows for all nodes of the switch.
 pub(super) fn compile_switch(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid) {
@@ -27,8 +28,8 @@ pub(super) fn compile_switch(reader: &mut Reader<'_>, draft: &mut Draft, switch:
     let bad = Symbol::EthType.one_of([0x8100, 0x88a8]) | Symbol::EthSrc.bit(40).is(1);
     let (stage, drop) = (Stage::LsInCheckPortSec, vec![Action::Drop]);
     add(stage, priority::BAD_TAGGED, bad, drop);
-    let (stage, next) = (Stage::LsInArpRsp, vec![Action::next()]);
-    add(stage, priority::TAGGED_UNANSWERED, Expr::True, next);
+    let (stage, past) = (Stage::LsInArpRsp, vec![Stage::LsInL2Lkup.enter()]);
+    add(stage, priority::TAGGED_UNANSWERED, Expr::True, past);
     let (stage, to_all) = (Stage::LsInL2Lkup, Symbol::EthMcast.is(1));
     let flood = vec![Action::outport(FLOOD), Action::Output];
     add(stage, priority::TAGGED_MULTICAST, to_all, flood);

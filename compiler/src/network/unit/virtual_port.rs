@@ -23,7 +23,8 @@ use crate::edge::announcement::{ADVERTISEMENT, discovery};
 use crate::network::model::SwitchPort;
 use crate::network::topology::switch_port::diagnostic;
 use crate::output::logical_flow::{NodeSet, Scope};
-use crate::pipeline::{Stage, priority, register::INPORT};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{priority, register::INPORT};
 use crate::punts::packet::kind::Kind;
 
 pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, port: &SwitchPort) {

@@ -16,7 +16,8 @@ use rustc_hash::FxBuildHasher;
 
 use super::CompiledFlow;
 use crate::pipeline::register::{generation, mode};
-use crate::pipeline::{Stage, priority, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{priority, table};
 
 /// See the [module](self).
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]

@@ -19,9 +19,8 @@ use weft_expr::{Action, Field, NatSide, Part, Pipeline, Replacement};
 use super::field::subfield;
 use super::{LowerError, kind, port_register};
 use crate::output::logical_flow::{Datapath, LogicalFlow, Names};
-use crate::pipeline::{
-    DatapathKind, PortKey, Stage, TUNNEL_OFPORT, TableId, meter, register, table,
-};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{DatapathKind, PortKey, TUNNEL_OFPORT, TableId, meter, register, table};
 use crate::policy::acl_log::AclLog;
 use crate::punts::packet::kind::Kind;
 use crate::punts::punt::Request;

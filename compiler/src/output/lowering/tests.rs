@@ -11,7 +11,8 @@ use weft_expr::{Constant, Expr, Packet, Symbol, parse_actions, parse_match};
 
 use super::*;
 use crate::output::logical_flow::{DatapathRef, Scope};
-use crate::pipeline::{DatapathKey, PortKey, Stage, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{DatapathKey, PortKey, table};
 
 struct Fixture;
 

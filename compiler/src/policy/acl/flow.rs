@@ -53,9 +53,10 @@ use crate::output::compilation::MAX_PARTS;
 use crate::output::logical_flow::{Datapath, NodeSet, Scope};
 use crate::pipeline::register::access::{LABEL, is_tracked, is_untracked, needs_tracking};
 use crate::pipeline::register::mode;
-use crate::pipeline::{DatapathKind, Stage, priority};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{DatapathKind, priority};
 use crate::policy::acl::model::Acl;
-use crate::policy::acl::step::{Step, Tier, jump};
+use crate::policy::acl::step::{Step, Tier};
 
 pub(crate) use port::{compile as compile_port, mark_host};
 pub(crate) use rule::{compile as compile_acl, describe as describe_acl};
@@ -67,8 +68,8 @@ pub(crate) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
     let drops_by_default = reader.is(cell::DefaultDrop);
     let skip = [
         (Stage::LsInPreAcl, Stage::LsInPreLb),
-        (Stage::LsInPoliced, Stage::LsInArpRsp),
-        (Stage::LsOutPoliced, Stage::LsOutCheckPortSec),
+        (Stage::LsInPoliced, Stage::LsInQos),
+        (Stage::LsOutPoliced, Stage::LsOutQos),
     ];
     for (stage, past) in skip {
         shared(draft, stage).otherwise(to(past));
@@ -81,14 +82,14 @@ pub(crate) fn compile_common(reader: &mut Reader<'_>, draft: &mut Draft) {
     reassemble(draft, &scope);
     reply::compile(draft, &scope);
     let mut add = draft.flows(datapath, &scope);
-    let (own_host, past) = (Symbol::OriginHost.is(1), to(Stage::LsOutCheckPortSec));
+    let (own_host, past) = (Symbol::OriginHost.is(1), to(Stage::LsOutQos));
     add(Stage::LsOutPoliced, priority::FROM_HOST, own_host, past);
     track(&mut add, Stage::LsInTrack, Predicate::CtTrk.into());
     track(&mut add, Stage::LsOutTrack, is_tracked().is(1));
     let stages = [
         (Stage::LsInAcl, Stage::LsInPreLb),
-        (Stage::LsInAclAfterLb, Stage::LsInArpRsp),
-        (Stage::LsOutAcl, Stage::LsOutCheckPortSec),
+        (Stage::LsInAclAfterLb, Stage::LsInQos),
+        (Stage::LsOutAcl, Stage::LsOutQos),
     ];
     for (stage, past) in stages {
         check_connections(&mut add, stage, past);
@@ -200,7 +201,7 @@ fn end_stateless_step(add: &mut impl AddFlow) {
     unmatched(Stage::LsOutAcl, track(Stage::LsOutTrack));
     // Before load balancing, ls_in_pre_acl tracks connections.
     let stage = Stage::LsInPreAcl;
-    unmatched(Stage::LsInAcl, vec![needs_tracking().set(1), jump(stage)]);
+    unmatched(Stage::LsInAcl, vec![needs_tracking().set(1), stage.enter()]);
     let returned = needs_tracking().is(1) & Predicate::Ip;
     let track = vec![Step::Connection.set(), Action::CtNext];
     add(stage, priority::EARLY_TRACK_AGAIN, returned, track);
@@ -261,7 +262,7 @@ fn begin(modes: u32) -> Vec<Action> {
 }
 
 fn to(stage: Stage) -> Vec<Action> {
-    vec![jump(stage)]
+    vec![stage.enter()]
 }
 
 /// Returns the nodes that need the flows of an ACL.

@@ -27,7 +27,7 @@ use uuid::Uuid;
 use weft_expr::{Action, Expr, Field, Masked, Symbol};
 use weft_schema::internal::domain_name::Pattern;
 
-use crate::pipeline::Stage;
+use crate::pipeline::stage::Stage;
 use crate::policy::acl::step::{Step, Tier};
 
 /// One row of the table `ACL`, parsed.

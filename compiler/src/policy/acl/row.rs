@@ -39,7 +39,7 @@ use weft_schema::{keys, nb};
 use crate::cells::cell::{self, Contribution, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::output::compilation::unit::Unit;
-use crate::pipeline::Stage;
+use crate::pipeline::stage::Stage;
 use crate::policy::acl::model::{
     Acl, AddressSet, Conditions, LogicalForm, PortSet, Residence, Term,
 };

@@ -22,8 +22,8 @@ use openflow_rs::{Action as OfAction, Field, Match};
 use weft_expr::{Action, Expr};
 use weft_schema::tier;
 
-use crate::pipeline::Stage;
 use crate::pipeline::register::{self, access};
+use crate::pipeline::stage::Stage;
 
 /// The decision that a stage with ACLs makes next for a packet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -82,7 +82,7 @@ impl Step {
 
     /// Puts the packet into this step, and continues in `stage`.
     pub(crate) fn enter(self, stage: Stage) -> Vec<Action> {
-        vec![self.set(), jump(stage)]
+        vec![self.set(), stage.enter()]
     }
 
     /// Limits an OpenFlow match to packets in this step.
@@ -127,11 +127,6 @@ impl Tier {
     fn next(self) -> Option<Tier> {
         (self != Tier::BASELINE).then_some(Tier(self.0 + 1))
     }
-}
-
-/// Continues in `stage`, which may be the current stage or an earlier one.
-pub(crate) fn jump(stage: Stage) -> Action {
-    Action::next_stage(stage.pipeline(), stage.number())
 }
 
 #[cfg(test)]

@@ -14,7 +14,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use openflow_rs::{Action, Field, Flow};
 
 use super::rule::{Clause, SendingPort};
-use crate::pipeline::{Stage, register};
+use crate::pipeline::register;
+use crate::pipeline::stage::Stage;
 use crate::punts::packet::{IP4, IP6};
 
 /// See the [module](self).

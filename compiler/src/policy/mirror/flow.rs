@@ -1,10 +1,10 @@
-//! The flows of mirrors. A packet passes its stage [again] after each mirror of its port, and a
-//! register counts them.
+//! The flows of mirrors. Only the packets of a port with mirrors enter the stage of mirrors, from
+//! that of port security. They repeat it for each mirror, and a register counts the mirrors.
 //!
 //! ```text
-//!   ls_in_check_port_sec, ls_out_check_port_sec ─ copy ─┬─▶ a local interface, or the mirror's tunnel
-//!                                                       ├─▶ deliver, if the sink port is on this node
-//!                                                       └─▶ tunnel ─▶ tunnel_in ─▶ deliver
+//!   ls_in_mirror, ls_out_mirror ─ copy ─┬─▶ a local interface, or the mirror's tunnel
+//!                                       ├─▶ deliver, if the sink port is on this node
+//!                                       └─▶ tunnel ─▶ tunnel_in ─▶ deliver
 //! ```
 //!
 //! In the tunnel, a copy has the sink as both `inport` and `outport`. No other packet has that.
@@ -28,8 +28,9 @@ use crate::network::unit::draft::{
 use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::output::lowering::resubmit;
 use crate::pipeline::register::{INPORT, OFPORT, OUTPORT};
-use crate::pipeline::{Stage, priority, table};
-use crate::policy::rule_match::{again, at_port, by_residence};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{priority, table};
+use crate::policy::rule_match::{at_port, by_residence};
 
 /// Writes the flows that copy the packets of a port.
 pub(crate) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
@@ -47,21 +48,25 @@ pub(crate) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uui
     }
     let (matches, copies) = (Expr::True, true);
     let otherwise = Rule { matches, copies };
-    for (own, stage, passed) in [
-        (
-            PortSymbol::Inport,
-            Stage::LsInCheckPortSec,
-            Symbol::Reg0.bits(28, 30),
-        ),
-        (
-            PortSymbol::Outport,
-            Stage::LsOutCheckPortSec,
-            Symbol::Reg0.bits(16, 18),
-        ),
-    ] {
-        let mirrors = working
-            .iter()
-            .filter(|(_, (it, _))| it.directions.contains(&own));
+    let (datapath, here) = (DatapathRef::switch(port.switch), Scope::At(node.clone()));
+    for own in [PortSymbol::Inport, PortSymbol::Outport] {
+        let (caller, stage) = match own {
+            PortSymbol::Inport => (Stage::LsInCheckPortSec, Stage::LsInMirror),
+            PortSymbol::Outport => (Stage::LsOutCheckPortSec, Stage::LsOutMirror),
+        };
+        let passed = match own {
+            PortSymbol::Inport => Symbol::Reg0.bits(28, 30),
+            PortSymbol::Outport => Symbol::Reg0.bits(16, 18),
+        };
+        let mirrors = working.iter().filter(|it| it.1.0.directions.contains(&own));
+        if mirrors.clone().next().is_some() {
+            draft.own(nb::LogicalSwitchPort::NAME, uuid, &port.name);
+            let of_port = own.is(Arc::clone(&port.name));
+            let unseen = of_port.clone() & passed.is(0);
+            let mut add = draft.flows(Datapath::One(datapath), &here);
+            add(caller, priority::TO_MIRRORS, unseen, vec![stage.enter()]);
+            add(stage, priority::DEFAULT, of_port, vec![caller.enter()]);
+        }
         for ((row, (mirror, copy)), number) in mirrors.zip(0u8..) {
             let rules = [&otherwise].into_iter().chain(&mirror.rules);
             for (rule, priority) in rules.zip(priority::MIRROR..) {
@@ -72,13 +77,13 @@ pub(crate) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uui
                 };
                 draft.own(owner.0, owner.1, owner.2);
                 let matches = at_port(&rule.matches, own, &port.name);
-                for (scope, matches) in by_residence(reader, Scope::At(node.clone()), &matches) {
+                for (scope, matches) in by_residence(reader, here.clone(), &matches) {
                     let flow = NewFlow {
-                        datapath: Datapath::One(DatapathRef::switch(port.switch)),
+                        datapath: Datapath::One(datapath),
                         stage,
                         priority,
                         matches: own.is(Arc::clone(&port.name)) & passed.is(number) & matches,
-                        actions: vec![passed.set(number.saturating_add(1)), again(stage)],
+                        actions: vec![passed.set(number.saturating_add(1)), stage.enter()],
                         scope: &scope,
                     };
                     draft.add_to(flow, Target::After(first.clone()));

@@ -1,11 +1,10 @@
-//! The flows of a `QoS` row. They run after the ACLs of their direction, and then let the packet
-//! pass their stage [again].
+//! The flows of a `QoS` row. They run after the ACLs of their direction.
 //!
 //! | direction | stage |
 //! | --- | --- |
-//! | `from-lport` | `ls_in_arp_rsp` |
-//! | `to-lport` | `ls_out_check_port_sec` |
-//! | `to-lport`, towards a router | `lr_in_admission`, because such packets skip the egress pipeline |
+//! | `from-lport` | `ls_in_qos` |
+//! | `to-lport` | `ls_out_qos` |
+//! | `to-lport`, towards a router | `lr_in_qos`, because such packets skip the egress pipeline |
 //!
 //! If a rule names its ports, only the nodes of these ports get flows.
 
@@ -13,7 +12,7 @@ use std::sync::Arc;
 
 use openflow_rs::Action as OfAction;
 use uuid::Uuid;
-use weft_expr::{Expr, PortSymbol, Symbol, inport};
+use weft_expr::{Action, Expr, PortSymbol, Symbol, inport};
 use weft_schema::{Table as _, nb};
 
 use super::model::Rule;
@@ -24,8 +23,9 @@ use crate::network::topology::residence::{homes_of_port, split};
 use crate::network::unit::draft::{Draft, NewFlow, Target};
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::pipeline::meter::Bandwidth;
-use crate::pipeline::{Stage, priority};
-use crate::policy::rule_match::{again, at_port, by_residence, named_ports, nodes_of_router, on};
+use crate::pipeline::priority;
+use crate::pipeline::stage::Stage;
+use crate::policy::rule_match::{at_port, by_residence, named_ports, nodes_of_router, on};
 
 /// Writes the flows of a rule, on all switches that list it.
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
@@ -37,21 +37,15 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let meter = meter.unwrap_or_default();
     for switch in reader.members(cell::SwitchesOfQos(uuid)) {
         for (datapath, stage, scope, matches) in places(reader, &rule, switch) {
-            // This bit keeps all rules from applying again when the packet repeats the stage.
-            let is_applied = match stage {
-                Stage::LsInArpRsp => Symbol::Reg0.bit(24),
-                Stage::LsOutCheckPortSec => Symbol::Reg0.bit(25),
-                _ => Symbol::Reg9.bit(17),
-            };
             let mut actions = Vec::from_iter(rule.dscp.map(|dscp| Symbol::IpDscp.set(dscp)));
             actions.extend(rule.mark.map(|mark| Symbol::PktMark.set(mark)));
-            actions.extend([is_applied.set(1), again(stage)]);
+            actions.push(Action::next());
             for (scope, matches) in by_residence(reader, scope, &matches) {
                 let flow = NewFlow {
                     datapath: Datapath::One(datapath),
                     stage,
                     priority: priority::QOS.saturating_add(rule.priority),
-                    matches: is_applied.is(0) & matches,
+                    matches,
                     actions: actions.clone(),
                     scope: &scope,
                 };
@@ -84,8 +78,8 @@ fn places(
 ) -> Vec<(DatapathRef, Stage, Scope, Expr)> {
     let (own, datapath) = (rule.own, DatapathRef::switch(switch));
     let stage = match own {
-        PortSymbol::Inport => Stage::LsInArpRsp,
-        PortSymbol::Outport => Stage::LsOutCheckPortSec,
+        PortSymbol::Inport => Stage::LsInQos,
+        PortSymbol::Outport => Stage::LsOutQos,
     };
     let at = |name: &Arc<str>| own.is(Arc::clone(name)) & at_port(&rule.matches, own, name);
     let named = named_ports(&rule.matches, own);
@@ -118,7 +112,7 @@ fn places(
                 if split(reader, port.router).is_some() && homes_of_port(reader, &port).is_empty() {
                     entering = entering & is_held().is(0);
                 }
-                places.push((router, Stage::LrInAdmission, scope, entering));
+                places.push((router, Stage::LrInQos, scope, entering));
             }
             _ => {}
         }

@@ -17,8 +17,8 @@ use crate::network::model::QOS_MAX_RATE;
 use crate::network::unit::draft::{Draft, NewFlow, Target};
 use crate::output::logical_flow::{Datapath, DatapathRef};
 use crate::pipeline::meter::Bandwidth;
-use crate::pipeline::{Stage, priority};
-use crate::policy::rule_match::again;
+use crate::pipeline::priority;
+use crate::pipeline::stage::Stage;
 
 /// Stands for the table in the owner of the flow, so that traces can tell it from the port's
 /// others.
@@ -56,7 +56,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
         stage,
         priority: priority::PORT_RATE,
         matches: own.is(Arc::clone(&port.name)) & is_metered.is(0),
-        actions: vec![is_metered.set(1), again(stage)],
+        actions: vec![is_metered.set(1), stage.enter()],
         scope: &scope,
     };
     draft.add_to(flow, Target::After(metering(reader, uuid, limit)));

@@ -27,7 +27,7 @@ use crate::network::unit::draft::{Draft, datapath_name};
 use crate::network::unit::gateway;
 use crate::network::unit::location::destined_to;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
-use crate::pipeline::Stage;
+use crate::pipeline::stage::Stage;
 use crate::routing::route::flow::{Rank, route_priority, towards_destination};
 
 /// Adds the flows that answer packets to a gateway address. Many ports of the router share the

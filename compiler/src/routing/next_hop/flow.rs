@@ -25,7 +25,8 @@ use crate::edge::holder::flow::forget_ingress_port;
 use crate::network::unit::draft::{Draft, datapath_key, physical_flow, port_key};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
-use crate::pipeline::{Stage, priority, register, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{priority, register, table};
 
 /// Writes the flows of a row, on each node that may run its session.
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) -> Option<()> {

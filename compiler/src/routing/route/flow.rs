@@ -41,8 +41,9 @@ use crate::network::unit::host;
 use crate::network::unit::location::{destined_to, sent_from};
 use crate::network::unit::packet_length::check_or_skip;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
+use crate::pipeline::priority;
 use crate::pipeline::register::ROUTE_TABLE;
-use crate::pipeline::{Stage, priority};
+use crate::pipeline::stage::Stage;
 use crate::routing::route::model::{Route, RouteTable, Side};
 
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, route: Uuid) {
@@ -140,7 +141,7 @@ pub(crate) fn select_table(reader: &mut Reader<'_>, draft: &mut Draft, router_po
     };
     let datapath = Datapath::One(DatapathRef::router(router));
     let stage = Stage::LrInIpRouting;
-    let again = Action::next_stage(stage.pipeline(), stage.number());
+    let again = stage.enter();
     let select = vec![ROUTE_TABLE.set(number.get()), again];
     let entered = inport(router_port.name.clone()) & ROUTE_TABLE.is(0);
     draft.flows(datapath, &scope)(stage, priority::ROUTE_TABLE, entered, select);

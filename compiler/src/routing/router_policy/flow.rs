@@ -7,9 +7,9 @@
 //! network stack, where its default route leads.
 //!
 //! ```text
-//!   lr_in_ip_routing_ecmp: default route of this node, from the port, not through a load balancer
+//!   lr_in_policy: default route of this node, from the port, not through a load balancer
 //!        │ ct, in the zone of this node's host
-//!   reroute ─┬─ a reply ─▶ lr_in_ip_routing_ecmp again: to this node's host, like any packet
+//!   reroute ─┬─ a reply ─▶ lr_in_ip_routing_ecmp: to this node's host, like any packet
 //!            └─ others ──▶ the group that chooses the holder ─▶ `translation.rs`
 //! ```
 //!
@@ -41,7 +41,8 @@ use crate::network::unit::location::{destined_to, sent_from};
 use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, NodeSet, Scope};
 use crate::output::lowering::{resubmit, subfield};
 use crate::pipeline::register::{self, balancing};
-use crate::pipeline::{Stage, priority, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{priority, table};
 use crate::routing::route::flow::own_default_route;
 use crate::tunnel::vxlan::tunnel_with_purpose;
 
@@ -65,7 +66,7 @@ pub(crate) fn compile_router(reader: &mut Reader<'_>, draft: &mut Draft, router:
     let decided = subfield(is_decided());
     let back = vec![
         set_bits(decided.field, decided.mask()),
-        resubmit(STAGE.table()),
+        resubmit(Stage::LrInIpRoutingEcmp.table()),
     ];
     let replies = is_reply(Match::new());
     add(table::REROUTE, priority::INCOMING, replies, back);
@@ -93,7 +94,11 @@ pub(crate) fn compile_port(reader: &mut Reader<'_>, draft: &mut Draft, port: Uui
         let sent = undecided() & sent_from(reroute.source.into()) & is_balanced.is(0);
         let (replies, matches) = (sent.clone() & is_reply.is(1), sent & is_reply.is(0));
         let actions = through_first_candidate(reader, reroute);
-        let place = (of_router(reroute.router), STAGE, rank(reroute.priority));
+        let place = (
+            of_router(reroute.router),
+            Stage::LrInPolicy,
+            rank(reroute.priority),
+        );
         draft.stand_in(&here, place, replies, keep_route());
         draft.stand_in(&here, place, matches, actions.unwrap_or(vec![Action::Drop]));
     }
@@ -132,7 +137,7 @@ fn track_incoming(draft: &mut Draft, here: &Scope, host: &Host, address: IpAddr)
         Stage::LsInPreLb,
         priority::TO_REROUTED,
         forwarded & destined_to(address.into()),
-        vec![commit, Action::next_stage(past.pipeline(), past.number())],
+        vec![commit, past.enter()],
     );
 }
 
@@ -164,7 +169,12 @@ fn send_to_holder(
         ..Ct::default()
     });
     let actions = vec![OfAction::set(Field::EthDst, tag), look_up];
-    add(STAGE.table(), rank(reroute.priority), sent, actions);
+    add(
+        Stage::LrInPolicy.table(),
+        rank(reroute.priority),
+        sent,
+        actions,
+    );
     if let Some(group) = reroute.egress.and_then(|it| group_id(reader, it.1)) {
         // The packet leaves the logical network. It travels with the datapath key 0, and with a
         // purpose in place of its egress port (`edge/holder/flow.rs`).
@@ -202,10 +212,9 @@ pub(super) fn undecided() -> Expr {
     route.is(number) & is_decided().is(0)
 }
 
-/// Returns the actions that let a packet pass the stage again, with its route unchanged.
+/// Returns the actions that let a packet continue with its route.
 pub(super) fn keep_route() -> Vec<Action> {
-    let again = Action::next_stage(STAGE.pipeline(), STAGE.number());
-    vec![is_decided().set(1), again]
+    vec![is_decided().set(1), Action::next()]
 }
 
 /// Returns the bit that is set once the *main chain* has decided about a packet. That chain has the
@@ -244,8 +253,5 @@ const fn set_bits(field: Field, mask: u128) -> OfAction {
     OfAction::SetField { field, value, mask }
 }
 
-/// `Stage` is public and gains no variant. This one follows the choice of the route, like OVN's
-/// `lr_in_policy`.
-pub(super) const STAGE: Stage = Stage::LrInIpRoutingEcmp;
 /// The register with the bit `BALANCED`: the packet went to a virtual address on this node.
 const ORIGIN: Field = Field::Reg(register::ORIGIN);

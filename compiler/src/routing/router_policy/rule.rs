@@ -1,12 +1,11 @@
-//! The flows of all router policies except those of egress addresses, which `flow.rs` writes. They
-//! precede the other flows of `lr_in_ip_routing_ecmp`, so a packet has its route, and its TTL has
-//! been decremented.
+//! The flows of all router policies except those of egress addresses, which `flow.rs` writes. In
+//! their stage `lr_in_policy`, a packet has its route, and its TTL has been decremented.
 //!
 //! The *main chain* has the policies with an empty column `chain`, and is evaluated first. A named
 //! chain is evaluated only after a `jump` to it.
 //!
 //! ```text
-//!   main chain   reg9[7] == 0 && MATCH   ─┬─ allow    reg9[7] = 1; reg6 = 0; this stage again
+//!   main chain   reg9[7] == 0 && MATCH   ─┬─ allow    reg9[7] = 1; reg6 = 0; next
 //!   chain C      reg6 == C && MATCH      ─┼─ jump D   reg9[7] = 1; reg6 = D; this stage again
 //!                                         ├─ reroute  sets the next hop and the egress port
 //!                                         └─ drop
@@ -23,15 +22,16 @@ use uuid::Uuid;
 use weft_expr::{Action, Constant, Expr, Sets, Symbol};
 use weft_schema::internal::holder::{HOST_ADDRESSES, TUNNEL_ADDRESSES};
 
-use super::flow::{STAGE, is_decided, keep_route, nodes_of, of_router, rank, undecided};
+use super::flow::{is_decided, keep_route, nodes_of, of_router, rank, undecided};
 use super::model::{Effect, Rule, Verdict};
 use super::row::{self, TABLE};
 use crate::cells::cell::{self, Reader};
 use crate::network::unit::draft::{Draft, tunnel_address};
 use crate::network::unit::packet_length::check_or_skip;
-use crate::pipeline::{Stage, priority};
+use crate::pipeline::priority;
+use crate::pipeline::stage::Stage;
 use crate::policy::acl::row::listed_sets;
-use crate::policy::rule_match::{again, by_residence, nodes_of_router};
+use crate::policy::rule_match::{by_residence, nodes_of_router};
 use crate::routing::route::flow::towards;
 use crate::routing::route::model::NextHop;
 
@@ -62,7 +62,12 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     let actions = actions(reader, uuid, rule);
     for (scope, matches) in by_residence(reader, scope.clone(), &(pending & matches)) {
         let mut add = draft.flows(of_router(router), &scope);
-        add(STAGE, rank(policy.priority), matches, actions.clone());
+        add(
+            Stage::LrInPolicy,
+            rank(policy.priority),
+            matches,
+            actions.clone(),
+        );
     }
     if let Verdict::Reroute(hops) = &rule.verdict
         && hops.len() > 1
@@ -72,7 +77,12 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
             let chosen = CHOOSER.is(own) & Symbol::Reg8.bits(16, 31).is(choice);
             let actions = [vec![CHOOSER.set(0)], way(reader, hop)].concat();
             let mut add = draft.flows(of_router(router), &scope);
-            add(Stage::LrInChkPktLen, priority::POLICY_HOP, chosen, actions);
+            add(
+                Stage::LrInIpRoutingEcmp,
+                priority::POLICY_HOP,
+                chosen,
+                actions,
+            );
         }
     }
 }
@@ -85,7 +95,7 @@ fn actions(reader: &mut Reader<'_>, uuid: Uuid, rule: &Rule) -> Vec<Action> {
         Verdict::Allow => actions.extend(keep_route()),
         Verdict::Jump(chain) => {
             actions.push(CHAIN.set(number(reader, *chain)));
-            actions.extend(keep_route());
+            actions.extend([is_decided().set(1), Stage::LrInPolicy.enter()]);
         }
         Verdict::Reroute(hops) => {
             actions.push(is_decided().set(1));
@@ -112,7 +122,7 @@ fn way(reader: &mut Reader<'_>, hop: &NextHop) -> Vec<Action> {
     // Replaces the final `next`, so that a port without an MTU skips the check of the length.
     actions.pop();
     actions.push(match port.mtu {
-        Some(_) => again(Stage::LrInChkPktLen),
+        Some(_) => Stage::LrInChkPktLen.enter(),
         None => check_or_skip(None),
     });
     actions

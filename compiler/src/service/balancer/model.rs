@@ -16,7 +16,7 @@ pub(crate) use weft_schema::internal::Protocol;
 use weft_schema::nb;
 use weft_schema::service::Placement;
 
-use crate::pipeline::Stage;
+use crate::pipeline::stage::Stage;
 
 /// A parsed load balancer.
 #[derive(Clone, PartialEq, Debug)]

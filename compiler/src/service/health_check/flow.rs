@@ -23,7 +23,8 @@ use crate::network::unit::draft::{
     Draft, NewFlow, VLAN_MASK, VLAN_PRESENT, datapath_key, physical_flow, port_key,
 };
 use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
-use crate::pipeline::{Stage, priority, register, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{priority, register, table};
 use crate::punts::packet::kind::Kind;
 
 /// Adds the flows of health checks, for endpoints that are on a node. Returns the names of ports

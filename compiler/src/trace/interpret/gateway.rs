@@ -14,7 +14,7 @@ use super::{Event, Outlet, Place, Run, Trace, bare, entering};
 use crate::edge::gateway_port::flow::is_held;
 use crate::network::node::NodeName;
 use crate::output::logical_flow::DatapathRef;
-use crate::pipeline::Stage;
+use crate::pipeline::stage::Stage;
 
 impl Run<'_> {
     /// Returns the localnet port through which `packet` reaches another node. `None` if the nodes

@@ -11,28 +11,45 @@ use std::sync::Arc;
 use weft_expr::{Mac, Packet, Pipeline, Sets};
 
 use super::{Connections, CtState, Trace};
+use crate::legacy::flows as frozen;
 use crate::network::node::NodeName;
 use crate::output::logical_flow::{DatapathRef, LogicalFlow, Owner};
-use crate::pipeline::Stage;
+use crate::pipeline::stage::Stage;
 
 /// The network that packets cross.
 pub trait Network {
     /// Flows of a datapath's stage on `node`, in any order. Includes those that apply to every
     /// datapath of its kind.
-    fn flows(&self, node: &NodeName, datapath: DatapathRef, stage: Stage) -> Vec<&LogicalFlow>;
+    fn flows(
+        &self,
+        node: &NodeName,
+        datapath: DatapathRef,
+        stage: frozen::Stage,
+    ) -> Vec<&frozen::LogicalFlow>;
     /// The flows of a stage that match a packet.
     fn matching(
+        &self,
+        node: &NodeName,
+        datapath: DatapathRef,
+        stage: frozen::Stage,
+        packet: &Packet,
+    ) -> Vec<Cow<'_, frozen::LogicalFlow>> {
+        let flows = self.flows(node, datapath, stage).into_iter();
+        flows
+            .filter(|flow| flow.matches.holds(packet, self.sets()))
+            .map(Cow::Borrowed)
+            .collect()
+    }
+    /// Like [`Network::matching`], for all stages. The interpreter calls only this one.
+    #[doc(hidden)]
+    fn look_up(
         &self,
         node: &NodeName,
         datapath: DatapathRef,
         stage: Stage,
         packet: &Packet,
     ) -> Vec<Cow<'_, LogicalFlow>> {
-        let flows = self.flows(node, datapath, stage).into_iter();
-        flows
-            .filter(|flow| flow.matches.holds(packet, self.sets()))
-            .map(Cow::Borrowed)
-            .collect()
+        frozen::look_up(stage, |stage| self.matching(node, datapath, stage, packet))
     }
     /// The state that connection tracking reports in a pipeline. `None`: it follows from earlier
     /// packets.

@@ -8,6 +8,8 @@ use uuid::Uuid;
 use weft_expr::{Mac, NoSets, Sets, parse_actions, parse_match};
 
 use super::*;
+use crate::legacy::flows::{LogicalFlow, Stage};
+use crate::legacy::interpret::{Event, Outcome, interpret};
 use crate::output::logical_flow::{Datapath, Scope};
 use crate::pipeline::DatapathKind;
 

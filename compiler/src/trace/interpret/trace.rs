@@ -7,7 +7,7 @@ use weft_expr::{Action, Backend, Pipeline, Replacement};
 
 use crate::network::node::NodeName;
 use crate::output::logical_flow::LogicalFlow;
-use crate::pipeline::Stage;
+use crate::pipeline::stage::Stage;
 
 /// An event on the path of a packet.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -69,7 +69,9 @@ pub enum Event {
         /// By this port.
         port: Arc<str>,
     },
-    /// The packet was dropped for this reason.
+    /// The flow that has matched drops the packet.
+    DroppedByFlow,
+    /// The packet was dropped between the stages, for this reason.
     Dropped(String),
 }
 
@@ -95,12 +97,7 @@ impl Trace {
 
     /// Returns every event, in order.
     pub fn iter(&self) -> impl Iterator<Item = &Event> {
-        let mut open: Vec<&(Event, Trace)> = self.events.iter().rev().collect();
-        std::iter::from_fn(move || {
-            let (event, below) = open.pop()?;
-            open.extend(below.events.iter().rev());
-            Some(event)
-        })
+        in_order(&self.events, |below| &below.events)
     }
 
     fn write(&self, f: &mut fmt::Formatter<'_>, depth: usize) -> fmt::Result {
@@ -115,6 +112,19 @@ impl Trace {
         }
         Ok(())
     }
+}
+
+/// Returns the events of a tree, each before those below it.
+pub(crate) fn in_order<E, T>(
+    events: &[(E, T)],
+    below: fn(&T) -> &[(E, T)],
+) -> impl Iterator<Item = &E> {
+    let mut open = Vec::from_iter(events.iter().rev());
+    std::iter::from_fn(move || {
+        let (event, caused) = open.pop()?;
+        open.extend(below(caused).iter().rev());
+        Some(event)
+    })
 }
 
 fn write_event(f: &mut fmt::Formatter<'_>, event: &Event, depth: usize) -> fmt::Result {
@@ -186,6 +196,7 @@ fn write_event(f: &mut fmt::Formatter<'_>, event: &Event, depth: usize) -> fmt::
         }
         Event::Tunnelled { from, to } => writeln!(f, "{indent}-> tunnel from {from} to {to}"),
         Event::Delivered { node, port } => writeln!(f, "{indent}=> out of {port:?} on {node}"),
+        Event::DroppedByFlow => writeln!(f, "{indent}    dropped: drop"),
         Event::Dropped(reason) => writeln!(f, "{indent}    dropped: {reason}"),
     }
 }

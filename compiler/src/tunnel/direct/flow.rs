@@ -37,7 +37,8 @@ use crate::network::unit::location::{destined_to, sent_from};
 use crate::network::unit::packet_length::{ETHERNET, is_larger};
 use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, NodeSet, Scope};
 use crate::output::lowering::{resubmit, subfield};
-use crate::pipeline::{DatapathKey, Stage, priority, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{DatapathKey, priority, table};
 use crate::punts::packet::{IP4, IP6};
 
 /// Returns whether a logical flow stands for sending a packet on the direct path. A trace continues
@@ -270,7 +271,7 @@ fn to_routes() -> Vec<Action> {
 }
 
 fn again() -> Action {
-    Action::next_stage(STAGE.pipeline(), STAGE.number())
+    STAGE.enter()
 }
 
 const STAGE: Stage = Stage::LrInIpRouting;

@@ -24,7 +24,8 @@ use super::{ADDRESS, Asker, IS_IPV4, IS_IPV6, IS_LINK_LOCAL, KEY, WAS_SOUGHT, ma
 use crate::network::model::DERIVED_MAC_HIGH;
 use crate::network::unit::defaults::{dhcp, shared, to_group4, to_group6, unreadable, unspecified};
 use crate::network::unit::draft::Draft;
-use crate::pipeline::{Stage, priority};
+use crate::pipeline::priority;
+use crate::pipeline::stage::Stage;
 
 pub(in crate::network::unit) fn compile(draft: &mut Draft) {
     sender(draft);
@@ -35,28 +36,21 @@ pub(in crate::network::unit) fn compile(draft: &mut Draft) {
     receiver(draft);
 }
 
-fn call(stage: Stage) -> Action {
-    Action::next_stage(Pipeline::Ingress, stage.number())
-}
-
 /// Returns the action that continues in the ingress stage after `stage`.
 fn behind(stage: Stage) -> Action {
-    match stage.following() {
-        Some(stage) => call(stage),
-        None => Action::next(),
-    }
+    stage.following().map_or(Action::next(), Stage::enter)
 }
 
 /// Returns the actions `what`, which load the registers, followed by a call of the *own* look-up.
 fn ask_own(mut what: Vec<Action>, asker: Asker, kind: u16) -> Vec<Action> {
-    what.extend([question().set(asker.asking(kind)), call(Stage::LsInOwn)]);
+    what.extend([question().set(asker.asking(kind)), Stage::LsInOwn.enter()]);
     what
 }
 
 /// Returns the action `what`, which loads the address, followed by a call of the *found* look-up.
 fn ask_found(what: Action, asker: Asker, kind: u16) -> Vec<Action> {
     let ask = question().set(asker.asking(kind));
-    vec![what, ask, call(Stage::LsInPortLkup)]
+    vec![what, ask, Stage::LsInPortLkup.enter()]
 }
 
 /// Returns actions that write the derived MAC of `key` into a field. `mac` selects bits of that
@@ -176,7 +170,7 @@ fn responder(draft: &mut Draft) {
     // to reach other ports that may have the address.
     let asks = || Asker::Responder.asks();
     shared(draft, Stage::LsInOwnThen).add(priority::OWN_ADDRESS, asks(), vec![behind(stage)]);
-    shared(draft, Stage::LsInOwn).add(priority::DEFAULT, asks(), vec![call(Stage::LsInPortLkup)]);
+    shared(draft, Stage::LsInOwn).add(priority::DEFAULT, asks(), vec![Stage::LsInPortLkup.enter()]);
     shared(draft, Stage::LsInPortLkup).add(priority::DEFAULT, asks(), vec![behind(stage)]);
 
     let stage = Stage::LsInPortThen;
@@ -214,7 +208,7 @@ fn switch(draft: &mut Draft) {
     let check = ask_found(number, Asker::Switch, 0);
     shared(draft, stage).add(priority::DERIVED_MAC, is_sought & is_first, check);
     let asks = || Asker::Switch.asks();
-    let not_found = vec![question().set(WAS_SOUGHT), call(stage)];
+    let not_found = vec![question().set(WAS_SOUGHT), stage.enter()];
     shared(draft, Stage::LsInPortLkup).add(priority::DEFAULT, asks(), not_found);
     shared(draft, Stage::LsInPortThen).add(priority::DERIVED_ENTRY, asks(), vec![Action::Output]);
 }
@@ -297,7 +291,7 @@ fn receiver(draft: &mut Draft) {
         ask(priority::TO_DERIVED, family.into(), &[copy], kind);
     }
     let apply = Stage::LsOutApplyPortSec;
-    let on = vec![Action::next_stage(Pipeline::Egress, apply.number())];
+    let on = vec![apply.enter()];
     shared(draft, Stage::LsInOwnThen).add(priority::OWN_ADDRESS, Asker::Receiver.asks(), on);
     shared(draft, apply).otherwise(vec![Action::Output]);
 }

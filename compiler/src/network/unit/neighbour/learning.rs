@@ -18,7 +18,8 @@ use crate::network::topology::residence::senders_of_port;
 use crate::network::unit::draft::{Draft, physical_flow, tunnel_address, tunnel_to};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
-use crate::pipeline::{Cookie, DatapathKey, PortKey, Stage, priority, register, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{Cookie, DatapathKey, PortKey, priority, register, table};
 use crate::punts::packet::kind::Kind;
 
 /// Adds the flows that learn the neighbours in `networks` from packets of a localnet port. `node`

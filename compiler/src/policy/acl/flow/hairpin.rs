@@ -25,8 +25,9 @@ use weft_expr::{Action, Expr, Predicate, Symbol, inport, outport};
 use super::{AddFlow, begin, to};
 use crate::network::model::SwitchPort;
 use crate::network::unit::location::{destined_to, sent_from};
+use crate::pipeline::priority;
 use crate::pipeline::register::{balancing, mode};
-use crate::pipeline::{Stage, priority};
+use crate::pipeline::stage::Stage;
 use crate::policy::acl::model::{Acl, Term};
 use crate::policy::acl::step::{Step, Tier};
 
@@ -95,7 +96,7 @@ pub(super) fn commit_returned(add: &mut impl AddFlow, port: &SwitchPort) {
         is_blocked: false,
         label: None,
     };
-    let actions = [vec![commit], to(Stage::LsOutCheckPortSec)].concat();
+    let actions = [vec![commit], to(Stage::LsOutQos)].concat();
     add(
         Stage::LsOutPoliced,
         priority::HAIRPIN_COMMIT,

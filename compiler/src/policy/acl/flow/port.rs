@@ -46,9 +46,10 @@ use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::output::lowering::condition;
 use crate::pipeline::register::access::{EARLY_LABEL, LABEL};
 use crate::pipeline::register::mode;
-use crate::pipeline::{Stage, priority, register};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{priority, register};
 use crate::policy::acl::model::{Acl, Conditions, PortSet, Term};
-use crate::policy::acl::step::{Step, Tier, jump};
+use crate::policy::acl::step::{Step, Tier};
 use crate::policy::domain_name::rule::SendingPort;
 
 /// Adds the flows of the port with this UUID, if it is policed and on a node.
@@ -204,7 +205,7 @@ fn enter(
         to_it(),
         enter(Stage::LsOutAcl),
     );
-    let past = to(Stage::LsOutCheckPortSec);
+    let past = to(Stage::LsOutQos);
     add(receiving, priority::EXEMPT, to_it() & from(), past);
     let steps = || {
         terms
@@ -223,7 +224,7 @@ fn enter(
     for host in hosts.iter().copied() {
         let to_host = || from() & destined_to(host.into());
         if !is_host_policed {
-            add(sending, priority::EXEMPT, to_host(), to(Stage::LsInArpRsp));
+            add(sending, priority::EXEMPT, to_host(), to(Stage::LsInQos));
             continue;
         }
         // Only the two tiers of administrators are evaluated. If neither decides, the packet
@@ -284,7 +285,7 @@ fn evaluate_invalid(add: &mut impl AddFlow, port: &SwitchPort) {
             stage,
             priority::ONE_WAY,
             matches,
-            vec![Action::CtClear, jump(stage)],
+            vec![Action::CtClear, stage.enter()],
         );
     }
 }

@@ -45,7 +45,8 @@ use crate::policy::acl::step::{Step, Tier};
 use crate::network::unit::draft::{Draft, physical_flow};
 use crate::pipeline::register::access::LABEL;
 use crate::pipeline::register::{self, BLOCKED, NATTED, generation, mode};
-use crate::pipeline::{Stage, TableId, priority, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{TableId, priority, table};
 use crate::punts::packet::{IP4, IP6};
 
 /// Adds the flows that all ports of a node share.

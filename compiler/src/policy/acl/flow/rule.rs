@@ -30,7 +30,8 @@ use crate::network::topology::residence::node_of;
 use crate::network::unit::draft::{Draft, physical_flow};
 use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Owner, Scope};
 use crate::output::lowering::condition;
-use crate::pipeline::{DatapathKind, Stage, priority};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{DatapathKind, priority};
 use crate::policy::acl::model::{Acl, Conditions, PortSet};
 use crate::policy::acl::row::switches_of;
 use crate::policy::acl::step::Step;
@@ -115,8 +116,8 @@ fn log_related(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid, acl: &Acl
     let scope = scope(acl);
     let mut add = draft.flows(Datapath::Every(DatapathKind::Switch), &scope);
     for (stage, on) in [
-        (Stage::LsInAclAfterLb, Stage::LsInArpRsp),
-        (Stage::LsOutAcl, Stage::LsOutCheckPortSec),
+        (Stage::LsInAclAfterLb, Stage::LsInQos),
+        (Stage::LsOutAcl, Stage::LsOutQos),
     ] {
         let mut terms = acl.terms.iter();
         // Replies pass the pipeline opposite to that of the ACL.

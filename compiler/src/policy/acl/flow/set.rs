@@ -24,7 +24,7 @@ use crate::cells::cell::{self, Reader};
 use crate::network::unit::draft::Draft;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::condition;
-use crate::pipeline::Stage;
+use crate::pipeline::stage::Stage;
 use crate::policy::acl::model::{AddressSet, Conditions, Recognition};
 use crate::policy::acl::row::family;
 use crate::policy::acl::step::Step;

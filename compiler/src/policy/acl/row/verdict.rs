@@ -19,9 +19,9 @@ use std::sync::Arc;
 use weft_expr::{Action, Pipeline, PortSymbol, Replacement, Severity, Symbol, Verdict};
 use weft_schema::nb;
 
-use crate::pipeline::Stage;
 use crate::pipeline::register::access::{EARLY_LABEL, LABEL, is_untracked};
-use crate::policy::acl::step::{Step, Tier, jump};
+use crate::pipeline::stage::Stage;
+use crate::policy::acl::step::{Step, Tier};
 
 /// The place in a switch where an ACL is evaluated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -132,7 +132,7 @@ fn allow_untracked(stage: Stage) -> Vec<Action> {
         Stage::LsInAclAfterLb => Stage::LsInStateful.following(),
         _ => Stage::LsOutStateful.following(),
     };
-    vec![jump(past.unwrap_or(stage))]
+    vec![past.unwrap_or(stage).enter()]
 }
 
 /// Returns the action that sends a TCP reset or an ICMP error, as if the destination had refused
@@ -155,7 +155,7 @@ fn reject(stage: Stage) -> Action {
                 // Sets the loopback flag and clears all others, because the reply starts on this
                 // node.
                 Symbol::Flags.set(1),
-                jump(Stage::LsInL2Lkup),
+                Stage::LsInL2Lkup.enter(),
             ]
         }
     };

@@ -41,7 +41,8 @@ use crate::network::unit::draft::{Draft, NewFlow, Target};
 use crate::network::unit::location::destined_to;
 use crate::output::logical_flow::Scope;
 use crate::pipeline::register::balancing::{HAIRPIN4, HAIRPIN6, SET, is_balanced, is_shared};
-use crate::pipeline::{GroupId, Stage, priority};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{GroupId, priority};
 use crate::service::balancer::model::{
     Balancer, BalancerGroups, Protocol, Variant, VirtualAddress,
 };
@@ -93,7 +94,7 @@ fn compile_network_row(reader: &mut Reader<'_>, draft: &mut Draft, row: &Balance
         }
         let stage = Stage::LsInLb;
         let is_new = SET.is(number) & is_balanced().is(1) & Symbol::CtNew.is(1);
-        let again = Action::next_stage(stage.pipeline(), stage.number());
+        let again = stage.enter();
         let mark = vec![is_shared().set(1), again];
         add(stage, priority::SHARE, is_new & is_shared().is(0), mark);
     }

@@ -28,7 +28,8 @@ use super::buckets;
 use crate::network::unit::draft::{Draft, physical_flow};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
-use crate::pipeline::{Cookie, GroupId, Stage, priority, register, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{Cookie, GroupId, priority, register, table};
 use crate::service::balancer::model::{Balancer, Protocol, Vip};
 
 /// The affinity of one virtual address, on the switches of one set or on a router.

@@ -33,7 +33,8 @@ use crate::network::unit::draft::{Draft, physical_flow};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::{look_up, port_zone, resubmit, subfield, track};
 use crate::pipeline::register::{self, BLOCKED, ENDED, NATTED, access};
-use crate::pipeline::{Cookie, Stage, TableId, priority, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{Cookie, TableId, priority, table};
 
 /// Adds the flows for both address families. They are the same for all load balancers.
 pub(super) fn compile(draft: &mut Draft, scope: &Scope) {
@@ -112,7 +113,7 @@ fn record_ends(add: &mut impl FnMut(TableId, u16, Match, Vec<OfAction>), family:
         .masked(Field::CtState, REPLY | ESTABLISHED, REPLY | ESTABLISHED)
         .masked(Field::CtMark, NATTED, ENDED | NATTED | BLOCKED)
         .masked(label.field, 0u8, label.mask());
-    let past_acls = resubmit(Stage::LsOutCheckPortSec.table());
+    let past_acls = resubmit(Stage::LsOutQos.table());
     let actions = vec![mark_ended(ENDED, None), past_acls];
     add(table::KNOWN, priority::USUAL_END, usual_end, actions);
 }

@@ -35,7 +35,8 @@ use crate::cells::key_table::{KeyTable, first_choice};
 use crate::network::unit::draft::Draft;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::{resubmit, translate};
-use crate::pipeline::{GroupId, Stage, register, table};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{GroupId, register, table};
 use crate::service::balancer::model::{Balancer, BalancerGroups, Protocol, Vip};
 
 /// Adds the groups of a virtual address, and returns the one that flows use. `None` if there are no

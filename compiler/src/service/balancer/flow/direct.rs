@@ -17,8 +17,9 @@ use openflow_rs::{Ct, Field, Match};
 use crate::network::unit::draft::{Draft, physical_flow};
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::{port_zone, resubmit, subfield, with_free_port};
+use crate::pipeline::priority;
 use crate::pipeline::register::balancing::SET;
-use crate::pipeline::{Stage, priority};
+use crate::pipeline::stage::Stage;
 use crate::punts::packet::{IP4, IP6};
 use crate::service::balancer::model::{Protocol, VirtualAddress};
 
@@ -32,7 +33,7 @@ pub(super) fn compile(draft: &mut Draft, scope: &Scope, address: &VirtualAddress
     } else {
         IP6
     };
-    let onwards = || resubmit(Stage::LsInArpRsp.table());
+    let onwards = || resubmit(Stage::LsInQos.table());
     let mut add = |priority, matches, actions| {
         let table = Stage::LsInPoliced.table();
         draft.physical(scope, physical_flow(table, priority, matches, actions));

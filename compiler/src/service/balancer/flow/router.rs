@@ -36,7 +36,8 @@ use crate::network::unit::fragments::{self, Reassembly};
 use crate::network::unit::location::sent_from;
 use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::pipeline::register::balancing::{SET, is_routed_balanced, keeps_source};
-use crate::pipeline::{Stage, priority, register};
+use crate::pipeline::stage::Stage;
+use crate::pipeline::{priority, register};
 use crate::routing::nat;
 use crate::service::balancer::model::{
     Balancer, BalancerGroups, Responder, Variant, VirtualAddress,
@@ -100,7 +101,7 @@ fn compile_home(
     // their connection serves instead.
     let unmarked = is_routed_balanced().is(1) & keeps_source().is(0) & Symbol::CtSkipSnat.is(1);
     let stage = Stage::LrOutUndnat;
-    let again = Action::next_stage(stage.pipeline(), stage.number());
+    let again = stage.enter();
     add(
         stage,
         priority::KEPT_FRAGMENT,
