@@ -6,10 +6,9 @@
 //! compiles the affected *units*: pieces of the network, such as a port.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 
-use openflow_rs::{CtFlush, EncodedKey};
+use openflow_rs::EncodedKey;
 use uuid::Uuid;
 use weft_schema::internal::encryption::Step;
 use weft_schema::internal::settings::Blocked;
@@ -24,11 +23,10 @@ use crate::input::Options;
 use crate::legacy::flows::FrozenFlows;
 use crate::network::node::NodeName;
 use crate::network::topology;
-use crate::output::compilation::change::NodeChange;
-use crate::output::compilation::layer::NodeLayers;
+use crate::output::compilation::change::{NodeChange, NodeUpdate};
 use crate::output::compilation::nodes::Nodes;
 use crate::output::compilation::unit::Unit;
-use crate::output::compilation::{Compilation, NodeDelta, NodeState, Statistics};
+use crate::output::compilation::{Compilation, NodeState, Statistics};
 use crate::policy::reuse::Reuse;
 use crate::update::Update;
 
@@ -88,22 +86,27 @@ impl Compiler {
 
     /// Computes the effect of all inputs since the last call. Returns the changes for each node.
     pub fn compile(&mut self) -> Compilation {
-        self.compile_with(|_, change| Some(change.expanded()).filter(|delta| !delta.is_empty()))
+        let (compilation, changed) =
+            self.compile_with(|change| Some(change.expanded()).filter(|it| !it.is_empty()));
+        Compilation {
+            changed,
+            ..compilation
+        }
     }
 
-    /// Compiles, and calls `delta` with the change of each affected node. The result leaves out the
-    /// nodes for which it returns `None`.
-    fn compile_with(
+    /// Compiles, and converts the change of each affected node. Leaves out the nodes for which
+    /// `convert` returns `None`. The compilation itself lists no node.
+    fn compile_with<T>(
         &mut self,
-        mut delta: impl FnMut(&NodeName, NodeChange) -> Option<NodeDelta>,
-    ) -> Compilation {
+        convert: fn(NodeChange) -> Option<T>,
+    ) -> (Compilation, BTreeMap<NodeName, T>) {
         self.frozen_flows = FrozenFlows::default();
         self.engine.run();
         self.reuse.compare(&self.engine);
         let engine = &mut self.engine;
         let mut changed = BTreeMap::new();
         self.nodes.update(engine, |node, change| {
-            changed.extend(delta(&node, change).map(|delta| (node, delta)));
+            changed.extend(convert(change).map(|it| (node, it)));
         });
         let (diagnostics_added, diagnostics_removed) = engine.take_diagnostics();
         let cells_computed = engine.take_computed();
@@ -113,12 +116,13 @@ impl Compiler {
             flows_encoded: std::mem::take(&mut context.flows_encoded),
             cells_computed,
         };
-        Compilation {
-            changed,
+        let compilation = Compilation {
+            changed: BTreeMap::new(),
             diagnostics_added,
             diagnostics_removed,
             statistics,
-        }
+        };
+        (compilation, changed)
     }
 
     /// Returns the flows, groups and meters that a node should have, as of the last compilation.
@@ -250,40 +254,24 @@ pub fn take_assignments(compiler: &mut Compiler) -> Assignments {
     std::mem::take(assignments.get_or_insert_default())
 }
 
-/// Returns the tracked connections that each node has to flush after the last compilation, because
-/// one of their addresses now belongs to another port.
-pub fn take_inherited(compiler: &mut Compiler) -> BTreeMap<NodeName, Vec<CtFlush>> {
-    let mut flushes = compiler.reuse.take_flushes();
-    flushes.retain(|node, _| compiler.nodes.get(node).is_some());
-    flushes
+/// Like [`Compiler::compile`], for sessions. The nodes are not in the compilation, but in the map.
+pub fn compile_updates(compiler: &mut Compiler) -> (Compilation, BTreeMap<NodeName, NodeUpdate>) {
+    let (compilation, mut updates) = compiler.compile_with(NodeChange::update);
+    let is_ours = |node: &NodeName| compiler.nodes.get(node).is_some();
+    let (flushes, addresses) = compiler.reuse.take();
+    for (node, flushes) in flushes.into_iter().filter(|it| is_ours(&it.0)) {
+        updates.entry(node).or_default().inherited = flushes;
+    }
+    for (node, addresses) in addresses.into_iter().filter(|it| is_ours(&it.0)) {
+        updates.entry(node).or_default().reused = addresses;
+    }
+    (compilation, updates)
 }
 
-/// Returns the addresses that the last compilation has found on another port than before, for each
-/// node on which the record of connections (`policy/record.rs`) might confuse the two ports.
-pub fn take_reused(compiler: &mut Compiler) -> BTreeMap<NodeName, Vec<IpAddr>> {
-    compiler.reuse.take_addresses()
-}
-
-/// Like [`Compiler::compile`], but the deltas have only the nodes' own flows and groups, in no
-/// particular order. Also returns all *layers*, the flows and groups that many nodes share, of each
-/// node on which one has changed. Such a node always has a delta.
-pub fn compile_layered(
-    compiler: &mut Compiler,
-) -> (Compilation, BTreeMap<NodeName, Arc<NodeLayers>>) {
-    let mut all = BTreeMap::new();
-    let compilation = compiler.compile_with(|node, change| {
-        let layers = change.new_layers().cloned();
-        let delta = Some(change.own()).filter(|delta| layers.is_some() || !delta.is_empty());
-        all.extend(layers.map(|layers| (node.clone(), layers)));
-        delta
-    });
-    (compilation, all)
-}
-
-/// Returns everything that a node should have, in the form of [`compile_layered`].
+/// Returns everything that a node should have, as the update of an empty switch.
 #[must_use]
-pub fn layered(state: &NodeState) -> (NodeDelta, Arc<NodeLayers>) {
-    (state.own(), Arc::clone(state.layers()))
+pub fn whole_update(state: &NodeState) -> NodeUpdate {
+    state.whole()
 }
 
 /// Returns whether a meter is one of QoS.

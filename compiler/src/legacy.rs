@@ -3,6 +3,7 @@
 //!
 //! Must not: be used by weft itself, or gain a variant.
 
+pub(crate) mod directives;
 pub(crate) mod flows;
 pub mod interpret;
 pub mod logical_flow;

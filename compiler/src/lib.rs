@@ -12,7 +12,8 @@
 //! - A *unit* is a small piece of the network, such as one port. Its flows are written together.
 //! - A *logical flow* is a match with actions in OVN's language. *Lowering* translates it to
 //!   OpenFlow.
-//! - *Placement* decides which nodes get each flow.
+//! - *Placement* decides which nodes get each flow, and each *directive*: data for the controller's
+//!   session with a node, such as a DNS record.
 //!
 //! The result depends only on the current inputs, not on the order in which they arrived.
 //! [`Options::is_first_come`] is the only exception.
@@ -65,25 +66,28 @@ pub use trace::view::View;
 pub mod internal {
     pub use crate::cells::cell::{Assignments, HolderChanges};
     pub use crate::compiler::{
-        apply_update, bandwidth_meter, compile_layered, host_blocks, is_bandwidth_meter, layered,
-        take_assignments, take_holder_changes, take_inherited, take_reused,
+        apply_update, bandwidth_meter, compile_updates, host_blocks, is_bandwidth_meter,
+        take_assignments, take_holder_changes, whole_update,
     };
     pub use crate::edge::gateway_port::takeover::Takeover;
-    pub use crate::edge::holder::address::HeldAddress;
     pub use crate::edge::holder::claim::read_claim;
+    pub use crate::edge::holder::model::HeldAddress;
     pub use crate::edge::holder::model::{Duty, HolderGroup, Uplink, Uplinks, Watch, Watches};
-    pub use crate::guest::advertisement::flow::{advertisements_of, advertises};
+    pub use crate::guest::advertisement::flow::advertises;
     pub use crate::guest::advertisement::model::Advertisement;
     pub use crate::guest::dhcp::dhcp_reply;
     pub use crate::guest::dns::attendance::Attendance;
     pub use crate::guest::dns::model::DnsRecord;
     pub use crate::guest::dns::reply::{dns_reply, to_dns_client};
+    pub use crate::legacy::directives::directive_of;
     pub use crate::network::unit::responder::back_to_asker;
     pub use crate::network::unit::virtual_port::read_virtual_parent;
+    pub use crate::output::compilation::change::NodeUpdate;
     pub use crate::output::compilation::layer::{
         FlowLayer, GroupLayer, Layer, LayerId, NodeLayers, uses_groups,
     };
     pub use crate::output::compilation::shared_map::{Difference, Packed, SHARDS, SharedMap};
+    pub use crate::output::directive::{Directive, DirectiveKey};
     pub use crate::output::logical_flow::LogicalFlow;
     pub use crate::pipeline::stage::Stage;
     pub use crate::policy::domain_name::address::{AddressFlow, is_address_flow};
@@ -102,7 +106,6 @@ pub mod internal {
     pub use crate::punts::tap::tunnel_probe::encrypted_probe;
     pub use crate::routing::next_hop::model::bfd_row;
     pub use crate::routing::next_hop::relay::relayed_bfd;
-    pub use crate::routing::router_policy::translation::may_translate_egress;
     pub use crate::trace::excerpt::{assume_resolved, trace_domain_names, trace_with_holders};
     pub use crate::trace::interpret::{Event, Outcome, Trace, interpret, interpret_among};
     pub use crate::tunnel::direct::flow::sends_directly;

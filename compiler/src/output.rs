@@ -1,5 +1,6 @@
 //! From logical flows to the OpenFlow of each node.
 
 pub mod compilation;
+pub(crate) mod directive;
 pub(crate) mod logical_flow;
 pub(crate) mod lowering;

@@ -2,7 +2,7 @@
 //! one node.
 //!
 //! ```text
-//!  NB rows ───────▶ northbound ─┐                              ┌─▶ compile(inputs) ─▶ deltas ─▶ node sessions
+//!  NB rows ───────▶ northbound ─┐                              ┌─▶ compile(inputs) ─▶ updates ─▶ node sessions
 //!  Interface rows ▶ ports ──────┼─▶ inputs of the compiler ────┘                                    │
 //!  nodes file ────▶ members ────┘                                                                   │
 //!  answers, up, ovn-installed, sb_cfg, hv_cfg ◀──── acknowledged generations (barriers) ◀───────────┘
@@ -204,7 +204,7 @@ impl Cluster {
             }
             ClusterEvent::Refused(node, ports) => self.set_refused(&node, ports, now.epoch_ms),
             ClusterEvent::Judged(node, endpoints) => self.set_endpoints(&node, endpoints),
-            ClusterEvent::Compiled(deltas) => self.compiled(deltas, now, &mut effects),
+            ClusterEvent::Compiled(updates) => self.compiled(updates, now, &mut effects),
             ClusterEvent::Unhold => {
                 self.start.is_held = false;
                 self.start.is_filled = true;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use uuid::Uuid;
-use weft_compiler::internal::Update as CompilerUpdate;
+use weft_compiler::internal::{NodeUpdate, Update as CompilerUpdate};
 use weft_compiler::{Input, NodeDelta, NodeName, Ofport};
 use weft_inspect::{Query, Snapshot};
 use weft_ovsdb::Operation;
@@ -103,7 +103,18 @@ impl Cluster {
             Event::Acknowledged(node, generation) => ClusterEvent::Acknowledged(node, generation),
             Event::Refused(node, ports) => ClusterEvent::Refused(node, ports),
             Event::Judged(node, endpoints) => ClusterEvent::Judged(node, endpoints),
-            Event::Compiled(deltas) => ClusterEvent::Compiled(deltas),
+            Event::Compiled(deltas) => {
+                let update = |(node, delta)| {
+                    (
+                        node,
+                        NodeUpdate {
+                            delta,
+                            ..NodeUpdate::default()
+                        },
+                    )
+                };
+                ClusterEvent::Compiled(deltas.into_iter().map(update).collect())
+            }
             Event::Others(reached) => ClusterEvent::Others(reached),
             Event::Unhold => ClusterEvent::Unhold,
             Event::Tick => ClusterEvent::Tick,
@@ -123,8 +134,8 @@ impl Effect {
                 let inputs = all.into_iter().filter_map(CompilerUpdate::into_input);
                 Effect::Compile(inputs.collect())
             }
-            ClusterEffect::Deliver(node, delta, zones, generation) => {
-                Effect::Deliver(node, delta, zones, generation)
+            ClusterEffect::Deliver(node, update, zones, generation) => {
+                Effect::Deliver(node, update.delta, zones, generation)
             }
             ClusterEffect::Answer(node, answers) => Effect::Answer(node, answers),
             ClusterEffect::Believe(node, is) => Effect::Believe(node, is),

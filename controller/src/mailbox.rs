@@ -15,7 +15,9 @@ use openflow_rs::{CtFlush, EncodedKey};
 use rustc_hash::{FxHashMap, FxHashSet};
 use tokio::sync::Notify;
 use uuid::Uuid;
-use weft_compiler::internal::{MirrorTunnels, NodeLayers, Watches};
+use weft_compiler::internal::{
+    Directive, DirectiveKey, MirrorTunnels, NodeLayers, NodeUpdate, Watches, directive_of,
+};
 use weft_compiler::{
     CompiledFlow, CompiledGroup, CompiledMeter, FlowChange, GroupChange, MeterChange, NodeDelta,
     Ofport,
@@ -72,6 +74,8 @@ pub struct Delivery {
     pub groups: BTreeMap<u32, Option<Arc<CompiledGroup>>>,
     /// Meters to install, or to remove (`None`).
     pub meters: BTreeMap<u32, Option<Arc<CompiledMeter>>>,
+    /// Directives for the session, or their removal (`None`). Not set by callers of the public API.
+    pub(crate) directives: Option<Directives>,
     /// Conntrack zones to flush before the changes.
     pub stale_zones: BTreeSet<Ofport>,
     /// Connections to flush at once, because another port now has their address.
@@ -98,7 +102,32 @@ pub struct Delivery {
     pub bridge: Option<String>,
 }
 
+/// Directives by key. `None` removes one.
+pub(crate) type Directives = BTreeMap<DirectiveKey, Option<Arc<Directive>>>;
+
 impl Delivery {
+    /// Returns the directives. Those of a caller that knows only flows follow from the flows.
+    pub(crate) fn take_directives(&mut self) -> Directives {
+        self.directives.take().unwrap_or_else(|| {
+            let derived = self.flows.iter().map(|(key, flow)| {
+                let directive = flow.as_deref().and_then(directive_of);
+                (DirectiveKey::Flow(key.clone()), directive.map(Arc::new))
+            });
+            derived.collect()
+        })
+    }
+
+    /// Adds the result of a compilation.
+    pub(crate) fn update(&mut self, update: NodeUpdate, generation: Option<u64>) {
+        self.layers = update.layers.or(self.layers.take());
+        self.directives
+            .get_or_insert_default()
+            .extend(update.directives);
+        self.inherited.extend(update.inherited);
+        self.reused.extend(update.reused);
+        self.add(update.delta, generation);
+    }
+
     /// Adds changes. A later change of a key replaces an earlier one.
     pub fn add(&mut self, delta: NodeDelta, generation: Option<u64>) {
         for change in delta.flows {

@@ -28,7 +28,9 @@ use futures::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
-use weft_compiler::internal::{MirrorTunnels, NodeLayers, Update, Watches, apply_update};
+use weft_compiler::internal::{
+    MirrorTunnels, NodeUpdate, Update, Watches, apply_update, compile_updates, whole_update,
+};
 use weft_compiler::{Compilation, Compiler, Diagnostic, NodeName};
 use weft_inspect::Observer;
 use weft_inspect::internal::{NextHops, begin_compilation};
@@ -84,7 +86,7 @@ struct Sources {
 struct Compiled {
     compiler: Compiler,
     compilation: Compilation,
-    layers: BTreeMap<NodeName, Arc<NodeLayers>>,
+    updates: BTreeMap<NodeName, NodeUpdate>,
     took: Duration,
 }
 
@@ -191,9 +193,6 @@ struct Main {
     /// Nodes with new tasks that have not received the compiled flows yet, because a compilation
     /// runs.
     unseeded: Vec<NodeName>,
-    /// The changed layers of the last compilation, until they are delivered with its deltas. A
-    /// layer has flows that many nodes share, and is stored once. A delta has a node's own changes.
-    layers: BTreeMap<NodeName, Arc<NodeLayers>>,
     /// For each node, its *watches*: ports that use BFD to see whether a gateway node or a next hop
     /// is alive. A node without any has no entry.
     watches: BTreeMap<NodeName, Arc<Watches>>,
@@ -261,7 +260,6 @@ impl Main {
             written: None,
             nodes: BTreeMap::new(),
             unseeded: Vec::new(),
-            layers: BTreeMap::new(),
             watches: BTreeMap::new(),
             mirrors: BTreeMap::new(),
             peers: watch::Sender::default(),
@@ -450,7 +448,7 @@ impl Main {
                     }
                 }
                 ClusterEffect::Compile(inputs) => self.compile(inputs),
-                ClusterEffect::Deliver(node, delta, stale_zones, generation) => {
+                ClusterEffect::Deliver(node, update, stale_zones, generation) => {
                     if let Some(generation) = generation {
                         self.observer.sent(&node, generation);
                         if self.nodes.get(&node).is_some_and(|it| !it.has_watches) {
@@ -458,11 +456,9 @@ impl Main {
                         }
                     }
                     if let Some(tasks) = self.nodes.get(&node) {
-                        let layers = self.layers.remove(&node);
                         tasks.flows.leave(|delivery| {
-                            delivery.layers = layers.or(delivery.layers.take());
                             delivery.stale_zones.extend(stale_zones);
-                            delivery.add(delta, generation);
+                            delivery.update(update, generation);
                         });
                     }
                 }
@@ -581,11 +577,7 @@ impl Main {
         };
         for node in self.unseeded.drain(..) {
             if let (Some(state), Some(tasks)) = (compiler.desired(&node), self.nodes.get(&node)) {
-                let (own, layers) = weft_compiler::internal::layered(state);
-                tasks.flows.leave(|delivery| {
-                    delivery.layers = Some(layers);
-                    delivery.add(own, None);
-                });
+                tasks.flows.leave(|it| it.update(whole_update(state), None));
             }
         }
     }
@@ -606,11 +598,11 @@ impl Main {
             for input in inputs {
                 apply_update(&mut compiler, input);
             }
-            let (compilation, layers) = weft_compiler::internal::compile_layered(&mut compiler);
+            let (compilation, updates) = compile_updates(&mut compiler);
             Compiled {
                 compiler,
                 compilation,
-                layers,
+                updates,
                 took: started.elapsed(),
             }
         }));
@@ -620,21 +612,9 @@ impl Main {
         let Compiled {
             mut compiler,
             compilation,
-            layers,
+            updates,
             took,
         } = compiled;
-        // If an address has moved to another port, nodes flush its tracked connections
-        // (`inherited`), and their record of connections must not confuse the two ports (`reused`).
-        for (node, inherited) in weft_compiler::internal::take_inherited(&mut compiler) {
-            if let Some(tasks) = self.nodes.get(&node) {
-                tasks.flows.leave(|it| it.inherited.extend(inherited));
-            }
-        }
-        for (node, reused) in weft_compiler::internal::take_reused(&mut compiler) {
-            if let Some(tasks) = self.nodes.get(&node) {
-                tasks.flows.leave(|it| it.reused.extend(reused));
-            }
-        }
         self.take_watches(&mut compiler);
         if let Some(southbound) = &mut self.southbound {
             southbound.compiled(&mut compiler);
@@ -648,26 +628,21 @@ impl Main {
         for diagnostic in compilation.diagnostics_added {
             self.problems.add(diagnostic);
         }
-        let changed: usize = compilation
-            .changed
-            .values()
-            .map(|delta| delta.flows.len() + delta.groups.len())
-            .sum();
+        let deltas = updates.values().map(|it| &it.delta);
+        let changed: usize = deltas.map(|it| it.flows.len() + it.groups.len()).sum();
         tracing::debug!(
             units = compilation.statistics.units_compiled,
             encoded = compilation.statistics.flows_encoded,
-            nodes = compilation.changed.len(),
+            nodes = updates.len(),
             changed,
-            layered = layers.len(),
+            layered = updates.values().filter(|it| it.layers.is_some()).count(),
             took_us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX),
             "compiled"
         );
         // New tasks get the state after this compilation. Its delta, which follows, changes nothing
         // for them.
         self.seed();
-        self.layers = layers;
-        self.handle(ClusterEvent::Compiled(compilation.changed));
-        self.layers.clear();
+        self.handle(ClusterEvent::Compiled(updates));
         for report in std::mem::take(&mut self.deferred) {
             self.take_report(report);
         }

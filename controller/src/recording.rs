@@ -26,19 +26,21 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use weft_compiler::NodeName;
-use weft_compiler::internal::{MirrorTunnels, NodeLayers, Watches};
+use weft_compiler::internal::{DirectiveKey, MirrorTunnels, NodeLayers, Watches};
 use weft_schema::internal::encryption::Step;
 
 use crate::chassis::{self, Configuration};
 use crate::mailbox::Delivery;
 use crate::session;
 
+use directives::Form;
 use entries::Recorded;
 use format::{Delivered, Hex, Line, OpenflowEvent};
 
 pub(crate) use format::{OvsdbEvent, Side};
 pub use replay::{Difference, replay};
 
+mod directives;
 mod entries;
 mod format;
 mod replay;
@@ -239,7 +241,15 @@ fn delivered(delivery: &Delivery, layers: &mut Arc<NodeLayers>) -> Delivered {
         let (meter, band) = (&it.meter, it.meter.bands.first()?);
         (meter.flags & openflow_rs::METER_KBPS != 0).then_some((meter.id, band.rate, band.burst))
     });
+    let directive = |(key, directive): (&DirectiveKey, &Option<Arc<_>>)| match key {
+        DirectiveKey::Subject(it) => {
+            Some((it.to_string(), directive.as_deref().and_then(Form::of)))
+        }
+        DirectiveKey::Flow(_) => None,
+    };
+    let directives = delivery.directives.as_ref();
     Delivered {
+        directives: directives.map(|all| all.iter().filter_map(directive).collect()),
         flows: flows(true),
         gone: flows(false),
         groups: Vec::from_iter(groups.map(|(id, it)| Recorded::write(id, it.as_deref()))),

@@ -454,11 +454,13 @@ impl Session {
         self.phase = Phase::Features { xid };
     }
 
-    fn delivered(&mut self, delivery: Delivery, now: Instant) {
-        for (key, flow) in delivery.flows {
+    fn delivered(&mut self, mut delivery: Delivery, now: Instant) {
+        for (key, directive) in delivery.take_directives() {
             for sender in self.packets.senders() {
-                sender.flow_changed(&key, flow.as_deref());
+                sender.directive_changed(&key, directive.as_deref());
             }
+        }
+        for (key, flow) in delivery.flows {
             self.flows.want(&key, flow);
         }
         for (id, group) in delivery.groups {

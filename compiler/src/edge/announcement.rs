@@ -1,16 +1,15 @@
 //! Gratuitous ARP requests (RFC 5227 §2.3) and unsolicited neighbour advertisements (RFC 4861
 //! §7.2.6), which show a physical network where an address is now.
 //!
-//! Each flow of [`table::ANNOUNCE`] matches one such message, and sends it to its network. So the
-//! controller creates the packet from the flow alone.
+//! A [directive](crate::output::directive) lets the controller create such a message. A flow of
+//! [`table::ANNOUNCE`] matches it, and sends it to its network.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv6Addr};
 
 use etherparse::{EtherType, IpNumber};
 use openflow_rs::{Action, Field, Match};
 use weft_expr::Mac;
 
-use crate::CompiledFlow;
 use crate::output::lowering::resubmit;
 use crate::pipeline::{DatapathKey, table};
 use crate::punts::packet::{Envelope, IP6, arp_request};
@@ -26,18 +25,23 @@ pub struct Announcement {
 }
 
 impl Announcement {
-    /// Returns the announcement that a flow sends. `None` for all other flows.
+    /// Creates an announcement from the result of [`Announcement::parts`].
+    #[doc(hidden)]
     #[must_use]
-    pub fn of(flow: &CompiledFlow) -> Option<Announcement> {
-        let matches = flow.announces().then(|| flow.flow().matches)?;
-        let value = |field| matches.exact_value(field);
-        let mac = value(Field::ArpSha).or(value(Field::NdTll))?;
-        Some(Announcement {
-            switch: DatapathKey::new(value(Field::Metadata)?.try_into().ok()?)?,
-            mac: Mac::from_bits(mac.try_into().ok()?),
-            address: address_in(&matches)?,
-            is_router: value(IS_ROUTER).is_some(),
-        })
+    pub fn from_parts(switch: DatapathKey, mac: Mac, address: IpAddr, is_router: bool) -> Self {
+        Announcement {
+            switch,
+            mac,
+            address,
+            is_router,
+        }
+    }
+
+    /// Returns the switch, the MAC, the address, and whether it has the flag of an IPv6 router.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn parts(self) -> (DatapathKey, Mac, IpAddr, bool) {
+        (self.switch, self.mac, self.address, self.is_router)
     }
 
     pub(crate) fn matches(self) -> Match {
@@ -83,14 +87,6 @@ pub(crate) fn frame((mac, own): (Mac, IpAddr), is_router: bool) -> Vec<u8> {
     }
 }
 
-/// Returns the address in a match of [`from_owner`].
-pub(crate) fn address_in(matches: &Match) -> Option<IpAddr> {
-    Some(match matches.exact_value(Field::ArpSpa) {
-        Some(bits) => Ipv4Addr::from_bits(bits.try_into().ok()?).into(),
-        None => Ipv6Addr::from_bits(matches.exact_value(Field::NdTarget)?).into(),
-    })
-}
-
 /// Limits a match to the frames whose sender states that it has an address. Also returns their
 /// field with the sender's MAC.
 pub(crate) fn from_owner(any: Match, address: IpAddr) -> (Match, Field) {
@@ -129,4 +125,4 @@ pub(crate) const ALL_NODES: (Mac, Ipv6Addr) = (
     Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1),
 );
 /// Stands for the flag [`ROUTER`] in a flow, because the kernel datapath cannot match that.
-const IS_ROUTER: Field = Field::Reg(1);
+pub(crate) const IS_ROUTER: Field = Field::Reg(1);

@@ -2,7 +2,7 @@
 //! server a port asks.
 //!
 //! ```text
-//!   DNS ──row.rs──▶ DnsRecord ──flow.rs──▶ a note in table dns_records ──▶ the node's session
+//!   DNS ──row.rs──▶ DnsRecord ──flow.rs──▶ a directive ──▶ the node's session
 //!
 //!   query ─▶ attendance ─▶ dns_query ─┬─ no controller ───────────────────────────▶ the server
 //!                                     └─ paused ─▶ session ─┬─ unknown: resumed ──▶ the server
@@ -11,8 +11,8 @@
 //!
 //! `docs/design/punts.md` has the reasons.
 //!
-//! A *note* is an OpenFlow action that only stores bytes, and the *session* is the controller's
-//! connection to a node. The table `attendance` has a flow for as long as a controller renews it.
+//! The *session* is the controller's connection to a node.
+//! The table `attendance` has a flow for as long as a controller renews it.
 //!
 //! Must not: add a flow or a cell for a switch without `dns_records`.
 #![cfg_attr(

@@ -16,7 +16,7 @@ use openflow_rs::{
 
 use crate::diagnostic::Diagnostic;
 use crate::network::node::NodeName;
-use crate::pipeline::{meter, table};
+use crate::pipeline::meter;
 
 mod apply;
 pub(crate) mod change;
@@ -38,7 +38,6 @@ pub struct CompiledFlow {
     /// The meter that limits its packets, or those that it sends to the controller.
     meter: Option<NonZeroU32>,
     translates: bool,
-    announces: bool,
     is_conjunctive: bool,
 }
 
@@ -56,7 +55,6 @@ impl CompiledFlow {
         let meter = meters.next().and_then(NonZeroU32::new);
         let commits = |action: &Action| matches!(action, Action::Ct(ct) if ct.commit);
         let translates = flow.actions.iter().any(commits);
-        let announces = flow.table == table::ANNOUNCE.get();
         let counts = |action: &Action| matches!(action, Action::Conjunction { .. });
         let is_conjunctive = !flow.actions.is_empty() && flow.actions.iter().all(counts);
         let encoded = EncodedFlow::new(flow)?;
@@ -64,7 +62,6 @@ impl CompiledFlow {
             encoded,
             meter,
             translates,
-            announces,
             is_conjunctive,
         })
     }
@@ -94,11 +91,6 @@ impl CompiledFlow {
         self.translates
     }
 
-    /// Returns whether the flow is in [`table::ANNOUNCE`], without decoding it.
-    pub(crate) fn announces(&self) -> bool {
-        self.announces
-    }
-
     /// Returns whether the flow has only `conjunction` actions: it is a part of conjunctive
     /// matches.
     #[must_use]
@@ -106,18 +98,12 @@ impl CompiledFlow {
         self.is_conjunctive
     }
 
-    /// Returns whether the flow may be in a layer. Three kinds may not, because a node looks for
-    /// them only in its own flows: conjunctive flows, which it combines; ACLs, which it hashes
-    /// (`compilation/generation.rs`); and flows that define a meter of QoS.
+    /// Returns whether the flow may be in a layer. Two kinds may not, because a node looks for them
+    /// only in its own flows: conjunctive flows, which it combines, and ACLs, which it hashes
+    /// (`compilation/generation.rs`).
     pub(crate) fn is_shareable(&self) -> bool {
         let fits = BundleAdd::check_length(self.add()).is_ok();
-        fits && !self.is_conjunctive && !generation::counts(self) && self.qos_meter().is_none()
-    }
-
-    /// Returns the meter of QoS that the flow uses and defines.
-    pub(crate) fn qos_meter(&self) -> Option<Meter> {
-        let id = self.meter().filter(|id| *id > meter::BANDWIDTHS)?;
-        Some(meter::Bandwidth::of(&self.flow().actions)?.meter(id))
+        fits && !self.is_conjunctive && !generation::counts(self)
     }
 
     /// Decodes the flow, in the same canonical form as the flows of a dump.

@@ -16,12 +16,12 @@
 //! that names a meter is enough to define it. Only ports with domain names, DHCP, router
 //! advertisements or DNS records have meters of their own, from 65,537 on.
 //!
-//! The number of a meter for QoS has no room for its rate and burst. So each flow with such a meter
-//! has these in a `note` action.
+//! The number of a meter for QoS has no room for its rate and burst. So its unit declares it, as a
+//! [directive](crate::output::directive).
 //!
 //! Must not: depend on a node.
 
-use openflow_rs::{Action, METER_BURST, METER_KBPS, METER_PKTPS, Meter, MeterBand};
+use openflow_rs::{METER_BURST, METER_KBPS, METER_PKTPS, Meter, MeterBand};
 
 pub use crate::legacy::{ALL, MeterSpec, Punt};
 use crate::punts::packet::kind;
@@ -76,23 +76,6 @@ impl Bandwidth {
     pub(crate) fn new(rate: u32, burst: Option<u32>) -> Bandwidth {
         let burst = burst.unwrap_or(rate);
         Bandwidth { rate, burst }
-    }
-
-    /// Returns the actions that use and define a meter. `number` is from 1 to [`BANDWIDTHS`].
-    pub(crate) fn actions(self, number: u32) -> Vec<Action> {
-        let note = [self.rate, self.burst].map(u32::to_be_bytes).concat();
-        let id = BANDWIDTHS.saturating_add(number);
-        vec![Action::Meter(id), Action::Note(note)]
-    }
-
-    /// Reads the limit from the start of a flow's actions.
-    pub(crate) fn of(actions: &[Action]) -> Option<Bandwidth> {
-        let [Action::Meter(_), Action::Note(note), ..] = actions else {
-            return None;
-        };
-        let (rate, rest) = note.split_first_chunk()?;
-        let [rate, burst] = [*rate, *rest.first_chunk()?].map(u32::from_be_bytes);
-        Some(Bandwidth { rate, burst })
     }
 
     /// Returns its meter, in the form in which a switch reports it.

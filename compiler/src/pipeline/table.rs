@@ -110,8 +110,6 @@ pub(crate) const OPENING: TableId = TableId(126);
 pub(crate) const SEEN: TableId = TableId(127);
 /// Samples a new connection for IPFIX collectors. Called from the verdict of an ACL.
 pub(crate) const SAMPLE: TableId = TableId(128);
-/// Lists the domain names of ports for the controller. No packet enters it.
-pub(crate) const DOMAIN_NAMES: TableId = TableId(130);
 /// Follows the recirculation of a router's reply to a ping.
 pub(crate) const ECHO_ROUTED: TableId = TableId(148);
 /// The same for a link-local address of a router, for which a switch replies.
@@ -120,8 +118,6 @@ pub(crate) const ECHO_SWITCHED: TableId = TableId(149);
 pub(crate) const ATTENDANCE: TableId = TableId(150);
 /// Follows [`ATTENDANCE`]: pauses a DNS query for the controller, or passes it on.
 pub(crate) const DNS_QUERY: TableId = TableId(151);
-/// Lists the DNS records of switches for the controller. No packet enters it.
-pub(crate) const DNS_RECORDS: TableId = TableId(152);
 
 /// Returns true if the flows of this table are learned or expire. The compiler does not know them,
 /// so weft neither compares nor removes them.
@@ -225,7 +221,7 @@ pub const ALL: &[PhysicalTable] = &[
     PhysicalTable {
         id: ANNOUNCE,
         name: "announce",
-        job: "the controller announces the address of each flow in this table: sends the announcement to a physical network, or through the host of the holder; answers for a held address take the same way",
+        job: "sends the controller's announcement of an address to a physical network, or through the host of the holder; answers for a held address take the same way",
     },
     PhysicalTable {
         id: RELEASE,
@@ -283,11 +279,6 @@ pub const ALL: &[PhysicalTable] = &[
         job: "called from an ACL with sample_new, with the number of its Sample in reg3: samples the packet unless its connection is established",
     },
     PhysicalTable {
-        id: DOMAIN_NAMES,
-        name: "domain_names",
-        job: "no packet enters it: its notes tell the controller which domain names the ACLs of a port allow",
-    },
-    PhysicalTable {
         id: ECHO_ROUTED,
         name: "echo_routed",
         job: "takes a router's reply to a ping after its recirculation: clears the connection state of the request, and continues in lr_in_ip_routing",
@@ -306,10 +297,5 @@ pub const ALL: &[PhysicalTable] = &[
         id: DNS_QUERY,
         name: "dns_query",
         job: "after table attendance: pauses the query for the controller; without one, passes it on",
-    },
-    PhysicalTable {
-        id: DNS_RECORDS,
-        name: "dns_records",
-        job: "no packet enters it: its notes tell the controller the DNS records of each switch",
     },
 ];

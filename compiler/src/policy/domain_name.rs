@@ -11,7 +11,7 @@
 //!
 //! | file | job |
 //! | --- | --- |
-//! | `rule.rs` | the names of a port, and the flows that list them for the session |
+//! | `rule.rs` | the names of a port, for the session |
 //! | `transport.rs` | finds DNS messages in the copies of UDP and TCP packets |
 //! | `answer.rs` | finds the names and addresses in a message |
 //! | `address.rs` | the flow that lets a port reach one address |

@@ -36,9 +36,9 @@ pub(crate) struct Reuse {
     /// The previous owner of each free address, by `Holder::network` and address.
     released: FxHashMap<(Uuid, IpAddr), u64>,
     /// Flushes that the last compilation has found.
-    flushes: BTreeMap<NodeName, Vec<CtFlush>>,
+    flushes: ByNode<CtFlush>,
     /// The reused addresses of the last compilation, by the nodes whose record must drop them.
-    addresses: BTreeMap<NodeName, Vec<IpAddr>>,
+    addresses: ByNode<IpAddr>,
 }
 
 /// A port with its addresses.
@@ -51,6 +51,8 @@ struct Holder {
     owner: u64,
     addresses: Vec<IpAddr>,
 }
+
+type ByNode<T> = BTreeMap<NodeName, Vec<T>>;
 
 impl Reuse {
     /// Remembers a port before its row changes.
@@ -82,12 +84,12 @@ impl Reuse {
         }
     }
 
-    pub(crate) fn take_flushes(&mut self) -> BTreeMap<NodeName, Vec<CtFlush>> {
-        std::mem::take(&mut self.flushes)
-    }
-
-    pub(crate) fn take_addresses(&mut self) -> BTreeMap<NodeName, Vec<IpAddr>> {
-        std::mem::take(&mut self.addresses)
+    /// Returns the flushes and the reused addresses that the last comparison has found.
+    pub(crate) fn take(&mut self) -> (ByNode<CtFlush>, ByNode<IpAddr>) {
+        (
+            std::mem::take(&mut self.flushes),
+            std::mem::take(&mut self.addresses),
+        )
     }
 
     fn release(&mut self, holder: Holder) {

@@ -16,8 +16,7 @@
 //!
 //! If the exchange is not completed, what does arrive names the cause ([`Sighting`]).
 //!
-//! The flows for the two packets from the host also describe the probe ([`HostProbe`]), as with
-//! health checks of endpoints.
+//! A directive describes the probe to the session ([`HostProbe`]), and `flow.rs` writes the flows.
 //!
 //! Wire format: version, opcode, family, a zero byte, then the fields of [`HostProbe`] with fixed
 //! widths.
@@ -33,22 +32,19 @@
     )
 )]
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+pub(crate) mod flow;
+
+use std::net::IpAddr;
 
 use bytes::{BufMut, Bytes};
-use etherparse::IpNumber;
-use openflow_rs::{Action, Field, Match, PortNo};
+use openflow_rs::{Action, PortNo};
 use weft_expr::Mac;
 use weft_schema::service;
 
-use crate::network::model::{Place, ProbeOptions, SwitchPort};
 use crate::network::node::Ofport;
-use crate::network::unit::draft::{Draft, physical_flow};
-use crate::output::logical_flow::Scope;
-use crate::pipeline::{priority, table};
 use crate::punts::packet::kind::Kind;
 use crate::punts::packet::userdata::{family, put_address, take, take_address, take_u16};
-use crate::punts::packet::{Envelope, Ethernet, IP4, IP6, port_unreachable};
+use crate::punts::packet::{Envelope, Ethernet, port_unreachable};
 use crate::service::health_check::MAC;
 
 /// A host, and how to probe it with one address family.
@@ -79,67 +75,6 @@ pub enum Sighting {
     Refused,
     /// The host has answered a ping.
     Pinged,
-}
-
-/// Adds the flows that send a host's answers to the controller: two for each family.
-pub(crate) fn add_flows(draft: &mut Draft, port: &SwitchPort, place: &Place) {
-    let has_enough = |options: &&ProbeOptions| {
-        let (first, last) = options.ports;
-        last.saturating_sub(first) >= PORTS_MIN
-    };
-    let options = port.probes.as_deref().filter(|_| port.is_host);
-    let Some(options) = options.filter(has_enough) else {
-        return;
-    };
-    for source in &options.sources {
-        let is_of_family = |(_, ip): &(Mac, IpAddr)| ip.is_ipv4() == source.is_ipv4();
-        let Some((mac, host)) = port.ips().find(is_of_family) else {
-            continue;
-        };
-        let probe = HostProbe {
-            mac,
-            ofport: place.ofport,
-            ports: options.ports,
-            source: *source,
-            host,
-        };
-        let forwarded = Match::new()
-            .exact(Field::IpProto, IpNumber::UDP.0)
-            .exact(Field::UdpSrc, PORT);
-        let forwarded = between(forwarded, Some(host), probe.node_ports());
-        let answered = between(Match::new(), None, *source);
-        for (matches, userdata) in [
-            (forwarded, short_userdata()),
-            (answered, probe.encode().to_vec()),
-        ] {
-            let matches = matches.exact(Field::InPort, place.ofport.get());
-            let flow = physical_flow(
-                table::CLASSIFY,
-                priority::CHECK_REPLY,
-                matches,
-                vec![Kind::HostProbe.action(userdata)],
-            );
-            draft.physical(&Scope::At(place.node.clone()), flow);
-        }
-    }
-}
-
-fn between(matches: Match, source: Option<IpAddr>, destination: IpAddr) -> Match {
-    let (kind, from, to) = match destination {
-        IpAddr::V4(_) => (IP4, Field::Ipv4Src, Field::Ipv4Dst),
-        IpAddr::V6(_) => (IP6, Field::Ipv6Src, Field::Ipv6Dst),
-    };
-    let bits = |address| match address {
-        IpAddr::V4(address) => u128::from(Ipv4Addr::to_bits(address)),
-        IpAddr::V6(address) => Ipv6Addr::to_bits(address),
-    };
-    let matches = matches
-        .exact(Field::EthType, kind)
-        .exact(to, bits(destination));
-    match source {
-        Some(source) => matches.exact(from, bits(source)),
-        None => matches,
-    }
 }
 
 /// Userdata that only marks a packet of a probe.
@@ -289,9 +224,6 @@ const PORT: u16 = service::PROBES;
 /// Distance between the node ports of consecutive probes. A prime number, so that all ports have
 /// their turn.
 const STRIDE: u32 = 7919;
-/// Smallest range of node ports for probes, less one. In a smaller one, a port would be used again
-/// while the host's connection tracking remembers it.
-const PORTS_MIN: u16 = 31;
 /// TTL of probes: the host can forward them once. A host without its address would otherwise return
 /// them until the TTL expires, or send them on to other networks.
 const HOPS: u8 = 2;

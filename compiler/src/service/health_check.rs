@@ -2,8 +2,8 @@
 //! with an endpoint.
 //!
 //! ```text
-//!   rows ──row.rs──▶ endpoints to check ──flow.rs──▶ a flow at the endpoint's port: controller(userdata = HealthCheck)
-//!     │                                                    │ read by the node's session, which sends the probes (probe.rs)
+//!   rows ──row.rs──▶ endpoints to check ──flow.rs──▶ a flow for the answers, and a directive
+//!     │                                                    │ the node's session sends the probes (probe.rs)
 //!     └──row.rs──▶ offline endpoints, which get no connections ◀── written into the row by the controller
 //! ```
 //!

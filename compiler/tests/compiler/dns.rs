@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 use weft_compiler::Compiler;
-use weft_compiler::internal::{DnsRecord, Update, apply_update, dns_reply};
+use weft_compiler::internal::{Directive, Update, apply_update, compile_updates, dns_reply};
 use weft_compiler::interpret::frame::Frame;
 use weft_expr::Symbol;
 use weft_ovsdb::RowChange;
@@ -13,7 +13,7 @@ use weft_schema::{Table as _, nb};
 
 use crate::dhcp::messages;
 use crate::localports::{X, Y, check, lan, udp};
-use crate::network::{Network, dump, node_name};
+use crate::network::{Network, directives, dump, node_name};
 use crate::policies::follow;
 
 const A: u8 = 1;
@@ -31,7 +31,8 @@ fn listing() -> Network {
     network
 }
 
-/// Writes a row of `DNS`, and compiles. Row 2 has `ovn-owned`.
+/// Writes a row of `DNS`, and compiles. Row 2 has `ovn-owned`. Returns the number of changed
+/// directives.
 fn write(compiler: &mut Compiler, number: u128, records: &[(&str, &str)]) -> usize {
     let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
     let row = nb::Dns {
@@ -47,8 +48,12 @@ fn write(compiler: &mut Compiler, number: u128, records: &[(&str, &str)]) -> usi
     };
     let change = RowUpdate::from_row_change(&change).expect("it is served");
     apply_update(compiler, Update::Nb(change.expect("it is valid")));
-    let changed = compiler.compile().changed;
-    changed.values().map(|delta| delta.flows.len()).sum()
+    let (_, updates) = compile_updates(compiler);
+    assert!(
+        updates.values().all(|it| it.delta.is_empty()),
+        "a record is no flow"
+    );
+    updates.values().map(|it| it.directives.len()).sum()
 }
 
 fn labels(name: &str) -> Vec<u8> {
@@ -67,8 +72,10 @@ fn query(name: &str, kind: u8) -> Frame {
 
 /// Returns the data of each record in the reply of n1. `None` if the query continues.
 fn reply(compiler: &Compiler, query: &Frame) -> Option<Vec<Vec<u8>>> {
-    let flows = compiler.desired(&node_name(1)).expect("a node").flows();
-    let records = Vec::from_iter(flows.filter_map(|flow| Some(DnsRecord::of(flow)?.1)));
+    let records = Vec::from_iter(directives(compiler, 1).filter_map(|it| match it {
+        Directive::Dns(_, record) => Some(record),
+        _ => None,
+    }));
     let find = |name| records.iter().find(|it| it.name == name);
     let reply = dns_reply(&query.build(), find)?;
     let Frame { fields, payload } = Frame::parse(&reply).expect("a valid frame");
@@ -160,7 +167,7 @@ fn a_malformed_record_is_reported_and_harms_no_other() {
 }
 
 #[test]
-fn a_record_is_one_flow_on_each_node_of_its_switch_and_leaves_with_the_reference() {
+fn a_record_is_one_directive_on_each_node_of_its_switch_and_leaves_with_the_reference() {
     let (listing, mut plain) = (listing(), listing());
     (plain.switches.values_mut()).for_each(|it| it.dns_records.clear());
     let dumps = |compiler: &Compiler| [1, 4].map(|node| dump(compiler, &node_name(node)));
@@ -173,5 +180,6 @@ fn a_record_is_one_flow_on_each_node_of_its_switch_and_leaves_with_the_reference
     assert_eq!(dumps(&compiler)[1], before[1]);
     follow(&mut compiler, &listing, &plain);
     assert_eq!(dumps(&compiler), before);
+    assert_eq!(directives(&compiler, 1).count(), 0);
     check(&listing, ("x", 1), &query("a", A).fields, &["y on n2"]);
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use weft_compiler::internal::{Clause, DomainRules, trace_domain_names};
+use weft_compiler::internal::{Clause, Directive, trace_domain_names};
 use weft_compiler::{Compiler, Options};
 use weft_schema::internal::domain_name::{NAME, Pattern, SERVERS};
 
-use crate::network::{Network, dump, node_name};
+use crate::network::{Network, directives, dump, node_name};
 use crate::policies::follow;
 
 /// The port `web` on n1 and the port `db` on n2. Both may send nothing.
@@ -49,8 +49,10 @@ fn allow(network: &mut Network, name: &str, ports: &str) {
 }
 
 fn rules(compiler: &Compiler) -> Vec<(Pattern, Clause)> {
-    let state = compiler.desired(&node_name(1)).expect("a node");
-    let listings = state.flows().filter_map(|flow| DomainRules::of(flow));
+    let listings = directives(compiler, 1).filter_map(|it| match it {
+        Directive::Domains(it) => Some(it),
+        _ => None,
+    });
     listings.flat_map(|it| it.rules).collect()
 }
 
@@ -60,7 +62,7 @@ fn only_the_node_of_a_port_with_a_name_has_flows_for_it_and_they_leave_with_the_
     let mut compiler = plain.compile();
     let dumps = |compiler: &Compiler| [1, 2].map(|node| dump(compiler, &node_name(node)));
     let before = dumps(&compiler);
-    for text in ["note:", "pause", "tp_src=53", "meter:"] {
+    for text in ["pause", "tp_src=53", "meter:"] {
         assert!(!before[0].contains(text), "{text}");
     }
     let mut named = plain.clone();
@@ -69,10 +71,10 @@ fn only_the_node_of_a_port_with_a_name_has_flows_for_it_and_they_leave_with_the_
     assert_eq!(compiler.diagnostics().count(), 0);
     let after = dumps(&compiler);
     assert_eq!(after[1], before[1]);
-    // Ten for the port, and five for the name in both families and its label. The port is
+    // Nine for the port, and five for the name in both families and its label. The port is
     // stateful now, and has lost the six for invalid packets.
-    assert_eq!(after[0].lines().count() - before[0].lines().count(), 16 - 6);
-    for (text, count) in [("note:", 1), ("pause", 2), ("tp_src=53", 4)] {
+    assert_eq!(after[0].lines().count() - before[0].lines().count(), 15 - 6);
+    for (text, count) in [("pause", 2), ("tp_src=53", 4)] {
         assert_eq!(after[0].matches(text).count(), count, "{text}");
     }
     follow(&mut compiler, &named, &plain);

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_compiler::internal::{HeldAddress, Update, Uplinks, apply_update, take_holder_changes};
+use weft_compiler::internal::{Directive, Update, Uplinks, apply_update, take_holder_changes};
 use weft_compiler::{Compiler, NodeName};
 use weft_schema::internal::holder::ROUTED_ADDRESSES;
 use weft_schema::nb::{HaChassis, HaChassisGroup};
 use weft_schema::{RowId, keys};
 
-use crate::network::{Network, dump, node_name};
+use crate::network::{Network, directives, dump, node_name};
 
 const NODES: usize = 5;
 const CONNECTED: &str = "192.0.2.0/24 02:00:00:00:00:01 connected";
@@ -149,8 +149,10 @@ fn a_candidate_announces_when_the_watch_of_a_preferred_one_changes() {
     let watches = watches[&node_name(2)].as_ref().expect("watches");
     let port = |node| watches[&node_name(node)].port();
     for (node, expected) in [(3, vec![]), (1, vec![port(3)]), (2, vec![port(3), port(1)])] {
-        let state = compiler.desired(&node_name(node)).expect("a node");
-        let held = state.flows().filter_map(|flow| HeldAddress::of(flow));
+        let held = directives(&compiler, node).filter_map(|it| match it {
+            Directive::Hold(it) => Some(it),
+            _ => None,
+        });
         assert_eq!(Vec::from_iter(held.map(|it| it.preferred)), [expected]);
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use uuid::Uuid;
+use weft_compiler::internal::whole_update;
 use weft_compiler::{Binding, Compiler, Input, Ofport, Options};
 use weft_schema::health_check::set_offline;
 use weft_schema::nb::LoadBalancerHealthCheck;
@@ -563,6 +564,10 @@ fn check_equal(
                 .collect()
         };
         prop_assert_eq!(groups(left), groups(right));
+        prop_assert_eq!(
+            whole_update(left).directives,
+            whole_update(right).directives
+        );
         // The sum of all changes is the desired state.
         let sent: BTreeMap<_, _> = switches.flows.get(node).cloned().unwrap_or_default();
         let wanted: BTreeMap<_, _> = right_flows

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use openflow_rs::Action;
-use weft_compiler::internal::{compile_layered, layered};
+use weft_compiler::internal::{compile_updates, whole_update};
 use weft_compiler::{Compilation, Compiler, NodeState, Options};
 
 use crate::network::{Network, node_name};
@@ -49,11 +49,19 @@ fn follow(before: &Network, change: impl FnOnce(&mut Network)) -> (Compilation, 
     let (mut compiler, mut after) = (Compiler::new(Options::default()), before.clone());
     let all = before.changes_since(&Network::default());
     all.into_iter().for_each(|input| compiler.apply(input));
-    compile_layered(&mut compiler);
+    compile_updates(&mut compiler);
     change(&mut after);
     (after.changes_since(before).into_iter()).for_each(|input| compiler.apply(input));
-    let (compilation, layers) = compile_layered(&mut compiler);
-    (compilation, layers.len())
+    let (compilation, updates) = compile_updates(&mut compiler);
+    let layered = updates.values().filter(|it| it.layers.is_some()).count();
+    let changed = updates.into_iter().map(|it| (it.0, it.1.delta)).collect();
+    (
+        Compilation {
+            changed,
+            ..compilation
+        },
+        layered,
+    )
 }
 
 fn state(compiler: &Compiler, node: usize) -> &NodeState {
@@ -64,7 +72,7 @@ fn state(compiler: &Compiler, node: usize) -> &NodeState {
 fn a_node_has_the_same_own_flows_among_any_number_of_nodes_and_services() {
     let counts = [(3, 1), (40, 60)].map(|(nodes, services)| {
         let compiler = cluster(nodes, services).compile();
-        let (own, _) = layered(state(&compiler, 2));
+        let own = whole_update(state(&compiler, 2)).delta;
         (
             own.flows.len(),
             own.groups.len(),
@@ -91,7 +99,11 @@ fn a_node_has_the_same_layers_with_any_number_of_routers_on_one_switch() {
             let inner = network.switch(&format!("s{number}"));
             network.join(router, inner, &mac, ["10.8.0.1/24"]);
         }
-        layered(state(&network.compile(), 1)).1.flows.len()
+        whole_update(state(&network.compile(), 1))
+            .layers
+            .expect("all of them")
+            .flows
+            .len()
     });
     assert_eq!(counts[0], counts[1]);
 }
@@ -159,7 +171,7 @@ fn a_switch_on_too_many_nodes_is_reported_and_no_flow_names_a_missing_group() {
     let mut problems = |network: &Network| {
         let changes = network.changes_since(&std::mem::replace(&mut before, network.clone()));
         changes.into_iter().for_each(|input| compiler.apply(input));
-        compile_layered(&mut compiler);
+        compile_updates(&mut compiler);
         let state = state(&compiler, 1);
         for action in state.flows().flat_map(|flow| flow.flow().actions) {
             assert!(!matches!(action, Action::Group(id) if !state.groups().contains_key(&id)));

@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use uuid::Uuid;
+use weft_compiler::internal::{Directive, whole_update};
 use weft_compiler::pipeline::TUNNEL_OFPORT;
 use weft_compiler::{
     Binding, Compilation, Compiler, FlowChange, GroupChange, Input, Node, NodeName, Ofport, Options,
@@ -600,4 +601,11 @@ impl Switches {
             }
         }
     }
+}
+
+/// Returns the directives for the session of a node.
+pub(crate) fn directives(compiler: &Compiler, node: usize) -> impl Iterator<Item = Directive> {
+    let all = whole_update(compiler.desired(&node_name(node)).expect("a node")).directives;
+    all.into_iter()
+        .filter_map(|it| it.1.map(Arc::unwrap_or_clone))
 }

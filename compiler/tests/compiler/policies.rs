@@ -1,7 +1,10 @@
 //! Access control: what a change of its rows compiles, and which nodes it changes.
 
+use std::collections::BTreeMap;
+
+use openflow_rs::CtFlush;
 use uuid::Uuid;
-use weft_compiler::internal::take_inherited;
+use weft_compiler::internal::compile_updates;
 use weft_compiler::{Compilation, Compiler, NodeName};
 
 use crate::network::{Network, dump, node_name};
@@ -134,6 +137,23 @@ pub(crate) fn follow(compiler: &mut Compiler, before: &Network, after: &Network)
         .into_iter()
         .for_each(|change| compiler.apply(change));
     compiler.compile()
+}
+
+/// Like [`follow`]. Returns the connections to flush, for each node that has some.
+fn inherited(
+    compiler: &mut Compiler,
+    before: &Network,
+    after: &Network,
+) -> BTreeMap<NodeName, Vec<CtFlush>> {
+    after
+        .changes_since(before)
+        .into_iter()
+        .for_each(|it| compiler.apply(it));
+    let flushes = compile_updates(compiler)
+        .1
+        .into_iter()
+        .map(|it| (it.0, it.1.inherited));
+    flushes.filter(|it| !it.1.is_empty()).collect()
 }
 
 fn lines_about(compiler: &Compiler, node: &NodeName, text: &str) -> usize {
@@ -312,12 +332,10 @@ fn only_an_address_of_another_port_is_flushed_and_only_in_its_own_domain() {
     for (name, count) in [("api2-7", 0), ("heir", 2)] {
         let before = network.clone();
         network.remove_port(port);
-        follow(&mut compiler, &before, &network);
-        assert!(take_inherited(&mut compiler).is_empty());
+        assert!(inherited(&mut compiler, &before, &network).is_empty());
         let (before, shop) = (network.clone(), network.switch_named("shop"));
         port = network.port(shop, name, "0a:58:0a:00:00:1b 10.0.0.27", 3, 7);
-        follow(&mut compiler, &before, &network);
-        let mut flushes = take_inherited(&mut compiler);
+        let mut flushes = inherited(&mut compiler, &before, &network);
         let of_db = flushes.remove(&node_name(1)).unwrap_or_default();
         assert_eq!((of_db.len(), flushes.len()), (count, 0), "{name}");
         for flush in of_db {

@@ -5,12 +5,12 @@
 //! ```
 //!
 //! A *generation* is the number of a compilation. A node is *released* once a compilation includes
-//! its own ports. Before that, its deltas have no generation, so its session holds them back.
+//! its own ports. Before that, its updates have no generation, so its session holds them back.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weft_compiler::internal::Update;
-use weft_compiler::{NodeDelta, NodeName};
+use weft_compiler::NodeName;
+use weft_compiler::internal::{NodeUpdate, Update};
 
 use crate::northbound::{Progress, Stamp};
 
@@ -101,14 +101,14 @@ impl Cluster {
 
     pub(super) fn compiled(
         &mut self,
-        mut deltas: BTreeMap<NodeName, NodeDelta>,
+        mut updates: BTreeMap<NodeName, NodeUpdate>,
         now: Now,
         effects: &mut Vec<ClusterEffect>,
     ) {
         self.compilations.is_running = false;
         self.compilations.generation += 1;
         let mut stale_zones = self.zones.take_stale();
-        let affected = deltas
+        let affected = updates
             .keys()
             .chain(stale_zones.keys())
             .chain(&self.compilations.unserved);
@@ -117,10 +117,10 @@ impl Cluster {
             let Some(member) = member.filter(|member| member.spec.charge.is_ours()) else {
                 continue;
             };
-            let delta = deltas.remove(name);
+            let update = updates.remove(name);
             let stale_zones = stale_zones.remove(name).unwrap_or_default();
             let first = member.released && member.wanted == 0;
-            if delta.is_none() && stale_zones.is_empty() && !first {
+            if update.is_none() && stale_zones.is_empty() && !first {
                 continue;
             }
             if member.released {
@@ -131,7 +131,7 @@ impl Cluster {
             let generation = member.released.then_some(self.compilations.generation);
             effects.push(ClusterEffect::Deliver(
                 name.clone(),
-                delta.unwrap_or_default(),
+                update.unwrap_or_default(),
                 stale_zones,
                 generation,
             ));

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use uuid::Uuid;
-use weft_compiler::internal::{Update, Uplinks};
-use weft_compiler::{NodeDelta, NodeName, Ofport};
+use weft_compiler::internal::{NodeUpdate, Update, Uplinks};
+use weft_compiler::{NodeName, Ofport};
 use weft_ovsdb::Operation;
 use weft_schema::health_check::Endpoint;
 use weft_schema::internal::encryption::Step;
@@ -59,7 +59,7 @@ pub(crate) enum ClusterEvent {
     /// Health checks on a node found endpoints online (`true`) or offline.
     Judged(NodeName, Vec<(Endpoint, bool)>),
     /// The compilation of [`ClusterEffect::Compile`] ended, with these changes for each node.
-    Compiled(BTreeMap<NodeName, NodeDelta>),
+    Compiled(BTreeMap<NodeName, NodeUpdate>),
     /// The latest `nb_cfg` that the nodes of all other controllers have acknowledged.
     Others(i64),
     /// The northbound database is filled; see [`Cluster::hold`](super::Cluster::hold).
@@ -80,7 +80,7 @@ pub(crate) enum ClusterEffect {
     Compile(Vec<Update>),
     /// Send changes to a node, after flushing these conntrack zones. With a generation of `None`,
     /// hold the changes back until one follows.
-    Deliver(NodeName, NodeDelta, BTreeSet<Ofport>, Option<u64>),
+    Deliver(NodeName, NodeUpdate, BTreeSet<Ofport>, Option<u64>),
     /// Write these answers to a node's interfaces. `None`: stop writing to the interface, which
     /// keeps its last values.
     Answer(NodeName, Vec<(Uuid, Option<Answer>)>),

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use weft_compiler::internal::Update;
-use weft_compiler::{NodeDelta, Ofport};
+use weft_compiler::Ofport;
+use weft_compiler::internal::{NodeUpdate, Update};
 use weft_ovsdb::{Datum, Remote, Row, RowChange};
 use weft_schema::Table;
 use weft_schema::internal::encryption::Step;

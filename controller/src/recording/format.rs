@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
 
+use super::directives::Form;
+
 /// An event of a session, and its effects.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Line<E> {
@@ -108,6 +110,9 @@ pub(crate) struct Delivered {
     pub(super) flows: Vec<Hex>,
     pub(super) gone: Vec<Hex>,
     pub(super) groups: Vec<Group>,
+    /// By subject. `None`: the directives follow from the flows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) directives: Option<Vec<(String, Option<Form>)>>,
     /// The flag is false for a removal.
     pub(super) meters: Vec<(u32, bool)>,
     /// Number, rate and burst of each meter of QoS. The number alone defines any other meter.

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use openflow_rs::Message;
 use serde::Deserialize;
 use serde_json::Value;
-use weft_compiler::internal::{NodeLayers, Watch};
+use weft_compiler::internal::{DirectiveKey, NodeLayers, Watch};
 use weft_compiler::{CompiledFlow, CompiledGroup, CompiledMeter, Ofport};
 use weft_ovsdb::{Row, RowChange, TableSchema};
 use weft_schema::Table;
@@ -25,7 +25,7 @@ use super::entries::{Recorded as _, read_layers};
 use super::format::{self, Change, Delivered, Hex, Line, OpenflowEvent, OvsdbEvent, Side};
 use super::{chassis_effect, session_effect};
 use crate::chassis::{self, Answer, Chassis, Configuration};
-use crate::mailbox::Delivery;
+use crate::mailbox::{Delivery, Directives};
 use crate::nodes::ControllerTarget;
 use crate::session::{self, Session};
 
@@ -183,6 +183,19 @@ fn delivery(delivered: Delivered, layers: &mut Arc<NodeLayers>) -> Result<Delive
         reads_record: delivered.reads_record,
         ..Delivery::default()
     };
+    if let Some(directives) = delivered.directives {
+        let all = delivery.directives.insert(Directives::new());
+        for (subject, form) in directives {
+            let invalid = || format!("the directive {subject:?} is invalid");
+            let directive = form
+                .map(|it| it.directive().ok_or_else(invalid))
+                .transpose()?;
+            all.insert(
+                DirectiveKey::Subject(subject.into()),
+                directive.map(Arc::new),
+            );
+        }
+    }
     for flow in delivered.flows.iter().chain(&delivered.gone) {
         delivery.flows.extend([CompiledFlow::read(flow)?]);
     }

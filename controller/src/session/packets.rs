@@ -2,16 +2,16 @@
 //!
 //! ```text
 //!   packet-in ─▶ Kind of its userdata ─▶ allowance ─▶ Responder ─▶ packet-out, log line or result
-//!   changed flows, the time ────────────────────────▶ Sender ────▶ packet-outs
+//!   directives, the time ───────────────────────────▶ Sender ────▶ packet-outs
 //! ```
 //!
 //! The *userdata* of a packet-in are bytes from the flow that has sent it. An *allowance* limits
-//! the packets per second.
+//! the packets per second. A *directive* is data that the compiler has for this session.
 //!
 //! A [`Responder`] handles the packets of one [`Kind`]. A [`Sender`] sends packets on a schedule.
 //! Health checks, probes of the host, announcements, router advertisements, DNS and domain names
-//! are both. Each learns all that it needs from userdata or from flows. A new protocol is a row in
-//! `compiler/src/punts/packet/kind.rs`, a file beside the ones below, and an entry in
+//! are both. Each learns all that it needs from userdata or from directives. A new protocol is a
+//! row in `compiler/src/punts/packet/kind.rs`, a file beside the ones below, and an entry in
 //! [`Packets::responder`] or [`Packets::senders`].
 //!
 //! Invariants: packets go only to the session's own switch, so a node that forges packet-ins harms
@@ -38,11 +38,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use openflow_rs::{
-    Action, EncodedKey, Field, Match, Message, NO_BUFFER, PacketIn2, PacketOut, PortNo, PortStatus,
+    Action, Field, Match, Message, NO_BUFFER, PacketIn2, PacketOut, PortNo, PortStatus,
 };
-use weft_compiler::internal::{Kind, Limit};
+use weft_compiler::Ofport;
+use weft_compiler::internal::{Directive, DirectiveKey, Kind, Limit};
 use weft_compiler::pipeline::meter;
-use weft_compiler::{CompiledFlow, Ofport};
 use weft_untrusted::Allowance;
 
 use super::Effect;
@@ -55,12 +55,12 @@ trait Responder {
     fn respond(&mut self, packet: &PacketIn2, now: Instant, effects: &mut Vec<Effect>);
 }
 
-/// Sends packets on a schedule. The node's own flows define what it sends.
+/// Sends packets on a schedule. The node's directives define what it sends.
 pub(super) trait Sender {
-    /// Handles a changed flow. `None`: it was removed.
-    fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>);
+    /// Handles a changed directive. `None`: it was removed.
+    fn directive_changed(&mut self, key: &DirectiveKey, new: Option<&Directive>);
 
-    /// Schedules the packets of new flows. Called whenever the switch has all of its flows.
+    /// Schedules the packets of new directives. Called whenever the switch has all of its flows.
     fn start(&mut self, now: Instant);
 
     /// Pauses until the next start, because the switch has disconnected.
@@ -213,16 +213,6 @@ impl Packets {
         let most = self.log_rates.values().map(|rate| *rate as usize * 2);
         self.logs = Allowance::new(most.sum(), SECOND);
     }
-}
-
-/// Returns the userdata with which a flow sends packets through the meter of this kind.
-fn userdata_of(flow: &CompiledFlow, kind: Kind) -> Option<Vec<u8>> {
-    // Few flows have a meter, and only those are decoded.
-    let actions = (flow.meter() == kind.meter()).then(|| flow.flow().actions)?;
-    actions.into_iter().find_map(|action| match action {
-        Action::Controller(controller) => Some(controller.userdata),
-        _ => None,
-    })
 }
 
 /// Returns the message that makes a switch apply actions to a packet. `None` if the actions cannot

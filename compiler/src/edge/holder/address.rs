@@ -13,7 +13,7 @@
 //! MAC of that interface, so clients send their packets to the host, which routes them into
 //! `weft0`. Every candidate has the flows, and the group drops the frame on all but the holder.
 //!
-//! The flow in the table `announce` also tells the controller what to announce ([`HeldAddress`]).
+//! A [`HeldAddress`] lets the controller announce the address.
 
 use std::net::{IpAddr, Ipv6Addr};
 
@@ -24,7 +24,7 @@ use weft_expr::Mac;
 
 use super::claim;
 use super::flow::{Purpose, compile_group, forget_ingress_port};
-use super::model::Outlet;
+use super::model::{HeldAddress, Outlet};
 use super::row::outlet;
 use crate::cells::cell::{self, Reader};
 use crate::edge::announcement::{
@@ -33,57 +33,19 @@ use crate::edge::announcement::{
 };
 use crate::network::node::NodeName;
 use crate::network::unit::draft::{Draft, physical_flow};
-use crate::output::compilation::CompiledFlow;
+use crate::output::directive::Directive;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::{resubmit, set_by_stack};
 use crate::pipeline::{GroupId, priority, register, table};
 
-/// An address that a node holds if no preferred candidate is alive.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct HeldAddress {
-    /// The address.
-    pub address: IpAddr,
-    /// The node's watch ports for the candidates that are preferred to it. Empty on the first one.
-    pub preferred: Vec<u16>,
-    /// The MAC of the node's uplink, and the port of its host.
-    outlet: Option<(Mac, PortNo)>,
-}
-
 impl HeldAddress {
-    /// Returns the address that a flow announces. `None` for all other flows.
-    #[must_use]
-    pub fn of(flow: &CompiledFlow) -> Option<HeldAddress> {
-        let flow = flow.announces().then(|| flow.flow())?;
-        let Action::Note(note) = flow.actions.first()? else {
-            return None;
-        };
-        let address = announcement::address_in(&flow.matches)?;
-        // A switch pads a note with zeros.
-        let ports = note.as_chunks().0.iter().map(|it| u16::from_be_bytes(*it));
-        let preferred = ports.filter(|port| *port != 0).collect();
-        let written = |wanted| {
-            flow.actions.iter().find_map(|action| match action {
-                Action::SetField { field, value, .. } if *field == wanted => Some(*value),
-                _ => None,
-            })
-        };
-        let mac = written(Field::EthSrc).and_then(|it| it.try_into().ok());
-        let host = written(Field::Reg(register::OFPORT)).and_then(|it| it.try_into().ok());
-        let outlet = mac.map(Mac::from_bits).zip(host.map(PortNo::from_u16));
-        Some(HeldAddress {
-            address,
-            preferred,
-            outlet,
-        })
-    }
-
     /// Returns the actions and the frame that ask whether another machine has the address. `None`
     /// on all but the first candidate.
     #[must_use]
     pub fn search(&self) -> Option<(Vec<Action>, Vec<u8>)> {
-        let (mac, host) = self.outlet.filter(|_| self.preferred.is_empty())?;
+        let (mac, host) = self.preferred.is_empty().then_some(self.outlet)?;
         Some((
-            vec![Action::Output(host)],
+            vec![Action::Output(PortNo::from_u16(host))],
             claim::search(self.address, mac)?,
         ))
     }
@@ -121,9 +83,9 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, group: Uuid, u
     let mut preferred = Vec::new();
     for candidate in resolved.candidates.iter().take_while(|it| *it != user) {
         let watch = reader.read(cell::Watch(candidate.clone()));
-        preferred.extend(watch.map(|it| it.port().to_be_bytes()));
+        preferred.extend(watch.map(|it| it.port()));
     }
-    let (here, note) = (Scope::At(user.clone()), preferred.concat());
+    let here = Scope::At(user.clone());
     for address in &resolved.addresses {
         let mac = |node| Some(outlet(reader, node, *address)?.uplink.mac);
         let macs = Vec::from_iter(resolved.candidates.iter().filter_map(mac));
@@ -135,8 +97,13 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, group: Uuid, u
         let (request, answer) = answer(*address, outlet);
         let flow = physical_flow(table::CLASSIFY, priority::HELD_ADDRESS, request, answer);
         draft.physical(&here, flow);
-        let (frame, mut send) = send(*address, outlet, id);
-        send.insert(0, Action::Note(note.clone()));
+        let held = HeldAddress {
+            address: *address,
+            preferred: preferred.clone(),
+            outlet: (outlet.uplink.mac, outlet.host.get()),
+        };
+        draft.directive(&here, Directive::Hold(held));
+        let (frame, send) = send(*address, outlet, id);
         let flow = physical_flow(table::ANNOUNCE, priority::ENTRY, frame, send);
         draft.physical(&here, flow);
         if let IpAddr::V6(address) = *address {

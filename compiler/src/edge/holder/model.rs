@@ -15,6 +15,17 @@ use weft_schema::internal::{direct, settings::Blocked, vxlan};
 
 use crate::network::node::{NodeName, Ofport};
 
+/// An address that a node holds if no preferred candidate is alive.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct HeldAddress {
+    /// The address.
+    pub address: IpAddr,
+    /// The node's watch ports for the candidates that are preferred to it. Empty on the first one.
+    pub preferred: Vec<u16>,
+    /// The MAC of the node's uplink, and the OpenFlow port of its host.
+    pub outlet: (Mac, u16),
+}
+
 /// An `HA_Chassis_Group` with addresses, as its row has it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ParsedGroup {

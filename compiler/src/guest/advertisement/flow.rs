@@ -1,13 +1,12 @@
 //! The flow that copies a port's router solicitations to the controller, once for each router. Only
 //! the port's node has it. Each `controller` action has a router's whole advertisement as its
-//! userdata. So the controller also reads the port's periodic advertisements from this flow.
+//! userdata. A directive lets the controller send the periodic ones.
 //!
 //! The solicitation is still flooded, because a machine on the switch may be a router too. Traces
 //! cannot run the controller, so the flow's logical actions describe the replies instead.
 
 use std::net::Ipv6Addr;
 
-use openflow_rs::{Action as OfAction, Field};
 use uuid::Uuid;
 use weft_expr::{Action, Predicate, Symbol, inport};
 use weft_schema::{Table as _, nb};
@@ -15,14 +14,14 @@ use weft_schema::{Table as _, nb};
 use super::model::{Advertisement, TYPE};
 use crate::cells::cell::{self, Reader};
 use crate::network::model::address::link_local;
-use crate::network::unit::draft::{Draft, NewFlow, Target};
+use crate::network::unit::draft::{Draft, NewFlow, Target, datapath_key, port_key};
 use crate::network::unit::responder::to_asker;
-use crate::output::compilation::CompiledFlow;
+use crate::output::directive::Directive;
 use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Scope};
 use crate::output::lowering::resubmit;
+use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
-use crate::pipeline::{priority, register, table};
-use crate::punts::packet::kind::{PortMeters, REQUESTS};
+use crate::punts::packet::kind::REQUESTS;
 
 /// Adds the flow of a switch port.
 pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
@@ -32,7 +31,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
         return;
     };
     let routers = reader.read(cell::Advertisers(port.switch)).cloned();
-    let mut punts = Vec::new();
+    let (mut punts, mut periodic) = (Vec::new(), Vec::new());
     let mut described = vec![
         Action::next(),
         Symbol::EthDst.copy_from(Symbol::EthSrc),
@@ -44,12 +43,18 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
             continue;
         };
         punts.push(REQUESTS.action(place.ofport.get(), it.encode()));
+        periodic.extend(it.interval.map(|_| Advertisement::clone(it)));
         described.push(Symbol::EthSrc.set(it.mac));
         described.push(Symbol::Ip6Src.set(link_local(it.mac)));
         described.extend(to_asker());
     }
     if punts.is_empty() {
         return;
+    }
+    let keys = datapath_key(reader, port.switch).zip(port_key(reader, port.switch, uuid));
+    if let Some((switch, port)) = keys.filter(|_| !periodic.is_empty()) {
+        let here = Scope::At(place.node.clone());
+        draft.directive(&here, Directive::Advertise(switch, port, periodic));
     }
     punts.push(resubmit(Stage::LsInL2Lkup.table()));
     draft.own(nb::LogicalSwitchPort::NAME, uuid, &port.name);
@@ -69,24 +74,4 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
 #[must_use]
 pub fn advertises(flow: &LogicalFlow) -> bool {
     flow.stage == Stage::LsInArpRsp && flow.actions.contains(&Symbol::Icmp6Type.set(TYPE))
-}
-
-/// Returns the advertisements of a port's flow, and the actions that send one to that port. `None`
-/// for all other flows.
-#[must_use]
-pub fn advertisements_of(flow: &CompiledFlow) -> Option<(Vec<Advertisement>, Vec<OfAction>)> {
-    // Few flows have such a meter, and only those are decoded.
-    let flow = (PortMeters::with(flow.meter()?)? == REQUESTS).then(|| flow.flow())?;
-    let all = Vec::from_iter(flow.actions.iter().filter_map(|action| match action {
-        OfAction::Controller(it) => Advertisement::decode(&it.userdata),
-        _ => None,
-    }));
-    let value = |field| flow.matches.exact_value(field);
-    let port = value(Field::Reg(register::INPORT))?;
-    let actions = vec![
-        OfAction::set(Field::Metadata, value(Field::Metadata)?),
-        OfAction::set(Field::Reg(register::OUTPORT), port),
-        resubmit(table::OUTPUT),
-    ];
-    (!all.is_empty()).then_some((all, actions))
 }

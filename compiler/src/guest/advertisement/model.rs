@@ -31,7 +31,9 @@ impl Advertisement {
     /// With these bytes of options, a packet has the smallest MTU of IPv6.
     pub(super) const OPTIONS_MAX: usize = 1280 - 40 - 16;
 
-    pub(super) fn encode(&self) -> Vec<u8> {
+    /// Encodes the advertisement as userdata.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
         let (shortest, longest) = self.interval.unwrap_or_default();
         let interval = [shortest.to_be_bytes(), longest.to_be_bytes()].concat();
         let parts = [&self.mac.0[..], &interval, &self.header, &self.options];

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use openflow_rs::{Action, EncodedKey, Field, FlowCommand, FlowMod};
+use openflow_rs::{Action, Field, FlowCommand, FlowMod};
 
 use crate::pipeline::table;
 
@@ -43,11 +43,5 @@ impl Attendance {
         let mut command = FlowMod::new(FlowCommand::Delete);
         command.flow.table = table::ATTENDANCE.get();
         command
-    }
-
-    /// Returns whether the flow with this key needs it.
-    #[must_use]
-    pub fn is_needed_by(key: &EncodedKey) -> bool {
-        key.table() == table::DNS_QUERY.get()
     }
 }

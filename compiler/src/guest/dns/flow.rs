@@ -1,12 +1,11 @@
-//! The flows that list the records of a switch, and pause the queries of its ports.
+//! The directives with the records of a switch, and the flows that pause the queries of its ports.
 //!
 //! A query meets them in `ls_in_dns_lookup`, so it has passed port security and the port's
 //! `from-lport` ACLs. Its logical flow only passes it on, because a trace knows no name.
 //!
 //! A query first visits the table `attendance`, which sets a flag only while a controller is
 //! running (`attendance.rs`). With the flag, the table `dns_query` pauses the query, and the
-//! controller replies or resumes it. Without the flag, the query continues to its server. No packet
-//! meets the flows of records: the controller reads the records from them.
+//! controller replies or resumes it. Without the flag, the query continues to its server.
 
 use std::collections::BTreeSet;
 
@@ -18,6 +17,7 @@ use weft_schema::{Table as _, nb};
 use super::attendance::Attendance;
 use crate::cells::cell::{self, Reader};
 use crate::network::unit::draft::{Draft, datapath_key, from_port, physical_flow};
+use crate::output::directive::Directive;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::output::lowering::resubmit;
 use crate::pipeline::stage::Stage;
@@ -38,7 +38,7 @@ pub(crate) fn compile_switch(reader: &mut Reader<'_>, draft: &mut Draft, switch:
         let records = reader.read(cell::DnsRecords(*row));
         for record in records.iter().flat_map(|records| records.iter()) {
             if names.insert(record.name.clone()) {
-                draft.physical(&scope, record.flow(key));
+                draft.directive(&scope, Directive::Dns(key, record.clone()));
             }
         }
     }

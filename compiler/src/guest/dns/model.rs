@@ -1,17 +1,8 @@
-//! One entry of `DNS.records`, and the flow that lists it for the controller's connection to a
-//! node.
-//!
-//! The flow's only action is a `note`, which stores the line `NAME owned|shared VALUE…`. Its match
-//! has a hash of the name, so that each record is a separate flow.
+//! One entry of `DNS.records`.
 
 use std::net::IpAddr;
 
-use openflow_rs::{Action, EncodedKey, Field, Flow, Match};
-use uuid::Uuid;
-
 use crate::guest::dhcp::value::words;
-use crate::output::compilation::CompiledFlow;
-use crate::pipeline::{DatapathKey, priority, table};
 
 /// A name and what it resolves to.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -20,7 +11,7 @@ pub struct DnsRecord {
     pub name: String,
     pub(super) value: Value,
     /// True if no other server has an address for the name (`options:ovn-owned`).
-    pub(super) is_owned: bool,
+    pub is_owned: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -54,44 +45,13 @@ impl DnsRecord {
         })
     }
 
-    /// Returns the flow that lists the record for a switch. No packet meets it.
-    pub(super) fn flow(&self, switch: DatapathKey) -> Flow {
-        let value = match &self.value {
+    /// Returns the value in the form of `DNS.records`.
+    #[must_use]
+    pub fn value(&self) -> String {
+        match &self.value {
             Value::Addresses(all) => Vec::from_iter(all.iter().map(IpAddr::to_string)).join(" "),
             Value::Pointer(target) => target.clone(),
-        };
-        let kind = if self.is_owned { OWNED } else { "shared" };
-        let line = format!("{} {kind} {value}\n", self.name);
-        let hash = Uuid::new_v5(&Uuid::NAMESPACE_DNS, self.name.as_bytes()).as_u128();
-        let matches = Match::new().exact(Field::Metadata, switch.get());
-        let flow = Flow {
-            table: table::DNS_RECORDS.get(),
-            priority: priority::ENTRY,
-            cookie: 0,
-            matches: matches.exact(Field::XxReg(0), hash),
-            actions: vec![Action::Note(line.into_bytes())],
-        };
-        flow.canonical()
-    }
-
-    /// Returns whether the flow with this key lists a record.
-    #[must_use]
-    pub fn is_in(key: &EncodedKey) -> bool {
-        key.table() == table::DNS_RECORDS.get()
-    }
-
-    /// Returns the record that a flow lists, and the key of its switch. `None` for other flows.
-    #[must_use]
-    pub fn of(flow: &CompiledFlow) -> Option<(u128, DnsRecord)> {
-        let flow = DnsRecord::is_in(flow.key()).then(|| flow.flow())?;
-        let [Action::Note(note)] = flow.actions.as_slice() else {
-            return None;
-        };
-        // Padding follows the line.
-        let (name, rest) = str::from_utf8(note).ok()?.lines().next()?.split_once(' ')?;
-        let (kind, value) = rest.split_once(' ')?;
-        let record = DnsRecord::parse(name, value, kind == OWNED).ok()?;
-        Some((flow.matches.exact_value(Field::Metadata)?, record))
+        }
     }
 }
 
@@ -103,6 +63,5 @@ fn host_name(text: &str) -> Option<String> {
     (name.len() <= 253 && name.split('.').all(is_label)).then(|| name.to_ascii_lowercase())
 }
 
-const OWNED: &str = "owned";
 /// A reply of 512 bytes has room for fewer.
 const ADDRESSES_MAX: usize = 32;

@@ -2,8 +2,8 @@
 //! those of routers for which it is a *home*: a node that may use the router's port. If a port has
 //! several homes, the first live one uses it, and the others are *standbys*.
 //!
-//! Each address gets a flow in the table `announce`. When the controller installs such a flow, it
-//! sends the announcement, and the flow passes it to the localnet port.
+//! Each address gets a directive, by which the controller sends the announcement, and a flow in the
+//! table `announce`, which passes it to the localnet port.
 //!
 //! Must not: announce an address from more than one node. A standby drops its announcements.
 
@@ -18,12 +18,13 @@ use weft_schema::{keys, nb};
 use super::draft::{Draft, datapath_key, physical_flow, port_key};
 use crate::cells::cell::{self, Reader};
 use crate::edge::announcement::Announcement;
-use crate::edge::gateway_port::takeover;
+use crate::edge::gateway_port::takeover::Takeover;
 use crate::network::model::address::{self, Address};
 use crate::network::model::{Link, RouterPort};
 use crate::network::node::NodeName;
 use crate::network::topology::residence::homes_of_port;
 use crate::network::topology::{connected_to, switch_port};
+use crate::output::directive::Directive;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
 use crate::pipeline::{priority, register, table};
@@ -39,13 +40,12 @@ pub(crate) fn of_port(
     add(reader, draft, port, (node, None), addresses);
 }
 
-/// Like [`of_port`]. The flows begin with `note`, if there is one: an action without effect, from
-/// which the controller reads when to announce again (`edge/gateway_port/takeover.rs`).
+/// Like [`of_port`]. `takeover` has the watches after which a router is announced again.
 fn add(
     reader: &mut Reader<'_>,
     draft: &mut Draft,
     (switch, port): (Uuid, Uuid),
-    (node, note): (&NodeName, Option<OfAction>),
+    (node, takeover): (&NodeName, Option<Takeover>),
     addresses: impl IntoIterator<Item = (Mac, IpAddr)>,
 ) {
     let Some(localnet) = reader.first(cell::Uplink(switch, node.clone())) else {
@@ -71,12 +71,17 @@ fn add(
             address,
             is_router: is_router && address.is_ipv6(),
         };
-        let mut actions = Vec::from_iter(note.clone());
-        actions.extend([
+        let directive = Directive::Announce {
+            announcement,
+            takeover: takeover.clone(),
+            localnet: Some(localnet),
+        };
+        draft.directive(&Scope::At(node.clone()), directive);
+        let actions = vec![
             OfAction::set(Field::Reg(register::INPORT), port.get()),
             OfAction::set(Field::Reg(register::OUTPORT), localnet.get()),
             resubmit(table::OUTPUT),
-        ]);
+        ];
         let flow = physical_flow(
             table::ANNOUNCE,
             priority::ENTRY,
@@ -98,9 +103,12 @@ pub(crate) fn of_router(
         return;
     };
     let homes = homes_of_port(reader, router_port);
-    for node in &homes {
-        let note = takeover::note(reader, &homes, node);
-        add(reader, draft, (switch, port), (node, note), [address]);
+    for (position, node) in homes.iter().enumerate() {
+        let others = homes.iter().filter(|it| *it != node);
+        let watches = others.filter_map(|it| Some(reader.read(cell::Watch(it.clone()))?.port()));
+        let (is_first, watches) = (position == 0, watches.collect());
+        let takeover = (homes.len() > 1).then_some(Takeover { is_first, watches });
+        add(reader, draft, (switch, port), (node, takeover), [address]);
     }
 }
 

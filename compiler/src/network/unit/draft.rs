@@ -27,6 +27,7 @@ use crate::network::node::NodeName;
 use crate::network::topology::residence::{homes, residence, zone_of};
 use crate::output::compilation::unit::CompiledUnit;
 use crate::output::compilation::{CompiledFlow, CompiledGroup};
+use crate::output::directive::Directive;
 use crate::output::logical_flow::{Datapath, DatapathRef, LogicalFlow, Names, Owner, Scope};
 use crate::output::lowering;
 use crate::pipeline::stage::Stage;
@@ -45,6 +46,7 @@ pub(crate) struct Draft {
     described: Vec<LogicalFlow>,
     physical: Vec<(Scope, Flow)>,
     groups: Vec<(Scope, Group, Option<CtFlush>)>,
+    directives: Vec<(Scope, Arc<Directive>)>,
     /// Name of the owner's row, for diagnostics.
     name: String,
 }
@@ -179,6 +181,11 @@ impl Draft {
         self.physical.push((scope.clone(), flow));
     }
 
+    /// Adds a directive for the sessions of these nodes.
+    pub(crate) fn directive(&mut self, scope: &Scope, directive: Directive) {
+        self.directives.push((scope.clone(), Arc::new(directive)));
+    }
+
     /// Adds a group.
     pub(crate) fn group(&mut self, scope: &Scope, group: Group) {
         self.groups.push((scope.clone(), group, None));
@@ -238,11 +245,19 @@ impl Draft {
         for (scope, group, connections) in self.groups {
             finish.group(reader, scope, group, connections);
         }
+        let directives = self.directives.into_iter();
+        let directives = directives
+            .filter(|(scope, _)| !finish.skips(reader, scope))
+            .collect();
+        finish.unit.directives = directives;
         // Most units have few flows, and there are very many units.
         finish.unit.flows.shrink_to_fit();
         finish.unit.groups.shrink_to_fit();
         let unit = &finish.unit;
-        let is_empty = unit.flows.is_empty() && unit.groups.is_empty() && unit.logical.is_empty();
+        let is_empty = unit.flows.is_empty()
+            && unit.groups.is_empty()
+            && unit.logical.is_empty()
+            && unit.directives.is_empty();
         // Traces follow packets to remote nodes too, and find only units that exist.
         (!is_empty || finish.has_remote_flows).then(|| Arc::new(finish.unit))
     }

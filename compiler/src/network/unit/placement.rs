@@ -31,10 +31,15 @@ pub(crate) fn place(reader: &mut Reader<'_>, unit: Unit) -> Option<Arc<PlacedUni
     for (scope, group) in &compiled.groups {
         part_of(&mut scopes, scope).groups.push(Arc::clone(group));
     }
+    for (scope, directive) in &compiled.directives {
+        part_of(&mut scopes, scope)
+            .directives
+            .push(Arc::clone(directive));
+    }
     let (mut parts, mut shared) = (Vec::new(), Vec::new());
     for (scope, mut part) in scopes {
         shared.extend(take_shared(reader, scope, &mut part));
-        if part.flows.is_empty() && part.groups.is_empty() {
+        if part.flows.is_empty() && part.groups.is_empty() && part.directives.is_empty() {
             continue;
         }
         part.nodes = resolve(reader, scope).into_iter().collect();

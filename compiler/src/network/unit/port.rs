@@ -131,7 +131,7 @@ fn compile_at(
             true => unit.mac_on_target(*mac, ips),
         }
     }
-    host_probe::add_flows(unit.draft, unit.port, unit.place);
+    host_probe::flow::add_flows(unit.draft, unit.port, unit.place);
     if switch_port.is_host {
         acl::flow::mark_host(unit.reader, unit.draft, (port, unit.port), &place.node);
     }

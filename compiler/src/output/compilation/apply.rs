@@ -19,6 +19,7 @@ use super::node_state::Contributor;
 use super::unit::{Part, PlacedUnit, Unit};
 use super::{CompiledFlow, CompiledGroup, NodeState};
 use crate::network::node::NodeName;
+use crate::output::directive::Directive;
 
 /// The states of nodes, and which of them have changed since the last compilation.
 #[derive(Default, Debug)]
@@ -75,6 +76,7 @@ impl States {
 struct Share<'a> {
     flows: Vec<&'a Arc<CompiledFlow>>,
     groups: BTreeMap<u32, &'a Arc<CompiledGroup>>,
+    directives: Vec<&'a Arc<Directive>>,
 }
 
 /// Applies a change of a placed unit to the nodes.
@@ -105,6 +107,9 @@ pub(super) fn fill(unit: &Unit, placed: &PlacedUnit, states: &mut States) {
             let flows = part.flows.iter();
             flows.for_each(|flow| state.put(contributor, flow));
             part.groups.iter().for_each(|group| state.put_group(group));
+            for it in &part.directives {
+                state.directives.set(contributor, it.key(), Some(it));
+            }
         }
     }
 }
@@ -143,6 +148,13 @@ fn carry_over(contributor: &Contributor, old: &PlacedUnit, new: &PlacedUnit, sta
         for flow in after.iter().filter(is_to_put) {
             state.put(contributor, flow);
         }
+        if old.directives != new.directives {
+            let gone = old.directives.iter().map(|it| (it.key(), None));
+            let given = new.directives.iter().map(|it| (it.key(), Some(*it)));
+            for (key, directive) in gone.chain(given) {
+                state.directives.set(contributor, key, directive);
+            }
+        }
         let gone = old
             .groups
             .values()
@@ -180,6 +192,7 @@ fn by_node(
         for node in part.nodes.iter().filter(|node| is_wanted(node)) {
             let share = by_node.entry(node).or_default();
             share.flows.extend(&part.flows);
+            share.directives.extend(&part.directives);
             let groups = part.groups.iter().map(|group| (group.id, group));
             share.groups.extend(groups);
         }

@@ -8,17 +8,37 @@
 //! Must not: read the flows of a layer, except in [`NodeChange::expanded`].
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use openflow_rs::EncodedKey;
+use openflow_rs::{CtFlush, EncodedKey};
 use rustc_hash::FxHashMap;
 
 use super::layer::{self, Layer, NodeLayers};
 use super::layers::Encoded;
 use super::{CompiledFlow, CompiledGroup, FlowChange, GroupChange, MeterChange, NodeDelta};
+use crate::output::directive::{Directive, DirectiveKey};
 
 /// By key, the entry before and after a compilation.
 pub(super) type Versions<K, V> = FxHashMap<K, [Option<Arc<V>>; 2]>;
+
+/// Directives that are new, changed or removed (`None`).
+pub(super) type DirectiveChanges = Vec<(DirectiveKey, Option<Arc<Directive>>)>;
+
+/// Everything that one compilation has for the session of a node.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct NodeUpdate {
+    /// The node's own flows and groups in no particular order, and all its meters.
+    pub delta: NodeDelta,
+    /// All layers of the node, if one has changed.
+    pub layers: Option<Arc<NodeLayers>>,
+    /// Directives that are new, changed or removed (`None`).
+    pub directives: DirectiveChanges,
+    /// Tracked connections to flush, because one of their addresses now belongs to another port.
+    pub inherited: Vec<CtFlush>,
+    /// Such addresses, if the record of connections (`policy/record.rs`) might confuse both ports.
+    pub reused: Vec<IpAddr>,
+}
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -26,21 +46,22 @@ pub(crate) struct NodeChange {
     pub(super) flows: Versions<EncodedKey, CompiledFlow>,
     pub(super) groups: Versions<u32, CompiledGroup>,
     pub(super) meters: Vec<MeterChange>,
+    pub(super) directives: DirectiveChanges,
     /// Before and after the compilation.
     pub(super) layers: [Arc<NodeLayers>; 2],
 }
 
 impl NodeChange {
-    /// Returns the node's layers, if they have changed.
-    pub(crate) fn new_layers(&self) -> Option<&Arc<NodeLayers>> {
-        let [before, after] = &self.layers;
-        (!Arc::ptr_eq(before, after)).then_some(after)
-    }
-
-    /// Returns the changes of the node's own flows and groups in no particular order, and those of
-    /// all its meters.
-    pub(crate) fn own(self) -> NodeDelta {
-        delta(changed(self.flows), changed(self.groups), self.meters)
+    /// Returns the update for the node's session. `None` if nothing has changed.
+    pub(crate) fn update(self) -> Option<NodeUpdate> {
+        let [before, after] = self.layers;
+        let update = NodeUpdate {
+            delta: delta(changed(self.flows), changed(self.groups), self.meters),
+            layers: (!Arc::ptr_eq(&before, &after)).then_some(after),
+            directives: self.directives,
+            ..NodeUpdate::default()
+        };
+        (update != NodeUpdate::default()).then_some(update)
     }
 
     /// Returns the changes of all flows, groups and meters. Lists those of layers for this node.

@@ -14,6 +14,7 @@
 //!
 //! Invariant: the effective flows depend only on the set of contributions, and not on their order.
 
+mod directives;
 mod overlay;
 mod parts;
 mod slots;
@@ -24,7 +25,7 @@ use std::sync::{Arc, OnceLock};
 use openflow_rs::EncodedKey;
 use rustc_hash::FxHashMap;
 
-use super::change::{NodeChange, Versions};
+use super::change::{DirectiveChanges, NodeChange, NodeUpdate, Versions};
 use super::generation::Generation;
 use super::layer::{Layer, LayerId, NodeLayers};
 use super::layers::Layers;
@@ -33,7 +34,10 @@ use super::{
     CompiledFlow, CompiledGroup, CompiledMeter, FlowChange, GroupChange, MeterChange, NodeDelta,
 };
 use crate::network::node::NodeName;
+use crate::output::directive::Directive;
+use crate::pipeline::meter;
 
+use directives::Directives;
 pub(crate) use parts::MAX_PARTS;
 pub(super) use slots::Contributor;
 use slots::{Slot, Slots};
@@ -59,8 +63,10 @@ pub struct NodeState {
     groups: BTreeMap<u32, Arc<CompiledGroup>>,
     /// The same with those of layers. Built when it is first needed.
     all_groups: OnceLock<BTreeMap<u32, Arc<CompiledGroup>>>,
-    /// Meters in use, and the number of their users: own flows, and all layers as one.
+    /// Meters in use, and the number of their users: own flows, and all layers as one. A meter of
+    /// QoS has only its directive as a user.
     meters: BTreeMap<u32, (Arc<CompiledMeter>, usize)>,
+    pub(super) directives: Directives,
     /// Meters that the layers use, even if only in hidden flows.
     layer_meters: BTreeSet<u32>,
     /// Effective flows before this compilation, for the keys that it has touched.
@@ -120,18 +126,27 @@ impl NodeState {
         self.meters.values().map(|(meter, _)| meter)
     }
 
-    /// Returns the node's layers.
-    pub(crate) fn layers(&self) -> &Arc<NodeLayers> {
-        &self.layers
+    /// Returns everything that the node should have, as the update of an empty switch.
+    pub(crate) fn whole(&self) -> NodeUpdate {
+        let directives = self
+            .directives
+            .iter()
+            .filter(|it| !matches!(**it.1, Directive::Meter(_)));
+        let directives = directives.map(|(key, it)| (key.clone(), Some(Arc::clone(it))));
+        NodeUpdate {
+            delta: NodeDelta {
+                flows: self.own_flows().cloned().map(FlowChange::Put).collect(),
+                groups: (self.groups.values().cloned().map(GroupChange::Put)).collect(),
+                meters: self.meters().cloned().map(MeterChange::Put).collect(),
+            },
+            layers: Some(Arc::clone(&self.layers)),
+            directives: directives.collect(),
+            ..NodeUpdate::default()
+        }
     }
 
-    /// Returns the node's own flows and groups and all its meters, as changes of an empty switch.
-    pub(crate) fn own(&self) -> NodeDelta {
-        NodeDelta {
-            flows: self.own_flows().cloned().map(FlowChange::Put).collect(),
-            groups: (self.groups.values().cloned().map(GroupChange::Put)).collect(),
-            meters: self.meters().cloned().map(MeterChange::Put).collect(),
-        }
+    pub(super) fn layers(&self) -> &NodeLayers {
+        &self.layers
     }
 
     fn own_flows(&self) -> impl Iterator<Item = &Arc<CompiledFlow>> {
@@ -179,7 +194,8 @@ impl NodeState {
         self.follow(node, layers);
         self.all_groups.take();
         let touched = std::mem::take(&mut self.touched_flows);
-        let meters = self.count_meters(&touched, layers);
+        let mut meters = self.count_meters(&touched, layers);
+        let directives = self.take_directives(&mut meters);
         let mut flows = Versions::default();
         flows.reserve(touched.len());
         for (key, old) in touched {
@@ -191,6 +207,7 @@ impl NodeState {
             flows,
             groups: groups.collect(),
             meters,
+            directives,
             layers: [before, Arc::clone(&self.layers)],
         }
     }
@@ -215,44 +232,57 @@ impl NodeState {
         }
     }
 
-    /// Updates the meters after changes to these flows, and returns the meters that are new,
-    /// changed or no longer used.
+    /// Updates the meters after changes to these flows, and returns the meters that are new or no
+    /// longer used. Leaves out those of QoS.
     fn count_meters(&mut self, touched: &TouchedFlows, layers: &Layers) -> Vec<MeterChange> {
         let mut shifts: BTreeMap<u32, isize> = BTreeMap::new();
         let of_layers = self.layer_ids.iter().flat_map(|id| layers.meters(*id));
         let before = std::mem::replace(&mut self.layer_meters, of_layers.collect());
         shifts.extend(before.difference(&self.layer_meters).map(|it| (*it, -1)));
         shifts.extend(self.layer_meters.difference(&before).map(|it| (*it, 1)));
-        let mut defined = BTreeMap::new();
         for (key, old) in touched {
-            for meter in old.iter().filter_map(|flow| flow.meter()) {
-                *shifts.entry(meter).or_default() -= 1;
-            }
-            for flow in self.flows.effective(key) {
-                let Some(meter) = flow.meter() else { continue };
-                *shifts.entry(meter).or_default() += 1;
-                defined.extend(flow.qos_meter().map(|it| (meter, it)));
+            for (flows, shift) in [(&old[..], -1), (self.flows.effective(key), 1)] {
+                for meter in flows.iter().filter_map(|flow| flow.meter()) {
+                    *shifts.entry(meter).or_default() += shift;
+                }
             }
         }
         let mut changes = Vec::new();
-        for (id, shift) in shifts {
+        for (&id, &shift) in shifts.range(..=meter::BANDWIDTHS) {
             let (known, users) = self.meters.remove(&id).unzip();
             let users = users.unwrap_or(0).saturating_add_signed(shift);
             if users == 0 {
                 changes.extend(known.map(|_| MeterChange::Remove(id)));
                 continue;
             }
-            let new = match (defined.remove(&id), &known) {
-                (Some(meter), Some(known)) if known.meter == meter => None,
-                (Some(meter), _) => CompiledMeter::new(meter).map(Arc::new),
-                (None, Some(_)) => None,
-                (None, None) => CompiledMeter::numbered(id).map(Arc::new),
-            };
-            changes.extend(new.clone().map(MeterChange::Put));
-            self.meters
-                .extend(new.or(known).map(|it| (id, (it, users))));
+            let meter = known.or_else(|| {
+                let new = Arc::new(CompiledMeter::numbered(id)?);
+                changes.push(MeterChange::Put(Arc::clone(&new)));
+                Some(new)
+            });
+            self.meters.extend(meter.map(|it| (id, (it, users))));
         }
         changes
+    }
+
+    /// Returns the changed directives for the session. Appends those for meters to `meters`.
+    fn take_directives(&mut self, meters: &mut Vec<MeterChange>) -> DirectiveChanges {
+        let (mut others, mut limits) = (Vec::new(), BTreeMap::new());
+        for (key, [old, new]) in self.directives.take_changes() {
+            match (old.as_deref(), new.as_deref()) {
+                (_, Some(Directive::Meter(it))) => {
+                    limits.insert(it.id, CompiledMeter::new(it.clone()).map(Arc::new));
+                }
+                (Some(Directive::Meter(it)), _) => drop(limits.insert(it.id, None)),
+                _ => others.push((key, new)),
+            }
+        }
+        for (id, meter) in limits {
+            self.meters.remove(&id);
+            self.meters.extend(meter.clone().map(|it| (id, (it, 1))));
+            meters.push(meter.map_or(MeterChange::Remove(id), MeterChange::Put));
+        }
+        others
     }
 
     fn touch(&mut self, key: &EncodedKey) {

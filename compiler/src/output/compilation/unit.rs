@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 use super::{CompiledFlow, CompiledGroup};
 use crate::network::node::NodeName;
+use crate::output::directive::Directive;
 use crate::output::logical_flow::{LogicalFlow, NodeSet, Scope};
 use crate::output::lowering::Conjunction;
 use crate::policy::acl::model::AddressSet;
@@ -122,6 +123,7 @@ pub(crate) struct CompiledUnit {
     /// Flows that belong to a conjunctive match: the index in `flows`, and the match.
     pub(crate) conjunctions: Vec<(usize, Conjunction)>,
     pub(crate) groups: Vec<(Scope, Arc<CompiledGroup>)>,
+    pub(crate) directives: Box<[(Scope, Arc<Directive>)]>,
 }
 
 impl PartialEq for CompiledUnit {
@@ -131,6 +133,7 @@ impl PartialEq for CompiledUnit {
         self.logical == other.logical
             && self.trace_keys == other.trace_keys
             && self.conjunctions == other.conjunctions
+            && self.directives == other.directives
             && self.flows.len() == other.flows.len()
             && self.groups.len() == other.groups.len()
             && self
@@ -191,19 +194,22 @@ impl PartialEq for SharedPart {
     }
 }
 
-/// A set of nodes, and the flows and groups that go to each of them.
+/// A set of nodes, and the flows, groups and directives that go to each of them.
 #[derive(Default, Debug)]
 pub(crate) struct Part {
     /// Sorted.
     pub(crate) nodes: Box<[NodeName]>,
     pub(crate) flows: Vec<Arc<CompiledFlow>>,
     pub(crate) groups: Vec<Arc<CompiledGroup>>,
+    pub(crate) directives: Vec<Arc<Directive>>,
 }
 
 impl Part {
-    /// Returns whether both parts have the same flows and groups, by address in memory.
+    /// Returns whether both parts have the same entries. Compares flows and groups by address.
     pub(crate) fn has_entries_of(&self, other: &Part) -> bool {
-        same(&self.flows, &other.flows) && same(&self.groups, &other.groups)
+        same(&self.flows, &other.flows)
+            && same(&self.groups, &other.groups)
+            && self.directives == other.directives
     }
 
     /// Releases spare capacity, because there are very many parts.

@@ -1,16 +1,13 @@
-//! The domain names of a port, and the flows that list them.
+//! The domain names of a port, for its node's session.
 //!
-//! A node's *session* in the controller allows the addresses that a port resolves these names to
-//! (`policy/domain_name.rs`). It knows only the flows of its node. So the compiler writes the names
-//! into `note` actions in a table that no packet enters. Each line is
-//! `PATTERN PRIORITY ID CLAUSES`: a name, and the conjunctive match (ovs-fields(7)) of an ACL that
-//! allows it.
+//! The *session* in the controller allows the addresses that a port resolves these names to
+//! (`policy/domain_name.rs`). A *rule* is a name, and the conjunctive match (ovs-fields(7)) of an
+//! ACL that allows it.
 
-use openflow_rs::{Action, EncodedKey, Field, Flow, Match};
+use openflow_rs::{Field, Match};
 use weft_schema::internal::domain_name::Pattern;
 
-use crate::output::compilation::CompiledFlow;
-use crate::pipeline::{DatapathKey, PortKey, priority, register, table};
+use crate::pipeline::{DatapathKey, PortKey, register};
 
 /// A port with domain names, by the keys that flows match.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -25,6 +22,12 @@ impl SendingPort {
     pub fn new(datapath: DatapathKey, port: PortKey) -> SendingPort {
         let (datapath, port) = (datapath.get(), port.get());
         SendingPort { datapath, port }
+    }
+
+    /// Returns the keys of the switch and of the port.
+    #[must_use]
+    pub fn numbers(self) -> (u32, u16) {
+        (self.datapath, self.port)
     }
 
     /// Returns the port whose key is in a register of a match, or of a packet's metadata.
@@ -72,58 +75,3 @@ pub struct DomainRules {
     /// Each name, once for each term of its ACLs.
     pub rules: Vec<(Pattern, Clause)>,
 }
-
-impl DomainRules {
-    /// Returns the flows that list the rules. A flow has a maximum size, so there may be several.
-    #[must_use]
-    pub fn flows(&self) -> Vec<Flow> {
-        let line = |(pattern, Clause { priority, id, n }): &(Pattern, Clause)| {
-            format!("{pattern} {priority} {id} {n}\n").into_bytes()
-        };
-        let flow = |(rules, number): (&[(Pattern, Clause)], u32)| Flow {
-            table: table::DOMAIN_NAMES.get(),
-            priority: priority::ENTRY,
-            cookie: 0,
-            matches: self.port.sent().exact(Field::Reg(0), number),
-            actions: vec![Action::Note(rules.iter().flat_map(line).collect())],
-        };
-        self.rules.chunks(LINES_MAX).zip(0..).map(flow).collect()
-    }
-
-    /// Returns whether the flow with this key lists rules.
-    #[must_use]
-    pub fn are_in(key: &EncodedKey) -> bool {
-        key.table() == table::DOMAIN_NAMES.get()
-    }
-
-    /// Returns the rules that one flow lists. `None` if it is another flow.
-    #[must_use]
-    pub fn of(flow: &CompiledFlow) -> Option<DomainRules> {
-        let flow = DomainRules::are_in(flow.key()).then(|| flow.flow())?;
-        let [Action::Note(note)] = flow.actions.as_slice() else {
-            return None;
-        };
-        let rule = |line: &str| {
-            let mut words = line.split(' ');
-            let pattern = Pattern::parse(words.next()?)?;
-            let clause = Clause {
-                priority: words.next()?.parse().ok()?,
-                id: words.next()?.parse().ok()?,
-                n: words.next()?.parse().ok()?,
-            };
-            Some((pattern, clause))
-        };
-        Some(DomainRules {
-            port: SendingPort::of(&flow.matches, register::INPORT)?,
-            // The padding of the note is no rule.
-            rules: str::from_utf8(note)
-                .ok()?
-                .lines()
-                .filter_map(rule)
-                .collect(),
-        })
-    }
-}
-
-/// Most rules in one flow. A line has less than 300 bytes.
-const LINES_MAX: usize = 100;

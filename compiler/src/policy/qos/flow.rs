@@ -21,8 +21,9 @@ use crate::cells::cell::{self, Reader};
 use crate::edge::gateway_port::flow::is_held;
 use crate::network::topology::residence::{homes_of_port, split};
 use crate::network::unit::draft::{Draft, NewFlow, Target};
+use crate::output::directive::Directive;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
-use crate::pipeline::meter::Bandwidth;
+use crate::pipeline::meter::{BANDWIDTHS, Bandwidth};
 use crate::pipeline::priority;
 use crate::pipeline::stage::Stage;
 use crate::policy::rule_match::{at_port, by_residence, named_ports, nodes_of_router, on};
@@ -33,8 +34,6 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
         return;
     };
     draft.own(nb::Qos::NAME, uuid, "");
-    let meter = rule.limit.map(|limit| metering(reader, uuid, limit));
-    let meter = meter.unwrap_or_default();
     for switch in reader.members(cell::SwitchesOfQos(uuid)) {
         for (datapath, stage, scope, matches) in places(reader, &rule, switch) {
             let mut actions = Vec::from_iter(rule.dscp.map(|dscp| Symbol::IpDscp.set(dscp)));
@@ -49,16 +48,26 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
                     actions: actions.clone(),
                     scope: &scope,
                 };
-                draft.add_to(flow, Target::After(meter.clone()));
+                add_metered(reader, draft, flow, (uuid, rule.limit));
             }
         }
     }
 }
 
-/// Returns the actions that send a packet through the meter of a row.
-pub(super) fn metering(reader: &mut Reader<'_>, row: Uuid, limit: Bandwidth) -> Vec<OfAction> {
-    let number = reader.read(cell::RuleNumber(row));
-    number.map(|it| limit.actions(*it)).unwrap_or_default()
+/// Adds a flow. If its row has a limit, also adds the row's meter, which packets pass first.
+pub(super) fn add_metered(
+    reader: &mut Reader<'_>,
+    draft: &mut Draft,
+    flow: NewFlow<'_>,
+    (row, limit): (Uuid, Option<Bandwidth>),
+) {
+    let number = limit.and_then(|_| reader.read(cell::RuleNumber(row)));
+    let Some((limit, number)) = limit.zip(number) else {
+        return draft.add(flow);
+    };
+    let id = BANDWIDTHS.saturating_add(*number);
+    draft.directive(flow.scope, Directive::Meter(limit.meter(id)));
+    draft.add_to(flow, Target::After(vec![OfAction::Meter(id)]));
 }
 
 /// Returns the nodes on which packets enter or leave a switch by a port. `None` if the port is not

@@ -10,11 +10,11 @@ use uuid::Uuid;
 use weft_expr::{PortSymbol, Symbol};
 use weft_schema::{Table as _, nb};
 
-use super::flow::{metering, nodes_of_port};
+use super::flow::{add_metered, nodes_of_port};
 use crate::cells::cell::{self, Reader};
 use crate::diagnostic::Diagnostic;
 use crate::network::model::QOS_MAX_RATE;
-use crate::network::unit::draft::{Draft, NewFlow, Target};
+use crate::network::unit::draft::{Draft, NewFlow};
 use crate::output::logical_flow::{Datapath, DatapathRef};
 use crate::pipeline::meter::Bandwidth;
 use crate::pipeline::priority;
@@ -59,7 +59,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
         actions: vec![is_metered.set(1), stage.enter()],
         scope: &scope,
     };
-    draft.add_to(flow, Target::After(metering(reader, uuid, limit)));
+    add_metered(reader, draft, flow, (uuid, Some(limit)));
 }
 
 /// Describes the limit of a port for traces. `None` if it has none.

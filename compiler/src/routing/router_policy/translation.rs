@@ -25,7 +25,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use openflow_rs::{Action as OfAction, EncodedKey, Field, Match, PortNo};
+use openflow_rs::{Action as OfAction, Field, Match, PortNo};
 use uuid::Uuid;
 use weft_expr::{Action, Mac, NatSide, outport};
 
@@ -35,6 +35,7 @@ use crate::network::node::NodeName;
 use crate::network::unit::draft::{Draft, datapath_key, physical_flow, tunnel_address};
 use crate::network::unit::fragments;
 use crate::network::unit::location::sent_from;
+use crate::output::directive::Directive;
 use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::output::lowering::{self, resubmit};
 use crate::pipeline::register::OFPORT;
@@ -92,18 +93,14 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, router: Uuid, 
         };
         send_out(&mut add, (address, group), (&host, &count), (own, &tunnel));
         restore_replies(&mut add, address, router);
+        let zone = zone::of_egress(tag(address));
+        draft.directive(&here, Directive::Translate(zone, address));
         // `send_out` bypasses the egress pipeline of the host's port. This *stand-in*, a logical
         // flow for listings and traces only, makes a trace bypass it too.
         let leaving = outport(Arc::clone(&host.name)) & sent_from(address.into());
         let place = (host.datapath(), Stage::LsOutUnsnat, priority::FROM_EGRESS);
         draft.stand_in(&here, place, leaving, vec![Action::Output]);
     }
-}
-
-/// Returns whether the flow with this key is in the table that translates to egress addresses.
-#[must_use]
-pub fn may_translate_egress(key: &EncodedKey) -> bool {
-    key.table() == table::HOLDER.get()
 }
 
 /// Returns the tag of an egress address: a local unicast MAC with 40 bits of a hash.

@@ -22,6 +22,7 @@ use crate::network::model::{Place, SwitchPort};
 use crate::network::unit::draft::{
     Draft, NewFlow, VLAN_MASK, VLAN_PRESENT, datapath_key, physical_flow, port_key,
 };
+use crate::output::directive::Directive;
 use crate::output::logical_flow::{Datapath, DatapathRef, Scope};
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{priority, register, table};
@@ -50,6 +51,7 @@ pub(crate) fn add_flows(
         let check = health_check(reader, checked, *pace, (port, &switch_port, &place));
         if let Some(check) = check {
             punt_answers(draft, &check, &switch_port, &place);
+            draft.directive(&Scope::At(place.node.clone()), Directive::Check(check));
         }
         if resolved.insert((port, checked.source)) {
             resolve_source(reader, draft, checked.source, &switch_port, &place);

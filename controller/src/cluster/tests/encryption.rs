@@ -100,7 +100,7 @@ impl World {
         while bench.cluster.compilations.is_running {
             self.compiled[own] = bench.step;
             bench.handle(ClusterEvent::Compiled(
-                [(node.clone(), NodeDelta::default())].into(),
+                [(node.clone(), NodeUpdate::default())].into(),
             ));
         }
         if std::mem::replace(&mut self.flows[own], self.compiled[own]) != self.compiled[own] {

@@ -10,9 +10,9 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use openflow_rs::{EncodedKey, PacketIn2};
-use weft_compiler::CompiledFlow;
-use weft_compiler::internal::{Advertisement, advertisements_of};
+use openflow_rs::{Action, Field, PacketIn2};
+use weft_compiler::internal::{Advertisement, Directive, DirectiveKey};
+use weft_compiler::pipeline::{register, table};
 
 use super::replies::to_asker;
 use super::{Effect, Responder, Sender, packet_out};
@@ -27,8 +27,8 @@ pub(super) struct Advertisements {
     schedule: BTreeSet<(Instant, Key)>,
 }
 
-/// The flow of a port, and the position of a router in it.
-type Key = (EncodedKey, usize);
+/// The directive of a port, and the position of a router in it.
+type Key = (DirectiveKey, usize);
 
 /// The advertisements of one router to one port.
 #[derive(Debug)]
@@ -49,7 +49,7 @@ impl Responder for Advertisements {
 }
 
 impl Sender for Advertisements {
-    fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
+    fn directive_changed(&mut self, key: &DirectiveKey, new: Option<&Directive>) {
         if !self.series.is_empty() {
             let of_flow = (key.clone(), 0)..=(key.clone(), usize::MAX);
             for (key, series) in self.series.extract_if(of_flow, |_, _| true) {
@@ -59,9 +59,16 @@ impl Sender for Advertisements {
                 };
             }
         }
-        let Some((all, actions)) = flow.and_then(advertisements_of) else {
+        let Some(Directive::Advertise(switch, port, all)) = new else {
             return;
         };
+        let actions = vec![
+            Action::set(Field::Metadata, switch.get()),
+            Action::set(Field::Reg(register::OUTPORT), port.get()),
+            Action::Resubmit {
+                table: table::OUTPUT.get(),
+            },
+        ];
         for (index, it) in all.iter().enumerate() {
             if let Some(interval) = it.interval
                 && let Some(frame) = it.periodic()

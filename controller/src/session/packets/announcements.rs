@@ -31,10 +31,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use openflow_rs::{Action, EncodedKey, PacketIn2, PortReason, PortStatus};
-use weft_compiler::CompiledFlow;
+use openflow_rs::{Action, PacketIn2, PortReason, PortStatus};
 use weft_compiler::announcement::Announcement;
-use weft_compiler::internal::{HeldAddress, Takeover, read_claim};
+use weft_compiler::internal::{Directive, DirectiveKey, HeldAddress, Takeover, read_claim};
 
 use self::rival::Rival;
 use super::{Effect, LIVE, Responder, Sender, packet_out};
@@ -42,7 +41,7 @@ use super::{Effect, LIVE, Responder, Sender, packet_out};
 /// The announcements that are not finished.
 #[derive(Debug, Default)]
 pub(super) struct Announcements {
-    pending: BTreeMap<EncodedKey, Pending>,
+    pending: BTreeMap<DirectiveKey, Pending>,
     /// For the watch ports of other candidates: whether each was last reported as live.
     is_live: BTreeMap<u16, bool>,
 }
@@ -119,25 +118,29 @@ impl Responder for Announcements {
 }
 
 impl Sender for Announcements {
-    fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
+    fn directive_changed(&mut self, key: &DirectiveKey, new: Option<&Directive>) {
         self.pending.remove(key);
-        let of_port = flow
-            .and_then(Announcement::of)
-            .map(|it| match flow.and_then(Takeover::of) {
-                Some(takeover) => Address::OfRouter(it, takeover),
-                None => Address::OfPort(it),
-            });
-        if let Some(address) = of_port.or_else(|| HeldAddress::of(flow?).map(Address::Held)) {
-            let pending = Pending {
-                address,
-                due: None,
-                sent: 0,
-                is_after_change: false,
-                search: None,
-                rival: None,
-            };
-            self.pending.insert(key.clone(), pending);
-        }
+        let address = match new {
+            Some(Directive::Announce {
+                announcement,
+                takeover,
+                ..
+            }) => match takeover {
+                Some(takeover) => Address::OfRouter(*announcement, takeover.clone()),
+                None => Address::OfPort(*announcement),
+            },
+            Some(Directive::Hold(held)) => Address::Held(held.clone()),
+            _ => return,
+        };
+        let pending = Pending {
+            address,
+            due: None,
+            sent: 0,
+            is_after_change: false,
+            search: None,
+            rival: None,
+        };
+        self.pending.insert(key.clone(), pending);
     }
 
     fn start(&mut self, now: Instant) {

@@ -1,16 +1,17 @@
-//! Replies to the DNS queries that the switch has paused, or resumes them. The node's flows list
-//! the records.
+//! Replies to the DNS queries that the switch has paused, or resumes them. The node's directives
+//! list the records.
 //!
 //! The switch pauses queries only while it has the [`Attendance`] flow, which expires unless the
 //! session renews it. So without a controller, queries go straight to their server.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use bytes::Bytes;
-use openflow_rs::{EncodedKey, Field, Message, PacketIn2};
-use weft_compiler::CompiledFlow;
-use weft_compiler::internal::{Attendance, DnsRecord, dns_reply, to_dns_client};
+use openflow_rs::{Field, Message, PacketIn2};
+use weft_compiler::internal::{
+    Attendance, Directive, DirectiveKey, DnsRecord, dns_reply, to_dns_client,
+};
 use weft_untrusted::Allowance;
 
 use super::{Effect, Responder, SECOND, Sender, packet_out};
@@ -18,10 +19,8 @@ use super::{Effect, Responder, SECOND, Sender, packet_out};
 #[derive(Debug)]
 pub(in crate::session) struct Dns {
     records: BTreeMap<Name, DnsRecord>,
-    /// The names of the flows with a record.
-    names: BTreeMap<EncodedKey, Name>,
-    /// The flows that need the attendance. It is renewed only while there is one.
-    deciding: BTreeSet<EncodedKey>,
+    /// The name in each directive. The attendance is renewed only while there is one.
+    names: BTreeMap<DirectiveKey, Name>,
     /// Time of the next renewal. `None` while there are none.
     due: Option<Instant>,
     /// True once the session is about to end.
@@ -37,7 +36,6 @@ impl Dns {
         Dns {
             records: BTreeMap::new(),
             names: BTreeMap::new(),
-            deciding: BTreeSet::new(),
             due: None,
             has_left: false,
             queries: Allowance::new(QUERIES_MAX, SECOND),
@@ -70,27 +68,20 @@ impl Responder for Dns {
 }
 
 impl Sender for Dns {
-    fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
-        if Attendance::is_needed_by(key) {
-            match flow {
-                Some(_) => self.deciding.insert(key.clone()),
-                None => self.deciding.remove(key),
-            };
-            self.due = self.due.filter(|_| !self.deciding.is_empty());
-        } else if DnsRecord::is_in(key) {
-            if let Some(name) = self.names.remove(key) {
-                self.records.remove(&name);
-            }
-            if let Some((switch, record)) = flow.and_then(DnsRecord::of) {
-                let name = (switch, record.name.clone());
-                self.names.insert(key.clone(), name.clone());
-                self.records.insert(name, record);
-            }
+    fn directive_changed(&mut self, key: &DirectiveKey, new: Option<&Directive>) {
+        if let Some(name) = self.names.remove(key) {
+            self.records.remove(&name);
         }
+        if let Some(Directive::Dns(switch, record)) = new {
+            let name = (switch.get().into(), record.name.clone());
+            self.names.insert(key.clone(), name.clone());
+            self.records.insert(name, record.clone());
+        }
+        self.due = self.due.filter(|_| !self.names.is_empty());
     }
 
     fn start(&mut self, now: Instant) {
-        let attends = !self.deciding.is_empty() && !self.has_left;
+        let attends = !self.names.is_empty() && !self.has_left;
         self.due = self.due.or(attends.then_some(now));
     }
 

@@ -22,10 +22,10 @@ mod addresses;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use openflow_rs::{EncodedKey, PacketIn2};
-use weft_compiler::CompiledFlow;
+use openflow_rs::PacketIn2;
 use weft_compiler::internal::{
-    AddressFlow, DnsCopy, DnsStreams, DomainRules, HeldPacket, Kind, SendingPort,
+    AddressFlow, Directive, DirectiveKey, DnsCopy, DnsStreams, DomainRules, HeldPacket, Kind,
+    SendingPort,
 };
 use weft_untrusted::Allowance;
 
@@ -38,8 +38,8 @@ use addresses::Addresses;
 #[derive(Debug, Default)]
 pub(in crate::session) struct DomainNames {
     ports: BTreeMap<SendingPort, Port>,
-    /// The desired flows that list rules.
-    listings: BTreeMap<EncodedKey, DomainRules>,
+    /// The rules of the directives.
+    listings: BTreeMap<DirectiveKey, DomainRules>,
     /// Ports that may have lost rules. These still count until the switch has lost them too.
     outdated: BTreeSet<SendingPort>,
     /// Ports that may have flows to write, or held packets.
@@ -187,17 +187,14 @@ impl Responder for DomainNames {
 }
 
 impl Sender for DomainNames {
-    fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
-        if !DomainRules::are_in(key) {
-            return;
-        }
+    fn directive_changed(&mut self, key: &DirectiveKey, new: Option<&Directive>) {
         self.outdated
             .extend(self.listings.remove(key).map(|it| it.port));
-        if let Some(listing) = flow.and_then(DomainRules::of) {
+        if let Some(Directive::Domains(listing)) = new {
             let port = self.ports.entry(listing.port).or_insert_with(Port::new);
             port.addresses.add_rules(&listing.rules);
             self.busy.insert(listing.port);
-            self.listings.insert(key.clone(), listing);
+            self.listings.insert(key.clone(), listing.clone());
         }
     }
 

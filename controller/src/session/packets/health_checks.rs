@@ -1,13 +1,13 @@
 //! Health checks that a node's session sends to endpoints on the node.
 //!
 //! ```text
-//! flow with a check ───▶ switch is ready: probe ──answer or timeout──▶ enough equal results in a row ─▶ online, offline
+//! a directive ─────────▶ switch is ready: probe ──answer or timeout──▶ enough equal results in a row ─▶ online, offline
 //!                            ▲                       │
 //!                            └────── interval ───────┘
 //! ```
 //!
-//! The flow that returns an endpoint's answers also describes the check ([`HealthCheck`]), so the
-//! node with the flow sends the probes. The first probe waits until the switch has all flows,
+//! The endpoint's node gets a directive that describes the check ([`HealthCheck`]), and sends
+//! the probes. The first probe waits until the switch has all flows,
 //! because answers would be lost before that. While the switch is disconnected, endpoints keep
 //! their last state.
 //!
@@ -18,16 +18,15 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
-use openflow_rs::{EncodedKey, Field, PacketIn2};
+use openflow_rs::{Field, PacketIn2};
 use rustc_hash::FxHashMap;
-use weft_compiler::CompiledFlow;
 use weft_compiler::health_check::{Answer, HealthCheck, Response, Token};
-use weft_compiler::internal::Kind;
+use weft_compiler::internal::{Directive, DirectiveKey};
 use weft_compiler::pipeline::register;
 use weft_schema::health_check::Protocol;
 use weft_untrusted::Allowance;
 
-use super::{Effect, Responder, SECOND, Sender, packet_out, userdata_of};
+use super::{Effect, Responder, SECOND, Sender, packet_out};
 
 /// Datapath, port, protocol and address of an endpoint.
 type Target = (u128, u128, Protocol, SocketAddr);
@@ -35,7 +34,7 @@ type Target = (u128, u128, Protocol, SocketAddr);
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct HealthChecks {
-    by_flow: FxHashMap<EncodedKey, Target>,
+    by_key: FxHashMap<DirectiveKey, Target>,
     all: BTreeMap<Target, CheckedEndpoint>,
     /// Next probes and timeouts.
     due: BTreeSet<(Instant, Target)>,
@@ -53,9 +52,9 @@ pub(super) struct HealthChecks {
 #[derive(Debug)]
 struct CheckedEndpoint {
     check: HealthCheck,
-    /// Number of flows with this check. Two load balancers may check an endpoint from different
-    /// addresses.
-    flows: usize,
+    /// Number of directives with this check. Two load balancers may check an endpoint from
+    /// different addresses.
+    directives: usize,
     next: Option<Instant>,
     /// The pending probe, and when it was sent.
     open: Option<(Token, Instant)>,
@@ -65,24 +64,26 @@ struct CheckedEndpoint {
 }
 
 impl Sender for HealthChecks {
-    fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
-        let check =
-            flow.and_then(|flow| HealthCheck::decode(&userdata_of(flow, Kind::HealthCheck)?));
+    fn directive_changed(&mut self, key: &DirectiveKey, new: Option<&Directive>) {
+        let check = match new {
+            Some(Directive::Check(check)) => Some(check.clone()),
+            _ => None,
+        };
         let target = check.as_ref().map(target_of);
-        if let Some(before) = self.by_flow.get(key).copied()
+        if let Some(before) = self.by_key.get(key).copied()
             && target != Some(before)
         {
-            self.by_flow.remove(key);
+            self.by_key.remove(key);
             self.forget(&before);
         }
         if let (Some(check), Some(target)) = (check, target) {
-            let is_new = self.by_flow.insert(key.clone(), target).is_none();
+            let is_new = self.by_key.insert(key.clone(), target).is_none();
             let endpoint = self.all.entry(target).or_insert_with(|| {
                 self.idle.insert(target);
                 CheckedEndpoint::new(&check)
             });
             endpoint.check = check;
-            endpoint.flows += usize::from(is_new);
+            endpoint.directives += usize::from(is_new);
         }
     }
 
@@ -160,7 +161,7 @@ impl Responder for HealthChecks {
 impl HealthChecks {
     pub(super) fn new() -> HealthChecks {
         HealthChecks {
-            by_flow: FxHashMap::default(),
+            by_key: FxHashMap::default(),
             all: BTreeMap::new(),
             due: BTreeSet::new(),
             idle: BTreeSet::new(),
@@ -218,9 +219,9 @@ impl HealthChecks {
 
     fn forget(&mut self, target: &Target) {
         if let Some(endpoint) = self.all.get_mut(target)
-            && endpoint.flows > 1
+            && endpoint.directives > 1
         {
-            endpoint.flows -= 1;
+            endpoint.directives -= 1;
             return;
         }
         self.idle.remove(target);
@@ -234,7 +235,7 @@ impl CheckedEndpoint {
     fn new(check: &HealthCheck) -> CheckedEndpoint {
         CheckedEndpoint {
             check: check.clone(),
-            flows: 0,
+            directives: 0,
             next: None,
             open: None,
             streak: (false, 0),

@@ -18,12 +18,12 @@
 
 use std::time::{Duration, Instant};
 
-use openflow_rs::{EncodedKey, PacketIn2};
+use openflow_rs::PacketIn2;
+use weft_compiler::Ofport;
 use weft_compiler::host_probe::{HostProbe, Sighting};
-use weft_compiler::internal::Kind;
-use weft_compiler::{CompiledFlow, Ofport};
+use weft_compiler::internal::{Directive, DirectiveKey};
 
-use super::{Effect, Responder, Sender, packet_out, userdata_of};
+use super::{Effect, Responder, Sender, packet_out};
 use crate::status::HostStatus;
 
 /// See the [module](self).
@@ -39,7 +39,7 @@ pub(super) struct HostProbes {
 
 #[derive(Debug)]
 struct Target {
-    key: EncodedKey,
+    key: DirectiveKey,
     probe: HostProbe,
     /// Time of the next probe, or of the timeout of the pending one. `None` until the switch has
     /// all flows.
@@ -77,8 +77,11 @@ enum Cause {
 }
 
 impl Sender for HostProbes {
-    fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
-        let probe = flow.and_then(|flow| HostProbe::decode(&userdata_of(flow, Kind::HostProbe)?));
+    fn directive_changed(&mut self, key: &DirectiveKey, new: Option<&Directive>) {
+        let probe = match new {
+            Some(Directive::Probe(probe)) => Some(probe.clone()),
+            _ => None,
+        };
         let known = self.targets.iter().position(|target| target.key == *key);
         match (known, probe) {
             (Some(at), Some(probe)) if self.targets.get(at).is_some_and(|it| it.probe == probe) => {
@@ -89,7 +92,6 @@ impl Sender for HostProbes {
                 }
                 self.targets
                     .extend(probe.map(|probe| Target::new(key.clone(), probe)));
-                // The order in which flows arrive is random.
                 self.targets.sort_by_key(|target| target.probe.host);
             }
         }
@@ -231,7 +233,7 @@ impl HostProbes {
 }
 
 impl Target {
-    fn new(key: EncodedKey, probe: HostProbe) -> Target {
+    fn new(key: DirectiveKey, probe: HostProbe) -> Target {
         Target {
             key,
             probe,

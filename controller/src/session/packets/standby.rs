@@ -17,20 +17,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use openflow_rs::{CtFlush, EncodedKey, Message, MultipartRequest, Part, PortDesc, PortNo};
-use weft_compiler::CompiledFlow;
-use weft_compiler::internal::{HeldAddress, may_translate_egress};
+use openflow_rs::{CtFlush, Message, MultipartRequest, Part, PortDesc, PortNo};
+use weft_compiler::internal::{Directive, DirectiveKey, HeldAddress};
 
 use super::{Effect, LIVE, Sender};
-use crate::session::{connections, request};
+use crate::session::request;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(in crate::session) struct Standby {
-    /// The connections of each egress address, by the flow that translates them.
-    translations: BTreeMap<EncodedKey, CtFlush>,
-    /// The held addresses that have preferred candidates, by the flow that announces them.
-    deferring: BTreeMap<EncodedKey, HeldAddress>,
+    /// The connections of each egress address.
+    translations: BTreeMap<DirectiveKey, CtFlush>,
+    /// The held addresses that have preferred candidates.
+    deferring: BTreeMap<DirectiveKey, HeldAddress>,
     /// The ports of the switch that are live.
     live: BTreeSet<u16>,
     /// True once the ports were requested on this connection.
@@ -96,21 +95,25 @@ impl Standby {
 }
 
 impl Sender for Standby {
-    fn flow_changed(&mut self, key: &EncodedKey, flow: Option<&CompiledFlow>) {
-        if may_translate_egress(key) {
-            match flow.and_then(connections::of_flow) {
-                Some(connections) => self.translations.insert(key.clone(), connections),
-                None => self.translations.remove(key),
-            };
-            self.has_other_flows = true;
-        } else if let Some(held) = flow.and_then(HeldAddress::of)
-            && !held.preferred.is_empty()
-        {
-            self.deferring.insert(key.clone(), held);
-            self.has_other_flows = true;
-        } else if self.deferring.remove(key).is_some() {
-            self.has_other_flows = true;
+    fn directive_changed(&mut self, key: &DirectiveKey, new: Option<&Directive>) {
+        let was_known =
+            self.translations.remove(key).is_some() | self.deferring.remove(key).is_some();
+        match new {
+            Some(&Directive::Translate(zone, address)) => {
+                let mut connections = CtFlush {
+                    zone: Some(zone),
+                    ..CtFlush::default()
+                };
+                connections.reply.destination = Some(address);
+                self.translations.insert(key.clone(), connections);
+            }
+            Some(Directive::Hold(held)) if !held.preferred.is_empty() => {
+                self.deferring.insert(key.clone(), held.clone());
+            }
+            _ if was_known => {}
+            _ => return,
         }
+        self.has_other_flows = true;
     }
 
     fn start(&mut self, now: Instant) {

@@ -3,7 +3,9 @@
 use std::net::Ipv4Addr;
 
 use openflow_rs::{Field, Flow, FlowCommand, FlowDesc, FlowKey, NO_BUFFER, PacketIn2};
-use weft_compiler::internal::{AddressFlow, Clause, DomainRules, HeldPacket, Kind, SendingPort};
+use weft_compiler::internal::{
+    AddressFlow, Clause, Directive, DomainRules, HeldPacket, Kind, SendingPort,
+};
 use weft_compiler::pipeline::{DatapathKey, PortKey};
 use weft_schema::internal::domain_name::Pattern;
 
@@ -80,17 +82,14 @@ impl Peer {
             n: 3,
         };
         let rules = vec![(Pattern::parse(name).unwrap(), clause)];
-        let flow = DomainRules {
-            port: port(key),
-            rules,
-        }
-        .flows()
-        .remove(0);
-        let flow = Arc::new(CompiledFlow::new(flow).unwrap());
+        let port = port(key);
+        // Stands for the flows of the ACL, which change together with its rule.
+        let text = format!("table=26,reg14={key},actions=conjunction({id},1/3)");
+        let flow = Arc::new(CompiledFlow::new(text.parse().unwrap()).unwrap());
+        let directive = Arc::new(Directive::Domains(DomainRules { port, rules }));
         self.event(Event::Delivered(Delivery {
-            flows: [(flow.key().clone(), rule.map(|_| flow))]
-                .into_iter()
-                .collect(),
+            flows: FromIterator::from_iter([(flow.key().clone(), rule.map(|_| flow))]),
+            directives: Some([(directive.key(), rule.map(|_| directive))].into()),
             generation: Some(self.session.acknowledged() + 1),
             ..Delivery::default()
         }));

@@ -1,8 +1,8 @@
-//! The flows of a port whose ACLs allow [domain names](crate::policy::domain_name).
+//! The flows of a port whose ACLs allow [domain names](crate::policy::domain_name), and the
+//! directive that lists the names for its session.
 //!
 //! | table | flow |
 //! | --- | --- |
-//! | `domain_names` | lists the port's names for the session |
 //! | `ls_out_policed` | copies the answers of the cluster's DNS to the controller, and passes them on |
 //! | `ls_in_stateful` | pauses a denied first packet, because its answer may still be on the way |
 //! | `ls_in_acl_after_lb` | sends a packet that the controller returns as denied to its drop |
@@ -33,6 +33,7 @@ use crate::cells::cell::{self, Reader};
 use crate::network::model::Place;
 use crate::network::node::Ofport;
 use crate::network::unit::draft::{Draft, physical_flow};
+use crate::output::directive::Directive;
 use crate::output::logical_flow::Scope;
 use crate::output::lowering::resubmit;
 use crate::pipeline::priority;
@@ -66,7 +67,9 @@ pub(super) fn compile(
     if rules.is_empty() {
         return;
     }
-    let mut flows = DomainRules { port, rules }.flows();
+    let directive = Directive::Domains(DomainRules { port, rules });
+    draft.directive(&Scope::At(place.node.clone()), directive);
+    let mut flows = Vec::new();
     for server in servers {
         flows.extend(copy_answers(port, place.ofport, server));
     }

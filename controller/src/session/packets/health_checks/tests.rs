@@ -41,24 +41,17 @@ impl Bench {
             now,
             began: now,
         };
-        let flow = bench.flow(0xc000);
-        bench.checks.flow_changed(flow.key(), Some(&flow));
+        bench.direct("first", true);
         assert_eq!(bench.checks.deadline(), None, "the switch lacks flows yet");
         bench.checks.start(now);
         bench
     }
 
-    /// Returns a flow that sends the answers to the controller. Flows with different ports are
-    /// distinct.
-    fn flow(&self, port: u16) -> CompiledFlow {
-        let userdata = self.check.encode();
-        let digits: Vec<String> = userdata.iter().map(|byte| format!("{byte:02x}")).collect();
-        let text = format!(
-            "table=0,tcp,tp_dst={port},actions=controller(userdata={},meter_id={})",
-            digits.join("."),
-            Kind::HealthCheck.meter().expect("a meter")
-        );
-        CompiledFlow::new(text.parse().expect("a flow")).expect("encodes")
+    /// Gives or removes the directive of a load balancer for the check.
+    fn direct(&mut self, balancer: &str, is_given: bool) {
+        let directive = is_given.then(|| Directive::Check(self.check.clone()));
+        let key = DirectiveKey::Subject(balancer.into());
+        self.checks.directive_changed(&key, directive.as_ref());
     }
 
     /// Advances the clock to the next deadline. Returns the time in seconds since the start, and
@@ -212,19 +205,17 @@ fn checks_pause_while_the_switch_is_disconnected_and_start_again_later() {
 }
 
 #[test]
-fn an_endpoint_is_probed_as_long_as_a_flow_has_its_check() {
+fn an_endpoint_is_probed_as_long_as_a_directive_has_its_check() {
     let mut bench = Bench::new(Protocol::Tcp, 1, 1);
-    let (first, second) = (bench.flow(0xc000), bench.flow(0xc001));
-    bench.checks.flow_changed(second.key(), Some(&second));
-    bench.checks.flow_changed(first.key(), None);
+    bench.direct("second", true);
+    bench.direct("first", false);
     bench.expect_probe(0);
     // A changed interval applies from the next probe on.
     bench.check.pace.interval = Duration::from_secs(9);
-    let other = bench.flow(0xc001);
-    bench.checks.flow_changed(other.key(), Some(&other));
+    bench.direct("second", true);
     bench.answer(Response::Accepted(0));
     bench.expect_probe(9);
-    bench.checks.flow_changed(second.key(), None);
+    bench.direct("second", false);
     assert_eq!(bench.checks.deadline(), None);
-    assert!(bench.checks.all.is_empty() && bench.checks.by_flow.is_empty());
+    assert!(bench.checks.all.is_empty() && bench.checks.by_key.is_empty());
 }

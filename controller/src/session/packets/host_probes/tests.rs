@@ -37,17 +37,6 @@ fn probe(source: &str, host: &str) -> HostProbe {
     }
 }
 
-fn flow(probe: &HostProbe) -> CompiledFlow {
-    let userdata = probe.encode();
-    let digits: Vec<String> = userdata.iter().map(|byte| format!("{byte:02x}")).collect();
-    let kind = if probe.host.is_ipv4() { "ip" } else { "ipv6" };
-    let text = format!(
-        "table=0,{kind},in_port=9,actions=controller(userdata={},meter_id=3)",
-        digits.join(".")
-    );
-    CompiledFlow::new(text.parse().expect("a flow")).expect("encodes")
-}
-
 impl Bench {
     fn new(probes: &[HostProbe]) -> Bench {
         let now = Instant::now();
@@ -59,8 +48,8 @@ impl Bench {
             host: Host::Works,
         };
         for probe in probes {
-            let flow = flow(probe);
-            bench.probes.flow_changed(flow.key(), Some(&flow));
+            let it = Directive::Probe(probe.clone());
+            bench.probes.directive_changed(&it.key(), Some(&it));
         }
         assert_eq!(bench.probes.deadline(), None, "the switch lacks flows yet");
         bench.probes.start(now);
@@ -263,8 +252,8 @@ fn a_host_answers_only_if_all_of_its_addresses_do() {
     let mut bench = Bench::new(&two);
     // The simulated host has no IPv6.
     assert_eq!(bench.step(), []);
-    let flow = flow(&two[1]);
-    bench.probes.flow_changed(flow.key(), None);
+    let it = Directive::Probe(two[1].clone());
+    bench.probes.directive_changed(&it.key(), None);
     assert_eq!(bench.step(), [HostStatus::Answers]);
     assert_eq!(bench.probes.targets.len(), 1);
 }

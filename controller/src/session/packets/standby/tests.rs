@@ -2,11 +2,19 @@
 
 use super::*;
 
-const TRANSLATION: &str =
-    "table=123,ip,metadata=0 actions=ct(commit,table=124,zone=33100,nat(src=192.0.2.7))";
-const FIRST: &str = "table=117,arp,metadata=0,arp_spa=192.0.2.7 actions=note:00.00,group:9";
-/// Its preferred candidate has the watch port 0x80ea.
-const SECOND: &str = "table=117,arp,metadata=0,arp_spa=192.0.2.7 actions=note:80.ea,group:9";
+/// Returns the translation to an address, in a zone that all addresses share.
+fn translation(host: u8) -> Directive {
+    Directive::Translate(33_100, [192, 0, 2, host].into())
+}
+
+/// Returns the address of `translation(7)`, with the watch ports of the preferred candidates.
+fn held(preferred: &[u16]) -> Directive {
+    Directive::Hold(HeldAddress {
+        address: [192, 0, 2, 7].into(),
+        preferred: preferred.to_vec(),
+        outlet: (weft_expr::Mac([10, 0, 0, 0, 0, 1]), 3),
+    })
+}
 
 struct Node {
     standby: Standby,
@@ -16,20 +24,19 @@ struct Node {
 }
 
 impl Node {
-    fn with(flows: &[&str]) -> Node {
+    fn with(directives: &[Directive]) -> Node {
         let mut node = Node {
             standby: Standby::default(),
             now: Instant::now(),
             requests: 0,
         };
-        node.install(flows);
+        node.install(directives);
         node
     }
 
-    fn install(&mut self, flows: &[&str]) {
-        for text in flows {
-            let flow = CompiledFlow::new(text.parse().expect("a flow")).expect("it is short");
-            self.standby.flow_changed(flow.key(), Some(&flow));
+    fn install(&mut self, directives: &[Directive]) {
+        for it in directives {
+            self.standby.directive_changed(&it.key(), Some(it));
         }
         self.standby.start(self.now);
     }
@@ -64,7 +71,7 @@ impl Node {
 
 #[test]
 fn a_standby_flushes_once_after_each_return_of_the_preferred_candidate() {
-    let mut node = Node::with(&[TRANSLATION, SECOND]);
+    let mut node = Node::with(&[translation(7), held(&[0x80ea])]);
     for (states, flushes) in [
         (&[][..], 0),
         (&[LIVE], 1),
@@ -82,15 +89,15 @@ fn a_standby_flushes_once_after_each_return_of_the_preferred_candidate() {
 
 #[test]
 fn the_first_candidate_flushes_only_when_it_is_no_longer_the_first() {
-    let mut node = Node::with(&[TRANSLATION, FIRST]);
+    let mut node = Node::with(&[translation(7), held(&[])]);
     assert_eq!((node.flushes_after(&[LIVE]), node.requests), (0, 0));
-    node.install(&[SECOND]);
+    node.install(&[held(&[0x80ea])]);
     assert_eq!(node.flushes_after(&[]), 1);
 }
 
 #[test]
 fn a_new_connection_to_the_switch_asks_for_the_watches_again() {
-    let mut node = Node::with(&[TRANSLATION, SECOND]);
+    let mut node = Node::with(&[translation(7), held(&[0x80ea])]);
     assert_eq!(node.flushes_after(&[LIVE]), 1);
     node.standby.stop();
     node.install(&[]);
@@ -100,13 +107,12 @@ fn a_new_connection_to_the_switch_asks_for_the_watches_again() {
 
 #[test]
 fn another_address_in_the_same_zone_keeps_its_connections() {
-    let other = TRANSLATION.replace(".7", ".8").replace("ip,", "ip,reg0=1,");
-    let mut node = Node::with(&[TRANSLATION, &other, SECOND]);
+    let mut node = Node::with(&[translation(7), translation(8), held(&[0x80ea])]);
     assert_eq!(node.flushes_after(&[LIVE]), 1);
 }
 
 #[test]
 fn the_address_of_a_load_balancer_is_not_flushed() {
-    let mut node = Node::with(&[SECOND]);
+    let mut node = Node::with(&[held(&[0x80ea])]);
     assert_eq!((node.flushes_after(&[LIVE]), node.requests), (0, 0));
 }

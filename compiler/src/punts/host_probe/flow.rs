@@ -1,0 +1,83 @@
+//! The flows that return the packets of a [host probe](super) to the controller, and the directive
+//! that lets the node's session send it.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use etherparse::IpNumber;
+use openflow_rs::{Field, Match};
+use weft_expr::Mac;
+
+use super::{HostProbe, PORT, short_userdata};
+use crate::network::model::{Place, ProbeOptions, SwitchPort};
+use crate::network::unit::draft::{Draft, physical_flow};
+use crate::output::directive::Directive;
+use crate::output::logical_flow::Scope;
+use crate::pipeline::{priority, table};
+use crate::punts::packet::kind::Kind;
+use crate::punts::packet::{IP4, IP6};
+
+/// Adds the flows that send a host's answers to the controller: two for each family.
+pub(crate) fn add_flows(draft: &mut Draft, port: &SwitchPort, place: &Place) {
+    let has_enough = |options: &&ProbeOptions| {
+        let (first, last) = options.ports;
+        last.saturating_sub(first) >= PORTS_MIN
+    };
+    let options = port.probes.as_deref().filter(|_| port.is_host);
+    let Some(options) = options.filter(has_enough) else {
+        return;
+    };
+    for source in &options.sources {
+        let is_of_family = |(_, ip): &(Mac, IpAddr)| ip.is_ipv4() == source.is_ipv4();
+        let Some((mac, host)) = port.ips().find(is_of_family) else {
+            continue;
+        };
+        let probe = HostProbe {
+            mac,
+            ofport: place.ofport,
+            ports: options.ports,
+            source: *source,
+            host,
+        };
+        let forwarded = Match::new()
+            .exact(Field::IpProto, IpNumber::UDP.0)
+            .exact(Field::UdpSrc, PORT);
+        let forwarded = between(forwarded, Some(host), probe.node_ports());
+        let answered = between(Match::new(), None, *source);
+        for (matches, userdata) in [
+            (forwarded, short_userdata()),
+            (answered, probe.encode().to_vec()),
+        ] {
+            let matches = matches.exact(Field::InPort, place.ofport.get());
+            let flow = physical_flow(
+                table::CLASSIFY,
+                priority::CHECK_REPLY,
+                matches,
+                vec![Kind::HostProbe.action(userdata)],
+            );
+            draft.physical(&Scope::At(place.node.clone()), flow);
+        }
+        draft.directive(&Scope::At(place.node.clone()), Directive::Probe(probe));
+    }
+}
+
+fn between(matches: Match, source: Option<IpAddr>, destination: IpAddr) -> Match {
+    let (kind, from, to) = match destination {
+        IpAddr::V4(_) => (IP4, Field::Ipv4Src, Field::Ipv4Dst),
+        IpAddr::V6(_) => (IP6, Field::Ipv6Src, Field::Ipv6Dst),
+    };
+    let bits = |address| match address {
+        IpAddr::V4(address) => u128::from(Ipv4Addr::to_bits(address)),
+        IpAddr::V6(address) => Ipv6Addr::to_bits(address),
+    };
+    let matches = matches
+        .exact(Field::EthType, kind)
+        .exact(to, bits(destination));
+    match source {
+        Some(source) => matches.exact(from, bits(source)),
+        None => matches,
+    }
+}
+
+/// Smallest range of node ports for probes, less one. In a smaller one, a port would be used again
+/// while the host's connection tracking remembers it.
+const PORTS_MIN: u16 = 31;
