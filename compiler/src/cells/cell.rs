@@ -309,6 +309,10 @@ macro_rules! table {
     relation SnatsTo(router: Uuid, address: IpAddr) -> Uuid;
     /// Load balancers of a set, or of a router, that have the same virtual address.
     relation VipClaims(set: Uuid, vip: balancer::Vip) -> Uuid;
+    /// Ports that list this address, or name it in port security, beside another of its family.
+    relation PortsWithAlias(switch: Uuid, address: IpAddr) -> Uuid;
+    /// Ports of a switch that have such addresses.
+    relation PortsWithAliases(switch: Uuid) -> Uuid;
     /// Hairpin addresses in a set of load balancers.
     relation HairpinsOf(set: Uuid) -> IpAddr;
     /// Ports of a router with a route table.

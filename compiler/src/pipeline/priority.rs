@@ -88,12 +88,15 @@ priorities! {
     "ls_in_pre_lb and ls_out_pre_lb" {
         UNBALANCED          110 "skips packets from a router, and multicast and ND to a port";
         TO_REROUTED         105 "commits a connection from outside to a port with an egress address";
+        HAIRPIN_RESTORE     105 "looks for the reply to a hairpin from another address of the port";
         BALANCED            100 "stores the number of the set, or tracks a possible reply";
     }
     "ls_in_pre_stateful, ls_in_lb_snat and ls_in_hairpin" {
         COUNT_BALANCED      200 "counts a new connection to a virtual address for the record";
         HOST_REPLY          110 "turns the host's replies to load-balanced clients back";
         HOST_KEEPS_SOURCE   110 "leaves the host's own source address as it is";
+        HAIRPIN_RESTORED    110 "returns the reply to a hairpin from another address of the port";
+        HAIRPIN_PLAIN       110 "leaves a hairpin from the endpoint's own address untracked";
         HAIRPIN_TO_ACLS     110 "sends a port's connection to itself through the ACLs";
         HOST_SNAT           100 "replaces the source of clients beyond the host";
         HAIRPIN             100 "replaces the source of a port's packets to itself";

@@ -413,6 +413,7 @@ uses! {
     "reg0[2]"      "switch, ls_in_lb"                             "the packet belongs to an ended connection";
     "reg0[3]"      "switch, ls_out_pre_lb to ls_out_track"        "load balancing has sent the packet through connection tracking";
     "reg0[12]"     "switch, ls_in_lb"                             "a new connection from a switch that lists the row with the networks of Services";
+    "reg0[13]"     "switch, ls_in_pre_lb to ls_in_pre_stateful"   "the packet may be the reply to a tracked hairpin";
     "reg1"         "switch, ls_in_pre_stateful to ls_in_hairpin"  "hairpin address, IPv4";
     "xxreg1"       "switch, ls_in_pre_stateful to ls_in_hairpin"  "hairpin address, IPv6";
     "reg2"         "switch, ls_in_lb"                             "number of the client's endpoint, for session affinity";

@@ -49,7 +49,7 @@ pub(crate) fn pods() -> Network {
 }
 
 /// Adds the group `all` with these load balancers to the switches `a` and `b`.
-fn group(network: &mut Network, balancers: &[Uuid]) -> Uuid {
+pub(crate) fn group(network: &mut Network, balancers: &[Uuid]) -> Uuid {
     let group = network.balancer_group("all", balancers);
     for name in ["a", "b"] {
         let switch = network.switch_named(name);
@@ -61,7 +61,7 @@ fn group(network: &mut Network, balancers: &[Uuid]) -> Uuid {
 
 /// Returns the network of [`pods`] with a service at 10.96.0.1:80 and [fd96::1]:80, for TCP and
 /// UDP. Its endpoints are `a1` and `b2`.
-fn service() -> (Network, [Uuid; 2]) {
+pub(crate) fn service() -> (Network, [Uuid; 2]) {
     let mut network = pods();
     let vips = [
         ("10.96.0.1:80", "10.1.0.9:8080,10.2.0.17:8080"),
@@ -201,41 +201,6 @@ fn a_connection_reaches_each_endpoint_and_answers_come_from_the_service() {
         let (found, _) = send(&compiler, "b2", &answer, known);
         let expected = "b1: [fd96::1]:80 > [fd00:2::9]:1234".to_owned();
         assert_eq!(found, [expected].into());
-    }
-}
-
-#[test]
-fn a_port_reaches_itself_through_a_service() {
-    for hairpin in [None, Some("169.254.77.4 fd69:77::4")] {
-        let (mut network, balancers) = service();
-        if let Some(hairpin) = hairpin {
-            for balancer in balancers {
-                let row = network.balancers.get_mut(&balancer).expect("a row");
-                let (key, value) = ("hairpin_snat_ip".to_owned(), hairpin.to_owned());
-                row.options.insert(key, value);
-            }
-        }
-        for options in both_paths() {
-            let (compiler, _) = network.compile_with(options);
-            let families = [
-                ("10.1.0.9", "10.96.0.1", "169.254.77.4"),
-                ("fd00:1::9", "fd96::1", "fd69:77::4"),
-            ];
-            for (own, service, source) in families {
-                let source = hairpin.map_or(service, |_| source);
-                let to_service = packet((1, 9), 6, side(own, 1234), side(service, 80));
-                let (found, known) = send(&compiler, "a1", &to_service, Connections::default());
-                let [own, source, service] = [own, source, service].map(|text| side(text, 0).0);
-                let socket = |address, port| std::net::SocketAddr::new(address, port);
-                let itself = format!("a1: {} > {}", socket(source, 1234), socket(own, 8080));
-                assert!(found.contains(&itself), "{found:?}");
-                assert_eq!(found.len(), 2, "{found:?}");
-                let answer = packet((1, 9), 6, (own, 8080), (source, 1234));
-                let (found, _) = send(&compiler, "a1", &answer, known);
-                let expected = format!("a1: {} > {}", socket(service, 80), socket(own, 1234));
-                assert_eq!(found, [expected].into());
-            }
-        }
     }
 }
 

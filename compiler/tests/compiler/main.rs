@@ -17,6 +17,7 @@ mod encryption;
 mod forwarding_groups;
 mod gateway_ports;
 mod golden;
+mod hairpins;
 mod health_check;
 mod holders;
 mod host_routes;

@@ -15,7 +15,7 @@ use super::witness::{Over, Witness, is_seen};
 pub(super) async fn a_port_with_stateful_acls_reaches_each_of_its_addresses_through_a_balancer()
 -> Result<()> {
     lan::run(async |lab, [a, ..]| {
-        let all = quoted("0a:00:00:00:91:02 10.91.0.2 fd91::2 10.91.0.64/26 fd91::70");
+        let all = quoted("0a:00:00:00:91:02 10.91.0.2 fd91::2 10.91.0.64/26 fd91::70 10.91.0.9");
         let mut rows = format!("lsp-set-port-security hand_a {all}\n");
         sh(
             a.netns(),
@@ -46,6 +46,18 @@ pub(super) async fn a_port_with_stateful_acls_reaches_each_of_its_addresses_thro
         let _witness = Witness::start_at(a.netns(), "a", 8080, &own)?;
         for over in [Over::Tcp, Over::Udp] {
             is_seen(a.netns(), over, (balanced, 2222), balanced).await?;
+        }
+        // The source is now another address of the port than the endpoint.
+        sh(
+            a.netns(),
+            "ip address add 10.91.0.9/24 dev eth0
+            ip route replace 10.96.0.2 via 10.91.0.1 src 10.91.0.9
+            ip route replace fd96::2 via fd91::1 src fd91::70
+            ip route replace fd96::70 via fd91::1 src fd91::2",
+        )?;
+        let crossed = ips(["10.96.0.2", "fd96::2", "fd96::70"]);
+        for over in [Over::Tcp, Over::Udp] {
+            is_seen(a.netns(), over, (crossed, 2222), crossed).await?;
         }
         Ok(())
     })

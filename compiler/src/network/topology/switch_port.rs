@@ -103,6 +103,7 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<ParsedSwitchP
     if kind != PortKind::Router {
         has_bare_mac = read_addresses(reader, &row, &mut parsed);
         read_security(reader, &row, &mut parsed);
+        note_aliases(reader, port, &parsed);
         // A parent may also list the address of a virtual port, which is no conflict.
         let claimed = parsed.addresses.iter();
         for (mac, ips) in claimed.filter(|_| kind != PortKind::Virtual) {
@@ -324,6 +325,23 @@ fn probes(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort) -> Option<Arc<Pr
         reader.diagnose(diagnostic(row, "options", message));
     }
     parsed.map(Arc::new)
+}
+
+/// Records the addresses of a port that has several of one family, for hairpins of load balancers.
+fn note_aliases(reader: &mut Reader<'_>, uuid: Uuid, port: &SwitchPort) {
+    let secured = port.security.iter().flat_map(|it| &it.networks);
+    let secured = secured.filter(|it| it.prefix_len() == it.max_prefix_len());
+    let all = || {
+        port.ips()
+            .map(|it| it.1)
+            .chain(secured.clone().map(ipnet::IpNet::addr))
+    };
+    for ip in all().filter(|_| port.kind == PortKind::Interface) {
+        if all().any(|other| other != ip && other.is_ipv4() == ip.is_ipv4()) {
+            reader.put(cell::PortsWithAlias(port.switch, ip), uuid);
+            reader.put(cell::PortsWithAliases(port.switch), uuid);
+        }
+    }
 }
 
 fn read_security(reader: &mut Reader<'_>, row: &nb::LogicalSwitchPort, parsed: &mut SwitchPort) {

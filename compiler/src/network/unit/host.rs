@@ -162,7 +162,7 @@ const fn family(address: IpAddr) -> Predicate {
 }
 
 /// Returns the action that reverts the source translation for a reply.
-const fn restore_source() -> Action {
+pub(crate) const fn restore_source() -> Action {
     Action::CtNat {
         side: NatSide::Source,
         address: None,
@@ -173,4 +173,4 @@ const fn restore_source() -> Action {
 /// Source ports for translated connections. They are below the range that the host uses for its own
 /// connections (`net.ipv4.ip_local_port_range` begins at 32,768). Those are not tracked, so with
 /// the same port their replies would be mistaken for replies of a translated connection.
-const PORTS: (u16, u16) = (1024, 32_767);
+pub(crate) const PORTS: (u16, u16) = (1024, 32_767);

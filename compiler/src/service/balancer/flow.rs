@@ -13,9 +13,7 @@
 //!   ls_out_pre_lb       IP to a port of the switch      ct(nat): source = virtual address
 //! ```
 //!
-//! A *hairpin* is a packet whose sender is also the selected endpoint. A host would not accept its
-//! own address as source, so the *hairpin address* replaces it. The reply goes to that address, and
-//! the switch returns it to the port.
+//! A [*hairpin*](mod@hairpin) is a packet whose sender is also the selected endpoint.
 //!
 //! This file has the flows of switches, sets and ports. [`address`] has those of a virtual address.
 //!
@@ -26,18 +24,18 @@ mod affinity;
 mod answer;
 mod buckets;
 mod direct;
+mod hairpin;
 mod router;
 mod slots;
 mod sources;
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use uuid::Uuid;
 use weft_expr::{Action, Expr, Predicate, Replacement, Symbol, inport};
-use weft_schema::keys;
 
 pub(crate) use self::answer::{ACK, RST};
+pub(crate) use self::hairpin::of_address as hairpin;
 pub(crate) use self::router::{compile_balancer as compile_of_router, compile_router};
 use crate::cells::cell::{self, Reader};
 use crate::network::model::Link;
@@ -47,10 +45,10 @@ use crate::network::unit::host::out_again;
 use crate::output::logical_flow::{Datapath, DatapathRef, NodeSet, Scope};
 use crate::output::lowering::track;
 use crate::pipeline::register::access;
-use crate::pipeline::register::balancing::{self, HAIRPIN4, HAIRPIN6, SET};
+use crate::pipeline::register::balancing::SET;
 use crate::pipeline::stage::Stage;
 use crate::pipeline::{DatapathKind, priority, table};
-use crate::service::balancer::model::{Balancer, Protocol, Vip};
+use crate::service::balancer::model::{Protocol, Vip};
 use crate::service::balancer::row;
 use crate::service::health_check;
 
@@ -139,7 +137,7 @@ pub(crate) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, uuid: Uuid) {
     draft.own("Load_Balancer", uuid, &balancer.name);
     crate::network::unit::responder::virtual_addresses(reader, draft, uuid, &balancer);
     address::compile(reader, draft, uuid, &balancer);
-    hairpins_of_unlisted(reader, draft, uuid, &balancer);
+    hairpin::compile(reader, draft, uuid, &balancer);
     for port in health_check::add_flows(reader, draft, &balancer.checked) {
         let message = format!(
             "there is no switch port {port:?}, so endpoints on it count as offline; correct the name"
@@ -181,47 +179,6 @@ fn reject() -> Action {
             Symbol::FlagsLoopback.set(1),
             Action::Output,
         ],
-    }
-}
-
-/// Adds the flow for hairpins to one address of a port. They leave by the same port, with the
-/// hairpin address as source.
-pub(crate) fn hairpin(draft: &mut Draft, datapath: Datapath, ip: IpAddr, here: &Scope) {
-    let (source, register) = match ip {
-        IpAddr::V4(_) => (Symbol::Ip4Src, HAIRPIN4),
-        IpAddr::V6(_) => (Symbol::Ip6Src, HAIRPIN6),
-    };
-    let matches = balancing::is_balanced().is(1) & source.is(ip) & to(ip);
-    let mut actions = vec![source.copy_from(register)];
-    actions.extend(out_again());
-    draft.flows(datapath, here)(Stage::LsInHairpin, priority::HAIRPIN, matches, actions);
-}
-
-/// Adds the flows for hairpins to the endpoints that no bound port lists, such as a second address
-/// that only `port_security` has. The pods behind a Service list all of their addresses.
-fn hairpins_of_unlisted(
-    reader: &mut Reader<'_>,
-    draft: &mut Draft,
-    uuid: Uuid,
-    balancer: &Balancer,
-) {
-    let row = reader.read(cell::BalancerRow(uuid));
-    if row.is_some_and(|row| row.external_ids.contains_key(keys::OWNER)) {
-        return;
-    }
-    let endpoints = balancer.addresses.iter().flat_map(|it| it.endpoints.iter());
-    let endpoints = BTreeSet::from_iter(endpoints.map(|it| it.address));
-    for set in &balancer.sets {
-        let switches = reader.members(cell::OpenSwitchesOf(*set));
-        for ip in endpoints.iter().filter(|_| !switches.is_empty()) {
-            let is_listed = switches.iter().any(|switch| {
-                let claim = reader.first(cell::AddressClaims(*switch, *ip));
-                claim.is_some_and(|it| reader.read(cell::Place(it.port())).is_some())
-            });
-            if !is_listed {
-                hairpin(draft, EVERY_SWITCH, *ip, &nodes_of(&[*set]));
-            }
-        }
     }
 }
 

@@ -51,10 +51,11 @@ pub(crate) fn nodes(reader: &mut Reader<'_>, switch: Uuid) {
     for node in reader.members(cell::NodesOfSwitch(switch)) {
         reader.put(cell::NodesOfSet(set), node);
     }
-    // A switch is *open* if its ports may use addresses that they do not list. Endpoints with such
-    // addresses need hairpin flows of their own.
+    // A switch is *open* if its ports may use addresses that they do not list, or have several.
+    // Endpoints with such addresses need hairpin flows of their own.
     if !reader.is_empty(cell::UnlistedHosts(switch))
         || !reader.is_empty(cell::NodesUnguarded(switch))
+        || !reader.is_empty(cell::PortsWithAliases(switch))
     {
         reader.put(cell::OpenSwitchesOf(set), switch);
     }
