@@ -151,6 +151,14 @@ pub(super) async fn a_full_frame_gets_an_error_only_on_its_way_into_a_tunnel() -
                 learns_the_mtu_of_tunnels(from, to).await.context(way)?;
             }
         }
+        let stateless = "acl-add outer from-lport 100 udp allow-stateless
+            acl-add outer to-lport 100 icmp drop";
+        lab.nbctl_with(&["--wait=hv"], stateless).await?;
+        for to in ips(["10.81.0.21", "fd81::21"]) {
+            learns_the_mtu_of_tunnels(&far.netns, to)
+                .await
+                .context("with an ACL")?;
+        }
         near.unplug().await?;
         far.unplug().await
     })

@@ -49,6 +49,8 @@ pub(super) fn compile(reader: &mut Reader<'_>, draft: &mut Draft, switch: Uuid) 
         let swap = [
             Action::exchange(Symbol::EthSrc, Symbol::EthDst),
             Action::exchange(source, destination),
+            // Exempts the error from ACLs. Stateless ones cannot relate it to its connection.
+            Symbol::OriginHost.set(1),
         ];
         let mut turn = draft.actions(reader, Stage::LsInL2Lkup, &swap);
         turn.extend(clear_registers());
