@@ -41,6 +41,8 @@ pub(crate) struct Routers {
     pub(crate) shared: BTreeSet<Front>,
     /// The virtual addresses of load balancers, such as Neutron's port forwardings.
     pub(crate) balanced: BTreeSet<Front>,
+    /// The virtual addresses without an endpoint.
+    pub(crate) unserved: BTreeSet<Front>,
     /// Floating addresses that are not listed as working: they are disabled, cut off, or have a
     /// message of their own.
     pub(crate) unconfirmed: BTreeSet<Floating>,
@@ -116,6 +118,10 @@ pub(crate) fn findings(
     let unrouted = routers.unrouted.iter();
     let unrouted =
         unrouted.map(|it| format!("{} to {} (router {})", it.address, it.inside, it.router));
+    let unserved = routers
+        .unserved
+        .iter()
+        .map(|it| format!("{} (router {})", it.address, it.router));
     let lines = [
         line(Level::Warning, "BFD is down with", hops_that(false)).map(|it| it.with([REMEDY])),
         line(Level::Fine, "BFD is up with", hops_that(true)),
@@ -150,6 +156,7 @@ pub(crate) fn findings(
         )
         .map(|it| it.with([NO_OUTSIDE])),
         line(Level::Warning, "No route leads from", list(unrouted)).map(|it| it.with([NO_ROUTE])),
+        line(Level::Warning, "No endpoint is behind", list(unserved)),
         line(
             Level::Unknown,
             "No node is known to translate",

@@ -361,7 +361,14 @@ pub(super) async fn the_status_lists_what_a_router_serves_and_accepts_a_disabled
             &["No node translates for router gw"],
         )
         .await?;
-        ensure!(!text.contains("Routers"), "{text}");
+        // n2 has the physical network, so it still translates the floating addresses of its pod.
+        let claims = Vec::from_iter(text.lines().filter(|it| it.contains("Routers")));
+        let floating = "✓ Routers translate 10.81.0.11 to 10.83.0.3, fd81::11 to fd83::3.";
+        ensure!(claims == [floating], "{text}");
+        for to in ips(FLOATING) {
+            eventually(async || sh(lab.fabric.nodes()[2].netns(), &format!("ping -c1 -W1 {to}")))
+                .await?;
+        }
         lab.nbctl("lb-del web\nlr-nat-del gw").await?;
         let cut_off = ["No packet from outside reaches router gw"];
         let text = answer_with(&["status", "--check"], 1, &cut_off).await?;

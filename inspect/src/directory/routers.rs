@@ -50,6 +50,7 @@ impl Directory {
             .iter()
             .filter(|it| !["external_mac", "logical_port"].contains(&it.column));
         let reported = BTreeSet::from_iter(grave.map(|it| it.uuid));
+        let remarked = BTreeSet::from_iter(diagnostics.iter().map(|it| it.uuid));
         let sides = self.ports.values().filter(|it| it.enabled == Some(false));
         let closed = BTreeSet::from_iter(sides.filter_map(|it| it.options.get(keys::ROUTER_PORT)));
         let (plugged, mut all) = (self.plugged_by_router_port(), Routers::default());
@@ -116,11 +117,25 @@ impl Directory {
             }
             let unused = off.iter().chain(on.iter().filter(|it| is_unused(it)));
             let unused = Vec::from_iter(unused.flat_map(|it| networks_of(it)));
+            // The node of a floating address needs no holder, if it has the physical network.
+            let floats = |row: Uuid| {
+                let nat = self.nats.get(&row).filter(|it| it.external_mac.is_some())?;
+                let own = &self.bindings.get(nat.logical_port.as_deref()?)?.node;
+                let address = address_in(&nat.external_ip)?;
+                let leads = |it: &LogicalRouterPort, to| networks_of(it).any(|it| it.contains(&to));
+                let port = &gateways.iter().find(|it| leads(it, address))?.name;
+                let inside = address_in(&nat.logical_ip)?;
+                let is_linked = plugged.get(port.as_str())?.contains(own)
+                    && !outside(port)?.without_link.contains(own);
+                let is_open = is_on && !is_closed(port) && on.iter().any(|it| leads(it, inside));
+                Some(is_linked && is_open && node.is_some() && !remarked.contains(&row))
+            };
             self.add_fronts(router, &mut all, |row, ends| {
                 let is_unused = |end| unused.iter().any(|it| it.contains(&end));
-                translates
+                let is_held = translates
                     && !reported.contains(&row)
-                    && !ends.into_iter().filter_map(address_in).any(is_unused)
+                    && !ends.into_iter().filter_map(address_in).any(is_unused);
+                is_held || floats(row) == Some(true)
             });
             let floating = self.floating_of(router).filter(|_| !gateways.is_empty());
             for floating in floating.filter(|it| !self.routes_inwards(router, it.inside)) {
@@ -201,9 +216,14 @@ impl Directory {
             }
         }
         for row in self.balancers_of(router) {
-            let served = row.vips.iter().filter(|it| !it.1.is_empty());
-            all.balanced
-                .extend(served.filter_map(|it| front(row.uuid, it.0, it.1)));
+            for (address, endpoints) in &row.vips {
+                let fronts = if endpoints.is_empty() {
+                    &mut all.unserved
+                } else {
+                    &mut all.balanced
+                };
+                fronts.extend(front(row.uuid, address, endpoints));
+            }
         }
     }
 
@@ -262,7 +282,9 @@ mod tests {
     fn a_router_lists_the_balancers_of_its_groups() {
         let balancer = LoadBalancer {
             uuid: Uuid::from_u128(10),
-            vips: [("192.0.2.9:81".into(), "10.0.0.9:80".into())].into(),
+            vips: [("192.0.2.9:81", "10.0.0.9:80"), ("192.0.2.9:82", "")]
+                .map(|it| (it.0.into(), it.1.into()))
+                .into(),
             ..LoadBalancer::default()
         };
         let group = LoadBalancerGroup {
@@ -275,10 +297,12 @@ mod tests {
             ..router(1)
         };
         let text = status(vec![balancer.into(), group.into(), router.into()]);
-        assert!(
-            text.contains("Routers forward 192.0.2.9:81 to 10.0.0.9:80."),
-            "{text}"
-        );
+        for line in [
+            "Routers forward 192.0.2.9:81 to 10.0.0.9:80.",
+            "No endpoint is behind 192.0.2.9:82 (router r1).",
+        ] {
+            assert!(text.contains(line), "{text}");
+        }
     }
 
     #[test]
