@@ -53,7 +53,9 @@ pub(crate) async fn read_state(switch: &Node) -> anyhow::Result<SwitchState> {
 /// Sends encoded messages to a switch. Returns its replies once it has processed all; each starts
 /// at the type field.
 pub(crate) async fn exchange(switch: &Node, messages: &[u8]) -> anyhow::Result<Vec<Vec<u8>>> {
-    timeout(scaled(PATIENCE), exchange_without_timeout(switch, messages))
+    let kilobytes = u64::try_from(messages.len() / 1_000)?;
+    let patience = PATIENCE + Duration::from_millis(MILLISECONDS_PER_KILOBYTE * kilobytes);
+    timeout(scaled(patience), exchange_without_timeout(switch, messages))
         .await
         .with_context(|| format!("the switch of {} does not answer", switch.name()))?
 }
@@ -174,3 +176,5 @@ const GROUPS: usize = 7;
 /// A type of group.
 const SELECT: u8 = 1;
 const PATIENCE: Duration = Duration::from_secs(10);
+/// A slow switch needs a minute for 100,000 flows, which have 10 MB.
+const MILLISECONDS_PER_KILOBYTE: u64 = 10;
