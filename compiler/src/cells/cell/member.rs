@@ -69,6 +69,9 @@ pub(crate) enum Obstacle {
     PhysicalNetwork,
     /// A QoS rule or a forwarding group has to see the packets that a router sends into it.
     Rule,
+    /// A router port has a route table. The router's errors must take its routes too, but a tunnel
+    /// of the plain path does not carry the ingress port.
+    RouteTable,
 }
 
 macro_rules! stored {

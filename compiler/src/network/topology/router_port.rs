@@ -119,6 +119,9 @@ pub(crate) fn parse(reader: &mut Reader<'_>, port: Uuid) -> Option<Arc<ParsedRou
     if let Some(table) = &route_table {
         reader.put(cell::TabledPorts(router), port);
         reader.put(cell::PortsOfTable(router, Arc::clone(table)), port);
+        if let Link::Switch { switch, .. } = link {
+            reader.put(cell::Obstacles(switch), cell::Obstacle::RouteTable);
+        }
     }
     emit(reader, port, router, mac, &networks, &link);
     if let Link::Switch { switch, .. } = link {
